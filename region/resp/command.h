@@ -1,6 +1,6 @@
 #pragma once
 // The commands that a node answers: one table, from which dispatch, COMMAND and its documentation come. A
-// command is either one request or an answer at once (`run`), or a script of several requests.
+// command is either one request or an answer at once (`run`), or a routine of several requests.
 
 #include <optional>
 #include <span>
@@ -45,7 +45,7 @@ struct Subcommand {
   const char* name;         // lower case
   int arity;                // with both words; negative: at least so many
   const char* form;         // the words behind the name, for HELP
-  void (*run)(Call& call);  // nullptr: the command's own script does it
+  void (*run)(Call& call);  // nullptr: the command's own routine does it
 };
 
 struct Command {
@@ -54,7 +54,7 @@ struct Command {
     kReadOnly = 2,
     kFast = 4,
     kAdmin = 8,
-    kOneStep = 16,  // a script that asks once: the commands behind it need not wait
+    kOneStep = 16,  // a routine that asks once: the commands behind it need not wait
     kDangerous = 32,
     kConnection = 64,
     kAtOnce = 128,       // inside a transaction, too
@@ -73,7 +73,7 @@ struct Command {
   const char* group;
   const char* summary;
   void (*run)(Call& call);
-  Script (*script)(Conversation& conversation, const Node& node);
+  Routine (*routine)(Conversation& conversation, const Node& node);
   std::span<const Subcommand> subcommands = {};
   uint16_t number = 0;  // its place in all_commands()
 };

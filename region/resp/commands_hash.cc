@@ -80,7 +80,7 @@ void hincrby(Call& call) {
 enum class Show { all, fields, values };
 
 // Every page one after another, each as it stands then.
-Script show(Conversation& c, Show what) {
+Routine show(Conversation& c, Show what) {
   std::vector<Bytes> items;
   Bytes place;
   do {
@@ -103,11 +103,11 @@ Script show(Conversation& c, Show what) {
 }
 
 template <Show what>
-Script show_map(Conversation& c, const Node&) {
+Routine show_map(Conversation& c, const Node&) {
   return show(c, what);
 }
 
-Script hscan(Conversation& c, const Node&) {
+Routine hscan(Conversation& c, const Node&) {
   const auto options = scan_options(c, 2, false);
   if (!options) co_return;
   Request page = request_of(Op::hgetall, c.words[1]);
@@ -173,7 +173,7 @@ class Drawn {
   std::vector<Bytes> items_;
 };
 
-Script hrandfield(Conversation& c, const Node&) {
+Routine hrandfield(Conversation& c, const Node&) {
   const bool with_values = c.words.size() == 4;
   if (c.words.size() > 4 || (with_values && !equals(c.words[3], "withvalues"))) {
     c.reply.error(kSyntax);

@@ -23,7 +23,7 @@ std::vector<Request> one_each(Op op, const Words<Bytes>& words) {
   return requests;
 }
 
-Script del(Conversation& c, const Node&) {
+Routine del(Conversation& c, const Node&) {
   const std::vector<Response> done = co_await c.ask_all(one_each(Op::del, c.words));
   if (c.any_write_failed(done)) co_return;
   int64_t deleted = 0;
@@ -31,7 +31,7 @@ Script del(Conversation& c, const Node&) {
   c.reply.integer(deleted);
 }
 
-Script exists(Conversation& c, const Node&) {
+Routine exists(Conversation& c, const Node&) {
   const std::vector<Response> found = co_await c.ask_all(one_each(Op::type, c.words));
   if (c.any_failed(found)) co_return;
   c.reply.integer(std::count_if(found.begin(), found.end(), [](const Response& one) { return one.found; }));
@@ -47,7 +47,7 @@ void type(Call& call) {
 // be shown.
 constexpr size_t kScanShownMax = 10'000, kScanLooksMin = 1000, kScanPartitionsMax = 1024;
 
-Script scan(Conversation& c, const Node& node) {
+Routine scan(Conversation& c, const Node& node) {
   const auto options = scan_options(c, 1, true);
   if (!options) co_return;
   const auto wanted = std::min<size_t>(options->count, kScanShownMax);
@@ -70,7 +70,7 @@ Script scan(Conversation& c, const Node& node) {
 
 constexpr size_t kKeysBytesMax = 64u << 20;
 
-Script keys(Conversation& c, const Node& node) {
+Routine keys(Conversation& c, const Node& node) {
   std::vector<Bytes> shown;
   size_t bytes = 0;
   WholeWalk walk(node.partitions);
@@ -97,7 +97,7 @@ constexpr size_t kPickedAmong = 1000;
 
 // Among all keys of a small store; of a large one among neighbours from a random place on, so many that the
 // gaps between their hashes even out.
-Script randomkey(Conversation& c, const Node& node) {
+Routine randomkey(Conversation& c, const Node& node) {
   const uint64_t begin = c.random.next() >> 16;
   std::vector<Bytes> names;
   KeyWalk walk(begin, node.partitions, false);
@@ -121,7 +121,7 @@ Script randomkey(Conversation& c, const Node& node) {
     c.reply.bulk(std::move(names[c.random.below(names.size())]));
 }
 
-Script dbsize(Conversation& c, const Node& node) {
+Routine dbsize(Conversation& c, const Node& node) {
   WholeWalk walk(node.partitions);
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask());
@@ -142,7 +142,7 @@ std::vector<Request> in_database(std::vector<Request>&& requests, uint8_t databa
 
 // A delete of every key that is seen: updates that no replica here has seen survive. FLUSHALL goes on with
 // the databases that the walk through the first one has met.
-Script flush(Conversation& c, const Node& node) {
+Routine flush(Conversation& c, const Node& node) {
   if (!is_flush(c.words)) {
     c.reply.error(kSyntax);
     co_return;
@@ -184,7 +184,7 @@ const char* string_encoding(BytesView value) {
 constexpr Subcommand kOfObject[] = {{"encoding", 3, "<key>", nullptr}};
 
 // ENCODING answers a Redis name for how a value of this type and size would lie in memory.
-Script object(Conversation& c, const Node&) {
+Routine object(Conversation& c, const Node&) {
   if (c.words.size() == 2) {
     write_help(c.reply, *find_command(c.words[0]));
     co_return;

@@ -134,7 +134,7 @@ void command(Call& call) {
 }
 
 // With an estimate of the keys, which takes the node a look at some of them: once a second at most.
-Script info(Conversation& c, const Node& node) {
+Routine info(Conversation& c, const Node& node) {
   const region::Who who = std::exchange(c.who, region::kNodeItself);
   Request wanted = request_of(Op::status, {});
   wanted.args.emplace_back("keys");

@@ -50,7 +50,7 @@ bool take_page(Conversation& c, Response&& page, Members& members, Request& next
   return true;
 }
 
-Script smembers(Conversation& c, const Node&) {
+Routine smembers(Conversation& c, const Node&) {
   Members members;
   Request next = request_of(Op::smembers, c.words[1]);
   do {
@@ -78,7 +78,7 @@ Members combined(Combine how, const std::vector<Members>& sets) {
 constexpr size_t kCombinedBytesMax = 64u << 20;
 
 // SINTER, SUNION, SDIFF; the same with STORE, whose first key is the destination; SINTERCARD.
-Script combine(Conversation& c, Combine how, size_t first_key, size_t keys, bool store, int64_t limit) {
+Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, bool store, int64_t limit) {
   std::vector<Members> sets;
   size_t bytes = 0;
   for (size_t i = 0; i < keys; ++i) {
@@ -114,20 +114,20 @@ Script combine(Conversation& c, Combine how, size_t first_key, size_t keys, bool
 }
 
 template <Combine how>
-Script show(Conversation& c, const Node&) {
+Routine show(Conversation& c, const Node&) {
   return combine(c, how, 1, c.words.size() - 1, false, -1);
 }
 template <Combine how>
-Script store(Conversation& c, const Node&) {
+Routine store(Conversation& c, const Node&) {
   return combine(c, how, 2, c.words.size() - 2, true, -1);
 }
 
-Script say(Conversation& c, const char* error) {
+Routine say(Conversation& c, const char* error) {
   c.reply.error(error);
   co_return;
 }
 
-Script sintercard(Conversation& c, const Node&) {
+Routine sintercard(Conversation& c, const Node&) {
   const auto keys = parse_number(c.words[1]);
   if (!keys || *keys <= 0) return say(c, "ERR numkeys should be greater than 0");
   const auto count = static_cast<uint64_t>(*keys);
@@ -170,7 +170,7 @@ void spop(Call& call) {
 constexpr int64_t kFewLarge = 200;     // members of any size fit an answer
 constexpr int64_t kDrawnAmong = 1000;  // at the least, where members may come again
 
-Script srandmember(Conversation& c, const Node&) {
+Routine srandmember(Conversation& c, const Node&) {
   if (c.words.size() > 3) {
     c.reply.error(kSyntax);
     co_return;
@@ -211,7 +211,7 @@ Script srandmember(Conversation& c, const Node&) {
 }
 
 // Added before it is removed: whatever fails in between, the member is in one of the two.
-Script smove(Conversation& c, const Node&) {
+Routine smove(Conversation& c, const Node&) {
   std::vector<Request> looks;
   looks.push_back(request_of(Op::type, c.words[1]));
   looks.push_back(request_of(Op::type, c.words[2]));
@@ -248,7 +248,7 @@ Script smove(Conversation& c, const Node&) {
   if (!c.failed(removed)) c.reply.integer(1);
 }
 
-Script sscan(Conversation& c, const Node&) {
+Routine sscan(Conversation& c, const Node&) {
   const auto options = scan_options(c, 2, false);
   if (!options) co_return;
   Request page = request_of(Op::smembers, c.words[1]);

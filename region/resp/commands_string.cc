@@ -96,7 +96,7 @@ BytesView range_of(BytesView value, int64_t from, int64_t to) {
   return value.substr(static_cast<size_t>(from), static_cast<size_t>(to - from + 1));
 }
 
-Script getrange(Conversation& c, const Node&) {
+Routine getrange(Conversation& c, const Node&) {
   const auto from = parse_number(c.words[2]), to = parse_number(c.words[3]);
   if (!from || !to) {
     c.reply.error(kNotANumber);
@@ -106,7 +106,7 @@ Script getrange(Conversation& c, const Node&) {
   if (!c.failed(value)) c.reply.bulk(range_of(value.value, *from, *to));
 }
 
-Script mget(Conversation& c, const Node&) {
+Routine mget(Conversation& c, const Node&) {
   std::vector<Request> requests;
   for (size_t i = 1; i < c.words.size(); ++i) requests.push_back(request_of(Op::get, c.words[i]));
   std::vector<Response> values = co_await c.ask_all(std::move(requests));
@@ -133,14 +133,14 @@ bool pairs_are_whole(Conversation& c) {
   return false;
 }
 
-Script mset(Conversation& c, const Node&) {
+Routine mset(Conversation& c, const Node&) {
   if (!pairs_are_whole(c)) co_return;
   const std::vector<Response> done = co_await c.ask_all(sets_of(c.words));
   if (!c.any_write_failed(done)) c.reply.ok();
 }
 
 // Atomic for each key: one that appears meanwhile is left alone, and the answer says so.
-Script msetnx(Conversation& c, const Node&) {
+Routine msetnx(Conversation& c, const Node&) {
   if (!pairs_are_whole(c)) co_return;
   std::vector<Request> looks;
   for (size_t i = 1; i < c.words.size(); i += 2) looks.push_back(request_of(Op::type, c.words[i]));

@@ -77,7 +77,7 @@ std::optional<Wanted> wanted_of(Conversation& c) {
   return out;
 }
 
-Script list(Conversation& c, const Node& node) {
+Routine list(Conversation& c, const Node& node) {
   const auto wanted = wanted_of(c);
   if (!wanted) co_return;
   std::vector<ConflictEntry> found;
@@ -105,7 +105,7 @@ Script list(Conversation& c, const Node& node) {
 }
 
 // GET, RESTORE or DROP of one id. The last two answer 1, or 0 where the conflict is gone.
-Script one(Conversation& c, const Node& node) {
+Routine one(Conversation& c, const Node& node) {
   if (c.words.size() != 3) {
     c.reply.error(kUsage);
     co_return;
@@ -155,7 +155,7 @@ Script one(Conversation& c, const Node& node) {
 
 }  // namespace
 
-Script conflicts(Conversation& conversation, const Node& node) {
+Routine conflicts(Conversation& conversation, const Node& node) {
   conversation.names_databases = true;  // they are listed of all
   const auto& words = conversation.words;
   const bool of_one = words.size() > 1 &&

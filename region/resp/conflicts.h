@@ -5,6 +5,6 @@
 
 namespace atolldb::resp {
 
-Script conflicts(Conversation& conversation, const Node& node);
+Routine conflicts(Conversation& conversation, const Node& node);
 
 }  // namespace atolldb::resp

@@ -12,15 +12,15 @@ namespace atolldb::resp {
 
 namespace {
 constexpr size_t kInputKept = 16u << 10;  // memory of an input buffer that has run empty
-constexpr size_t kScriptWordsMax = 128u << 10;
+constexpr size_t kRoutineWordsMax = 128u << 10;
 constexpr Duration kGuessEvery = Duration::seconds(1);
 // Of a connection that has not signed in: what AUTH and HELLO need.
 constexpr ParserLimits kBeforeSignIn{10, 16u << 10, 16u << 10, 160u << 10};
 constexpr size_t kUnreadBeforeSignIn = 64u << 10;
 constexpr const char* kNoRoom = "BUSY commands in work fill this node's memory for them; try again soon";
 
-// A script has its words, and makes requests of them whose answers come back together.
-size_t script_bytes(const std::vector<BytesView>& words) {
+// A routine has its words, and makes requests of them whose answers come back together.
+size_t routine_bytes(const std::vector<BytesView>& words) {
   size_t bytes = words.size() * (sizeof(Bytes) + sizeof(region::Request) + sizeof(region::Response));
   for (const BytesView word : words) bytes += 2 * word.size();
   return bytes;
@@ -128,7 +128,7 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
 bool Connection::looks_at_all_keys(const std::vector<BytesView>& words) const {
   if (session_.queued) return equals(words.front(), "exec");
   const Command* command = find_command(words.front());
-  return command != nullptr && command->script != nullptr && command->first_key == 0;
+  return command != nullptr && command->routine != nullptr && command->first_key == 0;
 }
 
 // Replies go straight to the output where nothing is before them.
@@ -199,7 +199,7 @@ void Connection::begin_command(const std::vector<BytesView>& words, std::vector<
   session_.is_default |=
       !node_.access->is_open() && session_.who == region::Who{} && !is_for_anybody(*command, words);
   if (session_.queued && (command->flags & Command::kAtOnce) == 0) return queue(words);
-  if (command->script != nullptr) return begin_script(*command, words, asked);
+  if (command->routine != nullptr) return begin_routine(*command, words, asked);
   if (comes_in_portions(words)) return begin_portions(*command, words, asked);
   node_.statistics->begin(command->number);
   Slot slot;
@@ -256,14 +256,14 @@ void Connection::tick(Instant now, std::vector<Asked>& asked) {
   go_on(asked);
 }
 
-void Connection::begin_script(const Command& command, const std::vector<BytesView>& words,
-                              std::vector<Asked>& asked) {
-  if (words.size() > kScriptWordsMax)
+void Connection::begin_routine(const Command& command, const std::vector<BytesView>& words,
+                               std::vector<Asked>& asked) {
+  if (words.size() > kRoutineWordsMax)
     return reply_error("TOOLARGE found " + std::to_string(words.size()) + " words, expected at most " +
-                       std::to_string(kScriptWordsMax) + " in a command of several keys");
+                       std::to_string(kRoutineWordsMax) + " in a command of several keys");
   Hold hold(*node_.room);
-  if (!hold.grow(script_bytes(words))) return reply_error(kNoRoom);
-  converse(command, words, command.script, std::move(hold), asked);
+  if (!hold.grow(routine_bytes(words))) return reply_error(kNoRoom);
+  converse(command, words, command.routine, std::move(hold), asked);
 }
 
 void Connection::begin_portions(const Command& command, const std::vector<BytesView>& words,
@@ -276,7 +276,7 @@ void Connection::begin_portions(const Command& command, const std::vector<BytesV
 }
 
 void Connection::converse(const Command& command, const std::vector<BytesView>& words,
-                          Script (*script)(Conversation&, const Node&), Hold&& hold,
+                          Routine (*routine)(Conversation&, const Node&), Hold&& hold,
                           std::vector<Asked>& asked) {
   node_.statistics->begin(command.number);
   Slot slot;
@@ -288,7 +288,7 @@ void Connection::converse(const Command& command, const std::vector<BytesView>& 
   slot.protocol = session_.protocol;
   Conversation& conversation = *slot.conversation;
   conversation.who = session_.who;
-  conversation.run(script(conversation, node_));
+  conversation.run(routine(conversation, node_));
   const uint32_t number = first_slot_ + static_cast<uint32_t>(slots_.size());
   slots_.push_back(std::move(slot));
   if (conversation.done()) {

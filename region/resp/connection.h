@@ -110,10 +110,10 @@ class Connection {
   size_t begin_commands(BytesView bytes, std::vector<Asked>& asked);
   void begin_command(const std::vector<BytesView>& words, std::vector<Asked>& asked);
   bool looks_at_all_keys(const std::vector<BytesView>& words) const;
-  void begin_script(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
+  void begin_routine(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
   void begin_portions(const Command& command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
   void converse(const Command& command, const std::vector<BytesView>& words,
-                Script (*script)(Conversation&, const Node&), Hold&& hold, std::vector<Asked>& asked);
+                Routine (*routine)(Conversation&, const Node&), Hold&& hold, std::vector<Asked>& asked);
   void queue(const std::vector<BytesView>& words);
   void begin_transaction(Slot&& slot);
   void run_transaction(std::vector<Asked>& asked);

@@ -6,9 +6,9 @@
 
 namespace atolldb::resp {
 
-void Conversation::run(Script&& script) {
-  script_.emplace(std::move(script));
-  script_->resume();
+void Conversation::run(Routine&& routine) {
+  routine_.emplace(std::move(routine));
+  routine_->resume();
 }
 
 namespace {
@@ -59,7 +59,7 @@ void Conversation::answer(uint32_t number, region::Response&& response) {
   if (++answered_ < asked_.size()) return;
   asked_.clear();
   sent_ = answered_ = 0;
-  script_->resume();
+  routine_->resume();
 }
 
 void Conversation::bound(region::Response& response) {

@@ -1,14 +1,14 @@
 #pragma once
 // Commands that take several requests, as coroutines: each is written as if it waited for its answers.
 //
-//   Script rename(Conversation& c) {
+//   Routine rename(Conversation& c) {
 //     Response value = co_await c.ask(get(c.words[1]));
 //     if (c.failed(value)) co_return;
 //     ...
 //     c.reply.ok();
 //   }
 //
-// Sans-I/O: a script that asks stops; whoever drives the conversation takes the requests, sends them, and
+// Sans-I/O: a routine that asks stops; whoever drives the conversation takes the requests, sends them, and
 // hands in each answer. One thread.
 
 #include <coroutine>
@@ -30,23 +30,23 @@ namespace atolldb::resp {
 class Conversation;
 
 // The coroutine of one command; destroying it ends it wherever it waits.
-class Script {
+class Routine {
  public:
   struct promise_type {
-    Script get_return_object() { return Script(std::coroutine_handle<promise_type>::from_promise(*this)); }
+    Routine get_return_object() { return Routine(std::coroutine_handle<promise_type>::from_promise(*this)); }
     std::suspend_always initial_suspend() noexcept { return {}; }
     std::suspend_always final_suspend() noexcept { return {}; }
     void return_void() {}
     void unhandled_exception() { std::terminate(); }
   };
 
-  explicit Script(std::coroutine_handle<promise_type> handle) : handle_(handle) {}
-  Script(Script&& other) noexcept : handle_(std::exchange(other.handle_, nullptr)) {}
-  Script& operator=(Script&& other) noexcept {
+  explicit Routine(std::coroutine_handle<promise_type> handle) : handle_(handle) {}
+  Routine(Routine&& other) noexcept : handle_(std::exchange(other.handle_, nullptr)) {}
+  Routine& operator=(Routine&& other) noexcept {
     std::swap(handle_, other.handle_);
     return *this;
   }
-  ~Script() {
+  ~Routine() {
     if (handle_) handle_.destroy();
   }
   bool done() const { return handle_.done(); }
@@ -125,7 +125,7 @@ class Conversation {
   bool any_write_failed(const std::vector<region::Response>& responses, bool some_done_before = false);
 
   // -- whoever drives it
-  void run(Script&& script);
+  void run(Routine&& routine);
   // Requests to send, each with its number.
   struct Asked {
     uint32_t number;
@@ -134,7 +134,7 @@ class Conversation {
   std::vector<Asked> take_asked();
   // Each number is answered once.
   void answer(uint32_t number, region::Response&& response);
-  bool done() const { return script_->done(); }
+  bool done() const { return routine_->done(); }
   // Something of what it asks has not been taken yet.
   bool has_more_to_ask() const { return sent_ < asked_.size(); }
 
@@ -143,7 +143,7 @@ class Conversation {
   // Refuses an answer for which there is no room.
   void bound(region::Response& response);
 
-  std::optional<Script> script_;
+  std::optional<Routine> routine_;
   std::vector<region::Request> asked_;
   std::vector<region::Response> answers_;
   size_t sent_ = 0, answered_ = 0;

@@ -35,7 +35,7 @@ bool comes_in_portions(const std::vector<BytesView>& words) {
          (words.size() - 2) / kind->words_each > kElementsAtOnce;
 }
 
-Script in_portions(Conversation& c, const Node&) {
+Routine in_portions(Conversation& c, const Node&) {
   const Op op = kind_of(c.words.front())->op;
   const size_t words_each = kind_of(c.words.front())->words_each;
   const size_t step = kElementsAtOnce * words_each;

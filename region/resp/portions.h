@@ -11,6 +11,6 @@ inline constexpr size_t kElementsAtOnce = 4096;  // some 30 ms of a turn
 // Whether the command is one of those, and has more than that.
 bool comes_in_portions(const std::vector<BytesView>& words);
 // Answers what all of them have come to. Where one fails, the answer says how much is done.
-Script in_portions(Conversation& conversation, const Node& node);
+Routine in_portions(Conversation& conversation, const Node& node);
 
 }  // namespace atolldb::resp

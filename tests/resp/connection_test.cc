@@ -398,7 +398,7 @@ TEST_CASE("RESP commands: every one of them has a name in order and words to say
   for (size_t i = 0; i < commands.size(); ++i) {
     INFO(commands[i].name);
     CHECK((i == 0 || BytesView(commands[i - 1].name) < commands[i].name));
-    CHECK((commands[i].run == nullptr) != (commands[i].script == nullptr));
+    CHECK((commands[i].run == nullptr) != (commands[i].routine == nullptr));
     CHECK(BytesView(commands[i].summary).size() > 5);
     CHECK(find_command(commands[i].name) == &commands[i]);
   }
