@@ -112,6 +112,10 @@ namespace atolldb {
   X(steps_ignored, "a walk that has passed as many entries as it may goes on")                    \
   X(late_dots_stay, "an exchange by difference leaves what came late to an equal leaf")           \
   X(plain_set_on_another_clock, "a follower writes a finished row whatever it had seen itself")   \
+  X(script_on_unsettled_rows, "a script runs on updates that a takeover may lose")                \
+  X(script_without_verdict, "a script that comes to light late takes effect")                     \
+  X(failed_script_writes, "what a script wrote before its error takes effect")                    \
+  X(script_sum_in_value, "a script's increment behind its SET becomes part of the value")         \
   X(late_by_present_clock, "what came while an exchange was asked for does not count as late")
 
 enum class Canary : uint8_t {

@@ -95,6 +95,16 @@ const char* name_of(Op op) {
       return "drop_lost";
     case Op::restore:
       return "restore";
+    case Op::script:
+      return "script";
+    case Op::script_read:
+      return "script_read";
+    case Op::script_alone:
+      return "script_alone";
+    case Op::find_scripts:
+      return "find_scripts";
+    case Op::forget_scripts:
+      return "forget_scripts";
     case Op::cut:
       return "cut";
     case Op::heal:

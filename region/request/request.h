@@ -68,8 +68,15 @@ enum class Op : uint8_t {
   drop_lost = 38,  // args: ids of lost values, which leave the key's conflict journal
   restore = 39,    // args[0]: the id of a conflict, whose value is written anew; args[1]: the dot, packed, of
                    // the value that was shown then: a later one goes to the journal
-  cut = 48,        // args: region names; links from this node's region to them carry nothing until healed
-  heal = 49,       // args: region names; none = all
+  // Scripts (request_script.h). value: the text; args: its arguments; amount: kScriptResp3 or 0. The reply
+  // comes back as bytes of the Redis protocol; number: 1 if the script has written.
+  script = 40,
+  script_read = 42,     // may not write
+  script_alone = 43,    // has no key, and runs at the node that is asked; amount may have kScriptCheck
+  find_scripts = 44,    // args: digests; this node fetches the texts that others of its region know
+  forget_scripts = 45,  // every node of the region forgets the texts that it knows
+  cut = 48,   // args: region names; links from this node's region to them carry nothing until healed
+  heal = 49,  // args: region names; none = all
   file = 50,  // the topology file that the node goes by, as topology::Revision; value: one that the regions
               // have agreed on, which it is to take
 };
@@ -91,11 +98,18 @@ constexpr bool reads_key(Op op) {
     case Op::sample:
     case Op::keys:
     case Op::conflicts:
+    case Op::script_read:
       return true;
     default:
       return false;
   }
 }
+
+// Whether a key's coordinator runs a script for it.
+constexpr bool runs_script(Op op) { return op == Op::script || op == Op::script_read; }
+
+inline constexpr int64_t kScriptResp3 = 1;  // the client speaks version 3 of the Redis protocol
+inline constexpr int64_t kScriptCheck = 2;  // the text is only compiled
 
 // What has to hold for a set or hset to be carried out. Where it does not, nothing happens: Response::number
 // is 0.

@@ -73,6 +73,7 @@ std::optional<Need> need_of(const Request& request) {
     case Op::sample:
     case Op::route:
     case Op::inspect:
+    case Op::script_read:
       return of_key(request, Need::read);
     case Op::set:
     case Op::del:
@@ -92,7 +93,12 @@ std::optional<Need> need_of(const Request& request) {
     case Op::getex:
     case Op::drop_lost:
     case Op::restore:
+    case Op::script:
       return of_key(request, Need::write);
+    case Op::script_alone:
+    case Op::find_scripts:
+    case Op::forget_scripts:
+      return Need::user;
     case Op::keys:
       return Need::user;  // hide() leaves out what is not theirs
     case Op::conflicts:

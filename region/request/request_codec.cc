@@ -427,6 +427,11 @@ bool is_known(Op op) {
     case Op::conflicts:
     case Op::drop_lost:
     case Op::restore:
+    case Op::script:
+    case Op::script_read:
+    case Op::script_alone:
+    case Op::find_scripts:
+    case Op::forget_scripts:
     case Op::inspect:
     case Op::status:
     case Op::digest:
