@@ -70,6 +70,7 @@ json_dep = dependency('nlohmann_json')
 cli11_dep = dependency('CLI11')
 libedit_dep = dependency('libedit')
 uring_dep = dependency('liburing')
+lua_dep = dependency('lua5.1-c++')  # its errors are exceptions
 boost_dep = dependency('boost')  # headers alone
 prometheus_dep = dependency('prometheus-cpp-core')
 # The daemon allocates with jemalloc: a write makes and drops some hundred small pieces of memory on each replica, for
@@ -89,6 +90,7 @@ subdir('region/request')
 subdir('wan/core')
 subdir('region/core')
 subdir('region/resp')
+subdir('region/script')
 subdir('region/http')
 subdir('region/node')
 subdir('client')

@@ -19,6 +19,7 @@ crdt_forms_lib = static_library('crdt_forms',
 crdt_forms_dep = declare_dependency(link_with: crdt_forms_lib, include_directories: root_inc, dependencies: [xxhash_dep])
 # The files that hold canaries, apart: tests/canaries compiles all of these once more, and takes none from here.
 crdt_with_canaries = files(
+  'draft.cc',
   'replica.cc',
   'replica_difference.cc',
   'replica_exchange.cc',

@@ -7,6 +7,7 @@
 // 2018), which changes nothing; apply() merges a delta, own or foreign. Deltas may be applied in any order,
 // with duplicates and gaps.
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -219,6 +220,7 @@ class Replica {
   uint64_t time() const { return time_.now_ms; }
   // The latest deadline that has made a difference since set_time(); 0: none has.
   uint64_t passed() const { return time_.passed; }
+  void note_passed(uint64_t until_ms) { time_.passed = std::max(time_.passed, until_ms); }
   // Whether rows of this partition may have deadlines. A partition that is restored is told so.
   bool dated() const { return dated_; }
   void note_dated() { dated_ = true; }
@@ -350,6 +352,8 @@ class Replica {
   Status repair(BytesView units);
 
  private:
+  friend class Draft;  // copies what this knows of one key
+
   struct At;    // a key, placed
   struct Held;  // a row, read to be changed
   struct View;

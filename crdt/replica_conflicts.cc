@@ -70,7 +70,7 @@ std::vector<Conflict> written_down(const Delta& delta) {
   for (const Part& part : delta.parts) {
     if (part.name.tag != RowTag::journal || part.live.empty()) continue;
     Result<JournalRecord> record = decode_journal_record(part.subject);
-    if (!record || is_mark(*record)) continue;
+    if (!record || is_mark(*record) || never_counted(*record, part.live)) continue;
     record->value.clear();
     Row row;
     row.live = part.live;
@@ -102,6 +102,8 @@ std::vector<Conflict> Replica::hidden_of_key(const At& at) const {
   for (const Held& total : view.totals)
     for (const Live& l : total.row.live) live.push_back(&l);
   add_hidden(live, shown, std::nullopt, out);
+  for (Conflict& one : out)
+    if (one.what == Hidden::value) one.dot = view.loser(*view.string.row.find(one.dot));
   const bool fields = view.fields || (view.elements && any_live(at, RowTag::field));
   const auto add_whole = [&](Hidden what) {
     Conflict one;
@@ -161,7 +163,7 @@ void Replica::walk_records(const At& at,
     if (dated_ && strip(at.prefix, name, row) && row.live.empty()) return true;
     Result<JournalRecord> record = decode_journal_record(row.subject);
     ensure(record.has_value(), "a stored journal record was validated");
-    return is_mark(*record) || visit(std::move(*record), row);
+    return is_mark(*record) || never_counted(*record, row.live) || visit(std::move(*record), row);
   };
   rows_.walk(tag_begin(at.prefix, RowTag::journal), tag_begin(at.prefix, RowTag::field), std::cref(look));
 }

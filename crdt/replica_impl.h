@@ -55,6 +55,9 @@ struct Replica::View {
 
   bool has_string() const;
   Register string_register() const;
+  // The dot by which conflicts and the journal know a sibling or total of the string, and its record there.
+  Dot loser(const Live& l) const;
+  JournalRecord record(const Live& l) const;
   Type type() const;  // that a plain read shows: the first of string, set, map that is there
 };
 
@@ -120,6 +123,9 @@ JournalRecord element_record(const Live& l, BytesView element);
 Part journal_part(const Dot& dot, const JournalRecord& record);
 // Whether it is no record, but says how much of a total has been brought back (replica_restore.cc).
 bool is_mark(const JournalRecord& record);
+// Whether it is no record of a loss, because its increments were superseded and never counted. `row` holds
+// it.
+bool never_counted(const JournalRecord& record, const std::vector<Live>& row);
 void sort_parts(std::vector<Part>& parts);
 
 constexpr bool is_other(Type shown, Type wanted) { return shown != Type::none && shown != wanted; }

@@ -79,6 +79,11 @@ bool is_mark(const JournalRecord& record) {
   return record.type == RowTag::total && record.started == 0 && record.field;
 }
 
+// A superseded update writes its own values down, and with them the whole running total of a field.
+bool never_counted(const JournalRecord& record, const std::vector<Live>& row) {
+  return record.type == RowTag::total && !is_mark(record) && find(row, record.loser) != nullptr;
+}
+
 RowName record_row(const Conflict& conflict) {
   if (conflict.field) return journal_row(conflict.dot, *conflict.field);
   return conflict.what == Hidden::element ? journal_row(conflict.dot, conflict.value)
@@ -90,21 +95,22 @@ std::vector<Part> Replica::unseen(const At& at, const Conflict& conflict, const 
                                   const Dot& dot) const {
   std::vector<Part> out;
   if (shown.counter == 0) return out;
-  const auto record = [&](const Register& now, const std::vector<Live>& live) {
+  const auto record = [&](const Register& now, const std::vector<Live>& live, const View* of_string) {
     if (now.winner != nullptr && now.winner->dot == shown) return;
     for (const Live& l : live)
-      if (now.shows(l)) out.push_back(journal_part(dot, record_of(l, conflict.field)));
+      if (now.shows(l))
+        out.push_back(journal_part(dot, of_string ? of_string->record(l) : record_of(l, conflict.field)));
   };
   if (!conflict.field) {
     const View view = this->view(at, false);
     const Register now = view.string_register();
-    record(now, view.string.row.live);
-    for (const Held& total : view.totals) record(now, total.row.live);
+    record(now, view.string.row.live, &view);
+    for (const Held& total : view.totals) record(now, total.row.live, &view);
     return out;
   }
   const RowName name = field_row(*conflict.field);
   if (const std::optional<Row> row = get(row_key(at.prefix, name), name))
-    record(register_of(*row), row->live);
+    record(register_of(*row), row->live, nullptr);
   return out;
 }
 
@@ -165,7 +171,9 @@ Result<Mutation> Replica::write_back_sum(KeyView key, const Conflict& lost, cons
     const RowName of = parse_row_key(row_key)->name;
     Row one = decode_stored(of, bytes);
     strip(at.prefix, of, one);
-    if (!one.live.empty()) add_record_of(*decode_journal_record(one.subject), *record, told);
+    if (one.live.empty()) return true;
+    const JournalRecord other = *decode_journal_record(one.subject);
+    if (!never_counted(other, one.live)) add_record_of(other, *record, told);
     return true;
   };
   rows_.walk(tag_begin(at.prefix, RowTag::journal), tag_begin(at.prefix, RowTag::field), std::cref(visit));

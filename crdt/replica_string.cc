@@ -106,6 +106,23 @@ Register Replica::View::string_register() const {
   return out;
 }
 
+// An update of several writes (draft.h) may give a value and the total behind it the same dot. Their records
+// need rows of their own, so the value goes by an actor that differs in one bit, and has issued nothing.
+Dot Replica::View::loser(const Live& l) const {
+  Dot out = l.dot;
+  if (l.is_total()) return out;
+  for (const Held& total : totals)
+    for (const Live& add : total.row.live)
+      if (Dot{add.dot.actor, add.started} == l.dot) out.actor.random ^= 1;
+  return out;
+}
+
+JournalRecord Replica::View::record(const Live& l) const {
+  JournalRecord out = record_of(l, std::nullopt);
+  out.loser = loser(l);
+  return out;
+}
+
 Int128 counting(const Live& total, const std::optional<Baseline>& baseline) {
   const bool before = baseline && baseline->counter < total.started;
   if (before && canary(Canary::baseline_of_another_start)) return total.sum - baseline->sum;
@@ -375,7 +392,7 @@ Delta Replica::over_siblings(const At& at, const View& view, const Dot& dot, std
 
   for (const Live& l : view.string.row.live)
     if (!shown.shows(l) && !canary(Canary::journal_dropped))
-      delta.parts.push_back(journal_part(dot, record_of(l, std::nullopt)));
+      delta.parts.push_back(journal_part(dot, view.record(l)));
   return delta;
 }
 
@@ -390,7 +407,7 @@ Delta Replica::over_string(const At& at, const View& view, const Dot& dot, std::
     for (const Live& l : total.row.live) {
       if (!canary(Canary::set_leaves_totals))
         part.baseline = later(part.baseline, Baseline{l.dot.counter, l.sum});
-      if (!shown.shows(l)) delta.parts.push_back(journal_part(dot, record_of(l, std::nullopt)));
+      if (!shown.shows(l)) delta.parts.push_back(journal_part(dot, view.record(l)));
     }
     delta.parts.push_back(std::move(part));
   }

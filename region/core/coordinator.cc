@@ -33,7 +33,7 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
       replies_(node, work, partition, epoch_),
       answers_(node, work, partition, quorum_, replies_),
       verdicts_(node, work, partition, quorum_, epoch_),
-      key_waits_(work, partition, quorum_, verdicts_, replies_),
+      key_waits_(node, work, partition, quorum_, verdicts_, replies_),
       session_waits_(node, work, partition, replies_),
       markers_(std::make_shared<Markers>(node, work, partition, quorum_, epoch_,
                                          [this](crdt::Hlc stamp) {

@@ -34,6 +34,8 @@
 
 namespace atolldb::region {
 
+class ScriptBatch;
+
 inline constexpr size_t kUnsettledMax = 65'536;  // of a partition
 inline constexpr size_t kUnsettledOfNodeMax = 262'144;
 
@@ -59,6 +61,8 @@ class Coordinator {
   // Whether it can be told of an increment with this id, sent before, if it was counted: else the answer
   // would be *unknown* now (rule 14).
   bool can_tell(const RequestId& id) const;
+  // It is the turn of the scripts that wait for this key (rule 23; coordinator_scripts.cc).
+  void run_scripts(const Key& key);
   // A delta from another region, or a late one of this region (rule 11). False: send it again later.
   bool enter(const Entry& entry);
   // Whether other regions' deltas may enter now.
@@ -194,9 +198,15 @@ class Coordinator {
   Result<Bytes> encode_bounded(crdt::Delta& delta);
   void raise_to_seen(const Request& request);
   void refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline);
+  const char* why_no_room() const;
   bool nobody_else_can_bring(const RequestId& id) const;
   bool decide_by_id(const Request& request, const ReplyTo& to, Instant deadline, Bytes& id_bytes);
   crdt::Hlc next_stamp();
+
+  // -- scripts (coordinator_scripts.cc)
+  struct Ran;
+  std::vector<Ran> take_scripts(const Key& key, ScriptBatch& batch);
+  void commit_scripts(std::vector<Ran>&& ran, crdt::Delta& delta, crdt::Hlc stamp);
 
   const NodeState& node_;
   Work& work_;

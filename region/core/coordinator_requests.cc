@@ -6,11 +6,11 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "crdt/codec.h"
-#include "crdt/context_codec.h"
 #include "region/core/coordinator.h"
 #include "region/core/mutate_conflicts.h"
 #include "region/core/mutate_expiry.h"
 #include "region/core/mutate_seen.h"
+#include "region/core/mutate_value.h"
 #include "region/core/reads.h"
 #include "region/core/request_ids.h"
 
@@ -30,14 +30,6 @@ bool tells_of_row(Op op) {
   return op != Op::set && op != Op::set_context && !canary(Canary::sum_before_settled);
 }
 
-Response response_of(const Request& request, crdt::Mutation& mutation) {
-  Response response;
-  response.number = mutation.count;
-  response.value = std::move(mutation.value);
-  response.found = takes_request_id(request.op) || mutation.found;
-  response.values = std::move(mutation.values);
-  return response;
-}
 }  // namespace
 
 void Coordinator::execute(const Request& request, const ReplyTo& to, Instant deadline) {
@@ -56,7 +48,7 @@ void Coordinator::execute(const Request& request, const ReplyTo& to, Instant dea
 void Coordinator::perform(const Request& request, const ReplyTo& to, Instant deadline) {
   if (work_.out.refused_forwards().overtakes(to))  // what was ahead of it has been sent back since it came
     return replies_.reject(to, Errc::unavailable, kWouldOvertake);
-  if (key_waits_.hold(request, to, deadline, is_stale(request))) return;
+  if (key_waits_.hold(request, to, deadline, is_stale(request))) return;  // scripts always wait
   if (!request.seen.empty() && partition_.data().dated()) raise_to_seen(request);
   if (!reads_key(request.op)) return write(request, to, deadline);
   Response response = execute_read(node_, partition_, request);
@@ -117,8 +109,8 @@ void Coordinator::resign(const char* why) {
 // can tell whether a replica has all that a session has seen in this region, so that a session gets such an
 // answer only if it takes stale data.
 bool Coordinator::is_stale(const Request& request) const {
-  return reads_key(request.op) && request.r != 0 && request.r < quorum_.members().r() &&
-         (request.seen.empty() || request.on_behind == OnBehind::stale);
+  return reads_key(request.op) && !runs_script(request.op) && request.r != 0 &&
+         request.r < quorum_.members().r() && (request.seen.empty() || request.on_behind == OnBehind::stale);
 }
 
 PendingAnswer Coordinator::answer_to(const Request& request, const ReplyTo& to, Instant deadline,
@@ -173,57 +165,9 @@ crdt::Hlc Coordinator::next_stamp() {
 }
 
 Result<crdt::Mutation> Coordinator::mutate(const Request& request, const Dot& dot, crdt::Hlc stamp) {
-  std::vector<BytesView> elements(request.args.begin(), request.args.end());
   if (request.op == Op::restore) return restore_conflict(node_, partition_, request, dot, stamp);
-  if (is_conditional(request)) return mutate_seen(partition_, request, dot, stamp);
-  switch (request.op) {
-    case Op::set:
-      return partition_.data().set(request.key, request.value, dot, stamp);
-    case Op::del:
-      return partition_.data().del(request.key, dot, stamp);
-    case Op::add:
-      return partition_.data().add(request.key, request.amount, dot, stamp);
-    case Op::sadd:
-      return partition_.data().sadd(request.key, elements, dot, stamp);
-    case Op::sreplace:
-      return partition_.data().sreplace(request.key, elements, dot, stamp);
-    case Op::srem:
-      return partition_.data().srem(request.key, elements, dot, stamp);
-    case Op::hset: {
-      if (elements.empty() || elements.size() % 2 != 0)
-        return {Errc::invalid,
-                "fields and values come in pairs; found " + std::to_string(elements.size()) + " arguments"};
-      std::vector<crdt::Replica::FieldValue> fields;
-      for (size_t i = 0; i < elements.size(); i += 2) fields.emplace_back(elements[i], elements[i + 1]);
-      return partition_.data().hset(request.key, fields, dot, stamp);
-    }
-    case Op::hdel:
-      return partition_.data().hdel(request.key, elements, dot, stamp);
-    case Op::hadd:
-      if (elements.size() != 1)
-        return {Errc::invalid,
-                "an increment names one field; found " + std::to_string(elements.size()) + " arguments"};
-      return partition_.data().hadd(request.key, elements[0], request.amount, dot, stamp);
-    case Op::set_context: {
-      if (elements.empty() || elements.size() > 2)
-        return {Errc::invalid, "a set with context has one context, and a field or none; found " +
-                                   std::to_string(elements.size()) + " arguments"};
-      auto context = crdt::decode_context(elements[0], request.key);
-      if (!context) return context.error();
-      if (elements.size() == 2)
-        return partition_.data().hset_with_context(request.key, {elements[1], request.value}, *context, dot,
-                                                   stamp);
-      return partition_.data().set_with_context(request.key, request.value, *context, dot, stamp);
-    }
-    case Op::expire:
-    case Op::getex:
-      return mutate_expiry(partition_.data(), request, dot, stamp);
-    case Op::drop_lost:
-      return drop_conflicts(node_, partition_, request, dot, stamp);
-    default:
-      return {Errc::invalid, "operation " + std::to_string(static_cast<int>(request.op)) +
-                                 " is not one that this node knows"};
-  }
+  if (request.op == Op::drop_lost) return drop_conflicts(node_, partition_, request, dot, stamp);
+  return mutate_value(partition_.data(), request, dot, stamp);
 }
 
 // Room may have run out since the router's check. If memtables are full, the request goes back to the router
@@ -231,8 +175,11 @@ Result<crdt::Mutation> Coordinator::mutate(const Request& request, const Dot& do
 void Coordinator::refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline) {
   const auto wanted = removes(request) ? storage::Room::reserve : storage::Room::plenty;
   if (!node_.store.disk_full(wanted)) return work_.effects.give_back(to, request, deadline);
-  const bool some = node_.store.room() == storage::Room::reserve;
-  replies_.reject(to, Errc::full, some ? kReserveOnly : kNoRoom);
+  replies_.reject(to, Errc::full, why_no_room());
+}
+
+const char* Coordinator::why_no_room() const {
+  return node_.store.room() == storage::Room::reserve ? kReserveOnly : kNoRoom;
 }
 
 // False: there is no room for the write, or too many are not settled, and the client has been told.

@@ -15,6 +15,7 @@
 #include "region/core/moves.h"
 #include "region/core/node_state.h"
 #include "region/core/router.h"
+#include "region/core/script_lookups.h"
 #include "region/core/upkeep.h"
 #include "region/core/versions.h"
 
@@ -32,7 +33,7 @@ class Inbox final : private MessageHandler {
   // `hurry`: something is to be done soon.
   Inbox(const NodeState& node, Work& work, HeldPartitions& partitions, Coordinators& coordinators,
         Moves& moves, Exchanges& exchanges, Memory& memory, Router& router, Versions& versions,
-        Fitness& fitness, Upkeep& upkeep, std::function<void()> hurry)
+        Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups, std::function<void()> hurry)
       : node_(node),
         work_(work),
         partitions_(partitions),
@@ -44,6 +45,7 @@ class Inbox final : private MessageHandler {
         versions_(versions),
         fitness_(fitness),
         upkeep_(upkeep),
+        lookups_(lookups),
         hurry_(std::move(hurry)) {}
 
   // Who speaks, and which of its processes.
@@ -90,6 +92,8 @@ class Inbox final : private MessageHandler {
   void on(const Horizon& m) override;
   void on(const Revised& m) override;
   void on(const Compare& m) override;
+  void on(const AskScripts& m) override { lookups_.on_asked(from_, m); }
+  void on(const Scripts& m) override { lookups_.on_answer(from_, m); }
   void on_wan(BytesView message) override;
 
   Partition* hear_of(PartitionId id, const Epoch& epoch);
@@ -112,6 +116,7 @@ class Inbox final : private MessageHandler {
   Versions& versions_;
   Fitness& fitness_;
   Upkeep& upkeep_;
+  ScriptLookups& lookups_;
   const std::function<void()> hurry_;
   NodeNumber from_{};
   uint32_t process_ = 0;

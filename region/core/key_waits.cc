@@ -26,18 +26,28 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
                       !canary(Canary::verdict_overtaken);
   const bool queued = !waiting_.empty() && !stale && waiting_.contains(request.key);
   const bool held_back = lacks_replicas(request);
-  if (!behind && !queued && !held_back && may_run()) return false;
-  const size_t bytes = bytes_of(request);
-  if (work_.load.blocked_bytes + bytes > kWaitingBytesMax) {
-    replies_.reject(to, Errc::busy,
-                    "too many requests wait for replicas to acknowledge what is before them; try again soon");
+  const bool free = !behind && !queued && !held_back && may_run();
+  if (free && !runs_script(request.op)) return false;
+  if (!has_room_for(request)) {
+    replies_.reject(
+        to, Errc::busy,
+        runs_script(request.op)
+            ? kTooManyScripts
+            : "too many requests wait for replicas to acknowledge what is before them; try again soon");
     return true;
   }
-  work_.load.blocked_bytes += bytes;
+  work_.load.blocked_bytes += bytes_of(request);
   ++work_.load.waiting;
+  if (runs_script(request.op)) work_.scripts.note_waiting(request);
   waiting_[request.key].push_back({request, to, deadline});
   if (held_back) held_back_.insert(request.key);
+  if (free) ask_for_turn(request.key);
   return true;
+}
+
+bool KeyWaits::has_room_for(const Request& request) const {
+  return work_.load.blocked_bytes + bytes_of(request) <= kWaitingBytesMax &&
+         (!runs_script(request.op) || work_.scripts.has_room_for(request));
 }
 
 // A write that began with too few replicas would be answered as unknown, and might take effect long after. A
@@ -45,6 +55,7 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
 // be carried out there; and of those only so many may be under way.
 bool KeyWaits::lacks_replicas(const Request& request) const {
   if (reads_key(request.op)) return false;
+  if (request.op == Op::script && has_own_unsettled(request.key)) return true;
   if (is_conditional(request)) {
     const auto* before = partition_.journalled(request.key);
     if (before != nullptr && !partition_.settled().covers(*before)) return true;
@@ -53,7 +64,47 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
          (partition_.pending_bytes() >= kPendingBytesMax && is_conditional(request));
 }
 
+// A takeover may lose these updates and keep a script that was made of them. Those of other regions come
+// again.
+bool KeyWaits::has_own_unsettled(KeyView key) const {
+  if (canary(Canary::script_on_unsettled_rows)) return false;
+  const auto is_ours = [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; };
+  if (std::ranges::any_of(partition_.unsettled_bulk().entries(), is_ours, &crdt::DotSet::Entry::actor))
+    return true;
+  const auto of_key = partition_.unsettled_of(key);
+  return of_key != nullptr && std::ranges::any_of(partition_.unsettled(), [&](const auto& one) {
+           return one.second.of_key == of_key && is_ours(one.first.actor);
+         });
+}
+
+void KeyWaits::ask_for_turn(const Key& key) {
+  if (in_turn_.insert(key).second) work_.scripts.add({partition_.id, key});
+}
+
+const KeyWaits::Waiter* KeyWaits::next_script(const Key& key) {
+  const auto at = waiting_.find(key);
+  if (at == waiting_.end() || !may_run() || partition_.merging() || partition_.awaits_verdict(key))
+    return nullptr;
+  const Waiter& first = at->second.front();
+  return runs_script(first.request.op) && !lacks_replicas(first.request) ? &first : nullptr;
+}
+
+KeyWaits::Waiter KeyWaits::take_script(const Key& key) {
+  const auto at = waiting_.find(key);
+  Waiter first = std::move(at->second.front());
+  at->second.pop_front();
+  if (at->second.empty()) waiting_.erase(at);
+  forget(first);
+  return first;
+}
+
+void KeyWaits::end_turn(const Key& key) {
+  in_turn_.erase(key);
+  if (waiting_.contains(key)) released_.push_back(key);
+}
+
 void KeyWaits::forget(const Waiter& waiter) const {
+  if (runs_script(waiter.request.op)) work_.scripts.note_gone(waiter.request);
   work_.load.blocked_bytes -= bytes_of(waiter.request);
   --work_.load.waiting;
 }
@@ -72,6 +123,10 @@ void KeyWaits::run(const Execute& execute) {
     if (node.empty()) continue;
     Queue& queue = node.mapped();
     while (!queue.empty() && !partition_.awaits_verdict(key) && !lacks_replicas(queue.front().request)) {
+      if (runs_script(queue.front().request.op)) {
+        ask_for_turn(key);
+        break;
+      }
       const Waiter next = std::move(queue.front());
       queue.pop_front();
       forget(next);
@@ -99,7 +154,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
       if (waiter.to.unsure)
         return_to_router(waiter);
       else
-        replies_.reject(waiter.to, code, why);
+        replies_.reject(waiter.to, code,
+                        code == Errc::timeout && in_turn_.contains(at->first) ? kNoTurn : why);
       return true;
     });
     if (gone > 0) released_.push_back(at->first);  // a read may not have to wait

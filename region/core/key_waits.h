@@ -2,7 +2,8 @@
 // Queues requests by key, in their order. A request waits behind a conditional write of its key that is not
 // decided, until W replicas have the takeover's verdicts, or, if it writes, until enough replicas can take it
 // (docs/coordinator.md, rules 10, 12 and 13). Nothing may overtake a conditional write of its key, or the
-// next coordinator could not tell what came before it.
+// next coordinator could not tell what came before it. A script also waits until this region's updates of
+// its key are settled, and then for its turn (rule 23).
 
 #include <deque>
 #include <functional>
@@ -18,10 +19,21 @@ namespace atolldb::region {
 
 class KeyWaits {
  public:
+  struct Waiter {
+    Request request;
+    ReplyTo to;
+    Instant deadline;
+  };
   using Execute = std::function<void(const Request& request, const ReplyTo& to, Instant deadline)>;
 
-  KeyWaits(Work& work, Partition& partition, const Quorum& quorum, Verdicts& verdicts, const Replies& replies)
-      : work_(work), partition_(partition), quorum_(quorum), verdicts_(verdicts), replies_(replies) {}
+  KeyWaits(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum, Verdicts& verdicts,
+           const Replies& replies)
+      : node_(node),
+        work_(work),
+        partition_(partition),
+        quorum_(quorum),
+        verdicts_(verdicts),
+        replies_(replies) {}
 
   bool empty() const { return waiting_.empty(); }
   size_t keys() const { return waiting_.size(); }
@@ -41,20 +53,26 @@ class KeyWaits {
   // Rejects those whose deadline is not after `due`: they have not begun.
   void expire(Errc code, const char* why, Instant due);
 
+  // -- in the turn of a key's scripts
+  // The key's first request, if that is a script which need not wait any longer. Else nullptr.
+  const Waiter* next_script(const Key& key);
+  Waiter take_script(const Key& key);  // requires: next_script() has shown it
+  // What is left of the key's requests goes on with the next run().
+  void end_turn(const Key& key);
+
  private:
-  struct Waiter {
-    Request request;
-    ReplyTo to;
-    Instant deadline;
-  };
   using Queue = std::deque<Waiter>;
 
   // The takeover's verdicts are held. The first time, all keys are released.
   bool may_run();
   bool lacks_replicas(const Request& request) const;
+  bool has_own_unsettled(KeyView key) const;
+  bool has_room_for(const Request& request) const;
+  void ask_for_turn(const Key& key);
   void forget(const Waiter& waiter) const;
   void return_to_router(Waiter& waiter) const;
 
+  const NodeState& node_;
   Work& work_;
   Partition& partition_;
   const Quorum& quorum_;
@@ -63,6 +81,7 @@ class KeyWaits {
   std::map<Key, Queue> waiting_;  // by key
   std::vector<Key> released_;     // keys whose first request may go on
   std::set<Key> held_back_;       // keys whose first request lacks replicas
+  std::set<Key> in_turn_;         // keys that wait in ScriptTurns
 };
 
 }  // namespace atolldb::region

@@ -64,7 +64,9 @@ inline constexpr size_t kPeerFrameTargetBytes =
   X(30, ask_horizon, AskHorizon)      \
   X(31, horizon, Horizon)             \
   X(128, revised, Revised)            \
-  X(129, compare, Compare)
+  X(129, compare, Compare)            \
+  X(130, ask_scripts, AskScripts)     \
+  X(131, scripts, Scripts)
 
 enum class MessageType : uint8_t {
 #define X(number, name, Message) name = number,
@@ -281,6 +283,15 @@ struct PartitionSum {
 };
 struct Compare {
   std::vector<PartitionSum> sums;
+};
+// To the other nodes of the region (script_lookups.h).
+struct AskScripts {
+  uint64_t token = 0;
+  std::vector<Bytes> digests;  // whose texts are wanted; none: forget all texts
+};
+struct Scripts {
+  uint64_t token = 0;
+  std::vector<std::pair<BytesView, BytesView>> texts;  // by digest
 };
 struct Refuse {  // this node number belongs to the process with this start and this random part now
   uint32_t start = 0;

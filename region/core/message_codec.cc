@@ -171,6 +171,14 @@ template <typename Io>
 void fields(Io& io, Compare& m) {
   io(m.sums);
 }
+template <typename Io>
+void fields(Io& io, AskScripts& m) {
+  io(m.token, m.digests);
+}
+template <typename Io>
+void fields(Io& io, Scripts& m) {
+  io(m.token, m.texts);
+}
 
 namespace {
 template <typename Message>

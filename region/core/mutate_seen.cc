@@ -1,8 +1,6 @@
 #include "region/core/mutate_seen.h"
 
 #include "crdt/sizes.h"
-#include "region/core/coordinator.h"
-#include "region/core/partition.h"
 #include "region/core/reads.h"
 
 namespace atolldb::region {
@@ -117,33 +115,33 @@ Result<Mutation> get_and_delete(crdt::Replica& data, const Request& request, con
   return mutation;
 }
 
-Result<Mutation> pop(Partition& partition, const Request& request, const Dot& dot, crdt::Hlc stamp) {
-  auto members = members_at_random(partition, request);
+Result<Mutation> pop(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
+  auto members = members_at_random(data, request);
   if (!members) return members.error();
   if (members->empty()) return Mutation{};
   if (members->size() > kElementsMax)
     return {Errc::too_large, "at most " + std::to_string(kElementsMax) + " members are taken at once"};
-  auto mutation = partition.data().srem(request.key, {members->begin(), members->end()}, dot, stamp);
+  auto mutation = data.srem(request.key, {members->begin(), members->end()}, dot, stamp);
   if (mutation) mutation->values = std::move(*members);
   return mutation;
 }
 
 }  // namespace
 
-Result<Mutation> mutate_seen(Partition& partition, const Request& request, const Dot& dot, crdt::Hlc stamp) {
+Result<Mutation> mutate_seen(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
   switch (request.op) {
     case Op::set:
-      return set(partition.data(), request, dot, stamp);
+      return set(data, request, dot, stamp);
     case Op::hset:
-      return request.want_old ? cannot(request) : set_field(partition.data(), request, dot, stamp);
+      return request.want_old ? cannot(request) : set_field(data, request, dot, stamp);
     case Op::append:
-      return append(partition.data(), request, dot, stamp);
+      return append(data, request, dot, stamp);
     case Op::setrange:
-      return set_range(partition.data(), request, dot, stamp);
+      return set_range(data, request, dot, stamp);
     case Op::getdel:
-      return get_and_delete(partition.data(), request, dot, stamp);
+      return get_and_delete(data, request, dot, stamp);
     case Op::spop:
-      return pop(partition, request, dot, stamp);
+      return pop(data, request, dot, stamp);
     default:
       return cannot(request);
   }

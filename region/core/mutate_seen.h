@@ -15,6 +15,7 @@ constexpr bool is_conditional(const Request& request) {
     case Op::getdel:
     case Op::spop:
     case Op::restore:
+    case Op::script:
       return true;
     default:
       return false;
@@ -39,10 +40,8 @@ constexpr Verdict verdict_of(const Request& request) {
   return of_what_is_there ? Verdict::unchanged : Verdict::none;
 }
 
-class Partition;
-
 // Requires: is_conditional(request). Without a delta: the condition does not hold, or there is nothing to do.
-Result<crdt::Mutation> mutate_seen(Partition& partition, const Request& request, const Dot& dot,
+Result<crdt::Mutation> mutate_seen(crdt::Replica& data, const Request& request, const Dot& dot,
                                    crdt::Hlc stamp);
 
 }  // namespace atolldb::region

@@ -52,8 +52,10 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
           state_, state_.work, state_.journal, state_.peers, partitions_, coordinators_, exchanges_,
           [this](const topology::Revision& next) { state_.adopt(next); },
           [this] { begin_drain(state_.now); }),
+      scripts_(state_, state_.work, [this](PartitionId id) { return coordinator(id); }),
+      lookups_(state_, state_.work),
       inbox_(state_, state_.work, partitions_, coordinators_, moves_, exchanges_, memory_, router_, versions_,
-             fitness_, upkeep_, [this] { hurry(); }) {
+             fitness_, upkeep_, lookups_, [this] { hurry(); }) {
   partitions_.hold_own();
 }
 
@@ -162,6 +164,8 @@ void Node::check_news() {
 void Node::handle_request(Now now, const ReplyTo& to, Request&& request) {
   state_.now = now;
   hurry();
+  if (request.op == Op::script_alone) return scripts_.add_alone(to, std::move(request));
+  if (request.op == Op::find_scripts || request.op == Op::forget_scripts) return lookups_.begin(to, request);
   router_.handle(to, std::move(request));
 }
 
@@ -198,6 +202,7 @@ void Node::handle_storage(Now now) {
 void Node::handle_tick(Now now) {
   state_.now = now;
   upkeep_.step();
+  if (scripts_.run()) router_.take_returned();
   if (router_.may_read_on()) router_.retry_parked();
   if (now.monotonic < next_tick_) return;
   next_tick_ = now.monotonic + kTickEvery;
@@ -224,6 +229,7 @@ void Node::handle_tick(Now now) {
   }
   for (Partition* partition : again) wake(*partition);
   router_.tick();
+  lookups_.tick();
   exchanges_.tick();
   upkeep_.tick();
   checkpoint();

@@ -21,6 +21,8 @@
 #include "region/core/node_state.h"
 #include "region/core/partition.h"
 #include "region/core/router.h"
+#include "region/core/script_lookups.h"
+#include "region/core/script_runner.h"
 #include "region/core/signs_of_life.h"
 #include "region/core/upkeep.h"
 #include "region/core/versions.h"
@@ -58,14 +60,16 @@ class Node {
   }
   // Another file counts since the last call.
   bool take_revised() { return moves_.take_revised(); }
-  void handle_request(Now now, const ReplyTo& to, Request&& request);  // keyed requests
+  void handle_request(Now now, const ReplyTo& to, Request&& request);  // keyed requests, and scripts
   void handle_storage(Now now);
   void handle_tick(Now now);
   void begin_drain(Now now);
   bool drained() const;
 
   Instant next_deadline() const {
-    return router_.may_read_on() ? state_.now.monotonic : std::min(next_tick_, upkeep_.next_step());
+    return router_.may_read_on()
+               ? state_.now.monotonic
+               : std::min({next_tick_, upkeep_.next_step(), state_.work.scripts.due(state_.now.monotonic)});
   }
   // The partition is looked at in the next tick.
   void wake(Partition& partition) { partitions_.wake(partition); }
@@ -119,6 +123,8 @@ class Node {
   Upkeep upkeep_;
   NodeDisk disk_;
   Moves moves_;
+  ScriptRunner scripts_;
+  ScriptLookups lookups_;
   Inbox inbox_;
   Instant next_tick_, next_second_;
   bool had_room_ = true;  // when the store was asked last

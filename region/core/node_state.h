@@ -21,6 +21,8 @@
 #include "region/core/rings.h"
 #include "region/core/store_rows.h"
 #include "region/core/work.h"
+#include "region/request/known_scripts.h"
+#include "region/request/request_script.h"
 #include "storage/store.h"
 #include "topology/revision.h"
 
@@ -81,6 +83,8 @@ struct Host {
   // Older versions would start with what they do not read, and hold up all behind it: from the agreement on
   // forms on, this makes them refuse the node's data.
   std::function<Status()> refuse_older = [] { return ok(); };
+  std::shared_ptr<Interpreter> interpreter;  // nullptr: scripts are refused
+  std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   bool stopping = false;         // it has been told to, and serves for a moment yet
   std::string access;            // digest of the file of users; empty: there is none
   std::string access_fault;      // why the file that is there now is not used
@@ -172,10 +176,10 @@ struct NodeState {
     return mine;
   }
   bool exchanges_differences() const { return forms.logged >= kFormsDifferences && forms.older_refused; }
+  // No version takes part any more that came before differences, or could come back with its data.
+  bool all_are_recent() const { return exchanges_differences() && !forms.older_is_up; }
   // The form of dot sets that all who are up can read.
-  crdt::DotForm dot_form() const {
-    return exchanges_differences() && !forms.older_is_up ? crdt::DotForm::packed : crdt::DotForm::plain;
-  }
+  crdt::DotForm dot_form() const { return all_are_recent() ? crdt::DotForm::packed : crdt::DotForm::plain; }
   // Whom to ask for a partition of this region.
   std::span<const NodeNumber> replicas(PartitionId partition) const {
     return rings.replicas(region, partition);

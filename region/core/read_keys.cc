@@ -184,18 +184,19 @@ Result<uint64_t> place_of(const Request& request) {
 }
 
 Result<Response> read_keys(const NodeState& node, Partition& partition, const Request& request) {
-  if (request.op == Op::keys) {
-    const auto from = place_of(request);
-    if (!from) return from.error();
-    return page_of(node, partition, *from, request.key.database());
-  }
+  const auto from = place_of(request);
+  if (!from) return from.error();
+  return page_of(node, partition, *from, request.key.database());
+}
+
+Response read_type(crdt::Replica& data, const Request& request) {
   Response response;
-  const crdt::Type type = partition.data().type(request.key);
+  const crdt::Type type = data.type(request.key);
   response.found = type != crdt::Type::none;
   if (response.found) response.value = name_of(type);
-  const uint64_t until_ms = response.found ? partition.data().life(request.key).until_ms : crdt::kNever;
+  const uint64_t until_ms = response.found ? data.life(request.key).until_ms : crdt::kNever;
   if (until_ms == crdt::kNever) return response;
-  response.number = static_cast<int64_t>(until_ms - partition.data().time());
+  response.number = static_cast<int64_t>(until_ms - data.time());
   response.values.push_back(std::to_string(until_ms));
   return response;
 }

@@ -1,5 +1,4 @@
 #include "crdt/context_codec.h"
-#include "region/core/partition.h"
 #include "region/core/reads.h"
 
 namespace atolldb::region {
@@ -14,8 +13,8 @@ BytesView first_arg(const Request& request) {
   return request.args.empty() ? BytesView() : BytesView(request.args[0]);
 }
 
-Result<Response> get_field(Partition& partition, const Request& request) {
-  auto value = partition.data().field(request.key, first_arg(request));
+Result<Response> get_field(crdt::Replica& data, const Request& request) {
+  auto value = data.field(request.key, first_arg(request));
   if (!value) return value.error();
   Response response;
   response.found = value->has_value();
@@ -23,11 +22,11 @@ Result<Response> get_field(Partition& partition, const Request& request) {
   return response;
 }
 
-Result<Response> get_fields(Partition& partition, const Request& request) {
+Result<Response> get_fields(crdt::Replica& data, const Request& request) {
   Response response;
   size_t size = 0;
   for (const Bytes& field : request.args) {
-    auto value = partition.data().field(request.key, field);
+    auto value = data.field(request.key, field);
     if (!value) return value.error();
     response.values.push_back(*value ? kPresent + std::move(**value) : Bytes());
     size += response.values.back().size();
@@ -38,8 +37,8 @@ Result<Response> get_fields(Partition& partition, const Request& request) {
   return response;
 }
 
-Result<Response> get_page_of_fields(Partition& partition, const Request& request) {
-  auto page = partition.data().fields(request.key, first_arg(request), kPageFields, kPageBytes);
+Result<Response> get_page_of_fields(crdt::Replica& data, const Request& request) {
+  auto page = data.fields(request.key, first_arg(request), kPageFields, kPageBytes);
   if (!page) return page.error();
   Response response;
   for (auto& [field, value] : page->fields) {
@@ -50,17 +49,17 @@ Result<Response> get_page_of_fields(Partition& partition, const Request& request
   return response;
 }
 
-Result<Response> count_fields(Partition& partition, const Request& request) {
-  auto count = partition.data().count_fields(request.key);
+Result<Response> count_fields(crdt::Replica& data, const Request& request) {
+  auto count = data.count_fields(request.key);
   if (!count) return count.error();
   Response response;
   response.number = static_cast<int64_t>(*count);
   return response;
 }
 
-Result<Response> get_siblings(Partition& partition, const Request& request) {
-  auto all = request.args.empty() ? partition.data().siblings(request.key)
-                                  : partition.data().siblings_of_field(request.key, request.args[0]);
+Result<Response> get_siblings(crdt::Replica& data, const Request& request) {
+  auto all = request.args.empty() ? data.siblings(request.key)
+                                  : data.siblings_of_field(request.key, request.args[0]);
   if (!all) return all.error();
   Response response;
   response.found = !all->values.empty() || all->added;
@@ -83,18 +82,18 @@ Result<Response> get_siblings(Partition& partition, const Request& request) {
 
 }  // namespace
 
-Result<Response> read_map(Partition& partition, const Request& request) {
+Result<Response> read_map(crdt::Replica& data, const Request& request) {
   switch (request.op) {
     case Op::hget:
-      return get_field(partition, request);
+      return get_field(data, request);
     case Op::hgetall:
-      return get_page_of_fields(partition, request);
+      return get_page_of_fields(data, request);
     case Op::hlen:
-      return count_fields(partition, request);
+      return count_fields(data, request);
     case Op::hmget:
-      return get_fields(partition, request);
+      return get_fields(data, request);
     case Op::siblings:
-      return get_siblings(partition, request);
+      return get_siblings(data, request);
     default:
       return {Errc::invalid, "operation " + std::to_string(static_cast<int>(request.op)) + " reads no map"};
   }

@@ -4,7 +4,6 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/prng.h"
 #include "crdt/row_key.h"
-#include "region/core/partition.h"
 #include "region/core/reads.h"
 
 namespace atolldb::region {
@@ -14,9 +13,9 @@ namespace {
 constexpr size_t kPageElements = 1000;
 constexpr size_t kSampleBytes = 16u << 20;  // fits a frame with room to spare
 
-Result<Response> get_page_of_elements(Partition& partition, const Request& request) {
+Result<Response> get_page_of_elements(crdt::Replica& data, const Request& request) {
   const BytesView after = request.args.empty() ? BytesView() : BytesView(request.args[0]);
-  auto page = partition.data().members(request.key, after, kPageElements);
+  auto page = data.members(request.key, after, kPageElements);
   if (!page) return page.error();
   Response response;
   response.values = std::move(page->elements);
@@ -24,27 +23,27 @@ Result<Response> get_page_of_elements(Partition& partition, const Request& reque
   return response;
 }
 
-Result<Response> contains(Partition& partition, const Request& request) {
+Result<Response> contains(crdt::Replica& data, const Request& request) {
   auto contained =
-      partition.data().contains(request.key, request.args.empty() ? BytesView() : BytesView(request.args[0]));
+      data.contains(request.key, request.args.empty() ? BytesView() : BytesView(request.args[0]));
   if (!contained) return contained.error();
   Response response;
   response.found = *contained;
   return response;
 }
 
-Result<Response> contains_each(Partition& partition, const Request& request) {
+Result<Response> contains_each(crdt::Replica& data, const Request& request) {
   Response response;
   for (const Bytes& element : request.args) {
-    auto contained = partition.data().contains(request.key, element);
+    auto contained = data.contains(request.key, element);
     if (!contained) return contained.error();
     response.values.emplace_back(*contained ? "1" : "0");
   }
   return response;
 }
 
-Result<Response> count(Partition& partition, const Request& request) {
-  auto count = partition.data().count_members(request.key);
+Result<Response> count(crdt::Replica& data, const Request& request) {
+  auto count = data.count_members(request.key);
   if (!count) return count.error();
   Response response;
   response.number = static_cast<int64_t>(*count);
@@ -60,16 +59,16 @@ namespace {
 constexpr size_t kDrawnAmong = 64;  // each costs a quarter of a microsecond
 
 // Each with all members that are drawn among; nothing: they are too large.
-Result<std::optional<std::vector<Bytes>>> neighbours(Partition& partition, const Request& request) {
+Result<std::optional<std::vector<Bytes>>> neighbours(crdt::Replica& data, const Request& request) {
   const auto wanted = static_cast<size_t>(request.amount);
   const BytesView place = request.args[0];
   const size_t among = std::max(wanted, kDrawnAmong);
-  auto behind = partition.data().members(request.key, place, among, kSampleBytes);
+  auto behind = data.members(request.key, place, among, kSampleBytes);
   if (!behind) return behind.error();
   std::vector<Bytes> out = std::move(behind->elements);
   if (out.size() >= among) return std::optional(std::move(out));
   if (!behind->next.empty()) return out.size() < wanted ? std::nullopt : std::optional(std::move(out));
-  auto before = partition.data().members(request.key, {}, among - out.size(), kSampleBytes);
+  auto before = data.members(request.key, {}, among - out.size(), kSampleBytes);
   if (!before) return before.error();
   // A set that is taken whole has each member on one side of the place.
   bool all = before->next.empty();
@@ -86,13 +85,13 @@ Result<std::optional<std::vector<Bytes>>> neighbours(Partition& partition, const
 
 }  // namespace
 
-Result<std::vector<Bytes>> members_at_random(Partition& partition, const Request& request) {
+Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request& request) {
   if (request.args.size() != 1 || request.args[0].size() != sizeof(crdt::RowId))
     return {Errc::invalid, "members at random take 16 random bytes, found " +
                                std::to_string(request.args.empty() ? 0 : request.args[0].size())};
   if (request.amount < 0)
     return {Errc::invalid, "so many members cannot be taken: " + std::to_string(request.amount)};
-  auto among = neighbours(partition, request);
+  auto among = neighbours(data, request);
   if (!among) return among.error();
   size_t bytes = 0;
   if (*among) {
@@ -110,18 +109,18 @@ Result<std::vector<Bytes>> members_at_random(Partition& partition, const Request
                                " MiB together: take fewer at once"};
 }
 
-Result<Response> read_set(Partition& partition, const Request& request) {
+Result<Response> read_set(crdt::Replica& data, const Request& request) {
   switch (request.op) {
     case Op::smembers:
-      return get_page_of_elements(partition, request);
+      return get_page_of_elements(data, request);
     case Op::sismember:
-      return contains(partition, request);
+      return contains(data, request);
     case Op::smismember:
-      return contains_each(partition, request);
+      return contains_each(data, request);
     case Op::scard:
-      return count(partition, request);
+      return count(data, request);
     default: {
-      auto members = members_at_random(partition, request);
+      auto members = members_at_random(data, request);
       if (!members) return members.error();
       Response response;
       response.values = std::move(*members);

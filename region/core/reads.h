@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 
+#include "crdt/replica.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
@@ -19,11 +20,16 @@ inline constexpr const char* kWrongType = "Operation against a key holding the w
 // row, which may have been found by this very read.
 Response execute_read(const NodeState& node, Partition& partition, const Request& request);
 
+// The same for what is asked of one key's value, whatever holds its rows.
+Response read_value(crdt::Replica& data, const Request& request);
+
 // Requires: one of hget, hgetall, hlen, hmget, siblings.
-Result<Response> read_map(Partition& partition, const Request& request);
+Result<Response> read_map(crdt::Replica& data, const Request& request);
 // Requires: one of smembers, sismember, smismember, scard, sample.
-Result<Response> read_set(Partition& partition, const Request& request);
-// Requires: type or keys.
+Result<Response> read_set(crdt::Replica& data, const Request& request);
+// Requires: type.
+Response read_type(crdt::Replica& data, const Request& request);
+// Requires: keys.
 Result<Response> read_keys(const NodeState& node, Partition& partition, const Request& request);
 // Requires: conflicts.
 Result<Response> read_conflicts(const NodeState& node, Partition& partition, const Request& request);
@@ -40,6 +46,6 @@ KeyCounts estimate_keys(const NodeState& node,
 Result<uint64_t> place_of(const Request& request);
 // `amount` members at random: what `sample` shows and `spop` removes. The client brings the chance along, as
 // 16 random bytes: what a node answers follows from its events alone.
-Result<std::vector<Bytes>> members_at_random(Partition& partition, const Request& request);
+Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request& request);
 
 }  // namespace atolldb::region

@@ -22,10 +22,16 @@ bool may_pass(Errc code) {
          code == Errc::timeout;
 }
 
+// Earlier versions say it in words alone (mutate_value.cc).
+bool is_unknown_operation(const Response& response) {
+  return response.outcome == Outcome::rejected &&
+         response.message.ends_with("is not one that this node knows");
+}
+
 // Whether versions that do not know deadlines or databases would not understand it.
 bool needs_new_forms(const Request& request) {
   return request.key.database() != 0 || request.expiry.kind != Expiry::Kind::none ||
-         request.op == Op::expire || request.op == Op::getex;
+         request.op == Op::expire || request.op == Op::getex || runs_script(request.op);
 }
 
 PartitionId partition_of(const Placement& placement, const Request& request) {
@@ -61,8 +67,12 @@ bool Router::is_refused(const ReplyTo& to, const Request& request) const {
     return refuse_new("databases other than 0 can be used");
   if (request.expiry.gives_deadline() && (node_.forms.agreed < kFormsDeadlines || older))
     return refuse_new("keys can have deadlines");
+  if (runs_script(request.op) && node_.host.interpreter == nullptr)
+    return refuse(Errc::invalid, kNoInterpreter);
+  if (request.op == Op::script && (node_.forms.agreed < kFormsDeadlines || older))
+    return refuse_new("scripts may give deadlines, and can write");
   const bool pairs = request.op == Op::hset;
-  if (request.args.size() > kElementsMax * (pairs ? 2 : 1) && !is_read(request.op))
+  if (request.args.size() > kElementsMax * (pairs ? 2 : 1) && !reads && request.op != Op::script)
     return refuse(Errc::too_large, "found " + std::to_string(request.args.size() / (pairs ? 2 : 1)) +
                                        (pairs ? " fields" : " members") + ", expected at most " +
                                        std::to_string(kElementsMax) +
@@ -302,6 +312,11 @@ void Router::heard(Job&& job, Response&& response) {
     return park_or_hold(std::move(job));  // certainly nothing happened
   if (job.unsure && response.outcome == Outcome::rejected && !tells_that_it_never_ran(response.code))
     return unsure_.answer_unknown(job);  // the answer speaks of this attempt only
+  if (runs_script(job.request.op) && is_unknown_operation(response)) {
+    response.code = Errc::unavailable;
+    response.message =
+        "the key's coordinator runs a version without scripts: upgrade " + node_.name_of(job.sent_to);
+  }
   work_.out.reply(job.to, std::move(response));
   if (job.unsure) unsure_.note_decided(job);
 }

@@ -30,13 +30,13 @@ void StoreRows::put(BytesView row_key, Bytes&& row, bool is_new) {
   if (at != pending_.end() && at->first == row_key)
     at->second.value = std::move(row);
   else
-    pending_.emplace_hint(at, Bytes(row_key), Change{std::move(row), is_new});
+    pending_.emplace_hint(at, Bytes(row_key), crdt::RowChange{std::move(row), is_new});
 }
 
 void StoreRows::erase(BytesView row_key) {
   auto at = pending_.lower_bound(row_key);
   if (at == pending_.end() || at->first != row_key)
-    pending_.emplace_hint(at, Bytes(row_key), Change{});
+    pending_.emplace_hint(at, Bytes(row_key), crdt::RowChange{});
   else if (at->second.is_new)
     pending_.erase(at);
   else
@@ -48,25 +48,9 @@ void StoreRows::walk(BytesView from, BytesView to, const std::function<bool(Byte
     if (!store_.walk(from, to, visit)) met_damage(from);
     return;
   }
-  auto at = pending_.lower_bound(from);
-  bool going = true;
-  const auto pending_before = [&](BytesView bound) {
-    for (; going && at != pending_.end() && at->first < bound; ++at)
-      if (at->second.value) going = visit(at->first, *at->second.value);
-  };
-  const bool intact = store_.walk(from, to, [&](BytesView key, BytesView value) {
-    pending_before(key);
-    if (!going) return false;
-    if (at != pending_.end() && at->first == key) {
-      if (at->second.value) going = visit(key, *at->second.value);
-      ++at;
-    } else {
-      going = visit(key, value);
-    }
-    return going;
+  crdt::walk_changed(pending_, from, to, visit, [&](const auto& stored) {
+    if (!store_.walk(from, to, stored)) met_damage(from);
   });
-  if (!intact) met_damage(from);
-  pending_before(to);
 }
 
 void StoreRows::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit,
@@ -86,7 +70,7 @@ void StoreRows::drain(storage::Batch& batch) {
   deadlines_.drain(batch);
   while (!pending_.empty()) {
     auto node = pending_.extract(pending_.begin());
-    Change& change = node.mapped();
+    crdt::RowChange& change = node.mapped();
     batch.rows.push_back({std::move(node.key()), std::move(change.value), change.is_new});
   }
 }

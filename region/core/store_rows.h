@@ -8,6 +8,7 @@
 #include <set>
 
 #include "crdt/base/ids.h"
+#include "crdt/changed_rows.h"
 #include "crdt/replica.h"
 #include "crdt/rows.h"
 #include "region/core/deadline_index.h"
@@ -55,11 +56,7 @@ class StoreRows final : public crdt::Rows {
   storage::Store& store_;
   DeadlineIndex& deadlines_;
   OldBaselines& old_baselines_;
-  struct Change {
-    std::optional<Bytes> value;  // nothing: erased
-    bool is_new = false;
-  };
-  std::map<Bytes, Change, std::less<>> pending_;
+  crdt::ChangedRows pending_;
   std::set<PartitionId>& damaged_;
   uint32_t& forms_;
 };

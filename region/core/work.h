@@ -12,6 +12,7 @@
 #include "region/core/effects.h"
 #include "region/core/large_answers.h"
 #include "region/core/outgoing.h"
+#include "region/core/script_turns.h"
 #include "region/core/session_stamps.h"
 
 namespace atolldb::region {
@@ -47,6 +48,7 @@ struct Work {
   Load load;
   Counted counted;
   LargeAnswers answers;
+  ScriptTurns scripts;
   SessionStamps sessions;
   crdt::HybridClock hlc;
   Prng prng;

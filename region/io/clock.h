@@ -2,6 +2,7 @@
 // The one place where the daemon reads clocks.
 
 #include <chrono>
+#include <ctime>
 
 #include "crdt/base/time.h"
 
@@ -13,6 +14,17 @@ inline Now system_now() {
   const auto wall = std::chrono::system_clock::now().time_since_epoch();
   return {Instant{duration_cast<std::chrono::nanoseconds>(monotonic).count()},
           static_cast<uint64_t>(duration_cast<std::chrono::milliseconds>(wall).count())};
+}
+
+// The processor time of the calling thread. Unlike system_now(), this is a system call.
+inline Duration thread_time() {
+  timespec time{};
+  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  return Duration::seconds(time.tv_sec) + Duration::nanos(time.tv_nsec);
+}
+
+inline Duration monotonic_time() {
+  return {std::chrono::nanoseconds(std::chrono::steady_clock::now().time_since_epoch()).count()};
 }
 
 }  // namespace atolldb::region

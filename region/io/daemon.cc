@@ -32,6 +32,7 @@
 #include "region/io/tls_files.h"
 #include "region/io/token_key.h"
 #include "region/node/engine.h"
+#include "region/script/interpreter.h"
 #include "storage/disk_store.h"
 #include "topology/names.h"
 #include "topology/stray_loopback.h"
@@ -74,6 +75,8 @@ struct Daemon {
   std::unique_ptr<wan::Transport> transport;
   std::unique_ptr<ClientServer> clients, keyed_clients;
   std::unique_ptr<RingLinks> ring;
+  std::shared_ptr<script::LuaInterpreter> interpreter;
+  std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   std::unique_ptr<RespServer> resp;
   std::unique_ptr<HttpServer> http;
   std::unique_ptr<node::Engine> engine;
@@ -297,6 +300,8 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.open_token = [&tokens = *daemon.tokens](BytesView token) { return tokens.open(token); };
   out.region_name = [&topology = daemon.topology](RegionId id) { return topology.region(id).name; };
   out.region_of = [&topology = daemon.topology](NodeNumber node) { return topology.region_of(node); };
+  out.scripts = daemon.scripts;
+  out.lua_bytes = daemon.interpreter->state_bytes();
   out.strict = daemon.topology.durability == topology::Durability::strict;
   return out;
 }
@@ -388,6 +393,8 @@ Refusal open_ports(const DaemonOptions& options, EventLog& log, Daemon& daemon) 
 Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
   node::EngineConfig config{daemon.self->number, entropy(), {}, options.version};
   config.joins = options.joins;
+  config.interpreter = daemon.interpreter;
+  config.scripts = daemon.scripts;
   config.keep_file = [&](const topology::Revision& revision) {
     return keep_file(options, log, daemon, revision);
   };
@@ -439,6 +446,8 @@ Refusal start(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
   begin_inquiry(options, daemon);  // the store takes its time
   if (auto refusal = open_store(options, daemon)) return refusal;
   if (auto refusal = ask_others(options, daemon)) return refusal;
+  daemon.interpreter = std::make_shared<script::LuaInterpreter>(daemon.settings.script_steps_max,
+                                                                script::Clocks{monotonic_time, thread_time});
   if (auto refusal = open_ports(options, log, daemon)) return refusal;
   if (auto refusal = start_engine(options, log, daemon)) return refusal;
   warn_of_loopback(log, daemon);

@@ -9,10 +9,10 @@ region_io_lib = static_library('region_io',
   'stderr_log.cc', 'tls_files.cc', 'tls_stream.cc', 'token_key.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [access_rules_dep, request_dep, resp_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
+  dependencies: [access_rules_dep, request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
                  threads_dep])
 region_io_dep = declare_dependency(link_with: region_io_lib, include_directories: root_inc,
-  dependencies: [request_dep, resp_dep, http_dep, topology_dep, storage_dep, wan_io_dep, threads_dep])
+  dependencies: [request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, threads_dep])
 
 # The executable is declared in the top-level meson.build, so that it lands at build/atolld.
 atolld_sources = files('main.cc')

@@ -82,14 +82,21 @@ Settings::Tls read_tls(const Section& section) {
   return tls;
 }
 
+// The longest script has to end before other nodes take this one for dead.
+uint64_t read_scripts(const Section& section) {
+  section.allow({"steps_max"});
+  return section.number("steps_max", {10'000, 100'000'000}).value_or(kScriptStepsDefault);
+}
+
 // Each section has a function of its own.
 Settings read_document(const Section& document) {
   Settings settings;
-  document.allow({"listen", "http", "access", "tls"});
+  document.allow({"listen", "http", "access", "tls", "scripts"});
   if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
   if (const auto section = document.section("http")) settings.http = read_http(*section);
   if (const auto section = document.section("access")) settings.access_file = read_access(*section);
   if (const auto section = document.section("tls")) settings.tls = read_tls(*section);
+  if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
   return settings;
 }
 

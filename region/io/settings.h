@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "region/request/request_script.h"
 #include "topology/topology.h"
 
 namespace atolldb::region {
@@ -36,6 +37,7 @@ struct Settings {
   struct Tls {
     std::string certificate, key;
   } tls;
+  uint64_t script_steps_max = kScriptStepsDefault;
 };
 
 // Errc::invalid: "FILE:LINE:COLUMN: found ..., expected ...".

@@ -39,6 +39,8 @@ class Engine::Impl {
     node.host().walked_max = config.walked_max;
     node.host().keep_file = config.keep_file;
     node.host().refuse_older = config.refuse_older;
+    node.host().interpreter = config.interpreter;
+    node.host().scripts = config.scripts;
   }
 
   void handle_wan_message(Now now, const region::Node::WanMessage& message) {

@@ -20,8 +20,10 @@
 #include "crdt/base/time.h"
 #include "region/core/clear_steps.h"
 #include "region/request/file_vote.h"
+#include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
+#include "region/request/request_script.h"
 #include "storage/store.h"
 #include "topology/revision.h"
 
@@ -73,6 +75,9 @@ struct EngineConfig {
   std::function<Status(const region::FileVote&)> keep_vote = [](const region::FileVote&) { return ok(); };
   // From now on older versions are to refuse the node's data. Asked again until it is done.
   std::function<Status()> refuse_older = [] { return ok(); };
+  std::shared_ptr<region::Interpreter> interpreter;  // nullptr: scripts are refused
+  // The texts that the node's Redis clients may name by their digests.
+  std::shared_ptr<region::KnownScripts> scripts = std::make_shared<region::KnownScripts>();
 };
 
 class Engine {

@@ -15,8 +15,8 @@ std::vector<Command> sorted_commands() {
   std::vector<Command> out;
   for (const std::span<const Command> group :
        {connection_commands(), client_commands(), server_commands(), key_commands(), expiry_commands(),
-        string_commands(), set_commands(), hash_commands(), transaction_commands(), atoll_commands(),
-        acl_commands()})
+        string_commands(), set_commands(), hash_commands(), transaction_commands(), script_commands(),
+        atoll_commands(), acl_commands()})
     out.insert(out.end(), group.begin(), group.end());
   std::sort(out.begin(), out.end(),
             [](const Command& a, const Command& b) { return BytesView(a.name) < b.name; });
@@ -59,8 +59,23 @@ std::string unknown_command(const std::vector<BytesView>& words) {
   return out;
 }
 
+std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words) {
+  const auto end = static_cast<int64_t>(words.size());
+  int64_t first = command.first_key, last = command.last_key < 0 ? end + command.last_key : command.last_key;
+  if ((command.flags & (Command::kCountedKeys | Command::kScript)) != 0) {
+    const size_t count_at = (command.flags & Command::kScript) != 0 ? 2 : 1;
+    first = static_cast<int64_t>(count_at) + 1;
+    last = first - 1 + std::clamp<int64_t>(parse_number(words[count_at]).value_or(0), 0, end);
+  }
+  std::vector<BytesView> keys;
+  for (int64_t i = first; first > 0 && i <= std::min(last, end - 1); i += std::max(1, command.key_step))
+    keys.push_back(words[static_cast<size_t>(i)]);
+  return keys;
+}
+
 std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
                                      uint8_t database) {
+  if ((command.flags & Command::kScript) != 0) return script_fault(command, words);
   if (command.first_key == 0 || command.last_key == command.first_key) return std::nullopt;
   const auto count = static_cast<int>(words.size());
   const int last = command.last_key < 0 ? count + command.last_key : std::min(command.last_key, count - 1);

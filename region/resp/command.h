@@ -62,6 +62,7 @@ struct Command {
     kStores = 512,       // writes its first key, and only reads the others
     kAllKeys = 1024,     // for those only who may touch every key
     kAnybody = 2048,     // before a connection has signed in, too
+    kScript = 4096,      // the second word says how many keys follow
     kRead = kReadOnly | kFast,
     kFastWrite = kWrite | kFast,
   };
@@ -88,9 +89,13 @@ const char* why_not_offered(BytesView name);
 std::string unknown_command(const std::vector<BytesView>& words);
 std::string wrong_arity(const Command& command);
 // Reply to a command of several keys, one of which is too long or the cluster's own: nothing is done for the
-// others either.
+// others either. The same for what script_fault() finds.
 std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
                                      uint8_t database);
+// The keys that a command names, as far as its words reach.
+std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words);
+// Reply to EVAL or one of its kind that no node can run, such as one of several keys.
+std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words);
 // Whether a command, or subcommand, of this arity takes so many words.
 constexpr bool takes(int arity, size_t words) {
   const auto count = static_cast<int>(words);

@@ -16,6 +16,7 @@ std::span<const Command> string_commands();
 std::span<const Command> set_commands();
 std::span<const Command> hash_commands();
 std::span<const Command> transaction_commands();
+std::span<const Command> script_commands();
 std::span<const Command> acl_commands();
 std::span<const Command> atoll_commands();  // what Redis has no words for
 

@@ -20,7 +20,7 @@ std::vector<const char*> flags_of(const Command& command) {
   if (command.flags & Command::kReadOnly) out.push_back("readonly");
   if (command.flags & Command::kFast) out.push_back("fast");
   if (command.flags & Command::kAdmin) out.push_back("admin");
-  if (command.flags & Command::kCountedKeys) out.push_back("movablekeys");
+  if (command.flags & (Command::kCountedKeys | Command::kScript)) out.push_back("movablekeys");
   return out;
 }
 
@@ -83,20 +83,15 @@ void get_keys(Call& call) {
       found == nullptr || found->subcommands.empty() ? nullptr : find_subcommand(*found, words[1]);
   if (found == nullptr || (sub == nullptr && !found->subcommands.empty()))
     return call.reply.error("ERR Invalid command specified");
-  const bool counted = (found->flags & Command::kCountedKeys) != 0;
+  const bool counted = (found->flags & (Command::kCountedKeys | Command::kScript)) != 0;
   if (sub == &kHelp || (found->first_key == 0 && !counted)) return call.reply.error(kNoKeys);
   if (!takes(sub == nullptr ? found->arity : sub->arity, words.size()))
     return call.reply.error("ERR Invalid number of arguments specified for command");
-  const auto end = static_cast<int64_t>(words.size());
-  int64_t first = found->first_key, last = found->last_key < 0 ? end + found->last_key : found->last_key;
-  if (counted) {
-    first = 2;
-    last = first - 1 + std::clamp<int64_t>(parse_number(words[1]).value_or(0), 0, end);
-  }
-  if (first > last || last >= end) return call.reply.error("ERR Invalid arguments specified for command");
-  std::vector<BytesView> keys;
-  for (int64_t i = first; i <= last; i += std::max(1, found->key_step))
-    keys.push_back(words[static_cast<size_t>(i)]);
+  const std::vector<BytesView> keys = keys_of(*found, {words.begin(), words.end()});
+  const bool is_script = (found->flags & Command::kScript) != 0;
+  const auto count = counted ? parse_number(words[is_script ? 2 : 1]) : std::optional(std::ssize(keys));
+  if (count != std::ssize(keys) || (keys.empty() && !is_script))
+    return call.reply.error("ERR Invalid arguments specified for command");
   call.reply.array(keys.size());
   for (const BytesView key : keys) call.reply.bulk(key);
 }

@@ -128,7 +128,8 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
 bool Connection::looks_at_all_keys(const std::vector<BytesView>& words) const {
   if (session_.queued) return equals(words.front(), "exec");
   const Command* command = find_command(words.front());
-  return command != nullptr && command->routine != nullptr && command->first_key == 0;
+  return command != nullptr && command->routine != nullptr && command->first_key == 0 &&
+         (command->flags & Command::kScript) == 0;
 }
 
 // Replies go straight to the output where nothing is before them.
@@ -148,7 +149,7 @@ void Connection::push_done(Slot&& slot) {
 void Connection::note_done(Slot& slot) {
   slot.done = true;
   ahead_bytes_ += slot.reply_bytes;
-  if (session_.executing) session_.executing->note_reply(slot.reply);
+  if (session_.executing) session_.executing->note_reply(slot.of_script ? BytesView() : slot.reply.front());
 }
 
 // The command cannot be carried out, nor queued.
@@ -300,7 +301,8 @@ void Connection::converse(const Command& command, const std::vector<BytesView>& 
   }
   take_asked(number, conversation, asked);
   // What it has not asked yet would be overtaken.
-  if ((command.flags & Command::kOneStep) == 0 || conversation.has_more_to_ask()) barrier_ = &conversation;
+  if ((command.flags & Command::kOneStep) == 0 || conversation.has_more_to_ask() || conversation.asks_again)
+    barrier_ = &conversation;
 }
 
 void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vector<Asked>& asked) {
@@ -341,6 +343,7 @@ void Connection::answer(uint32_t number, uint32_t part, region::Response&& respo
     if (!slot.conversation->done()) return take_asked(number, *slot.conversation, asked);
     if (barrier_ == slot.conversation.get()) barrier_ = nullptr;
     slot.reply = std::move(slot.conversation->output);
+    slot.of_script = slot.conversation->is_scripts_reply;
     slot.conversation.reset();
     slot.reply_bytes = slot.reply.size();
     note_reply(slot.reply_bytes);

@@ -93,8 +93,9 @@ class Connection {
     Instant begun;
     bool done = false;
     bool read = false;
-    Hold held;     // by the request, until it is answered
-    Output reply;  // rendered before its turn
+    bool of_script = false;  // its reply may be any error, and says nothing of the region
+    Hold held;               // by the request, until it is answered
+    Output reply;            // rendered before its turn
     size_t reply_bytes = 0;
   };
 

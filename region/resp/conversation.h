@@ -84,7 +84,9 @@ class Conversation {
   Writer reply;
   // Its requests say themselves in which database they look; otherwise in the connection's.
   bool names_databases = false;
-  region::Who who;  // who gave the command, or the node itself where that asks for them
+  bool asks_again = false;        // despite Command::kOneStep: the commands behind it have to wait
+  bool is_scripts_reply = false;  // whatever it says, the command was carried out
+  region::Who who;                // who gave the command, or the node itself where that asks for them
   Prng& random;
 
   // Answers in the order of the requests.

@@ -153,6 +153,9 @@ std::string info_text(const Node& node, const region::Response& response,
     out.bytes("used_memory_rss", figures.resident_bytes);
     out.bytes("used_memory_peak", figures.resident_peak_bytes);
     out.bytes("total_system_memory", figures.system_bytes);
+    out.bytes("used_memory_lua", node.lua_bytes);
+    out.bytes("used_memory_scripts", node.scripts->bytes());
+    out.line("number_of_cached_scripts", uint64_t{node.scripts->count()});
     out.bytes("maxmemory", 0);
     out.line("maxmemory_policy", "noeviction");
     out.line("lazyfree_pending_objects", uint64_t{0});

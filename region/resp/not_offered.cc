@@ -36,8 +36,8 @@ constexpr NotOffered kNotOffered[] = {
      "streams: one order of entries needs one place that orders them"},
     {"subscribe unsubscribe psubscribe punsubscribe publish pubsub ssubscribe sunsubscribe spublish monitor ",
      "messages are not kept, so no promise about them could hold when a node dies"},
-    {"eval evalsha eval_ro evalsha_ro script fcall fcall_ro function ",
-     "a script over several keys would need their coordinators to agree"},
+    {"fcall fcall_ro function ",
+     "libraries of functions would have to be kept by every node; EVAL runs scripts"},
     {"module debug lolwut ", "of redis-server itself"},
     {"wait ",
      "every acknowledged write is on W replicas; ATOLL.QUORUM asks for more. Other regions are waited for "
@@ -63,6 +63,7 @@ constexpr NotOffered kNotOffered[] = {
     {"config|rewrite config|set ", "settings are in the topology file and on the daemon's command line"},
     {"object|freq object|idletime object|refcount ",
      "nothing is evicted, so no node remembers when or how often a key was read"},
+    {"script|debug ", "a node cannot wait for a debugger; try the script on a redis-server"},
 };
 
 }  // namespace

@@ -18,21 +18,15 @@ bool asks_if_ready(const Command& command, const std::vector<BytesView>& words) 
 
 bool may_touch_keys(const region::Access& access, region::Who who, const Command& command,
                     const std::vector<BytesView>& words) {
-  const auto end = static_cast<int64_t>(words.size());
-  int64_t first = command.first_key;
-  int64_t last = command.last_key < 0 ? end + command.last_key : command.last_key;
-  if ((command.flags & Command::kCountedKeys) != 0) {
-    first = 2;
-    last = 1 + std::clamp<int64_t>(parse_number(words[1]).value_or(0), 0, end);
-  }
-  if (first == 0) return true;
-  const bool writes = (command.flags & Command::kWrite) != 0;
-  const bool only_first = (command.flags & Command::kStores) != 0;
-  for (int64_t i = first; i <= std::min(last, end - 1); i += std::max(1, command.key_step)) {
-    const bool writes_this = writes && (i == first || !only_first);
-    if (!access.may(who, writes_this ? Need::write : Need::read, words[static_cast<size_t>(i)])) return false;
-  }
-  return true;
+  bool writes = (command.flags & Command::kWrite) != 0;
+  const auto may_touch = [&](BytesView key) {
+    const bool may = access.may(who, writes ? Need::write : Need::read, key);
+    writes = writes && (command.flags & Command::kStores) == 0;
+    return may;
+  };
+  // Most commands have one key, and need no list.
+  if (command.first_key == 1 && command.last_key == 1) return may_touch(words[1]);
+  return std::ranges::all_of(keys_of(command, words), may_touch);
 }
 
 }  // namespace

@@ -10,6 +10,7 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
 #include "crdt/base/result.h"
+#include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/resp/room.h"
@@ -69,6 +70,8 @@ struct Node {
   std::shared_ptr<Room> room = std::make_shared<Room>();           // of all connections
   // What stands between MULTI and EXEC, apart: clients that never send EXEC hold up nobody else.
   std::shared_ptr<Room> queued = std::make_shared<Room>(128u << 20);
+  std::shared_ptr<region::KnownScripts> scripts = std::make_shared<region::KnownScripts>();
+  size_t lua_bytes = 0;  // between two scripts
   std::shared_ptr<Statistics> statistics = std::make_shared<Statistics>();
   std::shared_ptr<const region::Access> access = std::make_shared<region::Access>();
   std::function<std::optional<region::Who>(const Session&, BytesView user, BytesView password)> sign_in;

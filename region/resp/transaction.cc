@@ -46,9 +46,8 @@ bool Transaction::next_is_alike() const {
   return begun_ > 0 && !ended() && lower(commands_[begun_].front()) == lower(commands_[begun_ - 1].front());
 }
 
-void Transaction::note_reply(const Output& reply) {
+void Transaction::note_reply(BytesView text) {
   ++answered_;
-  const BytesView text = reply.front();
   if (!text.starts_with('-')) return;
   const BytesView code = text.substr(1, text.find(' ') - 1);
   const bool not_done = std::ranges::find(kNotDone, code) != kNotDone.end();

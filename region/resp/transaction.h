@@ -7,7 +7,6 @@
 #include <vector>
 
 #include "crdt/base/bytes.h"
-#include "region/resp/output.h"
 #include "region/resp/room.h"
 
 namespace atolldb::resp {
@@ -38,8 +37,8 @@ class Transaction {
   // All that have begun have their answers.
   bool is_idle() const { return answered_ == begun_; }
   bool ended() const { return begun_ == commands_.size(); }
-  // The answer to one that has begun.
-  void note_reply(const Output& reply);
+  // How the answer to one that has begun begins.
+  void note_reply(BytesView text);
   // What keeps a command from being carried out, and would keep others: these are not begun. Empty: nothing.
   const std::string& stopped_by() const { return stopped_by_; }
   // And that was the answer to all that have begun.

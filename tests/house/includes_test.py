@@ -12,7 +12,7 @@ STORE = ["storage/store.h", "storage/outbox.h", "storage/delta_stream.h"]
 
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
-DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/http"]
+DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http"]
 
 # Layer -> what it may include besides itself. A name ending in ".h" is one header.
 LAYERS = {
@@ -25,6 +25,7 @@ LAYERS = {
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
     "region/node": CORES + STORE,
     "region/resp": ["crdt/base", "region/request"],
+    "region/script": ["crdt/base", "region/request", "region/resp"],
     "region/http": ["crdt/base", "region/request"],
     "client": FORMS,
     "wan/io": [*CORES, "storage", "region/node"],
@@ -40,18 +41,20 @@ LIBRARIES = [
     (r"spdlog|fmt/", r"(wan|region)/io/.*|tools/.*"),
     (r"zmq", r"(wan|region)/io/.*|client/.*|tools/.*"),
     (r"liburing", r"region/io/socket_batch\.cc"),
-    (r"openssl", r"(wan|region)/io/.*|tools/.*"),
+    (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/script_digest\.cc"),
+    (r"lua", r"region/script/run\.h"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/line_editor\.cc"),
     (r"nlohmann", r"(region/node|region/io|region/resp|region/http|client|tools)/.*"),
     (r"boost", r"region/http/head\.cc"),
-    (r"msgpack", r"crdt/wire\.cc"),
+    (r"msgpack", r"crdt/wire\.cc|region/script/library_msgpack\.cc"),
     (r"prometheus", r"region/http/metrics\.cc"),
     (r"catch2|rapidcheck", r"(?!)"),
 ]
 
 # Protocol logic owns no thread, socket, file, clock or dice.
-PURE_LAYERS = ("crdt/base", "crdt", "region/request", "region/core", "wan/core", "region/node", "region/resp", "region/http")
+PURE_LAYERS = ("crdt/base", "crdt", "region/request", "region/core", "wan/core", "region/node", "region/resp",
+               "region/script", "region/http")
 IMPURE = re.compile(r"^(thread|mutex|shared_mutex|condition_variable|future|semaphore|barrier|latch|chrono|ctime|"
                     r"random|iostream|fstream|filesystem|csignal|time\.h|unistd\.h|fcntl\.h|poll\.h|pthread\.h|"
                     r"sys/.*|netinet/.*|arpa/.*)$")

@@ -37,7 +37,7 @@ struct KeyWaitsRig : CoordinatorRig {
 
   Instant deadline = node.now.monotonic + Duration::seconds(5);
   region::Verdicts verdicts{node, node.work, partition, quorum, epoch};
-  region::KeyWaits waits{node.work, partition, quorum, verdicts, replies};
+  region::KeyWaits waits{node, node.work, partition, quorum, verdicts, replies};
 };
 }  // namespace
 

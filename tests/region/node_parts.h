@@ -53,8 +53,9 @@ struct NodeParts {
                       exchanges,
                       [this](const topology::Revision& next) { node.adopt(next); },
                       [this] { node.leaving = true; }};
-  region::Inbox inbox{node,   node.work, held,     coordinators, moves,  exchanges,
-                      memory, router,    versions, fitness,      upkeep, [] {}};
+  region::ScriptLookups lookups{node, node.work};
+  region::Inbox inbox{node,   node.work, held,    coordinators, moves,   exchanges, memory,
+                      router, versions,  fitness, upkeep,       lookups, [] {}};
 };
 
 }  // namespace atolldb::testing

@@ -1,0 +1,41 @@
+#pragma once
+// Rows that were written or erased, and lie over those of a store until they are committed or dropped.
+
+#include <functional>
+#include <map>
+#include <optional>
+
+#include "crdt/base/bytes.h"
+
+namespace atolldb::crdt {
+
+struct RowChange {
+  std::optional<Bytes> value;  // nothing: erased
+  bool is_new = false;
+};
+using ChangedRows = std::map<Bytes, RowChange, std::less<>>;
+
+// Visits the rows from <= key < to as the changes leave them. `walk_stored` walks the stored rows of that
+// range with the visitor that it is given.
+template <typename Visit, typename WalkStored>
+void walk_changed(const ChangedRows& changes, BytesView from, BytesView to, const Visit& visit,
+                  const WalkStored& walk_stored) {
+  auto at = changes.lower_bound(from);
+  bool going = true;
+  const auto changes_before = [&](BytesView bound) {
+    for (; going && at != changes.end() && at->first < bound; ++at)
+      if (const auto& value = at->second.value) going = visit(at->first, *value);
+  };
+  const auto visit_stored = [&](BytesView key, BytesView stored) {
+    changes_before(key);
+    if (!going) return false;
+    if (at == changes.end() || at->first != key) return going = visit(key, stored);
+    if (const auto& value = at->second.value) going = visit(key, *value);
+    ++at;
+    return going;
+  };
+  walk_stored(std::cref(visit_stored));
+  changes_before(to);
+}
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,73 @@
+#pragma once
+// One key of a replica as it would be after some writes, and the one update that has their effect
+// (docs/data-model.md, Several writes as one update). The replica itself stays as it is.
+//
+// Each write is made and merged as ever, under a provisional dot, in a copy of the replica whose rows lie
+// over the stored ones. The update has seen what any of the writes had seen, and adds what is left of them
+// under one dot.
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "crdt/changed_rows.h"
+#include "crdt/replica.h"
+
+namespace atolldb::crdt {
+
+class Draft final : private Rows {
+ public:
+  // Hears of each row that is read or written. False: walks end early, and the draft is of no use any more.
+  using Meter = std::function<bool(size_t bytes, bool written)>;
+
+  // `replica` outlives the draft and does not change meanwhile. `dot` is the update's, and no higher one of
+  // its actor has been issued. `shares_dots`: every node can overwrite a value and a total that have the same
+  // dot.
+  Draft(const Replica& replica, KeyView key, const Dot& dot, bool shares_dots, Meter meter);
+  Draft(const Draft&) = delete;
+  Draft& operator=(const Draft&) = delete;
+
+  // The replica to read from and to call mutators on, with next_dot().
+  Replica& data() { return *data_; }
+  Dot next_dot() const { return {dot_.actor, dot_.counter + writes_}; }
+  void apply(const Delta& delta);
+  // The same for a write that sets or deletes the whole key. Earlier writes leave no trace.
+  void replace(const Delta& delta);
+  // The latest deadline that has made a difference; 0: none has.
+  uint64_t passed() const { return std::max(passed_, data_->passed()); }
+
+  struct Update {
+    Delta delta;
+    bool sum_in_value = false;  // increments became part of the value that was set before them
+  };
+  // Nothing: the key is as it was.
+  std::optional<Update> update();
+
+ private:
+  bool get(BytesView row_key, Bytes& row) override;
+  void put(BytesView row_key, Bytes&& row, bool is_new) override;
+  void erase(BytesView row_key) override;
+  void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) override;
+
+  void begin();
+  bool is_own(const Dot& dot) const { return dot.actor == dot_.actor && dot.counter >= dot_.counter; }
+  Row stored(const RowName& name) const;
+  std::optional<Baseline> before_own_adds(const RowName& name) const;
+  Part part_for(const Part& seen) const;
+  void give_timer_to_value(Part& string, Part* total) const;
+  bool unite(std::vector<Live>& values, std::vector<Live>& totals, bool may_share) const;
+
+  const Replica& replica_;
+  const Key key_;
+  const Bytes prefix_;
+  const Dot dot_;
+  const bool shares_dots_;
+  const Meter meter_;
+  ChangedRows rows_;
+  std::unique_ptr<Replica> data_;
+  std::map<RowName, Part> seen_;  // what the writes had seen of each row; no values
+  uint64_t writes_ = 0, passed_ = 0;
+};
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,93 @@
+#include "region/core/script_batch.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "region/core/mutate_expiry.h"
+#include "region/core/mutate_value.h"
+#include "region/core/reads.h"
+#include "region/core/replies.h"
+
+namespace atolldb::region {
+
+namespace {
+// A row that is written is encoded, logged and merged again, on every replica.
+constexpr uint64_t kRowReadSteps = 150, kRowWrittenSteps = 1'200;
+constexpr size_t kCopiesOfWritten = 6;
+
+// Whether the update sets or deletes the whole key. EXPIRE deletes it where the deadline has passed.
+bool replaces_key(const Request& request, const crdt::Delta& delta) {
+  switch (request.op) {
+    case Op::set:
+    case Op::del:
+    case Op::getdel:
+    case Op::append:
+    case Op::setrange:
+      return true;
+    case Op::expire:
+    case Op::getex:
+      return std::ranges::all_of(delta.parts, [](const crdt::Part& part) { return part.timers.empty(); });
+    default:
+      return false;
+  }
+}
+}  // namespace
+
+ScriptBatch::ScriptBatch(const crdt::Replica& data, KeyView key, const Dot& dot, crdt::Hlc stamp,
+                         bool shares_dots)
+    : stamp_(stamp), draft_(data, key, dot, shares_dots, [this](size_t bytes, bool written) {
+        return count_row(bytes, written);
+      }) {}
+
+bool ScriptBatch::count_row(size_t bytes, bool written) {
+  return budget_ == nullptr || (budget_->spend(written ? kRowWrittenSteps : kRowReadSteps) &&
+                                budget_->spend_bytes(written ? kCopiesOfWritten * bytes : bytes));
+}
+
+Response ScriptBatch::perform(const Request& request, ScriptBudget& budget) {
+  budget_ = &budget;
+  crdt::Replica& data = draft_.data();
+  if (reads_key(request.op)) return read_value(data, request);
+  // SETRANGE pads a value before any row is written.
+  if (request.op == Op::setrange && !request.value.empty() &&
+      !budget.spend_bytes(static_cast<size_t>(std::clamp<int64_t>(request.amount, 0, crdt::kValueBytesMax))))
+    return {};
+  auto mutation = mutate_value(data, request, draft_.next_dot(), stamp_);
+  if (!mutation) return rejected(mutation.error());
+  if (const auto& delta = mutation->delta; delta && !budget.is_spent()) {
+    if (data.dated() || request.expiry.gives_deadline()) give_deadline(data, request, stamp_, *mutation);
+    wrote_ = true;
+    if (replaces_key(request, *delta))
+      draft_.replace(*delta);
+    else
+      draft_.apply(*delta);
+  }
+  return response_of(request, *mutation);
+}
+
+ScriptBatch::Ran ScriptBatch::run(Interpreter& interpreter, const Request& script, uint64_t seed) {
+  ensure(open_, "a script sees only writes that take effect");
+  wrote_ = false;
+  Interpreter::Ran ran = interpreter.run(script, {this, stamp_.wall_ms(), seed});
+  const bool cut_short = budget_ != nullptr && ran.failed;  // its walks may have ended early
+  budget_ = nullptr;
+  const bool first = std::exchange(first_, false);
+  const bool writes = wrote_ && (!ran.failed || canary(Canary::failed_script_writes));
+  open_ = !cut_short;
+  if (writes) {
+    std::optional<crdt::Draft::Update> made = draft_.update();
+    // Increments must not be taken into the value that another script has set.
+    if (made && made->sum_in_value && !first) {
+      open_ = false;
+      return {std::nullopt, ran.steps};
+    }
+    update_ = made ? std::optional(std::move(made->delta)) : std::nullopt;
+  }
+  const uint64_t steps = ran.steps;
+  Response response = response_to(std::move(ran));
+  response.number = writes ? 1 : 0;
+  return {std::move(response), steps};
+}
+
+}  // namespace atolldb::region

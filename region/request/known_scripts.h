@@ -1,0 +1,56 @@
+#pragma once
+// The texts of the scripts that a node knows, by their digests. Its Redis door and its engine share them, on
+// one thread. They are a cache: nothing is on disk, and the script that has not been used for longest makes
+// room.
+
+#include <list>
+#include <map>
+#include <utility>
+
+#include "crdt/base/bytes.h"
+
+namespace atolldb::region {
+
+class KnownScripts {
+ public:
+  static constexpr size_t kCountMax = 10'000, kBytesMax = 16u << 20;
+
+  // nullptr: it is not known. The text lasts until scripts are added or forgotten.
+  const Bytes* find(BytesView digest) {
+    const auto at = by_digest_.find(digest);
+    if (at == by_digest_.end()) return nullptr;
+    by_use_.splice(by_use_.end(), by_use_, at->second);
+    return &at->second->second;
+  }
+  void add(BytesView digest, BytesView text) {
+    if (find(digest) != nullptr) return;
+    const auto added = by_use_.emplace(by_use_.end(), digest, text);
+    by_digest_.emplace(added->first, added);
+    bytes_ += text.size();
+    while (by_use_.size() > kCountMax || bytes_ > kBytesMax) forget(by_use_.front().first);
+  }
+  void forget(BytesView digest) {
+    const auto at = by_digest_.find(digest);
+    if (at == by_digest_.end()) return;
+    const auto script = at->second;
+    bytes_ -= script->second.size();
+    by_digest_.erase(at);
+    by_use_.erase(script);
+  }
+  void forget_all() {
+    by_digest_.clear();
+    by_use_.clear();
+    bytes_ = 0;
+  }
+  size_t count() const { return by_use_.size(); }
+  size_t bytes() const { return bytes_; }
+
+ private:
+  using Scripts = std::list<std::pair<Bytes, Bytes>>;  // digest and text
+
+  Scripts by_use_;                                    // the latest last
+  std::map<BytesView, Scripts::iterator> by_digest_;  // views of the digests in the list
+  size_t bytes_ = 0;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,88 @@
+#pragma once
+// What a node and the interpreter of its scripts know of each other. The node decides when a script runs, and
+// gives it its key; region/script implements the interpreter.
+
+#include <algorithm>
+#include <cstdint>
+
+#include "crdt/base/time.h"
+#include "region/request/request.h"
+
+namespace atolldb::region {
+
+inline constexpr uint64_t kScriptStepsDefault = 100'000;
+inline constexpr size_t kScriptBytesMax = 64u << 10;  // of a script's text
+inline constexpr const char* kNoInterpreter = "this node runs no scripts";
+
+// What one run of a script may still do. All kinds of work count in steps, so that the same script ends in
+// the same way on every machine. The weights follow what tests/bench/scripts.py measures.
+class ScriptBudget {
+ public:
+  static constexpr Duration kStep = Duration::nanos(3);  // about one instruction of Lua
+  static constexpr size_t kBytesInStep = 8;              // that are allocated, copied or compared
+
+  // A script may pass its arguments on, whatever their size: a plain command could do as much with them.
+  ScriptBudget(uint64_t steps_max, size_t argument_bytes)
+      : steps_max_(steps_max), free_bytes_(kCopiesOfArguments * argument_bytes) {}
+
+  // False: the script has had all its steps, and ends.
+  bool spend(uint64_t steps) {
+    steps_ += std::min(steps, steps_max_ + 1);
+    return !is_spent();
+  }
+  bool spend_bytes(size_t bytes) {
+    const size_t free = std::min(bytes, free_bytes_);
+    free_bytes_ -= free;
+    return spend((bytes - free) / kBytesInStep);
+  }
+  void spend_all() { steps_ = std::max(steps_, steps_max_ + 1); }
+  bool is_spent() const { return steps_ > steps_max_; }
+  uint64_t steps() const { return std::min(steps_, steps_max_); }
+  uint64_t steps_max() const { return steps_max_; }
+  size_t free_bytes() const { return free_bytes_; }
+
+ private:
+  static constexpr size_t kCopiesOfArguments = 16;
+
+  uint64_t steps_max_, steps_ = 0;
+  size_t free_bytes_;
+};
+
+// The one key of a script. Requests are carried out at once, and see what earlier ones have written.
+class ScriptKey {
+ public:
+  virtual ~ScriptKey() = default;
+  // The answer counts for nothing once the budget is spent.
+  virtual Response perform(const Request& request, ScriptBudget& budget) = 0;
+};
+
+class Interpreter {
+ public:
+  struct Context {
+    ScriptKey* key = nullptr;  // nullptr: the script has none
+    uint64_t now_ms = 0;       // stands still
+    uint64_t seed = 0;
+  };
+  struct Ran {
+    Bytes reply;  // in the Redis protocol
+    bool compiled = false;
+    bool failed = false;  // an error has ended it, and what it wrote is to be dropped
+    uint64_t steps = 0;
+  };
+
+  virtual ~Interpreter() = default;
+  // Nothing of a run is left for the next.
+  virtual Ran run(const Request& script, const Context& context) = 0;
+  // The processor time that this thread has used; always zero where there is no clock.
+  virtual Duration time_used() const = 0;
+};
+
+// The answer to the client of a script. Response::found: its text is Lua.
+inline Response response_to(Interpreter::Ran&& ran) {
+  Response response;
+  response.value = std::move(ran.reply);
+  response.found = ran.compiled;
+  return response;
+}
+
+}  // namespace atolldb::region

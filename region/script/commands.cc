@@ -1,0 +1,149 @@
+#include "region/script/commands.h"
+
+#include <algorithm>
+
+#include "crdt/base/ensure.h"
+#include "region/resp/render.h"
+#include "region/resp/subcommands.h"
+
+namespace atolldb::script {
+
+namespace {
+
+using resp::Command;
+
+constexpr uint64_t kCommandSteps = 400, kAnsweredValueSteps = 60;
+constexpr size_t kWordShown = 128;
+
+bool is_one_of(const Command& command, std::initializer_list<BytesView> names) {
+  return std::ranges::find(names, BytesView(command.name)) != names.end();
+}
+
+// Atoll's own commands name updates, and a draft's have no names yet. The commands that store sets are of
+// several keys.
+bool is_for_scripts(const Command& command) {
+  if (is_one_of(command, {"echo", "ping", "select", "time"})) return true;
+  const bool has_keys = command.first_key != 0 || (command.flags & Command::kCountedKeys) != 0;
+  return has_keys && (command.flags & (Command::kStores | Command::kScript)) == 0 &&
+         BytesView(command.group) != "atoll";
+}
+
+// A negative count asks for so many members at random, each as often as it comes.
+size_t repetitions(const Command& command, const std::vector<BytesView>& words) {
+  if (!is_one_of(command, {"srandmember", "hrandfield"}) || words.size() < 3) return 0;
+  return static_cast<size_t>(
+      -std::clamp<int64_t>(resp::parse_number(words[2]).value_or(0), -resp::kRepeatedMax, 0));
+}
+
+// The steps that a command takes by itself, beside those of its requests.
+uint64_t own_steps(const Command& command, const std::vector<BytesView>& words) {
+  return kCommandSteps + kAnsweredValueSteps * repetitions(command, words);
+}
+
+// How often the command may pass over what its requests answer: for each letter of a pattern, or each
+// repetition.
+size_t passes_of(const Command& command, const std::vector<BytesView>& words) {
+  if (!is_one_of(command, {"sscan", "hscan"})) return 1 + repetitions(command, words);
+  size_t letters = 1;
+  for (size_t i = 3; i < words.size(); ++i) letters += words[i].size();
+  return letters;
+}
+
+}  // namespace
+
+Bytes joined(resp::Output&& output) {
+  std::vector<Bytes> buffers = output.take();
+  Bytes out = buffers.empty() ? Bytes() : std::move(buffers.front());
+  for (size_t i = 1; i < buffers.size(); ++i) out += buffers[i];
+  return out;
+}
+
+Commands::Commands() {
+  node_.wall_us = [this] { return now_ms_ * 1000; };
+}
+
+void Commands::begin(const Run& run) {
+  now_ms_ = run.context.now_ms;
+  session_.database = run.script.key.database();
+}
+
+std::optional<std::string> Commands::why_not(const Run& run, const std::vector<BytesView>& words) const {
+  const Command* command = resp::find_command(words.front());
+  if (command == nullptr) {
+    const Bytes name(words.front().substr(0, kWordShown));
+    if (const char* why = resp::why_not_offered(name))
+      return "NOTOFFERED unknown command '" + name + "' called from script (not offered: " + why + ")";
+    return "ERR Unknown Redis command called from script: '" + name + "'";
+  }
+  if (!resp::takes(command->arity, words.size()))
+    return "ERR Wrong number of args calling Redis command from script";
+  if (!is_for_scripts(*command))
+    return std::string("ERR This Redis command is not allowed from script: '") + command->name + "'";
+  if (auto fault = resp::subcommand_fault(*command, words)) return fault;
+  if (run.read_only && (command->flags & Command::kWrite) != 0)
+    return "ERR Write commands are not allowed from read-only scripts.";
+  for (const BytesView key : resp::keys_of(*command, words))
+    if (run.context.key == nullptr || KeyView(key, session_.database) != KeyView(run.script.key))
+      return "ERR Script attempted to access the key '" + Bytes(key.substr(0, kWordShown)) +
+             "', which it has not named: a script may use only the one key that it is given as KEYS[1], in "
+             "the "
+             "database of its connection";
+  return std::nullopt;
+}
+
+Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
+  resp::Output out;
+  if (const auto fault = why_not(run, words)) {
+    run.budget.spend(kCommandSteps);
+    writer(out, run.protocol).error(*fault);
+    return joined(std::move(out));
+  }
+  const Command& command = *resp::find_command(words.front());
+  if (!run.budget.spend(own_steps(command, words))) return {};
+  if (command.run != nullptr)
+    run_handler(run, command, words, out);
+  else
+    run_routine(run, command, words, out);
+  return run.budget.spend_bytes(out.size()) ? joined(std::move(out)) : Bytes();
+}
+
+void Commands::run_handler(Run& run, const Command& command, const std::vector<BytesView>& words,
+                           resp::Output& out) {
+  resp::Call call{resp::Words<BytesView>(words), session_, node_, run.random, writer(out, run.protocol)};
+  command.run(call);
+  if (!call.request) return;
+  region::Response response = perform(run, *call.request, 0);
+  if (response.outcome == region::Outcome::done)
+    call.render(call.reply, std::move(response), call.option);
+  else
+    resp::render_failure(call.reply, response);
+}
+
+void Commands::run_routine(Run& run, const Command& command, const std::vector<BytesView>& words,
+                           resp::Output& out) {
+  resp::Conversation conversation({words.begin(), words.end()}, run.protocol, run.random, *node_.statistics,
+                                  resp::Hold(*node_.room));
+  const size_t passes = passes_of(command, words);
+  conversation.run(command.routine(conversation, node_));
+  while (!conversation.done())
+    for (resp::Conversation::Asked& asked : conversation.take_asked())
+      conversation.answer(asked.number, perform(run, asked.request, passes));
+  out = std::move(conversation.output);
+}
+
+region::Response Commands::perform(Run& run, region::Request& request, size_t passes) const {
+  request.key.move_to(session_.database);
+  ensure(run.context.key != nullptr && KeyView(request.key) == KeyView(run.script.key) &&
+             (!run.read_only || region::reads_key(request.op)),
+         "a script's command asks only for what its words have named");
+  region::Response response;
+  if (run.budget.spend(kCommandSteps)) response = run.context.key->perform(request, run.budget);
+  run.budget.spend(kAnsweredValueSteps * response.values.size());
+  for (const Bytes& value : response.values) run.budget.spend_bytes(passes * value.size());
+  if (!run.budget.is_spent()) return response;
+  response = {};
+  response.outcome = region::Outcome::rejected;  // the command ends with it
+  return response;
+}
+
+}  // namespace atolldb::script

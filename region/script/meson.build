@@ -1,0 +1,17 @@
+script_lib = static_library('script',
+  'commands.cc',
+  'heap.cc',
+  'interpreter.cc',
+  'libraries.cc',
+  'library_bit.cc',
+  'library_json.cc',
+  'library_msgpack.cc',
+  'library_patterns.cc',
+  'library_redis.cc',
+  'pattern.cc',
+  'replies.cc',
+  'sandbox.cc',
+  include_directories: root_inc,
+  override_options: batch_options,
+  dependencies: [resp_dep, lua_dep, msgpack_dep])
+script_dep = declare_dependency(link_with: script_lib, include_directories: root_inc, dependencies: [resp_dep])

@@ -1,0 +1,56 @@
+#pragma once
+// One run of a script, as the functions that Lua calls see it. Lua is built as C++ here: its errors are
+// exceptions, so these functions may hold objects with destructors.
+
+#include <lua.hpp>
+
+#include "crdt/base/prng.h"
+#include "region/request/request_script.h"
+#include "region/resp/writer.h"
+
+namespace atolldb::script {
+
+class Commands;
+
+struct Run {
+  const region::Request& script;
+  const region::Interpreter::Context& context;
+  Commands& commands;
+  region::ScriptBudget budget;
+  Prng random;
+  bool read_only = false;
+  resp::Protocol protocol = resp::Protocol::resp2;  // of the replies to redis.call()
+  int error_line = 0;
+};
+
+// Requires: a script runs in this state.
+Run& run_of(lua_State* lua);
+
+// Both end the script where its budget is spent. No pcall() catches that.
+void spend(lua_State* lua, uint64_t steps);
+void spend_bytes(lua_State* lua, size_t bytes);
+// The same for a script that has used much more time than its steps say.
+void check_time(lua_State* lua);
+
+// Raises an error that begins with the line of the script.
+[[noreturn]] void fail(lua_State* lua, BytesView why);
+
+inline void push(lua_State* lua, BytesView text) { lua_pushlstring(lua, text.data(), text.size()); }
+// The views last for the whole run, since nothing is collected. Requires: the value is a string or a number.
+inline BytesView text_at(lua_State* lua, int index) {
+  size_t size = 0;
+  const char* text = lua_tolstring(lua, index, &size);
+  return {text, size};
+}
+inline BytesView text_argument(lua_State* lua, int index) {
+  size_t size = 0;
+  const char* text = luaL_checklstring(lua, index, &size);
+  return {text, size};
+}
+
+inline constexpr uint64_t kCallSteps = 12;  // of a function of the libraries
+inline constexpr uint64_t kValueSteps =
+    12;  // of a value that such a function takes from a table or puts there
+inline constexpr uint64_t kNumberSteps = 100;  // of a number that is written as text, or read from it
+
+}  // namespace atolldb::script
