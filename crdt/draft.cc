@@ -52,24 +52,22 @@ bool Draft::get(BytesView row_key, Bytes& row) {
     row = *value;
     found = true;
   }
-  meter_(found ? row.size() : 0, false);
+  meter_(found ? BytesView(row) : BytesView(), false);
   return found;
 }
 
 void Draft::put(BytesView row_key, Bytes&& row, bool) {
-  meter_(row.size(), true);
+  meter_(row, true);
   rows_[Bytes(row_key)].value = std::move(row);
 }
 
 void Draft::erase(BytesView row_key) {
-  meter_(0, true);
+  meter_({}, true);
   rows_[Bytes(row_key)].value.reset();
 }
 
 void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) {
-  const auto metered = [&](BytesView key, BytesView row) {
-    return meter_(row.size(), false) && visit(key, row);
-  };
+  const auto metered = [&](BytesView key, BytesView row) { return meter_(row, false) && visit(key, row); };
   walk_changed(rows_, from, to, metered, [&](const auto& stored) { replica_.rows_.walk(from, to, stored); });
 }
 

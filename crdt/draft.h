@@ -18,8 +18,9 @@ namespace atolldb::crdt {
 
 class Draft final : private Rows {
  public:
-  // Hears of each row that is read or written. False: walks end early, and the draft is of no use any more.
-  using Meter = std::function<bool(size_t bytes, bool written)>;
+  // Hears of each row that is read or written, which is empty where there is none. False: walks end early,
+  // and the draft is of no use any more.
+  using Meter = std::function<bool(BytesView row, bool written)>;
 
   // `replica` outlives the draft and does not change meanwhile. `dot` is the update's, and no higher one of
   // its actor has been issued. `shares_dots`: every node can overwrite a value and a total that have the same

@@ -34,7 +34,6 @@ void Coordinator::run_scripts(const Key& key) {
     ScriptBatch batch(partition_.data(), key, dot, stamp, node_.all_are_recent());
     std::vector<Ran> ran = take_scripts(key, batch);
     partition_.data().note_passed(batch.passed());
-    const Duration before = node_.host.interpreter->time_used();
     if (node_.held.damaged.contains(partition_.id))
       for (const Ran& one : ran) replies_.reject(one.waiter.to, Errc::unavailable, kBeingRepaired);
     else if (std::optional<crdt::Delta>& update = batch.update())
@@ -42,7 +41,7 @@ void Coordinator::run_scripts(const Key& key) {
     else
       for (auto& [waiter, response] : ran)
         answer_read(waiter.request, waiter.to, waiter.deadline, std::move(response));
-    work_.scripts.spend(node_.host.interpreter->time_used() - before);
+    work_.scripts.spend_until(node_.host.interpreter->time_used());
   }
   key_waits_.end_turn(key);
   run_waiting();
@@ -56,7 +55,6 @@ std::vector<Coordinator::Ran> Coordinator::take_scripts(const Key& key, ScriptBa
     return crdt::Hlc{seen.stamp}.wall_ms() > partition_.data().time();
   };
   std::vector<Ran> out;
-  Duration before = interpreter.time_used();
   while (const KeyWaits::Waiter* next = key_waits_.next_script(key)) {
     if (work_.out.refused_forwards().overtakes(next->to)) {
       replies_.reject(key_waits_.take_script(key).to, Errc::unavailable, kWouldOvertake);
@@ -64,8 +62,7 @@ std::vector<Coordinator::Ran> Coordinator::take_scripts(const Key& key, ScriptBa
     }
     if (!out.empty() && std::ranges::any_of(next->request.seen, is_ahead)) break;
     auto [response, steps] = batch.run(interpreter, next->request, work_.prng.next());
-    const Duration after = interpreter.time_used();
-    work_.scripts.spend(after - std::exchange(before, after), steps);
+    work_.scripts.spend_until(interpreter.time_used(), steps);
     if (!response) break;
     if (response->number == 0 && !next->request.seen.empty()) {
       response->behind = session_waits_.behind(next->request);

@@ -13,8 +13,9 @@ namespace atolldb::region {
 
 namespace {
 // A row that is written is encoded, logged and merged again, on every replica.
-constexpr uint64_t kRowReadSteps = 150, kRowWrittenSteps = 1'200;
-constexpr size_t kCopiesOfWritten = 6;
+constexpr uint64_t kRowReadSteps = 60, kRowWrittenSteps = 400;
+constexpr size_t kCopiesOfWritten = 6, kReadFaster = 4;
+constexpr size_t kRequestsPassingLeftovers = 6;
 
 // Whether the update sets or deletes the whole key. EXPIRE deletes it where the deadline has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
@@ -36,17 +37,30 @@ bool replaces_key(const Request& request, const crdt::Delta& delta) {
 
 ScriptBatch::ScriptBatch(const crdt::Replica& data, KeyView key, const Dot& dot, crdt::Hlc stamp,
                          bool shares_dots)
-    : stamp_(stamp), draft_(data, key, dot, shares_dots, [this](size_t bytes, bool written) {
-        return count_row(bytes, written);
-      }) {}
+    : stamp_(stamp), draft_(data, key, dot, shares_dots, [this](BytesView row, bool written) {
+        return count_row(row, written);
+      }) {
+  absent_ = data.dated() && draft_.data().type(key) == crdt::Type::none;
+}
 
-bool ScriptBatch::count_row(size_t bytes, bool written) {
-  return budget_ == nullptr || (budget_->spend(written ? kRowWrittenSteps : kRowReadSteps) &&
-                                budget_->spend_bytes(written ? kCopiesOfWritten * bytes : bytes));
+// Rows of what was removed, or has expired, stay for as long as a region is away. A script's first requests
+// pass them as plain commands would, so that a limiter does not stop working then.
+bool ScriptBatch::count_row(BytesView row, bool written) {
+  if (budget_ == nullptr) return true;
+  const uint64_t steps = written ? kRowWrittenSteps : kRowReadSteps;
+  const bool is_dead = row.empty() || !crdt::holds_live(row);
+  const bool is_left_over = written ? absent_ && is_dead : absent_ || (is_dead && !row.empty());
+  if (is_left_over && requests_ <= kRequestsPassingLeftovers) {
+    budget_->forgive(steps + row.size() / ScriptBudget::kBytesInStep);
+    return true;
+  }
+  return budget_->spend(steps) &&
+         budget_->spend_bytes(written ? kCopiesOfWritten * row.size() : row.size() / kReadFaster);
 }
 
 Response ScriptBatch::perform(const Request& request, ScriptBudget& budget) {
   budget_ = &budget;
+  ++requests_;
   crdt::Replica& data = draft_.data();
   if (reads_key(request.op)) return read_value(data, request);
   // SETRANGE pads a value before any row is written.
@@ -69,6 +83,7 @@ Response ScriptBatch::perform(const Request& request, ScriptBudget& budget) {
 ScriptBatch::Ran ScriptBatch::run(Interpreter& interpreter, const Request& script, uint64_t seed) {
   ensure(open_, "a script sees only writes that take effect");
   wrote_ = false;
+  requests_ = 0;
   Interpreter::Ran ran = interpreter.run(script, {this, stamp_.wall_ms(), seed});
   const bool cut_short = budget_ != nullptr && ran.failed;  // its walks may have ended early
   budget_ = nullptr;

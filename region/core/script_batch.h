@@ -30,14 +30,16 @@ class ScriptBatch final : private ScriptKey {
 
  private:
   Response perform(const Request& request, ScriptBudget& budget) override;
-  bool count_row(size_t bytes, bool written);
+  bool count_row(BytesView row, bool written);
 
   const crdt::Hlc stamp_;
   ScriptBudget* budget_ = nullptr;  // while a request is performed
   crdt::Draft draft_;
   std::optional<crdt::Delta> update_;
   bool open_ = true, first_ = true;
-  bool wrote_ = false;  // the script that runs
+  size_t requests_ = 0;  // of the script that runs
+  bool absent_ = false;  // the key, when the batch began, of a partition with deadlines
+  bool wrote_ = false;   // the script that runs
 };
 
 }  // namespace atolldb::region

@@ -15,15 +15,16 @@ void ScriptRunner::add_alone(const ReplyTo& to, Request&& script) {
 }
 
 bool ScriptRunner::run() {
-  bool any = false;
-  while (const auto turn = work_.scripts.take(node_.now.monotonic)) {
-    any = true;
+  const Instant now = node_.now.monotonic;
+  if (work_.scripts.due(now) > now) return false;
+  work_.scripts.begin_loop_turn(node_.host.interpreter->time_used());
+  while (const auto turn = work_.scripts.take(now)) {
     if (!turn->partition)
       run_alone();
     else if (Coordinator* coordinator = coordinator_(*turn->partition))
       coordinator->run_scripts(turn->key);
   }
-  return any;
+  return true;
 }
 
 Job ScriptRunner::take_alone() {
@@ -41,9 +42,8 @@ void ScriptRunner::run_alone() {
   const Job job = take_alone();
   if (!alone_.empty()) work_.scripts.add({});
   Interpreter& interpreter = *node_.host.interpreter;
-  const Duration before = interpreter.time_used();
   Interpreter::Ran ran = interpreter.run(job.request, {nullptr, node_.now.wall_ms, work_.prng.next()});
-  work_.scripts.spend(interpreter.time_used() - before, ran.steps);
+  work_.scripts.spend_until(interpreter.time_used(), ran.steps);
   Response response = response_to(std::move(ran));
   response.node = node_.self;
   work_.out.reply(job.to, std::move(response));

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <deque>
 #include <optional>
+#include <utility>
 
 #include "crdt/base/ids.h"
 #include "crdt/base/time.h"
@@ -22,6 +23,9 @@ class ScriptTurns {
   static constexpr int64_t kShare = 4;
   // Time that scripts have not used is kept for this long, so that short ones can run together.
   static constexpr Duration kKeptFor = Duration::millis(2);
+  // No further script begins in a turn of the loop behind so much, so that others wait for one long script at
+  // most.
+  static constexpr Duration kAtOnce = Duration::micros(200);
   // Scripts leave room for other requests, which wait under the same bounds.
   static constexpr size_t kWaitingMax = 16'384, kWaitingBytesMax = 40u << 20;
 
@@ -32,6 +36,11 @@ class ScriptTurns {
 
   void add(Turn&& turn) { turns_.push_back(std::move(turn)); }
   Instant due(Instant now) const { return turns_.empty() ? Instant::never() : std::max(free_at_, now); }
+  // `used`: the processor time of the loop so far.
+  void begin_loop_turn(Duration used) {
+    used_ = used;
+    spent_at_once_ = {};
+  }
   // Nothing: no script waits, or it is too early.
   std::optional<Turn> take(Instant now) {
     if (turns_.empty() || !has_time(now)) return std::nullopt;
@@ -40,11 +49,15 @@ class ScriptTurns {
     turns_.pop_front();
     return turn;
   }
-  bool has_time(Instant now) const { return free_at_ <= now; }
-  void spend(Duration time) { free_at_ = free_at_ + time * kShare; }
-  // Steps count where they stand for more than was measured: other replicas have to write the rows, too.
-  void spend(Duration measured, uint64_t steps) {
-    spend(std::max(measured, ScriptBudget::kStep * static_cast<int64_t>(steps)));
+  bool has_time(Instant now) const { return free_at_ <= now && spent_at_once_ < kAtOnce; }
+  void spend(Duration time) {
+    free_at_ = free_at_ + time * kShare;
+    spent_at_once_ = spent_at_once_ + time;
+  }
+  // Spends the processor time since the last call, or since begin_loop_turn(). Steps count where they stand
+  // for more: other replicas have to write the rows, too.
+  void spend_until(Duration used, uint64_t steps = 0) {
+    spend(std::max(used - std::exchange(used_, used), ScriptBudget::kStep * static_cast<int64_t>(steps)));
   }
 
   // -- the scripts that wait, for their turn or for their key
@@ -63,6 +76,7 @@ class ScriptTurns {
  private:
   std::deque<Turn> turns_;
   Instant free_at_{INT64_MIN / 2};
+  Duration used_, spent_at_once_;
   size_t waiting_ = 0, waiting_bytes_ = 0;
 };
 

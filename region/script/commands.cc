@@ -12,7 +12,7 @@ namespace {
 
 using resp::Command;
 
-constexpr uint64_t kCommandSteps = 400, kAnsweredValueSteps = 60;
+constexpr uint64_t kCommandSteps = 120, kRefusedSteps = 500, kAnsweredValueSteps = 20;
 constexpr size_t kWordShown = 128;
 
 bool is_one_of(const Command& command, std::initializer_list<BytesView> names) {
@@ -94,7 +94,7 @@ std::optional<std::string> Commands::why_not(const Run& run, const std::vector<B
 Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
   resp::Output out;
   if (const auto fault = why_not(run, words)) {
-    run.budget.spend(kCommandSteps);
+    run.budget.spend(kRefusedSteps);
     writer(out, run.protocol).error(*fault);
     return joined(std::move(out));
   }

@@ -17,6 +17,7 @@ constexpr const char* kReadOnly =
     "read-only";  // in the registry: what stands for the metatables of such tables
 constexpr const char* kNoWrites = "Attempt to modify a readonly table";
 constexpr uint64_t kErrorSteps = 2'000;  // an exception unwinds the stack
+constexpr int kProtectedCallsMax = 32;   // the end of a script has to pass through each
 constexpr uint64_t kMoveSteps = 4, kCompareSteps = 20;
 
 uint64_t as_steps(double steps) { return steps > 0 ? static_cast<uint64_t>(std::min(steps, 1e15)) : 0; }
@@ -47,7 +48,7 @@ uint64_t of_arguments(lua_State* lua) {
 uint64_t of_format(lua_State* lua) {
   uint64_t steps = of_arguments(lua);
   for (int i = lua_gettop(lua); i > 1; --i)
-    if (const double number = std::fabs(lua_tonumber(lua, i)); number > 1e18) steps += 10 * kNumberSteps;
+    if (const double number = std::fabs(lua_tonumber(lua, i)); number > 1e18) steps += 40 * kNumberSteps;
   return steps;
 }
 
@@ -125,7 +126,11 @@ int sort_priced(lua_State* lua) {
 // Calls the function at the bottom of the stack, above `kept` values. Leaves whether it ended well, and its
 // results or its error.
 bool call_protected(lua_State* lua, int kept) {
+  int& nested = run_of(lua).protected_calls;
+  if (nested == kProtectedCallsMax) fail(lua, "too many nested calls of pcall");
+  ++nested;
   const bool ended_well = lua_pcall(lua, lua_gettop(lua) - kept - 1, LUA_MULTRET, 0) == 0;
+  --nested;
   spend(lua, ended_well ? kCallSteps : kErrorSteps);
   luaL_checkstack(lua, 3, "too many results");
   lua_pushboolean(lua, ended_well ? 1 : 0);

@@ -7,7 +7,7 @@ namespace atolldb::script {
 namespace {
 
 constexpr int kDepthMax = 200;
-constexpr uint64_t kItemSteps = 3;
+constexpr uint64_t kItemSteps = 4;
 
 // Whether the letter is of the class that follows a '%'. Capitals stand for the complement.
 bool is_of_class(unsigned char letter, unsigned char name) {
@@ -104,7 +104,7 @@ size_t Pattern::pass_balanced(size_t at, size_t& item) const {
   item += 4;
   if (!subject_.substr(at).starts_with(opens)) return kFailed;
   for (size_t open = 1; ++at < subject_.size();) {
-    spend(lua_, 1);
+    spend(lua_, 2);
     if (subject_[at] == closes)
       --open;
     else if (subject_[at] == opens)

@@ -21,6 +21,7 @@ struct Run {
   bool read_only = false;
   resp::Protocol protocol = resp::Protocol::resp2;  // of the replies to redis.call()
   int error_line = 0;
+  int protected_calls = 0;  // that are under way
 };
 
 // Requires: a script runs in this state.

@@ -15,7 +15,7 @@ constexpr int kInstructionsMax = 200, kInstructionsMin = 4;
 constexpr size_t kBytesBetweenLooks = 200'000;
 constexpr size_t kHeapCopiesOfArguments = 4;
 constexpr size_t kCompiledAtOnce = 256;
-constexpr uint64_t kCompiledByteSteps = 3;
+constexpr uint64_t kCompiledByteSteps = 4;
 
 [[noreturn]] void stop(lua_State* lua) {
   lua_settop(lua, std::max(lua_gettop(lua) - 1, 0));  // the stack may be full
@@ -100,22 +100,25 @@ lua_State* Sandbox::begin(Run& run, size_t argument_bytes) {
   heap_.begin(run, steps * ScriptBudget::kBytesInStep + kHeapCopiesOfArguments * argument_bytes);
   instructions_ = kInstructionsMax;
   lua_sethook(lua_, count_instructions, LUA_MASKCOUNT, instructions_);
-  const uint64_t free_steps = run.budget.free_bytes() / ScriptBudget::kBytesInStep;
-  time_max_ = ScriptBudget::kStep * static_cast<int64_t>(steps + free_steps) * kSlowerMax;
-  used_max_.reset();
-  if (clocks_.elapsed != nullptr) look_at_ = clocks_.elapsed() + Duration{time_max_.ns * 3 / 4};
+  if (clocks_.elapsed != nullptr) began_ = clocks_.elapsed();
+  used_before_.reset();
   return lua_;
 }
 
 // The thread may have been interrupted, which is not the script's fault. So the last quarter of its time is
 // measured anew, by the processor time that it uses.
 bool Sandbox::is_in_time() {
-  if (clocks_.elapsed == nullptr || clocks_.elapsed() < look_at_) return true;
-  const Duration used = clocks_.used();
-  if (!used_max_) used_max_ = used + Duration{time_max_.ns / 4};
-  look_at_ = clocks_.elapsed() + (*used_max_ - used);
-  if (used < *used_max_) return true;
-  run().budget.spend_all();
+  if (clocks_.elapsed == nullptr) return true;
+  region::ScriptBudget& budget = run().budget;
+  const auto time_of = [](uint64_t steps) {
+    return region::ScriptBudget::kStep * kSlowerMax * static_cast<int64_t>(steps);
+  };
+  const Duration last_quarter = time_of(budget.steps_max() / 4), forgiven = time_of(budget.forgiven());
+  if (!used_before_ && clocks_.elapsed() - began_ - forgiven < last_quarter * 3) return true;
+  const Duration used = clocks_.used() - forgiven;
+  if (!used_before_) used_before_ = used;
+  if (used - *used_before_ < last_quarter) return true;
+  budget.spend_all();
   return false;
 }
 

@@ -38,8 +38,8 @@ class Sandbox {
   Heap heap_;
   lua_State* lua_ = nullptr;  // never closed: it owns nothing but its heap
   int instructions_ = 0;      // between two looks at the budget
-  Duration time_max_, look_at_;
-  std::optional<Duration> used_max_;  // once the run has taken long
+  Duration began_;
+  std::optional<Duration> used_before_;  // the last quarter of the run's time
 };
 
 // Compiles Lua text, and pushes its function. False: it pushes the error instead.

@@ -24,7 +24,7 @@ DOCUMENT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", 
 OFFERED = ("same", "across regions", "in part")
 # What the subcommands that are offered need to be answered.
 ARGUMENTS = {"SETNAME": ["me"], "SETINFO": ["LIB-NAME", "me"], "NO-EVICT": ["off"], "NO-TOUCH": ["off"],
-             "GET": ["port"], "ENCODING": ["key"], "GETKEYS": ["GET", "key"]}
+             "GET": ["port"], "ENCODING": ["key"], "GETKEYS": ["GET", "key"], "LOAD": ["return"], "EXISTS": ["0"]}
 
 
 def cli(*args):
@@ -119,12 +119,13 @@ class RedisTableTest(ClusterTest):
     def test_subcommands_that_the_notes_name_are_there_and_no_others(self):
         cli("-p", self.port, "SET", "key", "value")
         listed, refused = [line.upper() for line in cli("-s", self.socket, "COMMAND", "LIST")], set()
-        for container in ("ACL", "CLIENT", "CONFIG", "OBJECT", "COMMAND"):
+        for container in ("ACL", "CLIENT", "CONFIG", "OBJECT", "COMMAND", "SCRIPT"):
             named = set(re.search(r"`([A-Z -]+)`", table()[container][1]).group(1).split())
             known = {line.split("|")[1] for line in listed if line.startswith(container + "|")} - {"HELP"}
             for subcommand in named | known:
                 answer = self.ask(container, subcommand, *ARGUMENTS.get(subcommand, []))
-                self.assertEqual(answer.startswith("-"), subcommand not in named, container + " " + subcommand + answer)
+                failed = answer.startswith("-") and not answer.startswith("-NOTBUSY")  # what SCRIPT KILL always finds
+                self.assertEqual(failed, subcommand not in named, container + " " + subcommand + answer)
                 if subcommand not in named:
                     refused.add((container, subcommand))
                     why = refused_subcommands().get((container, subcommand))

@@ -15,6 +15,7 @@ region_tests = {
   'regions that are gone in one thread': ['silent_regions'],
   'increments without a name, and order, in one thread': ['increments', 'order', 'order_faults', 'order_room', 'request_ids'],
   'clears in steps in one thread': ['clears'],
+  'scripts in one thread': ['scripts'],
 }
 region_test_files = []
 foreach name, files : region_tests

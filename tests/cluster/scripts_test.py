@@ -1,0 +1,124 @@
+#!/usr/bin/env python3
+"""Scripts on real nodes: their replies beside a redis-server's, their texts among the nodes of a region, and their
+effects between regions."""
+
+import hashlib
+
+from cluster import Cluster, ClusterTest, main, wait_until
+from resp_client import Client, Error
+from resp_test import Redis
+
+ALIKE = [
+    "return {1, 2.9, -2.9, 'a', true, false, {ok = 'fine'}, {err = 'MINE no'}, {}, {{7}}, nil, 'behind'}",
+    "return {KEYS[1], #KEYS, ARGV[1], ARGV[2], #ARGV}",
+    "return {map = {a = 1}}",
+    "return {set = {a = true}}",
+    "redis.setresp(3) return {true, false}",
+    "return redis.error_reply('word')",
+    "return redis.status_reply('all well')",
+    "return redis.call('set', KEYS[1], 1800000000000000 + 1) and redis.call('get', KEYS[1])",
+    "redis.call('set', KEYS[1], 0.1) return redis.call('get', KEYS[1])",
+    "return {redis.call('get', KEYS[1]), redis.call('type', KEYS[1]).ok, redis.call('mget', KEYS[1], KEYS[1])}",
+    "redis.call('set', KEYS[1], 0, 'ex', 60, 'nx') return {redis.call('incrby', KEYS[1], 2), redis.call('ttl', KEYS[1])}",
+    "redis.call('incr', KEYS[1]) redis.call('expire', KEYS[1], 60) redis.call('append', KEYS[1], 'x') "
+    "return {redis.call('get', KEYS[1]), redis.call('ttl', KEYS[1])}",
+    "redis.call('hset', KEYS[1], 'a', 1) redis.call('hincrby', KEYS[1], 'a', 2) redis.setresp(3) "
+    "return redis.call('hgetall', KEYS[1])",
+    "redis.call('sadd', KEYS[1], 'a', 'b') redis.call('srem', KEYS[1], 'a') redis.setresp(3) "
+    "return {redis.call('smembers', KEYS[1]), redis.call('spop', KEYS[1]), redis.call('exists', KEYS[1])}",
+    "redis.call('sadd', KEYS[1], 'a') return {redis.pcall('get', KEYS[1]), pcall(redis.call, 'incr', KEYS[1])}",
+    "return redis.call('hincrby', KEYS[1], 'a', 'b')",
+    "\nerror('mine')",
+    "return nothing",
+    "return 1 +",
+    "return cjson.encode({{}, {1, 2}, {a = cjson.null}, 1 / 3, 1e100, 'a/\\0\\127', {[3] = 1}})",
+    "return cmsgpack.pack({1, -200, 0.5, 0.1, 2^40, {a = 'b'}, {}}, nil, ('x'):rep(40))",
+    "return {cmsgpack.unpack_limit(cmsgpack.pack(1, {2, {3}}, 4), 2)}",
+    "return {bit.tohex(-1, -4), bit.rol(0x80000001, 33), bit.arshift(-8, 1), bit.rshift(-8, 1), bit.bswap(1), "
+    "bit.bnot(2^32 + 5), bit.bxor(1, 2, 7)}",
+    "return redis.sha1hex(ARGV[1])",
+]
+TICKET = "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n"
+
+
+def digest(text):
+    return hashlib.sha1(text.encode()).hexdigest()
+
+
+class ScriptsTest(ClusterTest):
+    @classmethod
+    def setUpClass(cls):
+        cls.cluster = cls.enterClassContext(Cluster(regions="eu,us", nodes=3))
+        with Client(cls.cluster.base_port + 1) as client:
+            wait_until("the nodes take deadlines", lambda: client.call("SET", "ready", 1, "EX", 1) == "OK")
+
+    def client(self, node):
+        return self.enterContext(Client(self.cluster.port(node)))
+
+    def assert_error(self, reply, pattern):
+        self.assertIsInstance(reply, Error)
+        self.assertRegex(reply.args[0], pattern)
+
+    def test_replies_and_effects_are_those_of_redis(self):
+        with Redis() as redis, Client(redis.port) as reference:
+            node = self.client("eu-1")
+            for protocol in (2, 3):
+                for number, script in enumerate(ALIKE):
+                    key = "alike:{}:{}".format(protocol, number)
+                    replies = [[client.call("HELLO", protocol) and client.call("EVAL", script, 1, key, "", b"\xff"),
+                                client.call("TYPE", key), client.call("TTL", key) > 0] for client in (node, reference)]
+                    self.assertEqual(*replies, script)
+            for words in (["EVAL", "return 1", -1], ["EVAL", "return 1", 2, "a"], ["EVAL", "return 1", "x"],
+                          ["SCRIPT", "KILL"], ["SCRIPT", "FLUSH", "NOW"], ["SCRIPT", "LOAD", "return +"],
+                          ["EVALSHA", "0" * 40, 0], ["COMMAND", "GETKEYS", "EVAL", "return 1", 1, "a", "b"]):
+                self.assertEqual(node.call(*words), reference.call(*words), words)
+
+    def test_a_text_is_known_at_every_node_of_its_region_until_it_is_flushed(self):
+        first, second, third, far = map(self.client, ("eu-1", "eu-2", "eu-3", "us-1"))
+        name = first.call("SCRIPT", "LOAD", TICKET)
+        second.raw(second.encode("EVALSHA", name.upper(), 1, "text") + second.encode("GET", "text"))
+        self.assertEqual([second.read(), second.read()], [1, b"1"])
+        self.assertEqual(third.call("SCRIPT", "EXISTS", name, "0" * 40, "short"), [1, 0, 0])
+        self.assert_error(far.call("EVALSHA", name, 1, "text"), "^NOSCRIPT")
+        self.assertEqual(third.call("SCRIPT", "FLUSH"), "OK")
+        self.assert_error(first.call("EVALSHA", name, 1, "text"), "^NOSCRIPT")
+        first.raw(first.encode("EVAL", TICKET, 1, "text") + first.encode("EVALSHA", name, 1, "text"))
+        self.assertEqual([first.read(), first.read()], [2, 3])
+        self.assert_error(first.call("EVAL", "no Lua", 0), "^ERR Error compiling")
+        self.assertEqual(first.call("SCRIPT", "EXISTS", digest("no Lua")), [0])
+
+    def test_what_no_node_can_run_is_told_why_and_aborts_a_transaction(self):
+        node = self.client("eu-1")
+        self.assert_error(node.call("EVAL", "-" * 70_000, 0), "^TOOLARGE found a script of 70000 bytes")
+        self.assert_error(node.call("EVAL", "return 1", 0, *["x" * (11 << 20)] * 2), "^TOOLARGE found 2 arguments")
+        self.assert_error(node.call("EVAL", TICKET, 1, "k" * 481), "^TOOLARGE the key has 481 bytes")
+        self.assert_error(node.call("EVAL_RO", "return 1", 1, "atoll:topology:1"), "^NOPERM")
+        node.call("MULTI")
+        node.call("SET", "aborted", 1)
+        self.assert_error(node.call("EVAL", "return 1", 2, "a", "b"), "^NOTOFFERED .* 2 keys.* one hash")
+        self.assert_error(node.call("EXEC"), "^EXECABORT")
+        self.assertIsNone(node.call("GET", "aborted"))
+
+    def test_a_scripts_own_error_stops_no_transaction_whatever_it_says(self):
+        node = self.client("eu-2")
+        node.call("SELECT", 3)
+        node.call("MULTI")
+        node.call("EVAL", "redis.call('incr', KEYS[1]) return redis.error_reply('BUSY mine')", 1, "own")
+        node.call("INCR", "own")
+        self.assertEqual(node.call("EXEC"), [Error("BUSY mine"), 2])
+        self.assertIsNone(self.client("eu-2").call("GET", "own"))
+
+    def test_a_set_and_increments_add_up_between_regions_that_were_cut(self):
+        count = "redis.call('set', KEYS[1], ARGV[1], 'nx', 'ex', 600) return redis.call('incrby', KEYS[1], 5)"
+        regions = [self.client("eu-1"), self.client("us-1")]
+        self.cluster.cut("eu", "us")
+        for start in (0, 100):
+            for region in regions:
+                self.assertEqual([region.call("EVAL", count, 1, start, start) for _ in range(2)], [start + 5, start + 10])
+        self.cluster.heal()
+        for region in regions:
+            wait_until("all increments count", lambda: region.call("MGET", 0, 100) == [b"20", b"120"])
+
+
+if __name__ == "__main__":
+    main()

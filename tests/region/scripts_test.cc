@@ -1,0 +1,141 @@
+// Scripts in a simulated region: their order, their turns and their bounds (rule 23).
+
+#include <catch2/catch.hpp>
+
+#include "region/core/script_turns.h"
+#include "tests/region/world.h"
+
+using namespace atolldb;
+using region::Op;
+using region::Outcome;
+using region::Request;
+using region::Response;
+
+namespace {
+
+constexpr const char* kNextTicket =
+    "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n";
+constexpr const char* kEndless = "while true do end";
+
+Request script_on(Bytes key, Bytes text, Op op = Op::script) {
+  Request request;
+  request.op = op;
+  request.key = std::move(key);
+  request.value = std::move(text);
+  return request;
+}
+
+Request plain_on(Op op, Bytes key, Bytes value = {}) {
+  return script_on(std::move(key), std::move(value), op);
+}
+
+struct ScriptWorld : testing::World {
+  explicit ScriptWorld(uint32_t regions = 1) : World({.regions = regions, .partitions = 1}) {
+    start_all();
+    REQUIRE(run_until([this] { return serving(); }));
+    run_for(Duration::seconds(2));  // the nodes agree on forms
+    coordinator = set(node(0, 0), "first", "v").coordinator;
+    other = coordinator == node(0, 0) ? node(0, 1) : node(0, 0);
+  }
+  std::vector<Response> answers(const std::vector<uint64_t>& sent) {
+    REQUIRE(run_until([&] {
+      return std::ranges::all_of(sent, [this](uint64_t one) { return response(one).has_value(); });
+    }));
+    std::vector<Response> out;
+    for (const uint64_t one : sent) out.push_back(response(one).value_or(Response()));
+    return out;
+  }
+
+  NodeNumber coordinator{}, other{};
+};
+
+}  // namespace
+
+TEST_CASE("scripts: a pipeline mixes them with plain commands of their key, all run in order", "[region]") {
+  ScriptWorld world;
+  const NodeNumber asked = GENERATE(false, true) ? world.coordinator : world.other;
+  std::vector<uint64_t> sent;
+  for (const Request& request :
+       {plain_on(Op::set, "k", "10"), script_on("k", kNextTicket), plain_on(Op::get, "k"),
+        script_on("k", "redis.call('set', KEYS[1], 99) error('no')"), script_on("k", kNextTicket),
+        script_on("k", "return redis.call('get', KEYS[1])", Op::script_read), plain_on(Op::del, "k"),
+        script_on("k", kNextTicket)})
+    sent.push_back(world.send(asked, request, "one"));
+  const std::vector<Response> answers = world.answers(sent);
+  CHECK(answers[1].value == ":11\r\n");
+  CHECK(answers[2].value == "11");
+  CHECK(answers[3].value.starts_with("-ERR"));
+  CHECK(answers[4].value == ":12\r\n");
+  CHECK(answers[5].value == "$2\r\n12\r\n");
+  CHECK(answers[7].value == ":1\r\n");
+}
+
+TEST_CASE("scripts: many wait for one key, they share round trips and each gets its own ticket", "[region]") {
+  ScriptWorld world;
+  world.set_sync_time(Duration::millis(10));
+  const Instant before = world.now();
+  std::vector<uint64_t> sent(200);
+  for (uint64_t& one : sent) one = world.send(world.other, script_on("k", kNextTicket), "one");
+  const std::vector<Response> answers = world.answers(sent);
+  for (size_t i = 0; i < answers.size(); ++i)
+    REQUIRE(answers[i].value == ":" + std::to_string(i + 1) + "\r\n");
+  CHECK(world.now() - before < Duration::millis(10) * 50);
+}
+
+TEST_CASE("scripts: a flood of the costliest gets a quarter of the time, and other keys do not wait for it",
+          "[region]") {
+  ScriptWorld world;
+  const Op op = GENERATE(Op::script, Op::script_alone);
+  const Instant before = world.now();
+  std::vector<uint64_t> flood(1'000);
+  for (uint64_t& one : flood) one = world.send(world.coordinator, script_on("hot", kEndless, op));
+  CHECK(world.get(world.coordinator, "first").value == "v");
+  CHECK(world.call(world.coordinator, script_on("k", kNextTicket)).value == ":1\r\n");
+  CHECK(world.now() - before < Duration::millis(30));
+  for (const Response& answer : world.answers(flood)) REQUIRE(answer.value.starts_with("-TOOLARGE"));
+  const Duration all = region::ScriptBudget::kStep * region::kScriptStepsDefault * 1'000;
+  CHECK(world.now() - before > all * 3 + Duration{all.ns * 9 / 10});
+  CHECK(world.now() - before < all * 5);
+}
+
+TEST_CASE("scripts: more come than can wait, the rest is told so and plain requests are served", "[region]") {
+  ScriptWorld world;
+  const Op op = GENERATE(Op::script, Op::script_alone);
+  std::vector<uint64_t> flood(region::ScriptTurns::kWaitingMax + 500);
+  for (uint64_t& one : flood) one = world.send(world.coordinator, script_on("hot", kEndless, op));
+  CHECK(world.set(world.coordinator, "first", "w").outcome == Outcome::done);
+  world.run_for(Duration::seconds(6));
+  std::map<std::string, size_t> told;
+  for (const Response& answer : world.answers(flood)) ++told[answer.message];
+  CHECK(told.size() == 3);
+  CHECK(told[region::kTooManyScripts] > 400);
+  CHECK(told[region::kNoTurn] > 10'000);
+  CHECK(world.call(world.coordinator, script_on("hot", kNextTicket)).value == ":1\r\n");
+}
+
+TEST_CASE("scripts: too few replicas are up, one that may write has not begun", "[region]") {
+  ScriptWorld world;
+  for (const NodeNumber node : world.all())
+    if (node != world.coordinator) world.kill(node);
+  world.run_for(Duration::seconds(2));
+  CHECK(world.call(world.coordinator, script_on("k", kNextTicket)).outcome == Outcome::rejected);
+  world.start(world.other);
+  world.run_for(Duration::seconds(5));
+  CHECK(world.call(world.other, script_on("k", kNextTicket)).value == ":1\r\n");
+}
+
+TEST_CASE("scripts: a session has written in another region, its script waits for that", "[region]") {
+  ScriptWorld world(2);
+  Request write = plain_on(Op::set, "k", "41");
+  write.session = true;
+  world.cut_regions(testing::kEu, testing::kUs);
+  Request script = script_on("k", kNextTicket);
+  script.session = true;
+  script.seen = {{testing::kUs, world.call(world.node(1, 0), write).seen}};
+  script.deadline_ms = 20'000;
+  const uint64_t sent = world.send(world.other, script);
+  world.run_for(Duration::seconds(1));
+  CHECK_FALSE(world.response(sent));
+  world.heal();
+  CHECK(world.answers({sent}).front().value == ":42\r\n");
+}

@@ -1,0 +1,319 @@
+// Several writes as one update, held against the same writes one by one.
+
+#include <catch2/catch.hpp>
+#include <deque>
+
+#include "crdt/base/prng.h"
+#include "crdt/context_codec.h"
+#include "region/core/mutate_expiry.h"
+#include "region/core/mutate_value.h"
+#include "region/core/reads.h"
+#include "region/core/replies.h"
+#include "region/core/script_batch.h"
+#include "tests/crdt/site.h"
+
+using namespace atolldb;
+using crdt::Site;
+using region::Op;
+using region::Request;
+using region::Response;
+
+namespace {
+
+using Writes = std::vector<Request>;
+constexpr uint64_t kNowMs = 10'000;
+
+Request on_key(Op op, std::vector<Bytes> args = {}, int64_t amount = 0, Bytes value = {},
+               uint64_t until_ms = 0) {
+  Request request;
+  request.op = op;
+  request.key = "k";
+  request.args = std::move(args);
+  request.amount = amount;
+  request.value = std::move(value);
+  if (until_ms > 0) request.expiry = {region::Expiry::Kind::at, until_ms};
+  return request;
+}
+Request set_to(Bytes value, uint64_t until_ms = 0) {
+  return on_key(Op::set, {}, 0, std::move(value), until_ms);
+}
+Request add_to(int64_t amount) { return on_key(Op::add, {}, amount); }
+
+Bytes told(const Response& response) {
+  Bytes out = response.message + "|" + response.value + "|" + std::to_string(response.number) +
+              (response.found ? "+" : "-");
+  for (const Bytes& value : response.values) out += value + ",";
+  return out;
+}
+
+// Stands for a script that gives these commands.
+struct Giving final : region::Interpreter {
+  explicit Giving(Writes commands) : writes(std::move(commands)) {}
+  Ran run(const Request&, const Context& context) override {
+    region::ScriptBudget budget(UINT32_MAX, 0);
+    for (const Request& write : writes) answers.push_back(told(context.key->perform(write, budget)));
+    return {"", true, fails, 0};
+  }
+  Duration time_used() const override { return {}; }
+
+  Writes writes;
+  std::vector<Bytes> answers;
+  bool fails = false;
+};
+
+// Every update takes the way through its bytes, as it does between nodes.
+crdt::Delta sent(const crdt::Delta& delta) {
+  Result<crdt::Delta> decoded = crdt::decode_update(crdt::encode(delta));
+  INFO((decoded ? "" : decoded.error().message));
+  REQUIRE(decoded);
+  return std::move(*decoded);
+}
+
+struct Writer : Site {
+  explicit Writer(uint16_t node, size_t cleared_at_once_max = crdt::kClearedAtOnceMax)
+      : Site(node, cleared_at_once_max) {}
+
+  void merge(const crdt::Delta& delta) {
+    if (replica.ready(delta) && replica.apply(delta)) merged.push_back(delta);
+  }
+  void merge_all(const std::vector<crdt::Delta>& deltas) {
+    for (size_t before = SIZE_MAX; before != merged.size();) {
+      before = merged.size();
+      for (const crdt::Delta& delta : deltas) merge(delta);
+    }
+  }
+  Bytes write(const Request& request, crdt::Hlc stamp = crdt::Hlc::from_wall(kNowMs)) {
+    replica.set_time(stamp.wall_ms());
+    auto mutation = region::mutate_value(replica, request, {actor, counter + 1}, stamp);
+    if (!mutation) return told(region::rejected(mutation.error()));
+    if (const auto& delta = mutation->delta) {
+      ++counter;
+      if (replica.dated() || request.expiry.gives_deadline())
+        region::give_deadline(replica, request, stamp, *mutation);
+      merge(sent(*delta));
+    }
+    return told(region::response_of(request, *mutation));
+  }
+  std::vector<Bytes> write_as_one(const Writes& writes, bool shares_dots = true) {
+    replica.set_time(kNowMs);
+    const Bytes before = everything();
+    region::ScriptBatch batch(replica, "k", {actor, counter + 1}, crdt::Hlc::from_wall(kNowMs), shares_dots);
+    Giving script(writes);
+    batch.run(script, {}, 0);
+    REQUIRE(everything() == before);
+    if (const auto& update = batch.update()) {
+      ++counter;
+      REQUIRE(replica.ready(*update));
+      merge(sent(*update));
+    }
+    return script.answers;
+  }
+  Bytes shown(uint64_t now_ms = kNowMs, bool with_deadline = true) {
+    replica.set_time(now_ms);
+    Bytes out = with_deadline ? told(region::read_value(replica, on_key(Op::type))) : "";
+    for (const Op op : {Op::get, Op::smembers, Op::hgetall}) {
+      Response response = region::read_value(replica, on_key(op));
+      response.number = 0;
+      out += " " + told(response);
+    }
+    return out;
+  }
+  std::vector<crdt::Conflict> lost() { return replica.conflicts("k", crdt::journal_place()); }
+
+  std::vector<crdt::Delta> merged;
+};
+
+void meet(Writer& a, Writer& b) {
+  a.merge_all(b.merged);
+  b.merge_all(a.merged);
+}
+
+Request any_write(Prng& random, uint64_t kind) {
+  const auto name = [&] { return Bytes(1, static_cast<char>('a' + random.below(3))); };
+  const auto value = [&] { return random.chance(1, 4) ? name() : std::to_string(1 + random.below(9)); };
+  const uint64_t deadlines[] = {0, 0, kNowMs - 1, kNowMs + 100, kNowMs + 200};
+  const uint64_t deadline = deadlines[random.below(5)];
+  switch (random.chance(1, 4) ? random.below(3)
+                              : 3 + 2 * (random.chance(1, 8) ? random.below(4) : kind) + random.below(2)) {
+    case 0:
+      return on_key(Op::expire, {}, 0, {}, deadline);
+    case 1:
+      return on_key(random.chance(1, 2) ? Op::del : Op::expire, {}, 0, {}, deadline);
+    case 2:
+      return random.chance(1, 2) ? set_to(value(), deadline) : on_key(Op::append, {}, 0, "1");
+    case 3:
+      return set_to(value(), deadline);
+    case 4:
+      return add_to(static_cast<int64_t>(1 + random.below(5)));
+    case 5:
+      return on_key(Op::sadd, {name(), name()});
+    case 6:
+      return on_key(Op::srem, {name(), name()});
+    case 7:
+      return on_key(Op::hset, {name(), value()});
+    case 9:
+      return on_key(Op::hadd, {name()}, static_cast<int64_t>(1 + random.below(5)));
+    default:
+      return on_key(Op::hdel, {name(), name()});
+  }
+}
+
+bool has(const Writes& writes, Op op) { return std::ranges::find(writes, op, &Request::op) != writes.end(); }
+bool adds_to_own_field(const Writes& writes) { return has(writes, Op::hset) && has(writes, Op::hadd); }
+bool deletes(const Writes& writes) { return has(writes, Op::del) || has(writes, Op::expire); }
+
+// A timer outlasts a SET while updates of its key are under way, and counts for later increments
+// (docs/testing.md, Open findings). Whether it stays depends on the first write, which a draft may drop.
+bool has_timer_that_stays(Writer& site) {
+  const crdt::Inspection all = site.replica.inspect("k", 0);
+  return !all.context.empty() && !all.timers.empty();
+}
+
+// Three regions write, and hear of some of each other's updates. Then the first one runs a script, and its
+// twin the same commands one by one.
+void compare_with_twin(uint64_t seed) {
+  Prng random(seed);
+  const uint64_t kind = random.below(4);
+  const size_t cleared_at_once_max = random.chance(1, 2) ? 0 : 1000;
+  std::deque<Writer> sites;
+  for (uint16_t node = 1; node <= 3; ++node) sites.emplace_back(node, cleared_at_once_max);
+  for (uint64_t i = random.below(14), stamp = kNowMs - 100; i > 0; --i) {
+    Writer &site = sites[random.below(3)], &other = sites[random.below(3)];
+    site.write(any_write(random, kind), crdt::Hlc::from_wall(++stamp));
+    for (const crdt::Delta& delta : std::vector(other.merged))
+      if (random.chance(2, 3)) site.merge(delta);
+  }
+  Writer &one = sites[0], twin(1, cleared_at_once_max);
+  twin.merge_all(one.merged);
+  twin.counter = one.counter;
+  Writes writes(1 + random.below(6));
+  std::vector<Bytes> answers;
+  std::string story;
+  for (Request& write : writes) {
+    answers.push_back(twin.write(write = any_write(random, kind)));
+    story += " op " + std::to_string(static_cast<int>(write.op)) + " " + write.value + " until " +
+             std::to_string(write.expiry.ms);
+  }
+  INFO("seed " << seed << ":" << story);
+  const bool alike =
+      !(has_timer_that_stays(one) && (deletes(writes) || has(writes, Op::set) || has(writes, Op::append)));
+  // A delete of what the draft has just made is no update. So timers stay for values that are under way, and
+  // so does what has expired, which another region may have prolonged.
+  const bool timed = !one.replica.inspect("k", 0).timers.empty() || one.shown() == Writer(4).shown();
+  const std::vector<Bytes> of_draft = one.write_as_one(writes);
+  if (alike) {
+    REQUIRE(of_draft == answers);
+    for (const uint64_t now_ms : {kNowMs, kNowMs + 150, kNowMs + 250})
+      REQUIRE(one.shown(now_ms) == twin.shown(now_ms));
+  }
+
+  for (size_t i = 1; i < 3; ++i) {
+    one.merge_all(sites[i].merged);
+    twin.merge_all(sites[i].merged);
+  }
+  if (alike && !(timed && deletes(writes)) && !adds_to_own_field(writes))
+    REQUIRE(one.shown(kNowMs, false) == twin.shown(kNowMs, false));
+  meet(one, sites[1]);
+  meet(one, sites[2]);
+  for (Writer& site : sites) site.write(any_write(random, kind));
+  for (int round = 0; round < 2; ++round)
+    for (size_t i = 1; i < 3; ++i) meet(one, sites[i]);
+  for (Writer& site : sites)
+    while (site.replica.sweeping()) site.replica.sweep(100);
+  for (size_t i = 1; i < 3; ++i) REQUIRE(one.replica.digest() == sites[i].replica.digest());
+}
+
+}  // namespace
+
+TEST_CASE("draft: any writes on any state, one update shows what they would one by one", "[script]") {
+  const char* runs = std::getenv("ATOLL_MODEL_RUNS");
+  for (uint64_t seed = 1; seed <= (runs != nullptr ? std::stoull(runs) : 20'000); ++seed)
+    compare_with_twin(seed);
+}
+
+TEST_CASE("draft: two regions set a counter and add to it, both increments count", "[script]") {
+  const Bytes start = GENERATE("0", "100");
+  Writer eu(1), us(2);
+  eu.write_as_one({set_to(start, kNowMs + 100), add_to(3)});
+  us.write_as_one({set_to(start), add_to(4), on_key(Op::expire, {}, 0, {}, kNowMs + 100)});
+  meet(eu, us);
+  CHECK(eu.get("k") == std::to_string(std::stoi(start) + 7));
+  CHECK(us.get("k") == eu.get("k"));
+  CHECK(eu.siblings("k").size() == (start == "0" ? 0 : 2));
+  CHECK(eu.shown(kNowMs + 100) == Writer(3).shown());
+}
+
+TEST_CASE("draft: a value and its sum are overwritten unseen, the journal has both and brings the sum back",
+          "[script]") {
+  Writer eu(1), us(2);
+  eu.write_as_one({set_to("100"), add_to(3)});
+  us.write(set_to("text"), crdt::Hlc::from_wall(kNowMs + 1));
+  meet(eu, us);
+  us.write(set_to("5"));
+  meet(eu, us);
+  std::vector<crdt::Conflict> lost = eu.lost();
+  std::ranges::sort(lost, {}, &crdt::Conflict::what);
+  REQUIRE(lost.size() == 2);
+  CHECK(lost[0].value == "100");
+  CHECK(lost[1].value == "3");
+  eu.run(eu.replica.write_back("k", lost[1], {}, eu.dot(), eu.hlc()));
+  CHECK(eu.get("k") == "8");
+  CHECK(eu.lost().size() == 1);
+}
+
+TEST_CASE("draft: a value behind a text is restored, the record of its sum stays", "[script]") {
+  Writer eu(1), us(2);
+  eu.write_as_one({set_to("100"), add_to(3)});
+  us.write(set_to("text"), crdt::Hlc::from_wall(kNowMs + 1));
+  meet(eu, us);
+  const crdt::Conflict value = eu.replica.conflicts("k", crdt::string_row()).front();
+  sent(*eu.run(eu.replica.write_back("k", value, {}, eu.dot(), eu.hlc())).delta);
+  CHECK(eu.get("k") == "100");
+  REQUIRE(eu.lost().size() == 1);
+  CHECK(eu.lost().front().what == crdt::Hidden::added);
+}
+
+TEST_CASE("draft: beside older versions, no value shares its dot with a total", "[script]") {
+  Writer eu(1);
+  eu.write_as_one({set_to("100"), add_to(3)}, false);
+  CHECK(eu.siblings("k") == std::vector<Bytes>{"103"});
+  eu.write_as_one({set_to("0"), add_to(3)}, false);
+  CHECK(eu.siblings("k").empty());
+  CHECK(eu.get("k") == "3");
+}
+
+TEST_CASE("draft: a field is set to 0 and counted in two regions, both increments count", "[script]") {
+  Writer eu(1), us(2);
+  for (Writer* site : {&eu, &us})
+    site->write_as_one({on_key(Op::hset, {"f", "0"}), on_key(Op::hadd, {"f"}, 2)});
+  meet(eu, us);
+  CHECK(eu.fields("k").at("f") == "4");
+}
+
+TEST_CASE("draft: a superseded increment of a field is no conflict", "[script]") {
+  Writer eu(1), us(2);
+  eu.write(on_key(Op::hadd, {"f"}, 5));
+  us.merge_all(eu.merged);
+  eu.write_as_one({on_key(Op::hadd, {"f"}, 1), on_key(Op::hset, {"g", "late"})});
+  const crdt::Delta superseded = crdt::superseded(eu.merged.back());
+  us.merge(sent(superseded));
+  CHECK(us.fields("k") == std::map<Bytes, Bytes>{{"f", "5"}});
+  REQUIRE(us.lost().size() == 1);
+  CHECK(us.lost().front().value == "late");
+  CHECK(crdt::written_down(superseded).size() == 1);
+}
+
+TEST_CASE("batch: a script fails behind one that has written, the first one's update stands alone",
+          "[script]") {
+  Writer eu(1);
+  eu.replica.set_time(kNowMs);
+  region::ScriptBatch batch(eu.replica, "k", eu.dot(), crdt::Hlc::from_wall(kNowMs), true);
+  Giving first({on_key(Op::hset, {"f", "7"})}), second({on_key(Op::hadd, {"f"}, 1)});
+  second.fails = GENERATE(true, false);  // else its increment would become part of the first one's value
+  CHECK(batch.run(first, {}, 0).response.value().number == 1);
+  const auto response = batch.run(second, {}, 0).response;
+  CHECK((second.fails ? response.value().number == 0 : !response.has_value()));
+  CHECK_FALSE(batch.is_open());
+  eu.merge(batch.update().value());
+  CHECK(eu.fields("k").at("f") == "7");
+}

@@ -1,0 +1,183 @@
+// A script can neither stall a node nor see what is not its own.
+
+#include <catch2/catch.hpp>
+
+#include "region/resp/command.h"
+#include "tests/script/costly.h"
+#include "tests/script/rig.h"
+
+using namespace atolldb;
+using Catch::Contains;
+using Catch::StartsWith;
+using testing::ScriptRig;
+
+namespace {
+// Clocks that a test moves: each look at one takes so long.
+Duration elapsed_now, used_now, each_look;
+const script::Clocks kMovedClocks{[] { return elapsed_now = elapsed_now + each_look; },
+                                  [] { return used_now = used_now + each_look; }};
+}  // namespace
+
+TEST_CASE("sandbox: a script would never end, it is told so and has written nothing", "[script]") {
+  ScriptRig rig;
+  const char* script =
+      GENERATE(from_range(std::begin(testing::kEndlessScripts), std::end(testing::kEndlessScripts)));
+  INFO(script);
+  CHECK_THAT(rig.run(script), StartsWith("-TOOLARGE the script has used up its 100000 steps"));
+  CHECK(rig.site.rows.rows.empty());
+  CHECK(rig.run("return 1") == ":1\r\n");
+}
+
+TEST_CASE("sandbox: instructions take long, the clock ends the script before its steps do", "[script]") {
+  ScriptRig rig(region::kScriptStepsDefault, kMovedClocks);
+  const char* script = "for i = 1, 50000 do end return 1";
+  each_look = {};
+  CHECK(rig.run(script) == ":1\r\n");
+  each_look = Duration::micros(100);
+  CHECK_THAT(rig.run(script), StartsWith("-TOOLARGE"));
+}
+
+TEST_CASE("sandbox: the thread is interrupted for a second, the script goes on", "[script]") {
+  const script::Clocks interrupted{[] { return elapsed_now = elapsed_now + Duration::seconds(1); },
+                                   [] { return Duration{}; }};
+  CHECK(ScriptRig(region::kScriptStepsDefault, interrupted).run("for i = 1, 50000 do end return 1") ==
+        ":1\r\n");
+}
+
+TEST_CASE("sandbox: more steps are set, a longer script ends well", "[script]") {
+  const char* script = "local t = {} for i = 1, 1e5 do t[i] = tostring(i) end return #t";
+  CHECK_THAT(ScriptRig().run(script), StartsWith("-TOOLARGE"));
+  CHECK(ScriptRig(50'000'000).run(script) == ":100000\r\n");
+}
+
+TEST_CASE("sandbox: a large argument is stored as by a plain command, and buys no more than that",
+          "[script]") {
+  ScriptRig rig;
+  const Bytes value(16u << 20, 'v');
+  CHECK(rig.run("return redis.call('exists', KEYS[1]) < 1 and redis.call('setex', KEYS[1], 9, ARGV[1])",
+                {value}) == "+OK\r\n");
+  CHECK(rig.site.get("k") == value);
+  CHECK_THAT(rig.run("return #redis.call('get', KEYS[1])"), StartsWith("-TOOLARGE"));
+  CHECK_THAT(rig.run("local s = ARGV[1] return #(s .. s .. s .. s .. s)", {value}), StartsWith("-TOOLARGE"));
+  CHECK_THAT(rig.run("for i = 1, 2e5 do end", {value}), StartsWith("-TOOLARGE"));
+}
+
+TEST_CASE("sandbox: a large set is counted up to the budget only, and deleted whole", "[script]") {
+  ScriptRig rig;
+  for (int i = 0; i < 5'000; ++i) rig.site.sadd("k", {std::to_string(i)});
+  const uint64_t before = rig.site.rows.visited;
+  CHECK_THAT(rig.run("return redis.call('scard', KEYS[1])"), StartsWith("-TOOLARGE"));
+  CHECK(rig.site.rows.visited - before < 2'000);
+  CHECK(rig.run("redis.call('del', KEYS[1]) redis.call('sadd', KEYS[1], 'a') return redis.call('scard', "
+                "KEYS[1])") == ":1\r\n");
+  CHECK(*rig.site.replica.count_members("k") == 1);
+}
+
+TEST_CASE("sandbox: a map has many removed or expired fields, a short script works and a loop ends",
+          "[script]") {
+  ScriptRig rig;
+  const bool expired = GENERATE(false, true);
+  for (int i = 0; i < 5'000; ++i) {
+    rig.site.hadd("k", std::to_string(i), 1);
+    if (!expired) rig.site.hdel("k", {std::to_string(i)});  // the baseline stays while a region is away
+  }
+  if (expired) rig.site.expire("k", rig.now_ms - 1);
+  CHECK(rig.run("redis.call('hincrby', KEYS[1], 'f', 1) redis.call('expire', KEYS[1], 9) "
+                "return redis.call('hlen', KEYS[1])") == ":1\r\n");
+  CHECK(rig.run("return redis.call('hlen', KEYS[1])") == ":1\r\n");
+  const uint64_t before = rig.site.rows.visited;
+  CHECK_THAT(rig.run("while true do redis.call('hlen', KEYS[1]) end"), StartsWith("-TOOLARGE"));
+  CHECK(rig.site.rows.visited - before < 100'000);
+}
+
+TEST_CASE("sandbox: nothing leads to files, the network, bytecode or the process", "[script]") {
+  ScriptRig rig;
+  for (const Bytes name : {"io", "os", "package", "require", "module", "debug", "dofile", "loadfile", "load",
+                           "print", "coroutine", "newproxy", "getfenv", "setfenv"})
+    CHECK_THAT(rig.run("return " + name), Contains("nonexistent global variable '" + name + "'"));
+  CHECK(rig.text("return select(2, loadstring(string.dump(function() end)))") ==
+        "found bytecode, expected the text of a script");
+  CHECK_THAT(rig.run("\x1bLuaQ"), Contains("found bytecode"));
+  CHECK(rig.run("return loadstring('return 7')()") == ":7\r\n");
+  CHECK_THAT(rig.text("return tostring({}) .. tostring(tostring)"), !Contains("0x"));
+}
+
+TEST_CASE("sandbox: a script changes all that it can reach, the next one finds none of it", "[script]") {
+  ScriptRig rig;
+  CHECK(
+      rig.run(
+          "string.left = ARGV[1] table.insert = nil getmetatable('').__index = {} cjson.encode_max_depth(1) "
+          "KEYS.left = 1 table.getn = nil math.randomseed(1) redis.setresp(3) redis.call('select', 5) return "
+          "1",
+          {"secret"}) == ":1\r\n");
+  CHECK(rig.text("local t = {} table.insert(t, ('x'):upper()) return tostring(string.left) .. "
+                 "tostring(KEYS.left) .. "
+                 "#ARGV .. cjson.encode({t}) .. tostring(redis.call('get', KEYS[1]))") ==
+        "nilnil0[[\"X\"]]false");
+  CHECK(rig.text("return tostring(math.random())") != rig.text("return tostring(math.random())"));
+  for (const char* script : {"x = 1", "redis.call = nil", "rawset(_G, 'x', 1)", "setmetatable(cjson, {})"})
+    CHECK_THAT(rig.run(script), Contains("Attempt to modify a readonly table"));
+}
+
+TEST_CASE("sandbox: a command names another key, nothing of it is done", "[script]") {
+  ScriptRig rig;
+  rig.site.set("k", "mine");
+  rig.site.set("k2", "theirs");
+  for (const Bytes words :
+       {"'get', KEYS[1] .. '2'", "'del', KEYS[1], 'k2'", "'mset', KEYS[1], 1, 'k2', 2",
+        "'sintercard', 2, KEYS[1], 'k2'", "'object', 'encoding', 'k2'", "'smove', KEYS[1], 'k2', 1"})
+    CHECK_THAT(rig.run("return redis.pcall(" + words + ")"),
+               StartsWith("-ERR Script attempted to access the key 'k2'"));
+  CHECK_THAT(rig.run("redis.call('select', 1) return redis.call('get', KEYS[1])"), Contains("has not named"));
+  for (const Bytes words :
+       {"'keys', '*'", "'flushall'", "'scan', 0", "'info'", "'auth', 'x'", "'multi'", "'randomkey'",
+        "'eval', 'return 1', 1, KEYS[1]", "'script', 'flush'", "'atoll.conflicts'",
+        "'atoll.siblings', KEYS[1]", "'sunionstore', KEYS[1], KEYS[1]"})
+    CHECK_THAT(rig.run("return redis.call(" + words + ")"),
+               StartsWith("-ERR This Redis command is not allowed"));
+  CHECK_THAT(rig.run("return redis.call('zadd', KEYS[1], 1, 'a')"), StartsWith("-NOTOFFERED"));
+  CHECK(rig.site.get("k") == "mine");
+  CHECK(rig.site.get("k2") == "theirs");
+}
+
+TEST_CASE("sandbox: every command with any words, a script gets a reply and reads only with EVAL_RO",
+          "[script]") {
+  ScriptRig rig;
+  const char* kWords[] = {"k",  "k",  "k",   "k2",    "0",    "1",        "2", "-1",
+                          "nx", "ex", "get", "match", "help", "encoding", ""};
+  Prng random(1);
+  for (const resp::Command& command : resp::all_commands())
+    for (int i = 0; i < 200; ++i) {
+      std::vector<Bytes> words{command.name};
+      for (uint64_t left = random.below(6); left > 0; --left)
+        words.emplace_back(kWords[random.below(std::size(kWords))]);
+      const bool read_only = random.chance(1, 3);
+      const uint64_t before = rig.site.counter;
+      const Bytes reply = rig.run("return redis.pcall(unpack(ARGV))", words,
+                                  read_only ? region::Op::script_read : region::Op::script);
+      REQUIRE(reply.ends_with("\r\n"));
+      REQUIRE((!read_only || rig.site.counter == before));
+    }
+  CHECK(rig.site.counter > 10);
+  CHECK(rig.site.replica.type("k2") == crdt::Type::none);
+}
+
+TEST_CASE("scripts: an error that ends one drops its writes, an error that it returns keeps them",
+          "[script]") {
+  ScriptRig rig;
+  CHECK_THAT(rig.run("redis.call('set', KEYS[1], 'a')\nredis.call('incr', KEYS[1])"),
+             StartsWith("-ERR value is not an integer") && Contains("on @user_script:2."));
+  CHECK_THAT(rig.run("redis.call('set', KEYS[1], 'a') error('a\\r\\nb')"),
+             StartsWith("-ERR user_script:1: a  b script: "));
+  CHECK(rig.site.rows.rows.empty());
+  CHECK(rig.run("redis.call('set', KEYS[1], 'a') return redis.error_reply('MINE no')") == "-MINE no\r\n");
+  CHECK(rig.site.get("k") == "a");
+}
+
+TEST_CASE("scripts: time stands still at the update's stamp", "[script]") {
+  ScriptRig rig;
+  rig.now_ms = 1'234'567;
+  CHECK(rig.text("redis.call('set', KEYS[1], 1, 'px', 1) for i = 1, 1e4 do end "
+                 "return redis.call('pttl', KEYS[1]) .. ' ' .. table.concat(redis.call('time'), ' ')") ==
+        "1 1234 567000");
+}

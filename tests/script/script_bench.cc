@@ -1,0 +1,52 @@
+// How long the costliest scripts hold a node's loop, by a loop of plain instructions in the same run. The
+// weights of steps are right where the ratios are near 1.
+
+#include <algorithm>
+#include <cstdio>
+
+#include "region/core/script_batch.h"
+#include "region/io/clock.h"
+#include "region/script/interpreter.h"
+#include "tests/crdt/map_rows.h"
+#include "tests/script/costly.h"
+
+namespace {
+
+using namespace atolldb;
+
+// The median processor time of a script and its update, in microseconds.
+double time_of(script::LuaInterpreter& interpreter, const char* text) {
+  crdt::MapRows rows;
+  crdt::Replica replica(PartitionId{0}, {{1, 2}, 1}, rows);
+  region::Request script;
+  script.op = region::Op::script;
+  script.key = "k";
+  script.value = text;
+  std::vector<Duration> times(21);
+  for (Duration& time : times) {
+    const Duration before = region::thread_time();
+    region::ScriptBatch(replica, "k", {{NodeNumber{1}, 1, 1}, 1}, {}, true).run(interpreter, script, 1);
+    time = region::thread_time() - before;
+  }
+  std::ranges::sort(times);
+  return static_cast<double>(times[times.size() / 2].ns) / 1e3;
+}
+
+}  // namespace
+
+int main() {
+  script::LuaInterpreter interpreter(region::kScriptStepsDefault,
+                                     {region::monotonic_time, region::thread_time});
+  const double plain = time_of(interpreter, testing::kEndlessScripts[0]);
+  const auto report = [&](const char* text) {
+    const double time = time_of(interpreter, text);
+    std::printf("%8.1f %6.2f  %.100s\n", time, time / plain, text);
+  };
+  std::printf("%8s %6s  script\n", "us", "ratio");
+  report("return 1");
+  report(
+      "redis.call('set', KEYS[1], 0, 'ex', 9, 'nx') return {redis.call('incr', KEYS[1]), redis.call('pttl', "
+      "KEYS[1])}");
+  std::ranges::for_each(testing::kEndlessScripts, report);
+  std::ranges::for_each(testing::kSlowScripts, report);
+}
