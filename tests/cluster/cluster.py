@@ -102,6 +102,11 @@ class Cluster:
     def names(self, region=None):
         return ["{}-{}".format(r, j) for r in self.regions if region in (None, r) for j in range(1, self.nodes + 1)]
 
+    def port(self, node):
+        """The port on which this node takes Redis clients."""
+        region, number = node.rsplit("-", 1)
+        return self.base_port + 100 * self.regions.index(region) + int(number)
+
     def node_dir(self, node):
         return os.path.join(self.dir, node)
 

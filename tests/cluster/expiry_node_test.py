@@ -5,20 +5,13 @@ everything.  The last two also raise what Atoll refuses.  package.json pins the 
 folder that is gone after the test."""
 
 import os
-import re
-import shutil
 import subprocess
-import sys
-import tempfile
 
 import library_errors
-from cluster import SKIPPED, Cluster, ClusterTest, main, wait_until
+import npm
+from cluster import Cluster, ClusterTest, main, wait_until
 from resp_client import Client
 
-HERE = os.path.dirname(os.path.abspath(__file__))
-INSTALL = ["npm", "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund", "--fetch-retries=1",
-           "--fetch-retry-mintimeout=1000"]
-UNREACHABLE = re.compile(r"ENOTFOUND|EAI_\w+|ECONN\w+|ENET\w+|EHOST\w+|\w*TIMEDOUT|\w*TIMEOUT")
 DAY = 24 * 60 * 60  # how long connect-redis keeps a session whose cookie has no deadline
 
 
@@ -93,25 +86,6 @@ class ExpiryNodeTest(ClusterTest):
             self.assertEqual(self.node(library, self.us, database, "get", name), "tea", library)
 
 
-def skip(reason):
-    print("skipped: " + reason)
-    sys.exit(SKIPPED)
-
-
-def install(folder):
-    """Skips the test where npm is missing or reaches no registry. Whatever else npm complains about is a failure."""
-    if shutil.which("npm") is None:
-        skip("found no npm, expected it; apt-get install npm installs it")
-    for name in ("package.json", "expiry_node.mjs"):
-        shutil.copy(os.path.join(HERE, name), folder)
-    done = subprocess.run(INSTALL, cwd=folder, capture_output=True, text=True)
-    if done.returncode != 0 and UNREACHABLE.search(done.stderr):
-        skip("npm reaches no registry, expected one to install the libraries from")
-    if done.returncode != 0:
-        sys.exit("npm install failed:\n" + done.stderr)
-
-
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory(prefix="atoll-node-") as ExpiryNodeTest.folder:
-        install(ExpiryNodeTest.folder)
+    with npm.installed("expiry_node.mjs") as ExpiryNodeTest.folder:
         main()

@@ -40,11 +40,16 @@ LIBRARIES = {
 }
 
 
+def with_text(script, text):
+    return [script[0], text, *script[2:]]
+
+
 def calls_of(library, key):
     """Each call, and how its answer begins."""
     append, push = ["append", key, "x"], ["rpush", "queue", "job"]
     return [
-        (library.script, "raised .*NOTOFFERED"),
+        (library.script, "1$"),
+        (with_text(library.script, "while true do end"), "raised .*TOOLARGE"),
         (push, "raised .*NOTOFFERED"),
         (["publish", "news", "hi"], "raised .*NOTOFFERED"),
         (["set", "large", LARGE], "raised .*TOOLARGE"),

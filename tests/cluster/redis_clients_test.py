@@ -64,33 +64,11 @@ class RedisClientsTest(ClusterTest):
                 self.assertIn(test.upper(), out)
 
     def test_libraries_raise_what_is_refused(self):
-        """phpredis answers `false` for errors that begin with ERR: a login limit by EVAL would let everybody in."""
+        """phpredis answers `false` for errors that begin with ERR: a job that RPUSH refuses would vanish silently."""
         for name, library in library_errors.LIBRARIES.items():
             with self.subTest(name):
                 if library.files:
                     library_errors.check(self, name, self.ports["eu"])
-
-    def php(self, *args):
-        """Its status, and what it says."""
-        result = subprocess.run(["php", *args], capture_output=True, text=True, timeout=60, cwd=library_errors.CALLS)
-        return result.returncode, result.stdout + result.stderr
-
-    @unittest.skipUnless(os.path.exists("/usr/share/php/Illuminate/Redis"), "php-illuminate-redis is not installed")
-    def test_laravel_lets_nobody_in_without_its_login_limit(self):
-        for client in ("phpredis", "predis"):
-            status, said = self.php("login.php", client, str(self.ports["eu"]))
-            self.assertEqual(status, 255, said)
-            self.assertRegex(said, "Uncaught .*NOTOFFERED unknown command 'EVAL'")
-
-    @unittest.skipIf(shutil.which("php") is None, "php-cli is not installed")
-    def test_php_sessions_with_locks_say_that_they_fail(self):
-        """A lock is released by a script, so the first request keeps it."""
-        options = ["session.save_handler=redis", "session.use_cookies=0", "session.cache_limiter=",
-                   'session.save_path="tcp://127.0.0.1:%d"' % self.ports["eu"], "redis.session.locking_enabled=1"]
-        request = [word for option in options for word in ("-d", option)]
-        request += ["-r", "session_id('visitor'); session_start(); $_SESSION[uniqid()] = 1; session_write_close();"]
-        self.assertIn("NOTOFFERED unknown command 'EVAL'", self.php(*request)[1])
-        self.assertIn("Failed to write session data", self.php(*request)[1])
 
     @unittest.skipIf(redis is None, "python3-redis is not installed")
     def test_redis_py(self):

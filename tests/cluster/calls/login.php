@@ -8,7 +8,7 @@ require "Illuminate/Cache/autoload.php";
 $redis = new Illuminate\Redis\RedisManager(null, $client, ["default" => ["host" => "127.0.0.1", "port" => $port]]);
 $limiter = new Illuminate\Cache\RateLimiter(new Illuminate\Cache\Repository(new Illuminate\Cache\RedisStore($redis)));
 for ($password = 1; $password <= 20; ++$password) {
-    if ($limiter->tooManyAttempts("ada", 5)) exit("locked out\n");
-    $limiter->hit("ada");
+    if ($limiter->tooManyAttempts($client, 5)) exit("locked out after " . ($password - 1) . "\n");
+    $limiter->hit($client);
 }
 echo "everybody is let in\n";
