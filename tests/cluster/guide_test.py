@@ -114,7 +114,7 @@ class GuideTest(unittest.TestCase):
                     print("---- {}\n{}".format(log, "".join(lines.readlines()[-20:])))
             self.fail("$ {}\nexpected:\n{}\nfound:\n{}{}".format(command, "\n".join(expected), shown, done.stderr))
 
-    def run_page(self, name):
+    def run_page(self, name, commands_min=6):
         ran = 0
         for language, file, lines in blocks(os.path.join(GUIDE, name)):
             if file:
@@ -124,7 +124,7 @@ class GuideTest(unittest.TestCase):
             for command, typed, expected in commands(lines) if language == "console" else []:
                 self.run_command(command, typed, expected)
                 ran += 1
-        self.assertGreater(ran, 5)
+        self.assertGreaterEqual(ran, commands_min)
 
     def test_getting_started(self):
         self.run_page("getting-started.md")
@@ -137,6 +137,9 @@ class GuideTest(unittest.TestCase):
 
     def test_conflicts(self):
         self.run_page("conflicts.md")
+
+    def test_locks(self):
+        self.run_page("locks.md", commands_min=4)
 
 
 if __name__ == "__main__":
