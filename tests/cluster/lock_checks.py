@@ -54,23 +54,30 @@ def fresh_name():
     return uuid.uuid4().hex
 
 
+def wait_for_scripts(cluster):
+    """A node takes scripts and deadlines once it has heard that all other nodes know them."""
+    for node in cluster.names():
+        with Client(cluster.port(node)) as client:
+            wait_until(node + " takes scripts and deadlines",
+                       lambda: client.call("EVAL", "return redis.call('SET', KEYS[1], 1, 'EX', 1)", 1, node) == "OK")
+
+
 class LockChecks(ClusterTest):
+    regions, nodes = "eu", 3
+
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(regions="eu", nodes=3).__enter__()
+        cls.cluster = Cluster(regions=cls.regions, nodes=cls.nodes).__enter__()
         cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
         cls.ports = [cls.cluster.port(node) for node in cls.cluster.names()]
-        wait_until("scripts and deadlines are taken",
-                   lambda: all(cls.ask("EVAL", "return redis.call('set', KEYS[1], 1, 'EX', 1)", 1, "first", port=port)
-                               == "OK" for port in cls.ports))
+        wait_for_scripts(cls.cluster)
 
     def setUp(self):
         """Every library has to load its scripts by itself."""
         self.assertEqual(self.ask("SCRIPT", "FLUSH"), "OK")
 
-    @classmethod
-    def ask(cls, *words, port=None):
-        with Client(port or cls.ports[0]) as client:
+    def ask(self, *words):
+        with Client(self.ports[0]) as client:
             return client.call(*words)
 
     def programs(self, command, folder):

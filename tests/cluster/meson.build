@@ -52,10 +52,12 @@ test('cluster region kill, 50 rounds', python,
   is_parallel: false,
   timeout: 3600)
 
-# It installs libraries from the npm registry, which no other test needs.
-test('cluster expiry node', python,
-  args: [files('expiry_node_test.py')],
-  env: long_environment,
-  depends: [atoll_exe, atolld_exe],
-  suite: 'long',
-  timeout: 600)
+# The referee kills nodes for a minute. The others install libraries from the npm registry.
+foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut']
+  test('cluster ' + name.replace('_', ' '), python,
+    args: [files(name + '_test.py')],
+    env: long_environment,
+    depends: [atoll_exe, atolld_exe],
+    suite: 'long',
+    timeout: 600)
+endforeach
