@@ -52,7 +52,7 @@ void add_record(const Row& row, Inspection& out) {
   if (row.live.empty()) return;
   Result<JournalRecord> record = decode_journal_record(row.subject);
   ensure(record.has_value(), "a stored journal record was validated");
-  if (is_mark(*record)) return;
+  if (is_mark(*record) || never_counted(*record, row.live)) return;
   Bytes value = record->type == RowTag::total ? to_decimal(record->sum) : std::move(record->value);
   out.journal.push_back({{record->loser, record->hlc, std::move(value)}, std::move(record->field)});
 }

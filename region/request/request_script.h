@@ -14,8 +14,8 @@ inline constexpr uint64_t kScriptStepsDefault = 100'000;
 inline constexpr size_t kScriptBytesMax = 64u << 10;  // of a script's text
 inline constexpr const char* kNoInterpreter = "this node runs no scripts";
 
-// What one run of a script may still do. All kinds of work count in steps, so that the same script ends in
-// the same way on every machine. The weights follow what tests/script/script_bench.cc measures.
+// What one run of a script may still do. All kinds of work count in steps, so that nearly every script ends
+// in the same way on every machine. The weights follow what tests/script/script_bench.cc measures.
 class ScriptBudget {
  public:
   static constexpr Duration kStep = Duration::nanos(3);  // about one instruction of Lua

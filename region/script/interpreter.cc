@@ -115,11 +115,14 @@ int run_protected(lua_State* lua) {
   return 0;
 }
 
-Bytes too_costly(uint64_t steps_max) {
-  return resp::kTooLarge + Bytes("the script has used up its ") + std::to_string(steps_max) +
-         " steps for instructions, memory, commands and its reply, and nothing was done: let it do less, or "
-         "raise "
-         "steps_max under [scripts] in the settings of the nodes";
+Bytes too_costly(uint64_t steps_max, bool too_slow) {
+  const Bytes steps = std::to_string(steps_max) + " steps";
+  return resp::kTooLarge +
+         (too_slow
+              ? "the script has taken more processor time than its " + steps + " allow"
+              : "the script has used up its " + steps + " for instructions, memory, commands and its reply") +
+         ", and nothing was done: let it do less, or raise steps_max under [scripts] in the settings of the "
+         "nodes";
 }
 
 }  // namespace
@@ -149,7 +152,7 @@ region::Interpreter::Ran LuaInterpreter::run(const region::Request& script, cons
   const bool ended = lua_cpcall(sandbox_->begin(run, argument_bytes), run_protected, &outcome) == 0;
   sandbox_->end();
   if (run.budget.is_spent())
-    outcome.error = too_costly(steps_max_);
+    outcome.error = too_costly(steps_max_, sandbox_->was_too_slow());
   else if (!ended)
     outcome.error = "ERR the script has left no room for its reply";
   if (outcome.error) {

@@ -1,6 +1,7 @@
 #include "region/script/sandbox.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "crdt/base/ensure.h"
 #include "region/script/libraries.h"
@@ -100,24 +101,29 @@ lua_State* Sandbox::begin(Run& run, size_t argument_bytes) {
   heap_.begin(run, steps * ScriptBudget::kBytesInStep + kHeapCopiesOfArguments * argument_bytes);
   instructions_ = kInstructionsMax;
   lua_sethook(lua_, count_instructions, LUA_MASKCOUNT, instructions_);
-  if (clocks_.elapsed != nullptr) began_ = clocks_.elapsed();
-  used_before_.reset();
+  if (clocks_.elapsed != nullptr) {
+    began_ = clocks_.elapsed();
+    used_before_ = clocks_.used();
+  }
+  in_last_quarter_ = too_slow_ = false;
   return lua_;
 }
 
-// The thread may have been interrupted, which is not the script's fault. So the last quarter of its time is
-// measured anew, by the processor time that it uses.
+// Even the thread's processor time may jump, where a virtual machine is interrupted. That is not the script's
+// fault, so the last quarter of its time is measured anew.
 bool Sandbox::is_in_time() {
   if (clocks_.elapsed == nullptr) return true;
   region::ScriptBudget& budget = run().budget;
   const auto time_of = [](uint64_t steps) {
     return region::ScriptBudget::kStep * kSlowerMax * static_cast<int64_t>(steps);
   };
-  const Duration last_quarter = time_of(budget.steps_max() / 4), forgiven = time_of(budget.forgiven());
-  if (!used_before_ && clocks_.elapsed() - began_ - forgiven < last_quarter * 3) return true;
+  const Duration quarter = time_of(budget.steps_max() / 4), forgiven = time_of(budget.forgiven());
+  if (clocks_.elapsed() - began_ - forgiven < quarter * 3) return true;
   const Duration used = clocks_.used() - forgiven;
-  if (!used_before_) used_before_ = used;
-  if (used - *used_before_ < last_quarter) return true;
+  if (used - used_before_ < (in_last_quarter_ ? quarter : quarter * 3)) return true;
+  used_before_ = used;
+  if (!std::exchange(in_last_quarter_, true)) return true;
+  too_slow_ = true;
   budget.spend_all();
   return false;
 }

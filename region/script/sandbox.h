@@ -4,8 +4,6 @@
 //
 // Steps cannot tell everything: one instruction may compare two long strings. So a clock watches as well.
 
-#include <optional>
-
 #include "region/script/heap.h"
 #include "region/script/interpreter.h"
 
@@ -14,7 +12,7 @@ namespace atolldb::script {
 class Sandbox {
  public:
   // A script may take so many times as long as its steps stand for.
-  static constexpr int64_t kSlowerMax = 2;
+  static constexpr int64_t kSlowerMax = 3;
 
   explicit Sandbox(const Clocks& clocks);
   Sandbox(const Sandbox&) = delete;
@@ -28,6 +26,7 @@ class Sandbox {
   Run& run() const { return heap_.run(); }
   // False: the run has had its time, and its budget is spent.
   bool is_in_time();
+  bool was_too_slow() const { return too_slow_; }
   size_t state_bytes() const { return heap_.state_bytes(); }
 
  private:
@@ -38,8 +37,8 @@ class Sandbox {
   Heap heap_;
   lua_State* lua_ = nullptr;  // never closed: it owns nothing but its heap
   int instructions_ = 0;      // between two looks at the budget
-  Duration began_;
-  std::optional<Duration> used_before_;  // the last quarter of the run's time
+  Duration began_, used_before_;
+  bool in_last_quarter_ = false, too_slow_ = false;
 };
 
 // Compiles Lua text, and pushes its function. False: it pushes the error instead.

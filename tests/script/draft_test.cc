@@ -159,14 +159,18 @@ Request any_write(Prng& random, uint64_t kind) {
 }
 
 bool has(const Writes& writes, Op op) { return std::ranges::find(writes, op, &Request::op) != writes.end(); }
-bool adds_to_own_field(const Writes& writes) { return has(writes, Op::hset) && has(writes, Op::hadd); }
+bool sets(const Writes& writes) { return has(writes, Op::set) || has(writes, Op::append); }
+// These have no form of their own in one update, and meet concurrent writes otherwise.
+bool are_folded(const Writes& writes) {
+  return (has(writes, Op::hset) && has(writes, Op::hadd)) || (sets(writes) && has(writes, Op::expire));
+}
 bool deletes(const Writes& writes) { return has(writes, Op::del) || has(writes, Op::expire); }
 
 // A timer outlasts a SET while updates of its key are under way, and counts for later increments
 // (docs/testing.md, Open findings). Whether it stays depends on the first write, which a draft may drop.
-bool has_timer_that_stays(Writer& site) {
+bool has_timer_that_stays(Writer& site, const Writes& writes) {
   const crdt::Inspection all = site.replica.inspect("k", 0);
-  return !all.context.empty() && !all.timers.empty();
+  return !all.context.empty() && (!all.timers.empty() || has(writes, Op::expire));
 }
 
 // Three regions write, and hear of some of each other's updates. Then the first one runs a script, and its
@@ -195,8 +199,7 @@ void compare_with_twin(uint64_t seed) {
              std::to_string(write.expiry.ms);
   }
   INFO("seed " << seed << ":" << story);
-  const bool alike =
-      !(has_timer_that_stays(one) && (deletes(writes) || has(writes, Op::set) || has(writes, Op::append)));
+  const bool alike = !(has_timer_that_stays(one, writes) && (deletes(writes) || sets(writes)));
   // A delete of what the draft has just made is no update. So timers stay for values that are under way, and
   // so does what has expired, which another region may have prolonged.
   const bool timed = !one.replica.inspect("k", 0).timers.empty() || one.shown() == Writer(4).shown();
@@ -211,7 +214,7 @@ void compare_with_twin(uint64_t seed) {
     one.merge_all(sites[i].merged);
     twin.merge_all(sites[i].merged);
   }
-  if (alike && !(timed && deletes(writes)) && !adds_to_own_field(writes))
+  if (alike && !(timed && deletes(writes)) && !are_folded(writes))
     REQUIRE(one.shown(kNowMs, false) == twin.shown(kNowMs, false));
   meet(one, sites[1]);
   meet(one, sites[2]);
@@ -300,6 +303,7 @@ TEST_CASE("draft: a superseded increment of a field is no conflict", "[script]")
   CHECK(us.fields("k") == std::map<Bytes, Bytes>{{"f", "5"}});
   REQUIRE(us.lost().size() == 1);
   CHECK(us.lost().front().value == "late");
+  CHECK(us.journal("k").size() == 1);
   CHECK(crdt::written_down(superseded).size() == 1);
 }
 

@@ -34,7 +34,7 @@ TEST_CASE("sandbox: instructions take long, the clock ends the script before its
   each_look = {};
   CHECK(rig.run(script) == ":1\r\n");
   each_look = Duration::micros(100);
-  CHECK_THAT(rig.run(script), StartsWith("-TOOLARGE"));
+  CHECK_THAT(rig.run(script), StartsWith("-TOOLARGE the script has taken more processor time"));
 }
 
 TEST_CASE("sandbox: the thread is interrupted for a second, the script goes on", "[script]") {
