@@ -26,6 +26,10 @@ def live(recs, key):
     mine = [r for r in recs if r.key == key and r.kind != "add"]
     return [r for r in mine if r.kind == "set" and not any(r.dot in q.ctx for q in mine)]
 
+def are_rivals(a, b):
+    """Two writes of one key of which neither has seen the other."""
+    return a.key == b.key and a.dot != b.dot and a.dot not in b.ctx and b.dot not in a.ctx
+
 def shown(recs, key):
     """What a read shows: the winning sibling by (stamp, dot); for the counter the sum of the actors' totals."""
     if key == "c":
@@ -121,7 +125,9 @@ class Replica:
         """A verdict of that epoch is thereby final. Of one that another epoch gave, the outcome comes by itself."""
         for d in dots & self.pending():
             if self.entry[d].judged == epoch or "an outcome is taken from any epoch" in self.w.off:
-                self.entry[d] = self.entry[d]._replace(judged=FINAL)
+                was = self.entry[d]                                       # an outcome says that its verdict's epoch has entered
+                self.keep(self.recs[d], Entry(was.epoch if "an outcome enters no epoch" in self.w.off else was.judged, FINAL, was.void))
+                self.w.carried_out(self.recs[d], self.entry[d].void)
                 if "that a verdict is final is not logged" not in self.w.off: self.log("rec", self.recs[d], self.entry[d])
         dots = dots & set(self.recs) - self.pending()
         if not dots <= self.settled:
@@ -200,10 +206,8 @@ class Replica:
         if "no promise quorum" not in self.w.off and not self.enough({**self.promises, self.node: self.start}, "promise"): return
         self.role = "active"
         self.hlc = max([r.hlc for r in self.recs.values()], default=0)
-        entered = self.entered                                            # all from the state before
-        for d in sorted(self.pending()):
-            void = self.entry[d].void or not self.holds(d, entered)
-            self.merge(self.recs[d], Entry(self.entry[d].epoch, self.epoch, void))
+        holding = {d for d in self.pending() if self.holds(d)}            # all from the state before
+        for d in sorted(self.pending()): self.merge(self.recs[d], Entry(self.entry[d].epoch, self.epoch, d not in holding))
         self.verdicts = {d for d, r in self.recs.items() if r.cond}
         if "only open verdicts keep a takeover closed" in self.w.off: self.verdicts = self.pending()
         if "show unsettled dots" in self.w.off: self.settled |= set(self.recs)
@@ -223,7 +227,11 @@ class Replica:
     def put(self, rec, entry):
         self.merge(rec, entry)
         if rec.dot not in self.recs: return
-        for i in self.others(): self.send("APPEND", i, self.epoch, [(rec, entry)], frozenset(self.settled))
+        for i in self.others(): self.send("APPEND", i, self.epoch, [(rec, entry)], self.progress())
+
+    def progress(self):
+        """What is settled. It also says that this epoch has entered, so a takeover that is closed says nothing (rule 12)."""
+        return None if self.closed() and "a closed takeover tells what is settled" not in self.w.off else frozenset(self.settled)
 
     def enter(self, rec, entry=None):
         """A delta that is not the coordinator's own: foreign, or late (rule 11). It shows once settled."""
@@ -233,19 +241,23 @@ class Replica:
             for f in self.w.foreign:
                 if f.dot == rec.dot or rec.kind == f.kind == "add" and f.dot < rec.dot:
                     self.w.entered.setdefault(f.dot, self.w.now)
-        void = bool(rec.cond) and not self.fits(rec)                      # no takeover saw it: it was never answered
+        void = bool(rec.cond) and not self.may_hold_late(rec)             # no takeover saw it: it was never answered
         if rec.cond and entry.judged == FINAL: self.put(rec, entry._replace(epoch=self.epoch))
         else: self.put(rec, Entry(self.epoch, self.epoch if rec.cond else FINAL, void))
         if "show unsettled dots" in self.w.off: self.settled.add(rec.dot)
 
-    def holds(self, dot, entered):
-        """A verdict that something entered after, under a later epoch, was not seen by that epoch's takeover, and never settled:
-        the condition is judged anew. Every other one may have been answered, and stands (rule 12)."""
-        return self.entry[dot].judged >= entered or self.fits(self.recs[dot])
+    def holds(self, dot):
+        """A takeover supersedes a write that an earlier takeover cannot have seen, for that write was never settled: something
+        entered under an epoch above its verdict's, or a rival holds under one. Every other verdict may have been answered (rule 12)."""
+        rec, entry = self.recs[dot], self.entry[dot]
+        if entry.void: return False
+        if entry.judged < self.entered: return self.may_hold_late(rec)
+        return "rivals both hold" in self.w.off or not any(
+            are_rivals(rec, self.recs[d]) and not self.entry[d].void and self.entry[d].judged > entry.judged for d in self.pending())
 
-    def fits(self, rec):
-        """Does a condition hold now, with nothing in work on which it depends?"""
-        if "late conditions are not judged at a takeover" in self.w.off: return True
+    def may_hold_late(self, rec):
+        """Never: even where its condition fits, a late write could be taken for the rival of one that was answered."""
+        if "a late write holds where its condition fits" not in self.w.off: return "late writes hold" in self.w.off
         return bool(live(self.rows(), rec.key)) == (rec.cond == "xx") and all(
             self.entry[d].void for d in self.pending(rec.key) - {rec.dot})
 
@@ -258,7 +270,9 @@ class Replica:
         if epoch < self.promised and "accept writes below the epoch" not in self.w.off: return
         self.promise(epoch)
         for r, e in recs: self.merge(r, e)
-        self.merge_settled(settled, epoch)
+        if settled is not None:
+            self.entered = max(self.entered, epoch)                       # not logged
+            self.merge_settled(settled, epoch)
         waits = set() if "any verdict counts as acknowledged" in self.w.off else {d for d in self.pending() if self.entry[d].judged != epoch}
         self.answer("ACK", src, epoch, [r.dot for r, _ in recs if r.dot in self.recs and r.dot not in waits])
 
@@ -271,7 +285,9 @@ class Replica:
         for d in dots:
             votes = self.acks.setdefault(d, {})
             votes[node] = max(start, votes.get(node, 0))
-            if d in self.settled or d not in self.recs: continue
+        waits = self.pending() if self.closed() and "a closed takeover carries verdicts out" not in self.w.off else set()
+        for d, votes in self.acks.items():
+            if d in self.settled or d not in self.recs or d in waits: continue
             if "settle across two epochs" in self.w.off:                  # holders count, whatever they promised
                 votes = {**votes, **{i: INF for i in self.has if d in self.has[i]}}
             if self.enough(votes, "write"): self.merge_settled({d}, self.epoch)
@@ -368,7 +384,7 @@ class Replica:
             for i in self.others():
                 recs = [(r, self.entry[d]) for d, r in self.recs.items()
                         if d not in self.has[i] or (d not in self.settled or d in self.verdicts) and self.acks.get(d, {}).get(i, -1) < self.forgot.get(i, 0)]
-                self.send("APPEND", i, self.epoch, recs, frozenset(self.settled))
+                self.send("APPEND", i, self.epoch, recs, self.progress())
                 if i not in self.reported: self.send("PREPARE", i, self.epoch)
             if self.reads: self.send_round()
             if self.w.cfg.r == 1: self.serve()
@@ -466,7 +482,7 @@ class World:
     def __init__(self, cfg, off=(), trace=None, **scope):
         self.cfg, self.off, self.trace, self.now, self.starts = cfg, frozenset(off), trace, 0, 0
         self.net, self.ops, self.issued, self.entered, self.foreign = [], [], {}, {}, []
-        self.faults, self.apart, self.prompt = {}, None, False
+        self.faults, self.apart, self.prompt, self.outcomes = {}, None, False, {}
         self.replicas = [Replica(self, i) for i in range(cfg.n)]
 
     def fail(self, what):
@@ -484,6 +500,12 @@ class World:
             if held < self.cfg.w and not self.faults.get("wipe") and not self.faults.get("restore"):
                 self.fail("G1 acknowledged with %d logs" % held)
         self.note("ANSWER op%d %s %s -> %s" % (op.num, op.kind, op.key, res))
+
+    def carried_out(self, rec, void):
+        """A write has one outcome everywhere, and of two that hold on one key, one has seen the other (rule 12)."""
+        if self.outcomes.setdefault(rec, void) != void: self.fail("G7 %s%d both holds and is superseded" % rec.dot)
+        for other, other_void in self.outcomes.items():
+            if not void and not other_void and are_rivals(rec, other): self.fail("G7 %s%d and %s%d both hold" % (other.dot + rec.dot))
 
     # --- the choices of a schedule
     def step(self, weights, total, u, v):
@@ -527,6 +549,11 @@ class World:
         if self.net:
             self.count("drop")
             self.net.pop(int(v * len(self.net)))
+
+    def do_trim(self, v):
+        """A message arrives without one of its deltas: a takeover's verdicts do not travel together."""
+        recs = self.pick([m[4][1] for m in self.net if m[0] == "APPEND" and m[4][1]], v)
+        if recs: self.count("trim"); self.note("TRIM %s%d" % recs.pop(int(v * 7919 % 1 * len(recs)))[0].dot)
 
     def count(self, what):
         self.faults[what] = self.faults.get(what, 0) + 1
@@ -743,6 +770,7 @@ def plan(rng, cfg, focus=()):
         w["crash"], w["restart"] = rng.choice((0.5, 1)), rng.choice((0.5, 1))
         for name in ("wipe", "restore"):
             if name in focus or rng.random() < 0.15: w[name] = rng.choice((0.5, 1))
+    if "trim" in focus: w.update(trim=3, takeover=2, drop=rng.choice((2, 6)))
     w.update(getattr(cfg, "actions", {}))
     return Plan(kinds, tuple((k, v) for k, v in w.items() if v), rng.choice(getattr(cfg, "steps", (50, 90, 140))), rng.choice((4, 7, 10)),
                 rng.random() < 0.7)
@@ -803,6 +831,7 @@ def minimise(cfg, pl, schedule, off):
 # ----------------------------------------------------------------------------------------------- scripted counterexamples
 def script(cfg, text, off=(), trace=None):
     """Runs a short hand-written schedule: `A>B` delivers what A sent B (`A>B/ACK`: of this kind), `A>*` loses all that A sent,
+    `A-n` takes the delta of op n out of the appends that A has sent,
     `A~B` repair, `sA` sync, `tA` tick, `TA` takeover, `xA` crash, `rA` restart, `wA` restart with an empty disk, `A:kind` a new
     request, `A?n` op n again; the world may know more words."""
     world = getattr(cfg, "world", World)(cfg, off, trace)
@@ -825,6 +854,9 @@ def script(cfg, text, off=(), trace=None):
                 for m in [m for m in world.net if m[1] == pos(word[0]) and word[2] in ("*", "ABCDE"[m[3]]) and m[0].startswith(kind)]:
                     world.net.remove(m)
                     if word[2] != "*": world.replicas[m[3]].receive(m[0], m[1], m[2], m[4])
+            elif "-" in word:
+                for m in world.net:
+                    if m[:2] == ("APPEND", pos(word[0])): m[4][1][:] = [x for x in m[4][1] if x[0].dot not in world.ops[int(word[2:])].dots]
             elif "~" in word: world.replicas[pos(word[0])].repair(pos(word[2]))
             else:
                 r = world.replicas[pos(word[1])]
@@ -840,6 +872,7 @@ def script(cfg, text, off=(), trace=None):
     except Violation as e: return str(e), world
     return None, world
 
+RIVALS = "TA sA A>B/PRE sB B>A A:nx sA A>* TB sB B>C/PRE sC C>B/PRO B:nx sB B>* TA TA sA A>C/PRE sC C>A/PRO "
 SCRIPTS = {
     # hazard 19
     "answer reads without confirmations": ("N3 R2 W2", "TA sA A>B/PRE sB B>A A>* TB sB B>C/PRE sC C>B/PRO B:set B>C/APP sC sB "
@@ -854,8 +887,23 @@ SCRIPTS = {
     "answer an increment when its own dot is settled": ("N3 R2 W2", "TA sA A>B/PRE sB B>A A:incr sA A>* xA rA TA sA A>B/PRE sB "
         "B>A/PRO A>* A:incr A>B/APP sB sA B>A/ACK xA TB sB B>C/PRE sC C>B/PRO tB B>C/APP sC B:count tB C>B/ACK B>C/CON sC C>B/STA"),
     # hazard 52
-    "late conditions are not judged at a takeover": ("N3 R2 W2", "TA sA A>B/PRE sB B>A A:set A:del A:nx sA A>* TB sB B>C/PRE sC "
+    "late writes hold": ("N3 R2 W2", "TA sA A>B/PRE sB B>A A:set A:del A:nx sA A>* TB sB B>C/PRE sC "
         "C>B/PRO B:nx B>C/APP sC sB C>B/ACK xB TC sC C>A/PRE sA A>C/PRO tC C>A/APP sA sC A>C/ACK C:read tC C>A/CON sA A>C/STA"),
+    # Ops 0 and 1 are at A and at B alone. A judges op 0 with C, and the next takeover finds both.
+    "rivals both hold": ("N3 R2 W2", RIVALS + "A>* TB TB sB B>A/PRE sA A>B/PRO"),
+    "rivals both hold (W = N)": ("N3 R1 W3", "TA sA A:nx sA A>* TB sB B:nx sB B>* TA TA sA A>* TB TB TB B>A/PRE sA A>B/PRO sB"),
+    # A carries op 0 out, and nothing else enters under its epoch.
+    "an outcome enters no epoch": ("N3 R2 W2", RIVALS + "A>C/APP sC sA C>A/ACK A>* TB TB sB B>A/PRE sA A>B/PRO"),
+    # Op 0 is answered. C hears from the next takeover, but not its verdict on op 0, which still waits at B.
+    "a closed takeover tells what is settled": ("N3 R2 W2", "TA sA A>B/PRE sB B>A A:nx sA A>B/APP sB B>A/ACK A>* TA sA A>C/PRE sC "
+        "C>A/PRO A-0 A>C/APP A>* TC sC C>B/PRE sB B>C/PRO"),
+    # The same, but B hears of it by the outcome of op 1, which the takeover has carried out.
+    "a closed takeover carries verdicts out": ("N3 R2 W2", "TA sA A>B/PRE sB B>A A:nx sA A>B/APP sB B>A/ACK A>* A:xx sA A>* TA sA "
+        "A>C/PRE sC C>A/PRO A-0 A>C/APP sC sA C>A/ACK A>* tA A-0 A>B/APP A>* TC sC C>B/PRE sB B>C/PRO"),
+    # Op 2 is answered. Op 1 comes late and fits; a takeover ends half way, and the next one takes op 1 for the newer rival.
+    "a late write holds where its condition fits": ("N3 R2 W2", "TC sC C>A/PRE sA A>C/PRO C:set C>A/APP sA sC A>C/ACK C>* C:xx sC C>* "
+        "TA sA A>B/PRE sB B>A/PRO tA A>B/APP sB sA B>A/ACK A:xx sA A>B/APP sB B>A/ACK C~A C>A/REP A>* TA sA A>C/PRE sC C>A/PRO A-2 "
+        "A>C/APP A>* TB TB sB B>C/PRE sC C>B/PRO"),
     # hazard 51
     "adds are logged in any order": ("N3 R2 W2", "TA sA A>B sB B>A A:incr A>* A:incr A>B/APP sB xA rA TB sB B>C/PRE B>A/PRE sA "
         "sC C>B A>B B?0"),
@@ -905,17 +953,17 @@ def main():
         return 0
     bad = 0
     for cfg in CONFIGS:
-        for f in (focus,) if focus else ((), ("counter", "crash", "cut"), ("conditional", "repair", "cut"), ("wipe", "restore")):
+        for f in (focus,) if focus else ((), ("counter", "crash", "cut"), ("conditional", "repair", "cut"), ("conditional", "trim"), ("wipe", "restore")):
             seed, what, runs, ops, faults = explore(
                 cfg, range(a.first_seed, a.first_seed + a.runs if a.runs else 1 << 40), off, f,
-                1 << 30 if a.runs else a.seconds / (1 if focus else 4))
+                1 << 30 if a.runs else a.seconds / (1 if focus else 5))
             print("%-9s %-26s %6d runs %7d answered  %s%s" % (cfg.name, ",".join(f) or "all", runs, ops, " ".join(
                 "%s %d" % x for x in sorted(faults.items())), "  VIOLATION %s, seed %d" % (what, seed) if what else ""), flush=True)
             bad += what is not None
     if off: return bad
     print("\nRules switched off, one at a time")
     for name, (c, text) in SCRIPTS.items():
-        kept, broken = script(named[c], text)[0], script(named[c], text, (name,))[0]
+        kept, broken = script(named[c], text)[0], script(named[c], text, (name.split(" (")[0],))[0]
         print("%-50s %-9s script                   %s" % (name, c, broken or "MISSED"), "" if not kept else "RULES FAIL: " + kept)
         bad += broken is None or kept is not None
     for name, (c, f) in EXPLORED.items():

@@ -268,7 +268,7 @@ class Member(Replica):
             lacks = [(r, self.entry[d]) for d, r in self.recs.items()
                      if self.acks.get(d, {}).get(i, -1) < self.forgot.get(i, 0)]
             if lacks:
-                self.send("APPEND", i, self.epoch, lacks, frozenset(self.settled))
+                self.send("APPEND", i, self.epoch, lacks, self.progress())
 
 
 class ChangingWorld(World):
