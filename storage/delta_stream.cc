@@ -23,6 +23,13 @@ void DeltaStream::acknowledge(Instant now, const Outbox& outbox, const crdt::Dot
   window_bytes_ = std::min(kWindowBytes, window_bytes_ * 2);
 }
 
+void DeltaStream::note_received(Instant now, const crdt::DotSet& dots) {
+  if (received_.covers(dots)) return;
+  received_.join(dots);
+  has_news_ = true;
+  wait(now);
+}
+
 DeltaStream::Amount DeltaStream::in_flight(const Outbox& outbox) const {
   const Amount passed = passed_from_ == first_unacked_ ? passed_ : Amount{};
   return {next_ - first_unacked_ - passed.entries,
@@ -38,7 +45,7 @@ void DeltaStream::pass(const Outbox::Entry& entry) {
 DeltaStream::Amount DeltaStream::count_in_flight(const Outbox& outbox) {
   passed_ = {};
   for (uint64_t at = first_unacked_; at < next_; ++at)
-    if (const Outbox::Entry entry = outbox.at(at); needs_nothing(entry)) pass(entry);
+    if (const Outbox::Entry entry = outbox.at(at); needs_nothing(entry) || was_received(entry)) pass(entry);
   return in_flight(outbox);
 }
 
@@ -48,6 +55,7 @@ void DeltaStream::advance(const Outbox& outbox) {
 
 void DeltaStream::forget() {
   acked_.clear();
+  received_.clear();
   first_unacked_ = next_ = sent_ = 0;
   passed_ = {};
   patience_factor_ = 1;  // that of its earlier start says nothing of this one

@@ -49,6 +49,10 @@ class DeltaStream {
           pass(entry);
         continue;
       }
+      if (was_received(entry)) {
+        pass(entry);
+        continue;
+      }
       if (!may_leave(entry)) break;
       if (out.empty() && sent_ <= first_unacked_) progress_ = now;  // nothing was under way
       out.push_back(next_);
@@ -60,6 +64,10 @@ class DeltaStream {
   }
   // The destination has these too.
   void acknowledge(Instant now, const Outbox& outbox, const crdt::DotSet& dots);
+  // The destination has logged these, and can acknowledge them only after others behind them. They take no
+  // room in the window and are not sent again, until forget_received().
+  void note_received(Instant now, const crdt::DotSet& dots);
+  void forget_received() { received_.clear(); }
   // What the destination said it had no longer counts (it lost its memory, or another epoch began).
   void forget();
   // The destination says that what was sent waits there: that is news of it, too.
@@ -108,12 +116,15 @@ class DeltaStream {
   bool needs_nothing(const Outbox::Entry& entry) const {
     return (concerns_ && !concerns_(entry.dot)) || acked_.contains(entry.dot);
   }
+  bool was_received(const Outbox::Entry& entry) const {
+    return !received_.empty() && received_.contains(entry.dot);
+  }
   bool room(const Amount& in_flight) const {
     return in_flight.entries < kWindowEntries && in_flight.bytes < window_bytes_;
   }
 
   std::function<bool(const Dot&)> concerns_;
-  crdt::DotSet acked_;
+  crdt::DotSet acked_, received_;
   uint64_t first_unacked_ = 0;  // everything before it is confirmed, skipped or gone
   uint64_t next_ = 0;           // to be sent next
   uint64_t sent_ = 0;           // end of what was sent since the last rewind

@@ -94,6 +94,21 @@ TEST_CASE("delta stream: at first and after a rewind, starts slowly and widens w
   }
 }
 
+TEST_CASE("delta stream: what was sent is received and not acknowledged, it leaves room for the rest",
+          "[storage][outbox]") {
+  Outbox outbox;
+  DeltaStream stream;
+  for (uint64_t c = 1; c <= 12; ++c) add(outbox, kOurs, c, 8u << 10);
+  REQUIRE(take(stream, {0}, outbox).size() == 8);
+  stream.note_received({0}, dots(kOurs, 1, 8));
+  CHECK(take(stream, {0}, outbox) == std::vector<uint64_t>{8, 9, 10, 11});
+  stream.rewind();
+  CHECK(take(stream, {0}, outbox) == std::vector<uint64_t>{8, 9, 10, 11});
+  stream.forget_received();
+  stream.rewind();
+  CHECK(take(stream, {0}, outbox).front() == 0);
+}
+
 TEST_CASE("delta stream: what was sent waits over there, is not sent again, and less at a time if it is much",
           "[storage][outbox]") {
   Outbox outbox;
