@@ -79,6 +79,9 @@ namespace atolldb {
   X(takeover_gives_no_verdict, "a takeover does not judge what came to light late")               \
   X(late_condition_holds, "a conditional write that comes late holds, whatever is there now")     \
   X(verdict_overtaken, "requests overtake a conditional write whose verdict is not settled")      \
+  X(rivals_both_hold, "a takeover lets two writes hold of which neither saw the other")           \
+  X(outcome_enters_no_epoch, "a verdict that is carried out says nothing of its epoch")           \
+  X(takeover_opens_early, "a takeover tells outcomes before W logs have all its verdicts")        \
   X(token_ignored, "what a session has seen in another region is not asked for")                  \
   X(marker_joined_before_rows, "a marker counts as covered before what it names is here")         \
   X(silent_region_forgotten, "what a region has of one that is gone is told to nobody")           \

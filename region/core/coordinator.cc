@@ -149,9 +149,11 @@ void Coordinator::activate() {
 
 void Coordinator::settle_one(const Dot& dot) {
   ensure(active_, "a coordinator settles updates once it has taken over");
+  const auto* pending = partition_.pending(dot);
+  if (pending != nullptr && !verdicts_.may_tell_outcomes()) return;  // Verdicts::take_released() returns it
   const auto entered = partition_.unsettled().find(dot);
   if (entered != partition_.unsettled().end()) answers_.note_settled(entered->second.stamp);
-  if (const auto* pending = partition_.pending(dot)) {
+  if (pending != nullptr) {
     const Key key = pending->key;
     if (!partition_.carry_out(dot)) return;  // tried again by the next recount()
     key_waits_.note_settled(key);
@@ -162,7 +164,13 @@ void Coordinator::settle_one(const Dot& dot) {
   progress_.note_settled(dot.actor);
 }
 
+void Coordinator::settle_if_held(const std::vector<Dot>& dots) {
+  for (const Dot& dot : dots)
+    if (quorum_.holds(dot)) settle_one(dot);
+}
+
 void Coordinator::settle_held() {
+  settle_if_held(verdicts_.take_released());
   std::vector<Dot> held;
   for (const auto& [dot, entry] : partition_.unsettled())
     if (quorum_.holds(dot)) held.push_back(dot);
@@ -172,6 +180,7 @@ void Coordinator::settle_held() {
 }
 
 void Coordinator::settle_acked(const crdt::DotSet& dots) {
+  settle_if_held(verdicts_.take_released());
   std::vector<Dot> held;
   for (const auto& entry : dots.entries()) {
     const auto& unsettled = partition_.unsettled();
@@ -220,6 +229,7 @@ void Coordinator::on_own_durable(const Dot& dot) {
   progress_.note_acknowledged();
   if (!active_ || deposed()) return;
   if (partition_.is_unsettled(dot) && quorum_.holds(dot)) settle_one(dot);
+  settle_if_held(verdicts_.take_released());
 }
 
 void Coordinator::on_room() {
@@ -379,7 +389,7 @@ bool Coordinator::tick() {
   session_waits_.tick();
   resume_sessions();
   markers_->tick();
-  progress_.tick();
+  if (verdicts_.may_tell_outcomes()) progress_.tick();  // a Progress says that its epoch has entered
   ask_for_votes();
   key_waits_.expire(Errc::timeout,
                     quorum_.reaches()

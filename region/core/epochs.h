@@ -21,7 +21,8 @@ class Epochs {
   storage::LogPosition promised_at() const { return promised_at_; }
   // The highest epoch that was promised or heard of. A coordinator on this node gives way to it.
   const Epoch& highest() const { return std::max(promised_, heard_); }
-  // The highest epoch under which an update has entered here.
+  // The highest epoch whose takeover is known to have opened: an update, an outcome or a Progress came under
+  // it (rule 12).
   const Epoch& entered() const { return entered_; }
 
   void promise(const Epoch& epoch) {

@@ -11,6 +11,12 @@ namespace atolldb::region {
 namespace {
 constexpr size_t kRecordFixedBytes = 80;  // of a delta's record, beside the delta and its request id
 constexpr uint64_t kLookAgainMs = 60'000;
+
+// An outcome enters under the epoch of its verdict: that takeover carried out nothing before W replicas had
+// all its verdicts (rule 12).
+Epoch epoch_of_outcome(const Epoch& written, const Epoch& judged) {
+  return canary(Canary::outcome_enters_no_epoch) ? written : judged;
+}
 }  // namespace
 
 Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRows& held, PartitionId id_in)
@@ -57,7 +63,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const auto bytes = static_cast<uint32_t>(batch.records.back().size());
   const bool promises = epochs_.promise_at_least(record.epoch);
   enter_epoch(record.epoch);
-  const bool fresh = !is_held && is_fresh(delta.dot(), record.epoch, entry.stamp);
+  const bool fresh = !is_held && is_fresh(delta.dot(), record);
   raise_stamp(entry.stamp);
   if (!waits) {
     if (is_held) conditional_.remove(held);
@@ -139,6 +145,11 @@ bool Partition::log_stamp(crdt::Hlc to) {
 // the same process coordinates again.
 bool Partition::is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const {
   return entry_stamp >= stamp_ && epoch == entered_epoch() && epoch.made(dot) && unsettled_bulk().empty();
+}
+
+// The epoch of an outcome is that of its verdict, and says nothing of what the write had seen.
+bool Partition::is_fresh(const Dot& dot, const DeltaRecord& record) const {
+  return record.verdict == Verdict::none && is_fresh(dot, record.epoch, record.stamp);
 }
 
 // The next coordinator has all that is settled. What is not may be here alone.
@@ -239,6 +250,7 @@ bool Partition::carry_out(const Dot& dot_in) {
 // verdict alone, each replica that lacks the write would need an exchange of the whole partition.
 bool Partition::log_outcome(const Pending& pending, const crdt::Delta& delta) {
   Entry outcome = pending.entry();
+  outcome.epoch = epoch_of_outcome(pending.epoch, pending.judged);
   outcome.judged = kFinal;
   if (pending.verdict != Verdict::superseded) return merge(promised(), outcome, delta) == Merged::merged;
   const crdt::Delta superseded = crdt::superseded(delta);
@@ -251,6 +263,7 @@ bool Partition::log_outcome(const Pending& pending, const crdt::Delta& delta) {
 bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch) {
   const bool superseded = at->second.verdict == Verdict::superseded;
   if (!superseded && !data_.ready(delta)) return false;
+  enter_epoch(epoch_of_outcome(at->second.epoch, at->second.judged));
   std::optional<crdt::Delta> instead;
   if (superseded) instead = crdt::superseded(delta);
   data_.apply(instead ? *instead : delta);
@@ -375,6 +388,7 @@ std::optional<Partition::Sendable> Partition::judged(Sendable&& out, storage::Lo
     if (data_.clock().contains(dot)) return std::nullopt;
     return std::move(out);
   }
+  out.record.epoch = epoch_of_outcome(out.record.epoch, out.record.judged);
   out.record.judged = kFinal;
   if (out.record.verdict == Verdict::superseded) {
     out.outcome = std::make_unique<Bytes>(crdt::encode(crdt::superseded(*delta)));

@@ -312,6 +312,7 @@ class Partition {
  private:
   // Whether the update's coordinator had seen all that this replica has of its key.
   bool is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const;
+  bool is_fresh(const Dot& dot, const DeltaRecord& record) const;
   // Updates enter under this epoch from now on.
   void enter_epoch(const Epoch& epoch);
   void index_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);

@@ -69,7 +69,7 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   if (!delta) return delta.error();
   epochs_.promise_at_least(record.epoch);
   enter_epoch(record.epoch);
-  const bool fresh = is_fresh(delta->dot(), record.epoch, record.stamp);
+  const bool fresh = is_fresh(delta->dot(), record);
   note_logged_stamp(record.stamp);
   if (data_.clock().covers(delta->dots)) return ok();
   if (canary(Canary::dot_forgotten) && delta->dot().counter % 8 == 0) return ok();

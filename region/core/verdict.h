@@ -1,6 +1,6 @@
 #pragma once
 // The verdict on a conditional write (docs/coordinator.md, rule 12): whether it holds, under which epoch that
-// was said, and what it depended on, so that one that comes to light late can be judged anew.
+// was said, and what it depended on. Nodes of version 0.2.0 judge a late write anew by the last of these.
 
 #include <cstdint>
 

@@ -1,6 +1,8 @@
 #include "region/core/verdicts.h"
 
 #include <algorithm>
+#include <functional>
+#include <map>
 #include <utility>
 #include <vector>
 
@@ -13,49 +15,67 @@ namespace {
 constexpr Duration kSendEvery = Duration::millis(500), kSendPauseMax = Duration::seconds(16);
 constexpr size_t kSendBytes = 1u << 20;  // in one message
 
-// The field that a write sets, where it sets one.
-const Bytes* field_of(const crdt::Delta& delta, const Dot& dot) {
-  for (const crdt::Part& part : delta.parts)
-    if (part.name.tag == crdt::RowTag::field && crdt::find(part.live, dot) != nullptr) return &part.subject;
-  return nullptr;
+struct Holding {
+  Dot dot;
+  const Partition::Pending* write = nullptr;
+};
+
+crdt::Delta delta_of(const Partition::Pending& write) {
+  auto delta = crdt::decode_update(write.delta);
+  ensure(delta.has_value(), "a conditional write was decoded before it was kept");
+  return std::move(*delta);
+}
+
+// A delta without a context cannot tell, and its rival may have been answered.
+bool may_have_seen(const crdt::Delta& delta, const Dot& other) {
+  return delta.contexts.empty() ||
+         std::ranges::any_of(delta.contexts, [&](const crdt::DotSet& seen) { return seen.contains(other); });
+}
+
+// Two writes of one key are rivals if neither has seen the other. Adds to `losers` each one whose rival holds
+// under a higher epoch.
+void find_losers(std::vector<Holding>& of_key, std::set<Dot>& losers) {
+  std::ranges::sort(of_key, std::greater<>{}, [](const Holding& one) { return one.write->judged; });
+  if (of_key.front().write->judged == of_key.back().write->judged) return;
+  std::vector<crdt::Delta> deltas;
+  deltas.reserve(of_key.size());
+  for (const Holding& one : of_key) deltas.push_back(delta_of(*one.write));
+  for (size_t low = 0; low < of_key.size(); ++low)
+    for (size_t high = 0; of_key[high].write->judged > of_key[low].write->judged; ++high)
+      if (!may_have_seen(deltas[high], of_key[low].dot) && !may_have_seen(deltas[low], of_key[high].dot))
+        losers.insert(of_key[low].dot);
 }
 }  // namespace
 
-// Whether a condition holds, and no other write is under way on which it depends. A write that was computed
-// from a value cannot be judged again, because its entry does not have the value.
-bool Verdicts::fits(Verdict verdict, const Dot& dot, const crdt::Delta& delta) const {
-  if (canary(Canary::late_condition_holds)) return true;
-  if (verdict != Verdict::absent && verdict != Verdict::present) return false;
-  for (const auto& [other, pending] : partition_.pending())
-    if (other != dot && pending.key == delta.key && pending.verdict != Verdict::superseded) return false;
-  if (partition_.data().dated()) partition_.tell_time();
-  bool present = false;
-  if (const Bytes* field = field_of(delta, dot)) {
-    const auto found = partition_.data().field(delta.key, *field);
-    present = found && found->has_value();
-  } else {
-    present = partition_.data().type(delta.key) != crdt::Type::none;
+// Every takeover sees a settled write. So a write was never settled if a takeover above its verdict's epoch
+// has missed it: either that takeover has opened without judging it, or it has let a rival hold.
+std::set<Dot> Verdicts::never_settled() const {
+  std::set<Dot> out;
+  std::map<Key, std::vector<Holding>> by_key;
+  for (const auto& [dot, write] : partition_.pending()) {
+    if (write.verdict == Verdict::superseded) continue;
+    if (write.judged < partition_.entered_epoch() && !canary(Canary::takeover_gives_no_verdict))
+      out.insert(dot);
+    else
+      by_key[write.key].push_back({dot, &write});
   }
-  return present == (verdict == Verdict::present);
+  if (canary(Canary::rivals_both_hold)) return out;
+  for (auto& [key, of_key] : by_key) find_losers(of_key, out);
+  return out;
 }
 
-// If something entered under an epoch above that of a verdict, then that epoch's takeover did not see the
-// write, so that it was never settled: its condition is judged again. Every other verdict may have been
-// answered, and stands.
+// Every other write may have been answered, and keeps its verdict.
 bool Verdicts::judge_all() {
-  const Epoch entered = partition_.entered_epoch();
+  const std::set<Dot> superseded = never_settled();
   std::vector<Dot> unjudged;
   for (const auto& [dot, pending] : partition_.pending())
     if (pending.judged != epoch_) unjudged.push_back(dot);
   for (const Dot& dot : unjudged) {
     const Partition::Pending pending = *partition_.pending(dot);
-    const auto delta = crdt::decode_update(pending.delta);
-    ensure(delta.has_value(), "a conditional write was decoded before it was kept");
     Entry entry = pending.entry();
-    const bool late = pending.judged < entered && !canary(Canary::takeover_gives_no_verdict);
-    if (late && !fits(entry.verdict, dot, *delta)) entry.verdict = Verdict::superseded;
+    if (superseded.contains(dot)) entry.verdict = Verdict::superseded;
     entry.judged = epoch_;
-    if (partition_.merge(epoch_, entry, *delta) != Merged::merged) return false;
+    if (partition_.merge(epoch_, entry, delta_of(pending)) != Merged::merged) return false;
     if (entry.verdict != pending.verdict) ++work_.counted.superseded;
     quorum_.forget_durable(dot);  // the record of an earlier coordinator here
     work_.effects.logged(node_.store.log_end(), partition_.id, dot);
@@ -63,9 +83,12 @@ bool Verdicts::judge_all() {
   return true;
 }
 
-void Verdicts::judge_late(Entry& entry, const crdt::Delta& delta) {
-  ensure(entry.pending(), "only a write that waits for its verdict is judged");
-  if (!fits(entry.verdict, delta.dot(), delta)) entry.verdict = Verdict::superseded;
+// The write may not hold even where its condition does: a later takeover would take it for the rival of an
+// answered write that it has not seen.
+void Verdicts::judge_late(Entry& entry, const crdt::Delta& delta) const {
+  ensure(entry.pending() && partition_.pending(delta.dot()) == nullptr,
+         "a late write waits for its verdict, and the takeover has not judged it");
+  if (!canary(Canary::late_condition_holds)) entry.verdict = Verdict::superseded;
   entry.judged = epoch_;
 }
 
@@ -75,11 +98,25 @@ void Verdicts::begin() {
     if (entry.conditional) open_.insert(entry.dot);
   }
   for (const auto& [dot, pending] : partition_.pending()) open_.insert(dot);
+  said_held_ = released_ = open_.empty();
 }
 
-bool Verdicts::all_held() {
-  std::erase_if(open_, [this](const Dot& dot) { return quorum_.holds(dot); });
+// True: none is left. The search stops at the first verdict that is missing, since each acknowledged write
+// asks.
+bool Verdicts::forget_held() {
+  while (!open_.empty() && quorum_.holds(*open_.begin())) open_.erase(open_.begin());
   return open_.empty();
+}
+
+bool Verdicts::may_tell_outcomes() { return forget_held() || canary(Canary::takeover_opens_early); }
+
+std::vector<Dot> Verdicts::take_released() {
+  std::vector<Dot> out;
+  if (released_ || !forget_held()) return out;
+  released_ = true;
+  for (Follower& follower : quorum_.followers()) follower.stream.forget_received();
+  for (const auto& [dot, pending] : partition_.pending()) out.push_back(dot);
+  return out;
 }
 
 size_t Verdicts::missing() const {
@@ -96,6 +133,8 @@ void Verdicts::note_acknowledged(Follower& follower, const crdt::DotSet& dots) c
   follower.pending_pause = kSendEvery;
   follower.judged.join(dots);
   follower.judged.subtract(follower.stream.acked());
+  // No outcome frees the stream's window before all verdicts have passed through it.
+  if (!released_) follower.stream.note_received(node_.now.monotonic, dots);
 }
 
 void Verdicts::send_again(Follower& follower) const {

@@ -1,9 +1,11 @@
 #pragma once
 // The verdicts that a takeover gives to conditional writes that it finds unsettled (docs/coordinator.md,
-// rules 5 and 12). Nothing enters the partition before W replicas have them: whatever enters under an epoch
-// thereby says that each later coordinator knows its takeover's verdicts.
+// rules 5 and 12). The takeover is closed until W replicas have all of them: nothing enters, no verdict is
+// carried out, and no Progress is sent. Each of these three therefore proves that every later coordinator
+// knows this takeover's verdicts. Owned by Coordinator.
 
 #include <set>
+#include <vector>
 
 #include "crdt/delta.h"
 #include "region/core/quorum.h"
@@ -18,15 +20,19 @@ class Verdicts {
 
   // Gives each conditional write that waits a verdict of this epoch. False: there is no room for that.
   bool judge_all();
-  // Judges one that comes after the takeover, so that it was never settled. Requires: it waits for its
+  // Supersedes a write that comes after the takeover: it was never settled. Requires: it waits for its
   // verdict.
-  void judge_late(Entry& entry, const crdt::Delta& delta);
+  void judge_late(Entry& entry, const crdt::Delta& delta) const;
 
   // From here on all_held() tells whether W replicas have the verdicts that were found or given.
   void begin();
-  // True: every one is held; they are forgotten.
-  bool all_held();
-  bool all_were_held() const { return open_.empty(); }
+  bool all_held() { return said_held_ = forget_held(); }
+  // Whether all_held() has said yes since begin(), or begin() found no verdict.
+  bool all_were_held() const { return said_held_; }
+  // Whether the coordinator may carry out verdicts and tell replicas what is settled.
+  bool may_tell_outcomes();
+  // Returns the writes that have waited for may_tell_outcomes(), once.
+  std::vector<Dot> take_released();
   size_t missing() const;  // verdicts that too few replicas have
 
   // Whether this replica has the write with a verdict of that epoch or a later one, or its outcome.
@@ -40,7 +46,8 @@ class Verdicts {
   void send_again(Follower& follower) const;
 
  private:
-  bool fits(Verdict verdict, const Dot& dot, const crdt::Delta& delta) const;
+  std::set<Dot> never_settled() const;
+  bool forget_held();
 
   const NodeState& node_;
   Work& work_;
@@ -48,6 +55,8 @@ class Verdicts {
   Quorum& quorum_;
   const Epoch epoch_;
   std::set<Dot> open_;  // conditional writes whose verdicts W replicas may not have yet
+  bool said_held_ = true;
+  bool released_ = true;
 };
 
 }  // namespace atolldb::region

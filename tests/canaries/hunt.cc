@@ -42,6 +42,15 @@ class Script {
                             Duration::millis(lasts_ms), kind, a, b, amount});
   }
 
+  // Clients ask nothing in this time.
+  void quiet(int64_t from_ms, int64_t to_ms) {
+    std::erase_if(plan_.operations, [&](const sim::PlannedOperation& planned) {
+      return planned.at.ns >= from_ms * 1'000'000 && planned.at.ns < to_ms * 1'000'000;
+    });
+  }
+  // Draws a time below `most_ms`, for a moment that depends on how long the nodes take.
+  int64_t some_ms(uint64_t most_ms) { return static_cast<int64_t>(dice_.below(most_ms)); }
+
  private:
   sim::Plan& plan_;
   Prng dice_;
@@ -55,12 +64,17 @@ void forget_a_promise(Script& script) {
   script.fault(6'700, 100, sim::FaultKind::kill, script.z);
 }
 
+// Returns the amount of a clog that takes about as long as one can.
+uint64_t slow_clog() {
+  uint64_t amount = 0;
+  while (Prng(amount).below(400'000) < 350'000) ++amount;
+  return amount;
+}
+
 // x or y goes on with z alone; z loses its disk, and the one that has missed everything answers it first.
 void regain_from_one(Script& script) {
-  uint64_t slow = 0;  // of a clog that takes about as long as one can
-  while (Prng(slow).below(400'000) < 350'000) ++slow;
   script.fault(4'000, 12'000, sim::FaultKind::cut_pair, script.x, script.y);
-  script.fault(8'000, 6'000, sim::FaultKind::clog, script.x, 0, slow);
+  script.fault(8'000, 6'000, sim::FaultKind::clog, script.x, 0, slow_clog());
   script.fault(8'100, 500, sim::FaultKind::lost_disk, script.z);
 }
 
@@ -70,10 +84,52 @@ void start_alone(Script& script) {
   script.fault(6'000, 1'000, sim::FaultKind::kill_region, 0);
 }
 
+// x logs conditional writes that nobody else gets, and dies. So does y, its successor. z restarts, and
+// thereby forgets that y has coordinated. x is back at 11 s, and y at 15 s.
+void write_past_each_other(Script& script) {
+  script.quiet(0, 6'100);
+  script.fault(6'000, 800, sim::FaultKind::isolate, script.x);
+  script.fault(6'500, 4'500, sim::FaultKind::kill, script.x);
+  script.quiet(6'200, 9'600);
+  script.fault(9'500, 800, sim::FaultKind::isolate, script.y);
+  script.fault(10'000, 5'000, sim::FaultKind::kill, script.y);
+  script.fault(10'200, 500, sim::FaultKind::kill, script.z);
+  script.quiet(9'800, 30'000);
+}
+
+// x takes over with z, and dies before z hears that its verdicts are settled. y and z then have both writes.
+void judge_half_way(Script& script) {
+  write_past_each_other(script);
+  script.fault(10'800, 4'000, sim::FaultKind::clog, script.z, 0, slow_clog());
+  script.fault(12'000 + script.some_ms(2'500), 6'000, sim::FaultKind::kill, script.x);
+}
+
+// x takes over with z and carries its writes out. Both restart before anything else has entered.
+void carry_out_and_restart(Script& script) {
+  write_past_each_other(script);
+  script.fault(14'000, 4'000, sim::FaultKind::kill, script.x);
+  script.fault(14'200, 500, sim::FaultKind::kill, script.z);
+}
+
+// x answers conditional writes, and y dies before it hears that they are settled. x takes over anew with z,
+// which has missed much, and dies before z has caught up. y and z go on.
+void take_over_with_a_straggler(Script& script) {
+  script.fault(3'500, 6'000, sim::FaultKind::kill, script.z);
+  script.fault(7'000, 2'000, sim::FaultKind::clog, script.y, 0, slow_clog());
+  script.fault(8'500, 6'000, sim::FaultKind::kill, script.y);
+  script.fault(8'700, 500, sim::FaultKind::kill, script.x);
+  script.fault(9'300, 5'000, sim::FaultKind::clog, script.z, 0, slow_clog());
+  script.fault(11'000 + script.some_ms(2'500), 8'000, sim::FaultKind::kill, script.x);
+}
+
 using Faults = void (*)(Script&);
 const std::map<std::string, Faults>& scripts() {
-  static const std::map<std::string, Faults> kScripts{
-      {"promises", forget_a_promise}, {"votes", regain_from_one}, {"alone", start_alone}};
+  static const std::map<std::string, Faults> kScripts{{"promises", forget_a_promise},
+                                                      {"votes", regain_from_one},
+                                                      {"alone", start_alone},
+                                                      {"rivals", judge_half_way},
+                                                      {"outcomes", carry_out_and_restart},
+                                                      {"stragglers", take_over_with_a_straggler}};
   return kScripts;
 }
 

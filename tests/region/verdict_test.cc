@@ -140,7 +140,7 @@ TEST_CASE("verdicts: APPEND to a value that a later coordinator replaced, adds n
   CHECK(superseded(world) == 1);
 }
 
-TEST_CASE("verdicts: one that comes late and whose condition holds still, holds", "[region]") {
+TEST_CASE("verdicts: one that comes late and whose condition holds still, is superseded", "[region]") {
   World world(one_region(1));
   start(world);
   const NodeNumber first = write_that_nobody_hears(world, set_if(Condition::absent, "k", "first"));
@@ -148,8 +148,8 @@ TEST_CASE("verdicts: one that comes late and whose condition holds still, holds"
   REQUIRE(retried(world, asked, ask(Op::set, "other", "x")).outcome == Outcome::done);
   world.start(first);
   REQUIRE(world.run_until([&] { return world.serving() && world.converged(); }));
-  CHECK(world.get(asked, "k").value == "first");
-  CHECK(superseded(world) == 0);
+  CHECK_FALSE(world.get(asked, "k").found);
+  CHECK(superseded(world) == 1);
 }
 
 TEST_CASE("verdicts: an answered one, stands through takeovers and a loss of power", "[region][G1]") {

@@ -20,8 +20,10 @@ struct VerdictsRig : CoordinatorRig {
     return entry.verdict;
   }
   crdt::Delta set(BytesView key) { return *partition.data().set(key, "v", fresh, {})->delta; }
-  crdt::Delta hset(BytesView field) {
-    return *partition.data().hset("map", {{field, "v"}}, fresh, {})->delta;
+  // Logs a write that waits, and that the takeover of `judged` has let hold.
+  void find(const crdt::Delta& delta, const Epoch& judged, Verdict verdict = Verdict::unchanged) {
+    const Bytes bytes = crdt::encode(delta);
+    REQUIRE(partition.merge(epoch, {{}, {}, bytes, epoch, verdict, judged}, delta) == region::Merged::merged);
   }
   Verdict verdict() { return partition.pending(dot)->verdict; }
 
@@ -31,42 +33,63 @@ struct VerdictsRig : CoordinatorRig {
 };
 }  // namespace
 
-TEST_CASE("verdicts: a late write, holds if its condition does", "[region]") {
+TEST_CASE("verdicts: a late write, is superseded whatever its condition", "[region]") {
   VerdictsRig at;
   at.enter(at.dot, "there");
-  CHECK(at.late(Verdict::absent, at.set("k")) == Verdict::absent);
-  CHECK(at.late(Verdict::absent, at.set("there")) == Verdict::superseded);
-  CHECK(at.late(Verdict::present, at.set("there")) == Verdict::present);
-  CHECK(at.late(Verdict::present, at.set("k")) == Verdict::superseded);
-}
-
-TEST_CASE("verdicts: a late write of a field, depends on that field alone", "[region]") {
-  VerdictsRig at;
-  at.partition.data().apply(at.hset("there"));
-  CHECK(at.late(Verdict::absent, at.hset("there")) == Verdict::superseded);
-  CHECK(at.late(Verdict::absent, at.hset("other")) == Verdict::absent);
-}
-
-TEST_CASE("verdicts: a late write replaces a whole map, its fields do not matter", "[region]") {
-  VerdictsRig at;
-  at.partition.data().apply(*at.partition.data().hadd("map", "counter", 1, at.dot, {})->delta);
-  const crdt::Delta write = at.set("map");
-  at.partition.data().apply(*at.partition.data().set("map", "v", at.next, {})->delta);
-  CHECK(at.late(Verdict::present, write) == Verdict::present);
-}
-
-TEST_CASE("verdicts: a late write that was made of the value there, is superseded", "[region]") {
-  VerdictsRig at;
+  CHECK(at.late(Verdict::absent, at.set("k")) == Verdict::superseded);
+  CHECK(at.late(Verdict::present, at.set("there")) == Verdict::superseded);
   CHECK(at.late(Verdict::unchanged, at.set("k")) == Verdict::superseded);
 }
 
-TEST_CASE("verdicts: another conditional write of the key waits, a late one is superseded", "[region]") {
+TEST_CASE("verdicts: a rival holds under a higher epoch, a takeover supersedes the write", "[region]") {
   VerdictsRig at;
-  at.enter(at.dot, "k", Verdict::absent);
-  CHECK(at.late(Verdict::absent, at.set("k")) == Verdict::superseded);
-  CHECK(at.late(Verdict::absent, at.set("other")) == Verdict::absent);
-  at.enter(at.dot, "k", Verdict::superseded, at.later);
-  CHECK(at.late(Verdict::absent, at.set("k")) == Verdict::absent);
+  at.enter(at.dot, "k", Verdict::unchanged);
+  at.find(at.set("k"), at.later);
+  REQUIRE(at.verdicts.judge_all());
+  CHECK(at.verdict() == Verdict::superseded);
+  CHECK(at.partition.pending(at.fresh)->verdict == Verdict::unchanged);
+}
+
+TEST_CASE("verdicts: a write with a higher epoch is no rival, both keep their verdicts", "[region]") {
+  VerdictsRig at;
+  crdt::Delta other = at.set("k");
+  Verdict of_other = Verdict::unchanged;
+  crdt::Delta write = *at.partition.data().set("k", "v", at.dot, {})->delta;
+  SECTION("it is of another key") { other = at.set("other"); }
+  SECTION("it has seen the write") { other.contexts.front().insert(at.dot); }
+  SECTION("the write has seen it") { write.contexts.front().insert(at.fresh); }
+  SECTION("it has no context") { other = *at.partition.data().add("k", 1, at.fresh, {})->delta; }
+  SECTION("it is superseded") { of_other = Verdict::superseded; }
+  at.find(write, at.epoch);
+  at.find(other, at.later, of_other);
+  REQUIRE(at.verdicts.judge_all());
+  CHECK(at.verdict() == Verdict::unchanged);
+  CHECK(at.partition.pending(at.fresh)->verdict == of_other);
+}
+
+TEST_CASE("verdicts: a write is carried out, the epoch of its verdict has entered", "[region]") {
+  VerdictsRig at;
+  at.find(at.set("k"), at.later);
+  CHECK(at.partition.entered_epoch() == at.epoch);
+  SECTION("the outbox has the write") {}
+  SECTION("the outbox has lost it") { at.partition.outbox().clear(); }
+  REQUIRE(at.partition.carry_out(at.fresh));
+  CHECK(at.partition.entered_epoch() == at.later);
+  const auto outcome = at.partition.read(at.partition.outbox().at(at.partition.outbox().begin()));
+  REQUIRE(outcome);
+  CHECK(outcome->entry().epoch == at.later);
+}
+
+TEST_CASE("verdicts: an outcome comes under a later epoch of its writer, its conflict is listed",
+          "[region]") {
+  VerdictsRig at;
+  const crdt::Delta write = *at.partition.data().set("k", "early", at.dot, {})->delta;
+  at.enter(at.fresh, "k", Verdict::none, at.later);
+  at.partition.settle(at.fresh);
+  const Bytes bytes = crdt::encode(write);
+  const region::Entry outcome{at.partition.stamp(), {}, bytes, at.now, Verdict::absent, region::kFinal};
+  REQUIRE(at.partition.merge(at.now, outcome, write) == region::Merged::merged);
+  CHECK(at.partition.conflicts().is_listed(Key("k")));
 }
 
 TEST_CASE("verdicts: a write that may have been answered, keeps its verdict in a takeover", "[region]") {
@@ -80,22 +103,14 @@ TEST_CASE("verdicts: a write that may have been answered, keeps its verdict in a
   CHECK_FALSE(at.quorum.own_durable().contains(at.dot));  // of the new verdict
 }
 
-TEST_CASE("verdicts: something entered after a write that nobody saw, a takeover judges that anew",
+TEST_CASE("verdicts: something entered after a write that nobody saw, a takeover supersedes that",
           "[region]") {
   VerdictsRig at;
   at.enter(at.dot, "k", Verdict::absent);
-  SECTION("its condition holds still") {
-    at.enter(at.next, "other", Verdict::none, at.later);
-    REQUIRE(at.verdicts.judge_all());
-    CHECK(at.verdict() == Verdict::absent);
-    CHECK(at.node.work.counted.superseded == 0);
-  }
-  SECTION("its condition does not hold any more") {
-    at.enter(at.next, "k", Verdict::none, at.later);
-    REQUIRE(at.verdicts.judge_all());
-    CHECK(at.verdict() == Verdict::superseded);
-    CHECK(at.node.work.counted.superseded == 1);
-  }
+  at.enter(at.next, "other", Verdict::none, at.later);
+  REQUIRE(at.verdicts.judge_all());
+  CHECK(at.verdict() == Verdict::superseded);
+  CHECK(at.node.work.counted.superseded == 1);
 }
 
 TEST_CASE("verdicts: a takeover has no room in the log, it gives them later", "[region]") {
@@ -132,10 +147,16 @@ TEST_CASE("verdicts: a takeover has found some, they are open until W logs have 
   CHECK(at.verdicts.missing() == 2);
   for (const Dot& update : {at.dot, at.next}) {
     CHECK_FALSE(at.verdicts.all_held());
+    CHECK_FALSE(at.verdicts.may_tell_outcomes());
+    CHECK(at.verdicts.take_released().empty());
     at.quorum.note_durable(update);
     at.acknowledge(at.second, update);
   }
   CHECK(at.verdicts.missing() == 0);
+  CHECK(at.verdicts.may_tell_outcomes());
+  CHECK(at.verdicts.take_released() == std::vector{at.next});
+  CHECK(at.verdicts.take_released().empty());
+  CHECK_FALSE(at.verdicts.all_were_held());  // requests that wait have yet to be released
   CHECK(at.verdicts.all_held());
   CHECK(at.verdicts.all_were_held());
 }

@@ -231,6 +231,7 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
              " names two updates, of keys " + updates_[at->second].key + " and " + update.key;
   by_digest_.emplace(digest, index);
   if (record.verdict != region::Verdict::none) {
+    update.conditional = true;
     const Bytes left = crdt::encode(crdt::superseded(*delta));
     by_outcome_.emplace(XXH3_64bits_withSeed(left.data(), left.size(), raw(record.partition)), index);
     if (record.verdict == region::Verdict::absent) update.condition = region::Condition::absent;

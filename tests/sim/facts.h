@@ -38,6 +38,7 @@ struct Update {
   Bytes key;
   UpdateKind kind{};
   region::Condition condition = region::Condition::none;  // of a set, where a verdict tells
+  bool conditional = false;                               // it has a verdict
   bool decided = false;                                   // its verdict was carried out somewhere
   Bytes value;                                            // of a set
   crdt::Hlc stamp;                                        // of a set
@@ -57,6 +58,8 @@ struct Update {
   std::vector<Instant> entered;      // by region: when a node there first held something of it
   std::vector<uint32_t> held;        // machines of its own region in whose synced log it has been
 
+  // Whether it is a conditional write that was carried out and took effect.
+  bool holds() const { return conditional && decided && kind != UpdateKind::superseded; }
   bool saw(const crdt::RowName& row, const Dot& other) const {
     if (seen.contains(other)) return true;
     const auto ahead = seen_ahead.find(row);

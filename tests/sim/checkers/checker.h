@@ -111,6 +111,7 @@ Verdict check_unique_dots(const Evidence& evidence);      // G12
 Verdict check_expiry(const Evidence& evidence);           // keys that expire
 Verdict check_deadlines(const Evidence& evidence);        // when they do
 Verdict check_rejected(const Evidence& evidence);         // a rejected write never happens
+Verdict check_verdicts(const Evidence& evidence);         // conditional writes that hold form a chain
 Verdict check_stamps(const Evidence& evidence);           // one clock that is ahead pins nothing
 Verdict check_turns(const Evidence& evidence);            // how much one event has to pass
 
