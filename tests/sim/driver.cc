@@ -247,7 +247,8 @@ void Driver::end(uint32_t index, const region::Response* response) {
     operation.stale = response->stale;
     operation.values = response->values;
     operation.whole = operation.op == Op::smembers && response->value.empty();
-    if (operation.op == Op::get || operation.op == Op::add) operation.shown = response->value;
+    if (operation.op == Op::get || operation.op == Op::add || region::runs_script(operation.op))
+      operation.shown = response->value;
     operation.number = response->number;
     operation.hidden = response->hidden;
     operation.stamp = response->seen;

@@ -202,10 +202,8 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
     adds = !part.live.empty();
     update.key = field_key(delta->key.bytes(), part.name).value_or(delta->key.bytes());
   }
-  if (is_judged_apart(update.key))
-    update.kind = UpdateKind::journal;
-  else
-    classify(*delta, update);
+  if (!is_judged_apart(update.key) || is_scripted(update.key)) classify(*delta, update);
+  if (is_judged_apart(update.key)) update.kind = UpdateKind::journal;
   if (update.kind != UpdateKind::add) {
     update.seen = machines_[machine].had[raw(record.partition)];
     for (const crdt::Part& part : delta->parts) {

@@ -1,5 +1,6 @@
 #include "tests/sim/history.h"
 
+#include <algorithm>
 #include <cstdio>
 
 namespace atolldb::sim {
@@ -44,6 +45,10 @@ std::string name_of(region::Op op) {
       return "conflicts";
     case region::Op::scan:
       return "scan";
+    case region::Op::script:
+      return "script";
+    case region::Op::script_read:
+      return "script_read";
     default:
       return "op" + std::to_string(static_cast<int>(op));
   }
@@ -58,6 +63,13 @@ std::string seconds(Instant at) {
 std::string shortened(const Bytes& value) {
   return value.size() <= 24 ? value : value.substr(0, 20) + "...(" + std::to_string(value.size()) + ")";
 }
+// A list of takers has its news at the end.
+std::string reply_in_a_line(Bytes reply) {
+  constexpr size_t kShownMax = 100;
+  std::erase(reply, '\r');
+  std::ranges::replace(reply, '\n', ' ');
+  return reply.size() <= kShownMax ? reply : "..." + reply.substr(reply.size() - kShownMax);
+}
 std::string answer(const Operation& o) {
   if (!o.answered) return "no answer";
   const std::string why = o.why.empty() ? "" : " (" + o.why + ")";
@@ -69,6 +81,9 @@ std::string answer(const Operation& o) {
                      : "nothing";
     case region::Op::add:
       return o.shown.empty() ? "done" : "done, " + o.shown;
+    case region::Op::script:
+    case region::Op::script_read:
+      return reply_in_a_line(o.shown);
     case region::Op::sismember:
     case region::Op::type:
     case region::Op::hget:

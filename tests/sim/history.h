@@ -17,8 +17,8 @@ struct Operation {
   uint32_t client = 0, region = 0;
   region::Op op{};
   Bytes key;
-  Bytes value;                  // of a set; of a restore what it found
-  std::vector<Bytes> elements;  // of sadd, srem, sismember
+  Bytes value;                  // of a set; of a restore what it found; of a script its text
+  std::vector<Bytes> elements;  // of sadd, srem, sismember; the arguments of hset and of a script
   int64_t amount = 0;           // of an add
   bool local = false;           // asked of one replica alone, stale
   bool session = false;         // it carries its client's token
@@ -35,7 +35,7 @@ struct Operation {
   Errc code = Errc::invalid;
   std::string why;  // when not done
   bool found = false, stale = false;
-  Bytes shown;                // of get and add
+  Bytes shown;                // of get and add; of a script its reply
   std::vector<Bytes> values;  // of smembers
   bool whole = false;         // of smembers: one page with all of it
   int64_t number = 0;

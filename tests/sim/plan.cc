@@ -6,12 +6,15 @@
 #include "tests/sim/digits.h"
 #include "tests/sim/field_key.h"
 #include "tests/sim/gone_load.h"
+#include "tests/sim/script_load.h"
 
 namespace atolldb::sim {
 
 namespace {
 
 constexpr int64_t kWarmUpSeconds = 3;  // operations and faults begin then
+// Tests and hunts name seeds below this one, which therefore have to go on meaning what they meant.
+constexpr uint64_t kFirstSeedWithScripts = 2'000'000;
 
 std::string number(uint64_t n) { return std::to_string(n); }
 
@@ -98,6 +101,8 @@ class LoadMaker {
         return draw_dated(op, prefix_, keys_, reads, deletes, dice);
       case LoadKind::gone:
         return draw_gone(op, prefix_, keys_, reads, deletes, dice);
+      case LoadKind::scripts:
+        return draw_script(op, prefix_, keys_, regions_, reads, dice);
       case LoadKind::count_:
         return;
     }
@@ -105,7 +110,7 @@ class LoadMaker {
 
  private:
   static std::string prefix(LoadKind kind) {
-    static constexpr const char* kNames[] = {"r", "c", "s", "h", "m", "l", "p", "n", "x", "t", "d", "g"};
+    static constexpr const char* kNames[] = {"r", "c", "s", "h", "m", "l", "p", "n", "x", "t", "d", "g", "e"};
     return kNames[static_cast<size_t>(kind)];
   }
   static void read(PlannedOperation& op, region::Op kind) { op.op = kind; }
@@ -234,7 +239,7 @@ class LoadMaker {
   std::vector<uint64_t> last_;
 };
 
-std::vector<Load> draw_loads(const Scenario& scenario, Prng& dice) {
+std::vector<Load> draw_loads(const Scenario& scenario, uint64_t seed, Prng& dice) {
   if (!scenario.loads.empty()) return scenario.loads;
   std::vector<Load> out;
   static constexpr uint32_t kWeights[kLoadKinds] = {5, 4, 3, 3, 3, 1, 4, 4, 4, 4};
@@ -256,11 +261,13 @@ std::vector<Load> draw_loads(const Scenario& scenario, Prng& dice) {
   if (apart.chance(2, 5)) draw(LoadKind::map, apart);
   apart = Prng(apart.next() ^ 0x636f6e64);
   if (apart.chance(1, 4)) draw(LoadKind::conditional, apart);
+  if (seed >= kFirstSeedWithScripts && apart.chance(1, 3))
+    out.push_back({.kind = LoadKind::scripts, .weight = 8, .keys = {1, 2}, .reads_percent = 20});
   return out;
 }
 
 void draw_operations(const Scenario& scenario, Plan& plan, Prng& dice) {
-  const std::vector<Load> loads = draw_loads(scenario, dice);
+  const std::vector<Load> loads = draw_loads(scenario, plan.seed, dice);
   // Large values go to disks that keep up with them: G2 speaks of no other. A scenario knows what it asks
   // for.
   if (scenario.loads.empty() &&

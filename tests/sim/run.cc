@@ -68,6 +68,8 @@ class Runner {
   bool scrubbed() {
     std::set<Key> keys;
     for (const Operation& o : result_.history) keys.insert(key_of(o.key));
+    for (const Operation& o : expiring_)
+      if (is_scripted(o.key)) keys.insert(key_of(o.key));
     for (uint32_t i = 0; i < world_.machines(); ++i)
       for (const Key& key : keys)
         if (world_.running(i)) world_.ask(i, region::Op::inspect, key);
@@ -217,6 +219,9 @@ class Runner {
     for (const auto& element : found["elements"])
       for (const auto& dot : element["dots"])
         out.elements[element["element"].get<std::string>()].push_back(parse_dot(dot));
+    for (const auto& field : found["fields"])
+      if (field.contains("field") && field.contains("value"))
+        out.fields[field["field"].get<std::string>()] = field["value"].get<std::string>();
     out.element_count = found["element_count"].get<uint64_t>();
     return out;
   }
@@ -290,6 +295,9 @@ class Runner {
     for (const Operation& o : result_.history)
       if (o.op != region::Op::ping && !evidence.held.contains(o.key))
         evidence.held.emplace(o.key, held(holder(evidence.partition_of(o.key)), o.key));
+    for (const Operation& o : expiring_)
+      if (is_scripted(o.key) && !evidence.scripted.contains(o.key))
+        evidence.scripted.emplace(o.key, held(holder(evidence.partition_of(o.key)), o.key));
     evidence.converged = converged;
     if (!converged) evidence.not_converged = differences();
     evidence.unequal = unequal_;
@@ -322,6 +330,7 @@ class Runner {
             Violation{"stopped", world_.topology().nodes[i].name + ": " + *world_.fatal(i), {}};
     std::set<Key> keys;
     for (const Operation& o : result_.history) keys.insert(key_of(o.key));
+    for (const auto& [key, held] : evidence.scripted) keys.insert(key_of(key));
     if (converged) check_listed(keys);
     if (!result_.violation && faults_.two_act()) result_.violation = Violation{"G12", *faults_.two_act(), {}};
     if (!result_.violation && !finished)
@@ -402,7 +411,7 @@ const std::vector<Check>& all_checks() {
       check_unique_dots, check_durable,         check_nothing_lost, check_exactly_once, check_rejected,
       check_causality,   check_no_resurrection, check_linearizable, check_counters,     check_sessions,
       check_expiry,      check_deadlines,       check_stamps,       check_available,    check_convergent,
-      check_turns,       check_verdicts};
+      check_turns,       check_verdicts,        check_scripts};
   return kChecks;
 }
 

@@ -283,6 +283,7 @@ class World {
   Instant now_{0};
   EventQueue queue_;
   Probes probes_;
+  std::shared_ptr<region::Interpreter> interpreter_;  // of all nodes
   Facts facts_;
   Network network_;
   std::vector<Machine> machines_;

@@ -21,6 +21,7 @@ struct World::Process final : EventLog {
     node::EngineConfig config{world.node(machine), seed, world.options_.clears};
     config.walked_max = world.options_.walked_max;
     config.joins = world.machines_[machine].joins;
+    config.interpreter = world.interpreter_;
     return config;
   }
   void write(LogLevel level, std::string_view text) override { world.line(machine, level, text); }

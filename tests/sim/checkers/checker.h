@@ -40,6 +40,7 @@ struct HeldKey {
   std::vector<Held> siblings, journal;
   std::map<Bytes, std::vector<Dot>> elements;
   uint64_t element_count = 0;
+  std::map<Bytes, Bytes> fields;  // with the values that they show
 };
 
 // A time in which nothing disturbed the inside of a region, but for one machine at the most.
@@ -63,8 +64,9 @@ struct Evidence {
   // At the end: what every replica has, and what it holds of each key of the history.
   std::vector<crdt::DotSet> had;  // by partition
   std::map<Bytes, HeldKey> held;
-  std::vector<Operation> expiring;       // of keys that expire; the other checkers do not see them
-  std::vector<std::string> left_behind;  // of these keys, long after their deadlines
+  std::map<Bytes, HeldKey> scripted;     // the same for the keys of scripts
+  std::vector<Operation> expiring;       // of keys that expire or have scripts; not in `history`
+  std::vector<std::string> left_behind;  // of keys that expire, long after their deadlines
   // The most by which a coordinator's clock was off true time. Without it, nothing is judged by time.
   std::optional<Duration> clock_error;
   bool clocks_in_bounds = false;  // as far as stamps are believed
@@ -112,6 +114,7 @@ Verdict check_expiry(const Evidence& evidence);           // keys that expire
 Verdict check_deadlines(const Evidence& evidence);        // when they do
 Verdict check_rejected(const Evidence& evidence);         // a rejected write never happens
 Verdict check_verdicts(const Evidence& evidence);         // conditional writes that hold form a chain
+Verdict check_scripts(const Evidence& evidence);          // a script is whole, and counts once
 Verdict check_stamps(const Evidence& evidence);           // one clock that is ahead pins nothing
 Verdict check_turns(const Evidence& evidence);            // how much one event has to pass
 

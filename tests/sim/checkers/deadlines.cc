@@ -10,6 +10,7 @@
 #include <map>
 
 #include "tests/sim/checkers/checker.h"
+#include "tests/sim/script_key.h"
 
 namespace atolldb::sim {
 
@@ -176,7 +177,8 @@ Verdict check_deadlines(const Evidence& e) {
   Verdict verdict{"deadlines"};
   if (!e.clock_error) return verdict;
   std::map<Bytes, std::vector<const Operation*>> keys;
-  for (const Operation& o : e.expiring) keys[o.key].push_back(&o);
+  for (const Operation& o : e.expiring)
+    if (!is_scripted(o.key)) keys[o.key].push_back(&o);
   for (const auto& [key, operations] : keys) DeadlinesOfKey(operations, e, verdict).judge();
   return verdict;
 }

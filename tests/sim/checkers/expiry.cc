@@ -4,6 +4,7 @@
 #include <map>
 
 #include "tests/sim/checkers/checker.h"
+#include "tests/sim/script_key.h"
 
 namespace atolldb::sim {
 
@@ -70,6 +71,7 @@ Verdict check_expiry(const Evidence& e) {
   Verdict verdict{"expiry"};
   std::map<Bytes, OfKey> keys;
   for (const Operation& o : e.expiring) {
+    if (is_scripted(o.key)) continue;
     OfKey& of_key = keys[o.key];
     if (o.op == region::Op::set)
       of_key.sets.push_back(&o);
@@ -80,7 +82,7 @@ Verdict check_expiry(const Evidence& e) {
   }
   for (const auto& [key, of_key] : keys) OfKeyJudge(key, of_key, e, verdict).judge();
   for (const std::string& left : e.left_behind) verdict.fail("expired, and something is left of it: " + left);
-  verdict.judged += e.expiring.empty() ? 0 : 1;
+  verdict.judged += keys.empty() ? 0 : 1;
   return verdict;
 }
 
