@@ -48,6 +48,8 @@ class Script {
       return planned.at.ns >= from_ms * 1'000'000 && planned.at.ns < to_ms * 1'000'000;
     });
   }
+  // Single frames may be lost, while those behind them arrive.
+  void use_datagrams() { plan_.world.network.datagrams = true; }
   // Draws a time below `most_ms`, for a moment that depends on how long the nodes take.
   int64_t some_ms(uint64_t most_ms) { return static_cast<int64_t>(dice_.below(most_ms)); }
 
@@ -64,12 +66,13 @@ void forget_a_promise(Script& script) {
   script.fault(6'700, 100, sim::FaultKind::kill, script.z);
 }
 
-// Returns the amount of a clog that takes about as long as one can.
-uint64_t slow_clog() {
+// Returns an amount from which a fault draws nearly the most of what lies below `bound`.
+uint64_t amount_near(uint64_t bound) {
   uint64_t amount = 0;
-  while (Prng(amount).below(400'000) < 350'000) ++amount;
+  while (Prng(amount).below(bound) < bound / 8 * 7) ++amount;
   return amount;
 }
+uint64_t slow_clog() { return amount_near(400'000); }
 
 // x or y goes on with z alone; z loses its disk, and the one that has missed everything answers it first.
 void regain_from_one(Script& script) {
@@ -122,11 +125,21 @@ void take_over_with_a_straggler(Script& script) {
   script.fault(11'000 + script.some_ms(2'500), 8'000, sim::FaultKind::kill, script.x);
 }
 
+// Frames are lost all the time, and each node in turn dies before it has sent them again.
+void lose_frames_and_nodes(Script& script) {
+  script.use_datagrams();
+  script.fault(3'000, 9'000, sim::FaultKind::loss, 0, 0, amount_near(100));
+  script.fault(4'500, 1'500, sim::FaultKind::power_loss, script.x);
+  script.fault(7'000, 1'500, sim::FaultKind::power_loss, script.y);
+  script.fault(9'500, 1'500, sim::FaultKind::power_loss, script.z);
+}
+
 using Faults = void (*)(Script&);
 const std::map<std::string, Faults>& scripts() {
   static const std::map<std::string, Faults> kScripts{{"promises", forget_a_promise},
                                                       {"votes", regain_from_one},
                                                       {"alone", start_alone},
+                                                      {"hasty_scripts", lose_frames_and_nodes},
                                                       {"rivals", judge_half_way},
                                                       {"outcomes", carry_out_and_restart},
                                                       {"stragglers", take_over_with_a_straggler}};

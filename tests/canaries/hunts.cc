@@ -120,8 +120,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::steps_ignored, "gone", 1, 100},
       {Canary::late_dots_stay, "differences", 1, 400},  // hazard 102
       {Canary::plain_set_on_another_clock, "everything", 123, 400},
-      {Canary::script_on_unsettled_rows, "hasty_scripts", 1, 400},
-      {Canary::script_without_verdict, "scripts", 1, 200},
+      {Canary::script_on_unsettled_rows, "hasty_scripts", 1, 300},
+      {Canary::script_without_verdict, "hasty_scripts", 1, 40},
       {Canary::failed_script_writes, "scripts", 1, 20},
       {Canary::script_sum_in_value, "scripts", 1, 100},
       {Canary::late_by_present_clock, "differences", 1, 400},
