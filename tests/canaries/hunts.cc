@@ -84,6 +84,9 @@ const std::vector<Hunt>& hunts() {
       {Canary::takeover_gives_no_verdict, "conditions", 466, 1000},  // hazard 52
       {Canary::late_condition_holds, "conditions", 300, 1000},       // hazard 52
       {Canary::verdict_overtaken, "conditions", 1, 20},
+      {Canary::rivals_both_hold, "rivals", 1, 400},           // hazard 52
+      {Canary::outcome_enters_no_epoch, "outcomes", 1, 100},  // hazard 52
+      {Canary::takeover_opens_early, "stragglers", 1, 100},   // hazard 104
       {Canary::token_ignored, "sessions", 1, 40},
       {Canary::marker_joined_before_rows, "sessions", 1, 80},
       {Canary::silent_region_forgotten, "lost_regions", 8, 100},  // hazard 22
@@ -117,6 +120,10 @@ const std::vector<Hunt>& hunts() {
       {Canary::steps_ignored, "gone", 1, 100},
       {Canary::late_dots_stay, "differences", 1, 400},  // hazard 102
       {Canary::plain_set_on_another_clock, "everything", 123, 400},
+      {Canary::script_on_unsettled_rows, "hasty_scripts", 1, 300},
+      {Canary::script_without_verdict, "hasty_scripts", 1, 40},
+      {Canary::failed_script_writes, "scripts", 1, 20},
+      {Canary::script_sum_in_value, "scripts", 1, 100},
       {Canary::late_by_present_clock, "differences", 1, 400},
   };
   return kHunts;

@@ -202,10 +202,8 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
     adds = !part.live.empty();
     update.key = field_key(delta->key.bytes(), part.name).value_or(delta->key.bytes());
   }
-  if (is_judged_apart(update.key))
-    update.kind = UpdateKind::journal;
-  else
-    classify(*delta, update);
+  if (!is_judged_apart(update.key) || is_scripted(update.key)) classify(*delta, update);
+  if (is_judged_apart(update.key)) update.kind = UpdateKind::journal;
   if (update.kind != UpdateKind::add) {
     update.seen = machines_[machine].had[raw(record.partition)];
     for (const crdt::Part& part : delta->parts) {
@@ -231,6 +229,7 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
              " names two updates, of keys " + updates_[at->second].key + " and " + update.key;
   by_digest_.emplace(digest, index);
   if (record.verdict != region::Verdict::none) {
+    update.conditional = true;
     const Bytes left = crdt::encode(crdt::superseded(*delta));
     by_outcome_.emplace(XXH3_64bits_withSeed(left.data(), left.size(), raw(record.partition)), index);
     if (record.verdict == region::Verdict::absent) update.condition = region::Condition::absent;
