@@ -3,10 +3,13 @@
 effects between regions."""
 
 import hashlib
+import http.client
+import json
 
 from cluster import Cluster, ClusterTest, main, wait_until
 from resp_client import Client, Error
 from resp_test import Redis
+from session_test import HTTP_PORTS
 
 ALIKE = [
     "return {1, 2.9, -2.9, 'a', true, false, {ok = 'fine'}, {err = 'MINE no'}, {}, {{7}}, nil, 'behind'}",
@@ -118,6 +121,19 @@ class ScriptsTest(ClusterTest):
         self.cluster.heal()
         for region in regions:
             wait_until("all increments count", lambda: region.call("MGET", 0, 100) == [b"20", b"120"])
+
+    def test_other_doors_read_and_replace_a_value_and_its_sum(self):
+        self.client("eu-1").call("EVAL", "redis.call('set', KEYS[1], 100) redis.call('incr', KEYS[1])", 1, "doors")
+        self.assertEqual(self.cluster.atoll("get", "doors", "--region", "eu"), "101")
+        door = http.client.HTTPConnection("127.0.0.1", self.cluster.port("eu-2") + HTTP_PORTS, timeout=20)
+        self.addCleanup(door.close)
+        door.request("GET", "/v1/kv/doors?siblings=true")
+        siblings = json.load(door.getresponse())
+        self.assertEqual([siblings["values"], int(siblings["added"])], [["100"], 1])
+        self.client("eu-1").call("INCRBY", "doors", 10)
+        door.request("PUT", "/v1/kv/doors", b"5", {"Atoll-Context": siblings["context"]})
+        self.assertEqual(door.getresponse().status, 204)
+        self.assertEqual(self.client("eu-3").call("GET", "doors"), b"15")
 
 
 if __name__ == "__main__":

@@ -9,7 +9,7 @@ import tree
 
 TABLE = "tests/cluster/CROSSED.md"
 FEATURES = ("databases", "deadlines", "conflicts", "sessions", "rings", "large values", "Redis", "HTTP", "command line",
-            "C++", "dead region")
+            "C++", "dead region", "scripts")
 ROW = re.compile(r"\| ([^|]+), ([^|]+) \| ([^|]+) \| ([^|]*)\|")
 TEST = re.compile(r"`([\w/.]+): ([^`]+)`")
 

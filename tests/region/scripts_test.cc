@@ -124,6 +124,17 @@ TEST_CASE("scripts: too few replicas are up, one that may write has not begun", 
   CHECK(world.call(world.other, script_on("k", kNextTicket)).value == ":1\r\n");
 }
 
+TEST_CASE("scripts: all disks are full, one that deletes is taken and one that writes is told", "[region]") {
+  ScriptWorld world;
+  for (const NodeNumber node : world.all()) world.disk(node).capacity_bytes = 0;
+  for (int i = 0; world.set(world.coordinator, std::to_string(i), Bytes(20'000, 'v')).code != Errc::full; ++i)
+    REQUIRE(i < 10'000);
+  CHECK(world.call(world.other, script_on("k", kNextTicket)).code == Errc::full);
+  CHECK(world.call(world.other, script_on("first", "return redis.call('get', KEYS[1])")).value ==
+        "$1\r\nv\r\n");
+  CHECK(world.call(world.other, script_on("first", "return redis.call('del', KEYS[1])")).value == ":1\r\n");
+}
+
 TEST_CASE("scripts: a session has written in another region, its script waits for that", "[region]") {
   ScriptWorld world(2);
   Request write = plain_on(Op::set, "k", "41");
