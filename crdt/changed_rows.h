@@ -23,7 +23,7 @@ void walk_changed(const ChangedRows& changes, BytesView from, BytesView to, cons
   auto at = changes.lower_bound(from);
   bool going = true;
   const auto changes_before = [&](BytesView bound) {
-    for (; going && at != changes.end() && at->first < bound; ++at)
+    for (; going && at != changes.end() && at->first.compare(bound) < 0; ++at)
       if (const auto& value = at->second.value) going = visit(at->first, *value);
   };
   const auto visit_stored = [&](BytesView key, BytesView stored) {

@@ -138,9 +138,9 @@ Part Draft::part_for(const Part& seen) const {
   };
   for (const Live& l : row.live)
     if (!is_own(l.dot)) let_stand(l.dot);
-  for (Timer& timer : row.timers) {
+  for (const Timer& timer : row.timers) {
     if (is_own(timer.dot))
-      part.timers.assign(1, std::move(timer));  // the last one
+      part.timers.assign(1, timer);  // the last one
     else
       let_stand(timer.dot);
   }

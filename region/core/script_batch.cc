@@ -12,6 +12,8 @@
 namespace atolldb::region {
 
 namespace {
+// Each request seeks its key in the store at least once.
+constexpr uint64_t kRequestSteps = 400;
 // A row that is written is encoded, logged and merged again, on every replica.
 constexpr uint64_t kRowReadSteps = 60, kRowWrittenSteps = 400;
 constexpr size_t kCopiesOfWritten = 6, kReadFaster = 4;
@@ -61,6 +63,7 @@ bool ScriptBatch::count_row(BytesView row, bool written) {
 Response ScriptBatch::perform(const Request& request, ScriptBudget& budget) {
   budget_ = &budget;
   ++requests_;
+  budget.spend(kRequestSteps);
   crdt::Replica& data = draft_.data();
   if (reads_key(request.op)) return read_value(data, request);
   // SETRANGE pads a value before any row is written.

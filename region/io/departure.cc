@@ -21,7 +21,7 @@ namespace {
 
 constexpr size_t kAskedMax = 16;  // at once: each takes a connection
 constexpr Duration kAnswerWithin = Duration::seconds(3);
-constexpr Duration kAskAgainEvery = Duration::seconds(1);
+constexpr Duration kInquireEvery = Duration::seconds(1);
 constexpr Duration kLookEvery = Duration::millis(20);
 
 Bytes question() {
@@ -66,7 +66,7 @@ void FileInquiry::ask_some(Instant now) {
 void FileInquiry::ask(Instant now, NodeNumber node) {
   const topology::Node* const found = topology_.find(node);
   if (awaits_file_ || found == nullptr || questions_.size() >= kAskedMax || now < ask_again_) return;
-  ask_again_ = now + kAskAgainEvery;
+  ask_again_ = now + kInquireEvery;
   begin(now, *found);
 }
 

@@ -98,9 +98,8 @@ std::optional<Need> need_of(const Request& request) {
     case Op::script_alone:
     case Op::find_scripts:
     case Op::forget_scripts:
+    case Op::keys:  // hide() leaves out what is not theirs
       return Need::user;
-    case Op::keys:
-      return Need::user;  // hide() leaves out what is not theirs
     case Op::conflicts:
       return request.key.empty() ? Need::user : of_key(request, Need::read);
     case Op::scan:

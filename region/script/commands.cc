@@ -67,6 +67,7 @@ void Commands::begin(const Run& run) {
   session_.database = run.script.key.database();
 }
 
+// Errors that Redis would not have do not begin with ERR, as in resp::unknown_command().
 std::optional<std::string> Commands::why_not(const Run& run, const std::vector<BytesView>& words) const {
   const Command* command = resp::find_command(words.front());
   if (command == nullptr) {
@@ -78,13 +79,13 @@ std::optional<std::string> Commands::why_not(const Run& run, const std::vector<B
   if (!resp::takes(command->arity, words.size()))
     return "ERR Wrong number of args calling Redis command from script";
   if (!is_for_scripts(*command))
-    return std::string("ERR This Redis command is not allowed from script: '") + command->name + "'";
+    return std::string("NOTOFFERED This Redis command is not allowed from script: '") + command->name + "'";
   if (auto fault = resp::subcommand_fault(*command, words)) return fault;
   if (run.read_only && (command->flags & Command::kWrite) != 0)
     return "ERR Write commands are not allowed from read-only scripts.";
   for (const BytesView key : resp::keys_of(*command, words))
     if (run.context.key == nullptr || KeyView(key, session_.database) != KeyView(run.script.key))
-      return "ERR Script attempted to access the key '" + Bytes(key.substr(0, kWordShown)) +
+      return "NOTOFFERED Script attempted to access the key '" + Bytes(key.substr(0, kWordShown)) +
              "', which it has not named: a script may use only the one key that it is given as KEYS[1], in "
              "the "
              "database of its connection";

@@ -2,7 +2,7 @@
 // One run of a script, as the functions that Lua calls see it. Lua is built as C++ here: its errors are
 // exceptions, so these functions may hold objects with destructors.
 
-#include <lua.hpp>
+#include <lua5.1/lua.hpp>
 
 #include "crdt/base/prng.h"
 #include "region/request/request_script.h"

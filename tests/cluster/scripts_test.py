@@ -22,7 +22,8 @@ ALIKE = [
     "return redis.call('set', KEYS[1], 1800000000000000 + 1) and redis.call('get', KEYS[1])",
     "redis.call('set', KEYS[1], 0.1) return redis.call('get', KEYS[1])",
     "return {redis.call('get', KEYS[1]), redis.call('type', KEYS[1]).ok, redis.call('mget', KEYS[1], KEYS[1])}",
-    "redis.call('set', KEYS[1], 0, 'ex', 60, 'nx') return {redis.call('incrby', KEYS[1], 2), redis.call('ttl', KEYS[1])}",
+    "redis.call('set', KEYS[1], 0, 'ex', 60, 'nx') "
+    "return {redis.call('incrby', KEYS[1], 2), redis.call('ttl', KEYS[1])}",
     "redis.call('incr', KEYS[1]) redis.call('expire', KEYS[1], 60) redis.call('append', KEYS[1], 'x') "
     "return {redis.call('get', KEYS[1]), redis.call('ttl', KEYS[1])}",
     "redis.call('hset', KEYS[1], 'a', 1) redis.call('hincrby', KEYS[1], 'a', 2) redis.setresp(3) "
@@ -117,7 +118,8 @@ class ScriptsTest(ClusterTest):
         self.cluster.cut("eu", "us")
         for start in (0, 100):
             for region in regions:
-                self.assertEqual([region.call("EVAL", count, 1, start, start) for _ in range(2)], [start + 5, start + 10])
+                sums = [region.call("EVAL", count, 1, start, start) for _ in range(2)]
+                self.assertEqual(sums, [start + 5, start + 10])
         self.cluster.heal()
         for region in regions:
             wait_until("all increments count", lambda: region.call("MGET", 0, 100) == [b"20", b"120"])

@@ -42,6 +42,7 @@ struct ScriptWorld : testing::World {
       return std::ranges::all_of(sent, [this](uint64_t one) { return response(one).has_value(); });
     }));
     std::vector<Response> out;
+    out.reserve(sent.size());
     for (const uint64_t one : sent) out.push_back(response(one).value_or(Response()));
     return out;
   }
@@ -60,7 +61,7 @@ TEST_CASE("scripts: a pipeline mixes them with plain commands of their key, all 
         script_on("k", "redis.call('set', KEYS[1], 99) error('no')"), script_on("k", kNextTicket),
         script_on("k", "return redis.call('get', KEYS[1])", Op::script_read), plain_on(Op::del, "k"),
         script_on("k", kNextTicket)})
-    sent.push_back(world.send(asked, request, "one"));
+    sent.push_back(world.send(asked, request, "client1"));
   const std::vector<Response> answers = world.answers(sent);
   CHECK(answers[1].value == ":11\r\n");
   CHECK(answers[2].value == "11");
@@ -75,7 +76,7 @@ TEST_CASE("scripts: many wait for one key, they share round trips and each gets 
   world.set_sync_time(Duration::millis(10));
   const Instant before = world.now();
   std::vector<uint64_t> sent(200);
-  for (uint64_t& one : sent) one = world.send(world.other, script_on("k", kNextTicket), "one");
+  for (uint64_t& one : sent) one = world.send(world.other, script_on("k", kNextTicket), "client1");
   const std::vector<Response> answers = world.answers(sent);
   for (size_t i = 0; i < answers.size(); ++i)
     REQUIRE(answers[i].value == ":" + std::to_string(i + 1) + "\r\n");

@@ -41,11 +41,12 @@ TEST_CASE("settings: an empty file, the defaults; a port listens where the topol
 }
 
 TEST_CASE("settings: unknown keys and values of another kind, refused with what is known", "[region]") {
-  CHECK(
-      why_refused("[listne]\n") ==
-      "f:1:2: found unknown key \"listne\" in the node's settings, expected listen, http, access or tls; did "
-      "you mean "
-      "\"listen\"?");
+  CHECK(why_refused("[scripts]\nsteps_max = 5\n").starts_with("f:2:13: found "));
+  CHECK(why_refused("[listne]\n") ==
+        "f:1:2: found unknown key \"listne\" in the node's settings, expected listen, http, access, tls or "
+        "scripts; did "
+        "you mean "
+        "\"listen\"?");
   CHECK_THAT(
       why_refused("[listen]\nredis = \"::\"\n"),
       Catch::StartsWith("f:2:1: found unknown key \"redis\" in [listen], expected resp, http, client"));

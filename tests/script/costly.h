@@ -23,8 +23,7 @@ inline constexpr const char* kEndlessScripts[] = {
     "redis.call('setrange', KEYS[1], 16e6, 'x')",
     "redis.call('sadd', KEYS[1], 'x') return redis.call('srandmember', KEYS[1], -1e6)",
     "redis.call('sadd', KEYS[1], ('x'):rep(9e3)) return #redis.call('srandmember', KEYS[1], -900)",
-    "redis.call('sadd', KEYS[1], ('x'):rep(9e3)) redis.call('sscan', KEYS[1], 0, 'match', '*' .. "
-    "('x'):rep(4e3) .. 'y')",
+    "local s, c = ('x'):rep(4e3), redis.call c('sadd', 'k', s .. s) c('sscan', 'k', 0, 'match', '*' .. s)",
     "return ('a'):rep(400):find('.-.-.-.-b')",
     "return ('a'):rep(30):match(('a?'):rep(30) .. ('a'):rep(30) .. 'b')",
     "return ('('):rep(2e4):gsub('%b()', '')",

@@ -1,7 +1,7 @@
 // Functions that take the place of Lua's own, held against these.
 
 #include <catch2/catch.hpp>
-#include <lua.hpp>
+#include <lua5.1/lua.hpp>
 
 #include "tests/script/rig.h"
 

@@ -127,14 +127,14 @@ TEST_CASE("sandbox: a command names another key, nothing of it is done", "[scrip
        {"'get', KEYS[1] .. '2'", "'del', KEYS[1], 'k2'", "'mset', KEYS[1], 1, 'k2', 2",
         "'sintercard', 2, KEYS[1], 'k2'", "'object', 'encoding', 'k2'", "'smove', KEYS[1], 'k2', 1"})
     CHECK_THAT(rig.run("return redis.pcall(" + words + ")"),
-               StartsWith("-ERR Script attempted to access the key 'k2'"));
+               StartsWith("-NOTOFFERED Script attempted to access the key 'k2'"));
   CHECK_THAT(rig.run("redis.call('select', 1) return redis.call('get', KEYS[1])"), Contains("has not named"));
   for (const Bytes words :
        {"'keys', '*'", "'flushall'", "'scan', 0", "'info'", "'auth', 'x'", "'multi'", "'randomkey'",
         "'eval', 'return 1', 1, KEYS[1]", "'script', 'flush'", "'atoll.conflicts'",
         "'atoll.siblings', KEYS[1]", "'sunionstore', KEYS[1], KEYS[1]"})
     CHECK_THAT(rig.run("return redis.call(" + words + ")"),
-               StartsWith("-ERR This Redis command is not allowed"));
+               StartsWith("-NOTOFFERED This Redis command is not allowed"));
   CHECK_THAT(rig.run("return redis.call('zadd', KEYS[1], 1, 'a')"), StartsWith("-NOTOFFERED"));
   CHECK(rig.site.get("k") == "mine");
   CHECK(rig.site.get("k2") == "theirs");

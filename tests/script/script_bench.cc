@@ -29,7 +29,8 @@ double time_of(script::LuaInterpreter& interpreter, const char* text) {
     time = region::thread_time() - before;
   }
   std::ranges::sort(times);
-  return static_cast<double>(times[times.size() / 2].ns) / 1e3;
+  const Duration median = times[times.size() / 2];
+  return median.as_seconds() * 1e6;
 }
 
 }  // namespace
