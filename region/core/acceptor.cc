@@ -41,6 +41,8 @@ void Acceptor::append(NodeNumber from, const Append& m) {
     }
     if (merged == Merged::not_ready) {
       missed_.out_of_order(partition_, {m.epoch, delta->dot()});
+      // The sender may have logged a conditional write before the update that its outcome has to follow.
+      if (entry.verdict != Verdict::none) continue;
       break;
     }
     if (merged == Merged::merged) missed_.note_taken();

@@ -49,6 +49,23 @@ TEST_CASE("acceptor: an update, acknowledged once it is in the synced log (rule 
   CHECK(at.told<region::Ack>() == std::vector{at.second});
 }
 
+TEST_CASE("acceptor: an outcome comes ahead of the update that it has to follow, it blocks nothing (rule 13)",
+          "[region]") {
+  Replica at;
+  const Dot next{at.update.actor, 2};
+  crdt::Delta outcome = *at.partition.data().set("a", "w", next, {})->delta;
+  outcome.after.insert(at.update);
+  const Bytes bytes = crdt::encode(outcome);
+  region::Append append = at.append(at.first, at.update, "a");
+  append.entries.insert(append.entries.begin(),
+                        {{}, {}, bytes, at.first, region::Verdict::unchanged, region::kFinal});
+  at.acceptor.append(at.second, append);
+  CHECK(at.partition.data().clock().contains(at.update));
+  CHECK_FALSE(at.partition.data().clock().contains(next));
+  at.acceptor.append(at.second, append);
+  CHECK(at.partition.data().clock().contains(next));
+}
+
 TEST_CASE("acceptor: a promise, and before it what the candidate lacks (rules 3 and 4)", "[region]") {
   Replica at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));

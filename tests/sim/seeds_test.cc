@@ -106,7 +106,8 @@ TEST_CASE(
       {"alone", {27, 7625}},                                  // hazard 74
       {"short_logs", {5, 30, 61, 97, 129}},                   // hazard 75, hazard 76
       {"restored", {390, 5123, 5305}},                        // hazard 94
-      {"lost_regions", {12, 140, 162, 930160}},               // hazard 22, hazard 77, a full disk
+      {"scripts", {50, 3004149}},
+      {"lost_regions", {12, 140, 162, 930160}},  // hazard 22, hazard 77, a full disk
   };
   for (const auto& [name, of_scenario] : seeds) {
     const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/" + name + ".toml");
