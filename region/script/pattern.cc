@@ -11,7 +11,7 @@ constexpr uint64_t kItemSteps = 4;
 
 // Whether the letter is of the class that follows a '%'. Capitals stand for the complement.
 bool is_of_class(unsigned char letter, unsigned char name) {
-  constexpr std::pair<char, int (*)(int)> kClasses[] = {
+  constexpr std::pair<int, int (*)(int)> kClasses[] = {
       {'a', std::isalpha},  {'c', std::iscntrl},
       {'d', std::isdigit},  {'l', std::islower},
       {'p', std::ispunct},  {'s', std::isspace},
