@@ -154,7 +154,9 @@ region::Interpreter::Ran LuaInterpreter::run(const region::Request& script, cons
   if (run.budget.is_spent())
     outcome.error = too_costly(steps_max_, sandbox_->was_too_slow());
   else if (!ended)
-    outcome.error = "ERR the script has left no room for its reply";
+    outcome.error = resp::kTooLarge +
+                    ("the script's reply is larger than " + std::to_string(kReplyBytesMax >> 20)) +
+                    " MiB, or than the memory that is left, and nothing was done: let it return less";
   if (outcome.error) {
     resp::Output out;
     commands_->writer(out, resp::Protocol::resp2).error(*outcome.error);

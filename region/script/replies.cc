@@ -13,6 +13,7 @@ namespace atolldb::script {
 namespace {
 
 constexpr int kReplyDepthMax = 100;
+constexpr size_t kHeadBytesMax = 32;  // of a value, without its text
 
 // Pushes what the table on top of the stack has under `tag`, if that is of this type.
 bool push_entry(lua_State* lua, const char* tag, int type) {
@@ -52,6 +53,7 @@ class ReplyWriter {
   // Writes the value on top of the stack, and pops it.
   void value(int depth) {
     spend(lua_, 2 * kValueSteps);
+    grow(kHeadBytesMax);
     const int top = lua_gettop(lua_);
     const int type = lua_type(lua_, top);
     if (type == LUA_TSTRING)
@@ -72,7 +74,11 @@ class ReplyWriter {
   resp::Output out;
 
  private:
-  BytesView paid(BytesView text) const {
+  void grow(size_t bytes) {
+    if ((bytes_ += bytes) > kReplyBytesMax) fail(lua_, "the reply is too large");
+  }
+  BytesView paid(BytesView text) {
+    grow(text.size());
     spend_bytes(lua_, 2 * text.size());
     return text;
   }
@@ -143,6 +149,7 @@ class ReplyWriter {
 
   lua_State* const lua_;
   resp::Writer reply_;
+  size_t bytes_ = 0;
 };
 
 }  // namespace

@@ -5,6 +5,8 @@
 
 namespace atolldb::script {
 
+inline constexpr size_t kReplyBytesMax = 24u << 20;  // it travels between nodes in one frame
+
 // Pushes the first reply of `bytes`, which a handler of this node has written, and removes it from them.
 void push_reply(lua_State* lua, BytesView& bytes);
 // Pushes a table with one entry, such as {err = text}.
@@ -14,7 +16,8 @@ std::optional<BytesView> tagged_text(lua_State* lua, const char* tag);
 
 // With all 17 digits, so that whole numbers stay whole.
 Bytes text_of_number(lua_State* lua, double number);
-// The value on top of the stack as the reply to a client that speaks `protocol`.
+// The value on top of the stack as the reply to a client that speaks `protocol`. Raises an error if it
+// would be larger than kReplyBytesMax.
 Bytes reply_of(lua_State* lua, resp::Protocol protocol);
 
 }  // namespace atolldb::script

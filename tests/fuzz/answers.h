@@ -49,6 +49,9 @@ inline region::Response some_response(Input& input, const region::Request& reque
   response.seen = static_cast<uint64_t>(response.number);
   response.hidden = static_cast<uint32_t>(input.below(3));
   response.value = request.op == region::Op::type ? kTypes[input.below(3)] : input.text(20);
+  // Nodes answer a script with one whole reply, which the door passes on unread.
+  if (region::runs_script(request.op) || request.op == region::Op::script_alone)
+    response.value = input.below(2) == 1 ? ":1\r\n" : "-ERR wrong\r\n";
   response.message = input.text(20);
   for (size_t i = input.below(6); i > 0; --i) response.values.push_back(some_value(input, request.op));
   return response;

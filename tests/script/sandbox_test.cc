@@ -62,6 +62,16 @@ TEST_CASE("sandbox: a large argument is stored as by a plain command, and buys n
   CHECK_THAT(rig.run("for i = 1, 2e5 do end", {value}), StartsWith("-TOOLARGE"));
 }
 
+TEST_CASE("sandbox: a reply would not fit a frame, the script is told so and has written nothing",
+          "[script]") {
+  ScriptRig rig;
+  const Bytes value(9u << 20, 'v');
+  CHECK(rig.run("return {ARGV[1], ARGV[1]}", {value}).size() > 2 * value.size());
+  CHECK_THAT(rig.run("redis.call('set', KEYS[1], 1) return {ARGV[1], ARGV[1], ARGV[1]}", {value}),
+             StartsWith("-TOOLARGE the script's reply is larger than 24 MiB"));
+  CHECK(rig.site.rows.rows.empty());
+}
+
 TEST_CASE("sandbox: a large set is counted up to the budget only, and deleted whole", "[script]") {
   ScriptRig rig;
   for (int i = 0; i < 5'000; ++i) rig.site.sadd("k", {std::to_string(i)});
