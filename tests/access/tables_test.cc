@@ -166,7 +166,8 @@ const std::vector<std::string> kUsers{"nobody", "reader", "writer", "operator"};
 
 // As few words as it takes.
 std::vector<Bytes> words_of(const resp::Command& command, const Bytes& key) {
-  if ((command.flags & resp::Command::kScript) != 0) return {command.name, "return redis.pcall('incr', KEYS[1])", "1", key};
+  if ((command.flags & resp::Command::kScript) != 0)
+    return {command.name, "return redis.pcall('incr', KEYS[1])", "1", key};
   const auto count = static_cast<size_t>(std::abs(command.arity));
   std::vector<Bytes> words(count, "1");
   words[0] = command.name;
@@ -189,7 +190,8 @@ Does what(const resp::Command& command) {
       kOfAllKeys{"flushall", "flushdb", "randomkey"};
   if (kGreetings.contains(command.name)) return Does::greet;
   if (kOfAllKeys.contains(command.name)) return Does::all;
-  const bool has_key = command.first_key != 0 || (command.flags & (resp::Command::kCountedKeys | resp::Command::kScript)) != 0;
+  const bool has_key =
+      command.first_key != 0 || (command.flags & (resp::Command::kCountedKeys | resp::Command::kScript)) != 0;
   if (!has_key) return Does::ask;
   return (command.flags & resp::Command::kWrite) != 0 ? Does::write : Does::read;
 }
@@ -210,10 +212,11 @@ TEST_CASE("access: every Redis command, those who may are served, the others cha
 }
 
 Does what(Op op) {
-  static const std::map<Op, Does> kWithoutKey{{Op::ping, Does::greet},      {Op::keys, Does::ask},
-                                              {Op::status, Does::ask_node}, {Op::digest, Does::ask_node},
-                                              {Op::scan, Does::all},        {Op::cut, Does::operate},
-                                              {Op::heal, Does::operate},    {Op::file, Does::operate}, {Op::script_alone, Does::ask}, {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::ask}};
+  static const std::map<Op, Does> kWithoutKey{
+      {Op::ping, Does::greet},       {Op::keys, Does::ask},          {Op::status, Does::ask_node},
+      {Op::digest, Does::ask_node},  {Op::scan, Does::all},          {Op::cut, Does::operate},
+      {Op::heal, Does::operate},     {Op::file, Does::operate},      {Op::script_alone, Does::ask},
+      {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::ask}};
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
   return reads_key(op) || op == Op::inspect || op == Op::route ? Does::read : Does::write;
 }

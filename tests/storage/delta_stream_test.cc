@@ -101,12 +101,12 @@ TEST_CASE("delta stream: what was sent is received and not acknowledged, it leav
   for (uint64_t c = 1; c <= 12; ++c) add(outbox, kOurs, c, 8u << 10);
   REQUIRE(take(stream, {0}, outbox).size() == 8);
   stream.note_received({0}, dots(kOurs, 1, 8));
-  CHECK(take(stream, {0}, outbox) == std::vector<uint64_t>{8, 9, 10, 11});
+  CHECK(take(stream, {0}, outbox) == std::vector<uint64_t>{9, 10, 11, 12});
   stream.rewind();
-  CHECK(take(stream, {0}, outbox) == std::vector<uint64_t>{8, 9, 10, 11});
+  CHECK(take(stream, {0}, outbox) == std::vector<uint64_t>{9, 10, 11, 12});
   stream.forget_received();
   stream.rewind();
-  CHECK(take(stream, {0}, outbox).front() == 0);
+  CHECK(take(stream, {0}, outbox).front() == 1);
 }
 
 TEST_CASE("delta stream: what was sent waits over there, is not sent again, and less at a time if it is much",
