@@ -63,6 +63,7 @@ std::vector<Coordinator::Ran> Coordinator::take_scripts(const Key& key, ScriptBa
     if (!out.empty() && std::ranges::any_of(next->request.seen, is_ahead)) break;
     auto [response, steps] = batch.run(interpreter, next->request, work_.prng.next());
     work_.scripts.spend_until(interpreter.time_used(), steps);
+    work_.scripts.note_length(next->request, steps, interpreter.steps_max(), node_.now.monotonic);
     if (!response) break;
     if (response->number == 0 && !next->request.seen.empty()) {
       response->behind = session_waits_.behind(next->request);

@@ -41,7 +41,7 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   if (runs_script(request.op)) work_.scripts.note_waiting(request);
   waiting_[request.key].push_back({request, to, deadline});
   if (held_back) held_back_.insert(request.key);
-  if (free) ask_for_turn(request.key);
+  if (free) ask_for_turn(request);
   return true;
 }
 
@@ -77,8 +77,8 @@ bool KeyWaits::has_own_unsettled(KeyView key) const {
          });
 }
 
-void KeyWaits::ask_for_turn(const Key& key) {
-  if (in_turn_.insert(key).second) work_.scripts.add({partition_.id, key});
+void KeyWaits::ask_for_turn(const Request& script) {
+  if (in_turn_.insert(script.key).second) work_.scripts.add({partition_.id, script.key}, script);
 }
 
 const KeyWaits::Waiter* KeyWaits::next_script(const Key& key) {
@@ -124,7 +124,7 @@ void KeyWaits::run(const Execute& execute) {
     Queue& queue = node.mapped();
     while (!queue.empty() && !partition_.awaits_verdict(key) && !lacks_replicas(queue.front().request)) {
       if (runs_script(queue.front().request.op)) {
-        ask_for_turn(key);
+        ask_for_turn(queue.front().request);
         break;
       }
       const Waiter next = std::move(queue.front());

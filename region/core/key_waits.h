@@ -68,7 +68,7 @@ class KeyWaits {
   bool lacks_replicas(const Request& request) const;
   bool has_own_unsettled(KeyView key) const;
   bool has_room_for(const Request& request) const;
-  void ask_for_turn(const Key& key);
+  void ask_for_turn(const Request& script);
   void forget(const Waiter& waiter) const;
   void return_to_router(Waiter& waiter) const;
 

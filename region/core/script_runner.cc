@@ -7,7 +7,7 @@ void ScriptRunner::add_alone(const ReplyTo& to, Request&& script) {
   if (!work_.scripts.has_room_for(script)) return reject(node_, work_, to, Errc::busy, kTooManyScripts);
   work_.scripts.note_waiting(script);
   ++work_.load.waiting;
-  if (alone_.empty()) work_.scripts.add({});
+  if (alone_.empty()) work_.scripts.add({}, script);
   Job& job = alone_.emplace_back();
   job.to = to;
   job.deadline = node_.now.monotonic + Duration::millis(default_deadline_ms(script));
@@ -40,10 +40,11 @@ void ScriptRunner::run_alone() {
     reject(node_, work_, take_alone().to, Errc::timeout, kNoTurn);
   if (alone_.empty()) return;
   const Job job = take_alone();
-  if (!alone_.empty()) work_.scripts.add({});
   Interpreter& interpreter = *node_.host.interpreter;
   Interpreter::Ran ran = interpreter.run(job.request, {nullptr, node_.now.wall_ms, work_.prng.next()});
   work_.scripts.spend_until(interpreter.time_used(), ran.steps);
+  work_.scripts.note_length(job.request, ran.steps, interpreter.steps_max(), node_.now.monotonic);
+  if (!alone_.empty()) work_.scripts.add({}, alone_.front().request);
   Response response = response_to(std::move(ran));
   response.node = node_.self;
   work_.out.reply(job.to, std::move(response));

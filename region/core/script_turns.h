@@ -1,9 +1,12 @@
 #pragma once
 // Whose scripts run next on a node, and when (docs/coordinator.md, rule 23). Keys take turns, and all scripts
 // together get a quarter of the loop's time: each one puts the next off by four times what it took.
+// Long scripts rest beyond that, so that few requests meet one, and wait in a queue of their own.
 
 #include <algorithm>
+#include <array>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <utility>
 
@@ -26,6 +29,8 @@ class ScriptTurns {
   // No further script begins in a turn of the loop behind so much, so that others wait for one long script at
   // most.
   static constexpr Duration kAtOnce = Duration::micros(200);
+  // A script is long if it takes more than a fifth of its steps. The rest behind it grows up to this.
+  static constexpr Duration kRestMax = Duration::millis(10);
   // Scripts leave room for other requests, which wait under the same bounds.
   static constexpr size_t kWaitingMax = 16'384, kWaitingBytesMax = 40u << 20;
 
@@ -34,8 +39,15 @@ class ScriptTurns {
     Key key;
   };
 
-  void add(Turn&& turn) { turns_.push_back(std::move(turn)); }
-  Instant due(Instant now) const { return turns_.empty() ? Instant::never() : std::max(free_at_, now); }
+  // `first`: the script that will run first. It counts as long if its text was so the last time.
+  void add(Turn&& turn, const Request& first) {
+    const size_t text = hash_of(first);
+    (long_texts_[text % long_texts_.size()] == text ? long_turns_ : turns_).push_back(std::move(turn));
+  }
+  Instant due(Instant now) const {
+    if (!turns_.empty()) return std::max(free_at_, now);
+    return long_turns_.empty() ? Instant::never() : std::max({free_at_, rested_at_, now});
+  }
   // `used`: the processor time of the loop so far.
   void begin_loop_turn(Duration used) {
     used_ = used;
@@ -43,10 +55,13 @@ class ScriptTurns {
   }
   // Nothing: no script waits, or it is too early.
   std::optional<Turn> take(Instant now) {
-    if (turns_.empty() || !has_time(now)) return std::nullopt;
+    const bool long_is_due = !long_turns_.empty() && rested_at_ <= now;
+    if ((turns_.empty() && !long_is_due) || !has_time(now)) return std::nullopt;
     free_at_ = std::max(free_at_, now - kKeptFor);
-    Turn turn = std::move(turns_.front());
-    turns_.pop_front();
+    took_long_ = long_is_due && (turns_.empty() || !took_long_);
+    std::deque<Turn>& from = took_long_ ? long_turns_ : turns_;
+    Turn turn = std::move(from.front());
+    from.pop_front();
     return turn;
   }
   bool has_time(Instant now) const { return free_at_ <= now && spent_at_once_ < kAtOnce; }
@@ -58,6 +73,21 @@ class ScriptTurns {
   // for more: other replicas have to write the rows, too.
   void spend_until(Duration used, uint64_t steps = 0) {
     spend(std::max(used - std::exchange(used_, used), ScriptBudget::kStep * static_cast<int64_t>(steps)));
+  }
+
+  void note_length(const Request& script, uint64_t steps, uint64_t steps_max, Instant now) {
+    const size_t text = hash_of(script);
+    size_t& known = long_texts_[text % long_texts_.size()];
+    const uint64_t short_max = steps_max / 5;
+    if (steps <= short_max) {
+      if (known == text) known = 0;
+      return;
+    }
+    known = text;
+    // Long scripts with ever new texts must not keep the known ones waiting.
+    if (rested_at_ > now) return;
+    rested_at_ = now + Duration{kRestMax.ns * static_cast<int64_t>(steps - short_max) /
+                                static_cast<int64_t>(steps_max - short_max)};
   }
 
   // -- the scripts that wait, for their turn or for their key
@@ -74,8 +104,12 @@ class ScriptTurns {
   }
 
  private:
-  std::deque<Turn> turns_;
-  Instant free_at_{INT64_MIN / 2};
+  static size_t hash_of(const Request& script) { return std::hash<BytesView>{}(script.value); }
+
+  std::deque<Turn> turns_, long_turns_;
+  std::array<size_t, 256> long_texts_{};  // hashes; a newer one takes the place of an older
+  bool took_long_ = false;                // the queues alternate
+  Instant free_at_{INT64_MIN / 2}, rested_at_{INT64_MIN / 2};
   Duration used_, spent_at_once_;
   size_t waiting_ = 0, waiting_bytes_ = 0;
 };

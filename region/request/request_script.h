@@ -76,6 +76,7 @@ class Interpreter {
   virtual ~Interpreter() = default;
   // Nothing of a run is left for the next.
   virtual Ran run(const Request& script, const Context& context) = 0;
+  virtual uint64_t steps_max() const = 0;
   // The processor time that this thread has used; always zero where there is no clock.
   virtual Duration time_used() const = 0;
 };

@@ -83,20 +83,45 @@ TEST_CASE("scripts: many wait for one key, they share round trips and each gets 
   CHECK(world.now() - before < Duration::millis(10) * 50);
 }
 
-TEST_CASE("scripts: a flood of the costliest gets a quarter of the time, and other keys do not wait for it",
-          "[region]") {
+TEST_CASE("scripts: a flood gets a quarter of the time, and other keys do not wait for it", "[region]") {
   ScriptWorld world;
   const Op op = GENERATE(Op::script, Op::script_alone);
   const Instant before = world.now();
-  std::vector<uint64_t> flood(1'000);
-  for (uint64_t& one : flood) one = world.send(world.coordinator, script_on("hot", kEndless, op));
+  std::vector<uint64_t> flood(4'000);
+  for (uint64_t& one : flood)
+    one = world.send(world.coordinator, script_on("hot", "for i = 1, 15000 do end return 1", op));
   CHECK(world.get(world.coordinator, "first").value == "v");
   CHECK(world.call(world.coordinator, script_on("k", kNextTicket)).value == ":1\r\n");
   CHECK(world.now() - before < Duration::millis(30));
+  for (const Response& answer : world.answers(flood)) REQUIRE(answer.value == ":1\r\n");
+  const Duration all = region::ScriptBudget::kStep * 15'000 * 4'000;
+  CHECK(world.now() - before > all * 4);
+  CHECK(world.now() - before < all * 6);
+}
+
+TEST_CASE("scripts: the costliest come for many keys, they rest and a short one passes them", "[region]") {
+  ScriptWorld world;
+  world.call(world.coordinator, script_on("0", kEndless));
+  const Instant before = world.now();
+  std::vector<uint64_t> flood;
+  flood.reserve(100);
+  for (int i = 0; i < 100; ++i)
+    flood.push_back(world.send(world.coordinator, script_on(std::to_string(i), kEndless)));
+  CHECK(world.call(world.coordinator, script_on("k", kNextTicket)).value == ":1\r\n");
+  CHECK(world.now() - before < Duration::millis(30));
   for (const Response& answer : world.answers(flood)) REQUIRE(answer.value.starts_with("-TOOLARGE"));
-  const Duration all = region::ScriptBudget::kStep * region::kScriptStepsDefault * 1'000;
-  CHECK(world.now() - before > all * 3 + Duration{all.ns * 9 / 10});
-  CHECK(world.now() - before < all * 5);
+  CHECK(world.now() - before > region::ScriptTurns::kRestMax * 99);
+  CHECK(world.now() - before < region::ScriptTurns::kRestMax * 120);
+}
+
+TEST_CASE("scripts: long ones with ever new texts flood a node, a known long one has its turn", "[region]") {
+  ScriptWorld world;
+  world.call(world.coordinator, script_on("k", kEndless));
+  for (int i = 0; i < 500; ++i)
+    world.send(world.coordinator, script_on("hot", kEndless + (" --" + std::to_string(i))));
+  const Instant before = world.now();
+  CHECK(world.call(world.coordinator, script_on("k", kEndless)).value.starts_with("-TOOLARGE"));
+  CHECK(world.now() - before < Duration::millis(30));
 }
 
 TEST_CASE("scripts: more come than can wait, the rest is told so and plain requests are served", "[region]") {
