@@ -33,7 +33,7 @@ class Draft final : private Rows {
   Replica& data() { return *data_; }
   Dot next_dot() const { return {dot_.actor, dot_.counter + writes_}; }
   void apply(const Delta& delta);
-  // The same for a write that sets or deletes the whole key. Earlier writes leave no trace.
+  // Applies a write that sets or deletes the whole key. Earlier writes leave no trace.
   void replace(const Delta& delta);
   // The latest deadline that has made a difference; 0: none has.
   uint64_t passed() const { return std::max(passed_, data_->passed()); }

@@ -57,7 +57,7 @@ class KeyWaits {
   // The key's first request, if that is a script which need not wait any longer. Else nullptr.
   const Waiter* next_script(const Key& key);
   Waiter take_script(const Key& key);  // requires: next_script() has shown it
-  // What is left of the key's requests goes on with the next run().
+  // The key's other requests go on with the next run().
   void end_turn(const Key& key);
 
  private:

@@ -20,7 +20,7 @@ inline constexpr const char* kWrongType = "Operation against a key holding the w
 // row, which may have been found by this very read.
 Response execute_read(const NodeState& node, Partition& partition, const Request& request);
 
-// The same for what is asked of one key's value, whatever holds its rows.
+// Answers a read of one key's value, whatever holds its rows.
 Response read_value(crdt::Replica& data, const Request& request);
 
 // Requires: one of hget, hgetall, hlen, hmget, siblings.

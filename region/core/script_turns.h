@@ -1,5 +1,5 @@
 #pragma once
-// Whose scripts run next on a node, and when (docs/coordinator.md, rule 23). Keys take turns, and all scripts
+// The order and pace of a node's scripts (docs/coordinator.md, rule 23). Keys take turns, and all scripts
 // together get a quarter of the loop's time: each one puts the next off by four times what it took.
 // Long scripts rest beyond that, so that few requests meet one, and wait in a queue of their own.
 

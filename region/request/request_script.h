@@ -1,5 +1,5 @@
 #pragma once
-// What a node and the interpreter of its scripts know of each other. The node decides when a script runs, and
+// The interface between a node and the interpreter of its scripts. The node decides when a script runs, and
 // gives it its key; region/script implements the interpreter.
 
 #include <algorithm>
@@ -14,7 +14,7 @@ inline constexpr uint64_t kScriptStepsDefault = 100'000;
 inline constexpr size_t kScriptBytesMax = 64u << 10;  // of a script's text
 inline constexpr const char* kNoInterpreter = "this node runs no scripts";
 
-// What one run of a script may still do. All kinds of work count in steps, so that nearly every script ends
+// The work left to one run of a script. All kinds of work count in steps, so that nearly every script ends
 // in the same way on every machine. The weights follow what tests/script/script_bench.cc measures.
 class ScriptBudget {
  public:

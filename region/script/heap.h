@@ -1,6 +1,6 @@
 #pragma once
 // All memory of a Lua state. The state is built once; its bytes are kept, and copied back before each run.
-// What a run allocates is dropped as a whole. So no script sees anything of an earlier one, whatever that one
+// The memory of a run is dropped as a whole. So no script sees anything of an earlier one, whatever that one
 // changed, and Lua's collector never runs.
 
 #include <cstddef>

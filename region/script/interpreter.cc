@@ -51,7 +51,7 @@ std::optional<Bytes> read_shebang(BytesView& text, bool& read_only) {
   return std::nullopt;
 }
 
-// What a run comes to, as far as it gets.
+// The result of a run, as far as it gets.
 struct Outcome {
   region::Interpreter::Ran ran;
   std::optional<Bytes> error;
