@@ -54,6 +54,7 @@ struct Giving final : region::Interpreter {
     for (const Request& write : writes) answers.push_back(told(context.key->perform(write, budget)));
     return {"", true, fails, 0};
   }
+  uint64_t steps_max() const override { return UINT32_MAX; }
   Duration time_used() const override { return {}; }
 
   Writes writes;
