@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 #include <lua5.1/lua.hpp>
 
+#include "crdt/base/prng.h"
 #include "tests/script/rig.h"
 
 using namespace atolldb;
