@@ -12,8 +12,8 @@ using atolldb::testing::CoordinatorRig;
 
 namespace {
 
-struct Replica : CoordinatorRig {
-  Replica() { node.own.standing = Standing::vote; }
+struct VotingRig : CoordinatorRig {
+  VotingRig() { node.own.standing = Standing::vote; }
 
   // As the coordinator of `by` would send the write of `key`.
   region::Append append(const Epoch& by, const Dot& what, BytesView key) {
@@ -40,7 +40,7 @@ struct Replica : CoordinatorRig {
 }  // namespace
 
 TEST_CASE("acceptor: an update, acknowledged once it is in the synced log (rule 6)", "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   CHECK(at.partition.promised() == at.first);
   CHECK(at.partition.data().clock().contains(at.update));
@@ -51,7 +51,7 @@ TEST_CASE("acceptor: an update, acknowledged once it is in the synced log (rule 
 
 TEST_CASE("acceptor: an outcome comes ahead of the update that it has to follow, it blocks nothing (rule 13)",
           "[region]") {
-  Replica at;
+  VotingRig at;
   const Dot next{at.update.actor, 2};
   crdt::Delta outcome = *at.partition.data().set("a", "w", next, {})->delta;
   outcome.after.insert(at.update);
@@ -67,7 +67,7 @@ TEST_CASE("acceptor: an outcome comes ahead of the update that it has to follow,
 }
 
 TEST_CASE("acceptor: a promise, and before it what the candidate lacks (rules 3 and 4)", "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.sync();
   at.sent<region::Ack>();
@@ -93,7 +93,7 @@ TEST_CASE("acceptor: a promise, and before it what the candidate lacks (rules 3 
 }
 
 TEST_CASE("acceptor: whoever works under an epoch that has passed, told so and not obeyed", "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.prepare(at.third, {at.partition.id, at.later, {}});
   at.sync();
   at.sent<region::Promise>();
@@ -113,7 +113,7 @@ TEST_CASE("acceptor: whoever works under an epoch that has passed, told so and n
 }
 
 TEST_CASE("acceptor: without a vote nothing is said that others would count (rule 16)", "[region]") {
-  Replica at;
+  VotingRig at;
   at.node.own.standing = Standing::lost;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.acceptor.prepare(at.third, {at.partition.id, at.later, {}});
@@ -126,7 +126,7 @@ TEST_CASE("acceptor: without a vote nothing is said that others would count (rul
 
 TEST_CASE("acceptor: what is settled, known from then on; a message before it was lost, asked for",
           "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   REQUIRE(at.partition.is_unsettled(at.update));
   crdt::DotSet settled;
@@ -140,7 +140,7 @@ TEST_CASE("acceptor: what is settled, known from then on; a message before it wa
 }
 
 TEST_CASE("acceptor: a stamp, raised for good before that is said (rule 18)", "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.raise(at.second, {at.partition.id, at.first, crdt::Hlc{1'000'000}});
   CHECK(at.partition.stamp() >= crdt::Hlc{1'000'000});
   CHECK(at.partition.promised() == at.first);
@@ -150,7 +150,7 @@ TEST_CASE("acceptor: a stamp, raised for good before that is said (rule 18)", "[
 }
 
 TEST_CASE("acceptor: updates that stay unsettled, asked about and offered", "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.sync();
   at.sent<region::Ack>();
@@ -165,7 +165,7 @@ TEST_CASE("acceptor: updates that stay unsettled, asked about and offered", "[re
 }
 
 TEST_CASE("acceptor: an update that finds no room, asked for when there is some", "[region]") {
-  Replica at;
+  VotingRig at;
   const region::Append append = at.append(at.first, at.update, "a");
   at.fill_disk();
   at.acceptor.append(at.second, append);
@@ -190,7 +190,7 @@ TEST_CASE("acceptor: an update that finds no room, asked for when there is some"
 
 TEST_CASE("acceptor: bytes that are no update, or one of a later epoch, and nothing behind them is taken",
           "[region]") {
-  Replica at;
+  VotingRig at;
   region::Append append = at.append(at.first, at.update, "a");
   region::Entry bad = append.entries.front();
   SECTION("no update") { bad.delta = "no delta"; }
@@ -203,7 +203,7 @@ TEST_CASE("acceptor: bytes that are no update, or one of a later epoch, and noth
 
 TEST_CASE("acceptor: a conditional write that waits for its verdict, acknowledged by itself (rule 12)",
           "[region]") {
-  Replica at;
+  VotingRig at;
   region::Append append = at.append(at.first, at.update, "a");
   append.entries.front().verdict = region::Verdict::absent;
   append.entries.front().judged = at.first;
@@ -224,7 +224,7 @@ TEST_CASE("acceptor: a conditional write that waits for its verdict, acknowledge
 }
 
 TEST_CASE("acceptor: a disk that takes nothing, nothing is promised", "[region]") {
-  Replica at;
+  VotingRig at;
   at.fill_disk();
   REQUIRE_FALSE(at.store.has_reserve());
   at.acceptor.prepare(at.third, {at.partition.id, at.later, {}});
@@ -238,7 +238,7 @@ TEST_CASE("acceptor: a disk that takes nothing, nothing is promised", "[region]"
 namespace {
 
 // Updates of `size` bytes, sent one after the other by the first coordinator.
-void take_updates(Replica& at, int count, size_t size) {
+void take_updates(VotingRig& at, int count, size_t size) {
   for (int i = 1; i <= count; ++i) {
     const Dot what{at.update.actor, static_cast<uint64_t>(i)};
     const crdt::Hlc stamp{at.partition.stamp().value + 1};
@@ -252,7 +252,7 @@ void take_updates(Replica& at, int count, size_t size) {
 }
 
 // The conditional write that waits for its verdict.
-void take_pending(Replica& at) {
+void take_pending(VotingRig& at) {
   region::Append append = at.append(at.first, at.update, "a");
   append.entries.front().verdict = region::Verdict::absent;
   append.entries.front().judged = at.first;
@@ -262,7 +262,7 @@ void take_pending(Replica& at) {
   at.sent<region::Ack>();
 }
 
-region::Progress settles(Replica& at, const Epoch& by, uint64_t number = 1) {
+region::Progress settles(VotingRig& at, const Epoch& by, uint64_t number = 1) {
   crdt::DotSet dots;
   dots.insert(at.update);
   return {at.partition.id, by, dots, dots, true, number, {}};
@@ -271,7 +271,7 @@ region::Progress settles(Replica& at, const Epoch& by, uint64_t number = 1) {
 }  // namespace
 
 TEST_CASE("acceptor: what a candidate lacks, in messages and in all of a bounded size", "[region]") {
-  Replica at;
+  VotingRig at;
   struct {
     int count;
     size_t bytes;
@@ -287,7 +287,7 @@ TEST_CASE("acceptor: what a candidate lacks, in messages and in all of a bounded
 }
 
 TEST_CASE("acceptor: a candidate has all, it is sent the promise alone", "[region]") {
-  Replica at;
+  VotingRig at;
   take_updates(at, 2, 10);
   at.acceptor.prepare(at.third, {at.partition.id, at.later, at.partition.data().clock()});
   at.sync();
@@ -295,7 +295,7 @@ TEST_CASE("acceptor: a candidate has all, it is sent the promise alone", "[regio
 }
 
 TEST_CASE("acceptor: what a candidate lacks and the outbox has no more, to be exchanged", "[region]") {
-  Replica at;
+  VotingRig at;
   take_pending(at);
   at.partition.outbox().drop_before(at.store.log_end());
   crdt::DotSet has;
@@ -309,7 +309,7 @@ TEST_CASE("acceptor: what a candidate lacks and the outbox has no more, to be ex
 }
 
 TEST_CASE("acceptor: a partition with a damaged row says nothing", "[region]") {
-  Replica at;
+  VotingRig at;
   take_pending(at);
   at.node.held.damaged.insert(at.partition.id);
   at.acceptor.append(at.second, at.append(at.first, {at.update.actor, 2}, "b"));
@@ -320,7 +320,7 @@ TEST_CASE("acceptor: a partition with a damaged row says nothing", "[region]") {
 }
 
 TEST_CASE("acceptor: known updates under an epoch that finds no room, not acknowledged to it", "[region]") {
-  Replica at;
+  VotingRig at;
   const region::Append append = at.append(at.first, at.update, "a");
   at.acceptor.append(at.second, append);
   at.sync();
@@ -332,7 +332,7 @@ TEST_CASE("acceptor: known updates under an epoch that finds no room, not acknow
 }
 
 TEST_CASE("acceptor: progress under an epoch that has passed, not heard", "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.acceptor.prepare(at.third, {at.partition.id, at.later, {}});
   at.acceptor.progress(at.second, settles(at, at.first));
@@ -340,7 +340,7 @@ TEST_CASE("acceptor: progress under an epoch that has passed, not heard", "[regi
 }
 
 TEST_CASE("acceptor: progress that brings nothing new, nothing for a checkpoint to keep", "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.acceptor.progress(at.second, settles(at, at.first));
   at.partition.note_checkpoint({});
@@ -349,7 +349,7 @@ TEST_CASE("acceptor: progress that brings nothing new, nothing for a checkpoint 
 }
 
 TEST_CASE("acceptor: without a vote a verdict takes effect, and is not acknowledged (rule 16)", "[region]") {
-  Replica at;
+  VotingRig at;
   take_pending(at);
   at.node.own.standing = Standing::lost;
   at.acceptor.progress(at.second, settles(at, at.first));
@@ -359,7 +359,7 @@ TEST_CASE("acceptor: without a vote a verdict takes effect, and is not acknowled
 }
 
 TEST_CASE("acceptor: its own node coordinates, nothing is said to itself", "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.sync();
   at.sent<region::Ack>();
@@ -371,7 +371,7 @@ TEST_CASE("acceptor: its own node coordinates, nothing is said to itself", "[reg
 }
 
 TEST_CASE("acceptor: a stamp raised again, nothing more in the log", "[region]") {
-  Replica at;
+  VotingRig at;
   const region::Raise raise{at.partition.id, at.first, crdt::Hlc{100}};
   at.acceptor.raise(at.second, raise);
   const storage::LogPosition end = at.store.log_end();
@@ -383,7 +383,7 @@ TEST_CASE("acceptor: a stamp raised again, nothing more in the log", "[region]")
 
 TEST_CASE("acceptor: reminders of what stays unsettled, fewer and fewer, and none without a reason",
           "[region]") {
-  Replica at;
+  VotingRig at;
   const auto asks = [&] {
     std::string out;
     for (int second = 1; second <= 5; ++second) {
@@ -417,7 +417,7 @@ TEST_CASE("acceptor: reminders of what stays unsettled, fewer and fewer, and non
 }
 
 TEST_CASE("acceptor: without a vote nothing is offered", "[region]") {
-  Replica at;
+  VotingRig at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.node.own.standing = Standing::lost;
   for (int second = 1; second <= 16; ++second) {
@@ -428,7 +428,7 @@ TEST_CASE("acceptor: without a vote nothing is offered", "[region]") {
 
 namespace {
 
-struct Missed : Replica {
+struct Missed : VotingRig {
   void wait(int64_t ms) { node.now.monotonic = node.now.monotonic + Duration::millis(ms); }
   region::MissedUpdates::Missed by(const Epoch& sent_by, uint64_t counter = 1) const {
     return {sent_by, {update.actor, counter}};
