@@ -7,7 +7,6 @@
 #include "crdt/restrict.h"
 #include "crdt/row_key.h"
 #include "region/core/predecessors.h"
-#include "region/core/verdicts.h"
 
 namespace atolldb::region {
 
@@ -21,6 +20,8 @@ Epoch epoch_of_outcome(const Epoch& written, const Epoch& judged) {
   return outcomes_enter_epochs() ? judged : written;
 }
 }  // namespace
+
+bool outcomes_enter_epochs() { return !canary(Canary::outcome_enters_no_epoch); }
 
 Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRows& held, PartitionId id_in)
     : id(id_in),

@@ -32,6 +32,9 @@
 
 namespace atolldb::region {
 
+// Whether an outcome implies that the epoch of its verdict has entered. Only a canary denies it.
+bool outcomes_enter_epochs();
+
 enum class Merged : uint8_t {
   merged,
   known,      // the clock has it already

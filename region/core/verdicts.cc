@@ -48,8 +48,6 @@ void find_losers(std::vector<Holding>& of_key, std::set<Dot>& losers) {
 }
 }  // namespace
 
-bool outcomes_enter_epochs() { return !canary(Canary::outcome_enters_no_epoch); }
-
 // Every takeover sees a settled write. So a write was never settled if a takeover above its verdict's epoch
 // has missed it: either that takeover has opened without judging it, or it has let a rival hold.
 std::set<Dot> Verdicts::never_settled() const {

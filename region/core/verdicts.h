@@ -19,9 +19,6 @@
 
 namespace atolldb::region {
 
-// Whether an outcome implies that the epoch of its verdict has entered. Only a canary denies it.
-bool outcomes_enter_epochs();
-
 class Verdicts {
  public:
   Verdicts(const NodeState& node, Work& work, Partition& partition, Quorum& quorum, const Epoch& epoch)
