@@ -4,8 +4,8 @@
 #include <cstdlib>
 #include <iterator>
 
-#include "crdt/codec.h"
-#include "crdt/hlc.h"
+#include "crdt/causality/hlc.h"
+#include "crdt/encoding/codec.h"
 #include "region/request/request_conflict.h"
 
 namespace atolldb::client::calls {

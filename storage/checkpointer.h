@@ -7,9 +7,9 @@
 #include <mutex>
 #include <optional>
 
-#include "storage/log_writer.h"
-#include "storage/table.h"
-#include "storage/worker.h"
+#include "storage/files/worker.h"
+#include "storage/log/log_writer.h"
+#include "storage/tables/table.h"
 
 namespace atolldb::storage {
 

@@ -6,7 +6,7 @@
 
 #include <cerrno>
 
-#include "storage/lmdb_table.h"
+#include "storage/tables/lmdb_table.h"
 
 namespace atolldb::storage {
 namespace {

@@ -6,10 +6,10 @@
 #include <string>
 
 #include "crdt/base/ids.h"
-#include "storage/directory.h"
-#include "storage/disk_faults.h"
+#include "storage/files/directory.h"
+#include "storage/files/disk_faults.h"
+#include "storage/files/worker_thread.h"
 #include "storage/logged_store.h"
-#include "storage/worker_thread.h"
 
 namespace atolldb::storage {
 

@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
-#include "storage/batch_check.h"
 #include "storage/checkpointer.h"
-#include "storage/log_recovery.h"
-#include "storage/log_writer.h"
-#include "storage/merged_walk.h"
-#include "storage/run_format.h"
-#include "storage/segment_pool.h"
+#include "storage/interface/batch_check.h"
+#include "storage/log/log_recovery.h"
+#include "storage/log/log_writer.h"
+#include "storage/log/segment_pool.h"
+#include "storage/tables/merged_walk.h"
+#include "storage/tables/run_format.h"
 
 namespace atolldb::storage {
 namespace {

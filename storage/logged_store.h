@@ -10,10 +10,10 @@
 #include <string>
 #include <vector>
 
-#include "storage/file_system.h"
-#include "storage/store.h"
-#include "storage/table.h"
-#include "storage/worker.h"
+#include "storage/files/file_system.h"
+#include "storage/files/worker.h"
+#include "storage/interface/store.h"
+#include "storage/tables/table.h"
 
 namespace atolldb::storage {
 

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cerrno>
 
-#include "storage/log_format.h"
-#include "storage/run_format.h"
+#include "storage/log/log_format.h"
+#include "storage/tables/run_format.h"
 
 namespace atolldb::storage {
 namespace {

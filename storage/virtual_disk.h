@@ -24,8 +24,8 @@
 #include <vector>
 
 #include "crdt/base/prng.h"
-#include "storage/file_system.h"
-#include "storage/table.h"
+#include "storage/files/file_system.h"
+#include "storage/tables/table.h"
 
 namespace atolldb::storage {
 

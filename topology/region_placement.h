@@ -21,7 +21,7 @@ struct RegionPlacement {
     return a.name == b.name && a.n == b.n && a.r == b.r && a.w == b.w && a.replicas == b.replicas;
   }
 };
-// As bytes (crdt/fields.h).
+// As bytes (crdt/encoding/fields.h).
 template <typename Io>
 void fields(Io& io, RegionPlacement& p) {
   io(p.name, p.n, p.r, p.w, p.nodes, p.replicas);

@@ -55,7 +55,7 @@ Result<Revision> revision_without(const Revision& now, const std::vector<NodeNum
 // Ends the change that is under way: nodes that partitions have left belong to the cluster no more.
 Revision settled_revision(const Revision& now);
 
-// As bytes (crdt/fields.h).
+// As bytes (crdt/encoding/fields.h).
 template <typename Io>
 void fields(Io& io, Address& a) {
   io(a.host, a.port);

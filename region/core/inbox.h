@@ -6,16 +6,16 @@
 #include <utility>
 #include <vector>
 
-#include "region/core/coordinators.h"
-#include "region/core/exchange.h"
-#include "region/core/fitness.h"
-#include "region/core/held_partitions.h"
-#include "region/core/memory.h"
-#include "region/core/message.h"
+#include "region/core/election/coordinators.h"
+#include "region/core/election/fitness.h"
+#include "region/core/formats/message.h"
 #include "region/core/moves.h"
-#include "region/core/node_state.h"
-#include "region/core/router.h"
-#include "region/core/script_lookups.h"
+#include "region/core/repair/exchange.h"
+#include "region/core/repair/memory.h"
+#include "region/core/replica/held_partitions.h"
+#include "region/core/routing/router.h"
+#include "region/core/routing/script_lookups.h"
+#include "region/core/state/node_state.h"
 #include "region/core/upkeep.h"
 #include "region/core/versions.h"
 

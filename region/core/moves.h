@@ -6,11 +6,11 @@
 #include <functional>
 #include <utility>
 
-#include "region/core/coordinators.h"
-#include "region/core/exchange.h"
-#include "region/core/held_partitions.h"
-#include "region/core/message.h"
-#include "region/core/node_state.h"
+#include "region/core/election/coordinators.h"
+#include "region/core/formats/message.h"
+#include "region/core/repair/exchange.h"
+#include "region/core/replica/held_partitions.h"
+#include "region/core/state/node_state.h"
 
 namespace atolldb::region {
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "region/core/request_ids.h"
+#include "region/core/replica/request_ids.h"
 
 namespace atolldb::region {
 

@@ -7,8 +7,8 @@
 #include <memory>
 #include <set>
 
-#include "region/core/coordinator.h"
-#include "region/core/partition.h"
+#include "region/core/coordinator/coordinator.h"
+#include "region/core/replica/partition.h"
 
 namespace atolldb::region {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "region/core/request_ids.h"
+#include "region/core/replica/request_ids.h"
 
 namespace atolldb::region {
 

@@ -6,11 +6,11 @@
 #include <functional>
 #include <set>
 
-#include "region/core/comparisons.h"
-#include "region/core/node_state.h"
-#include "region/core/partition.h"
 #include "region/core/removals.h"
-#include "region/core/scrub.h"
+#include "region/core/repair/comparisons.h"
+#include "region/core/repair/scrub.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
 
 namespace atolldb::region {
 

@@ -5,8 +5,8 @@
 #include <cstdint>
 #include <string>
 
-#include "region/core/message.h"
-#include "region/core/node_state.h"
+#include "region/core/formats/message.h"
+#include "region/core/state/node_state.h"
 
 namespace atolldb::region {
 

@@ -8,7 +8,7 @@
 
 #include "crdt/base/ensure.h"
 #include "crdt/base/retry.h"
-#include "region/io/clock.h"
+#include "region/io/os/clock.h"
 #include "region/node/engine.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_revision.h"

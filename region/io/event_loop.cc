@@ -12,7 +12,7 @@
 #include <span>
 #include <utility>
 
-#include "region/io/clock.h"
+#include "region/io/os/clock.h"
 #include "wan/io/zap_handler.h"
 
 namespace atolldb::region {

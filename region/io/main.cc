@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "region/io/daemon.h"
-#include "region/io/large_pages.h"
-#include "region/io/standard_descriptors.h"
+#include "region/io/os/large_pages.h"
+#include "region/io/os/standard_descriptors.h"
 
 // Read by jemalloc, where the daemon is linked with it. One thread does most of the work: more arenas would
 // only hold memory; what a burst took goes back within a second, and what is large at once (large_pages.h).

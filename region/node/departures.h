@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "region/core/node_state.h"
+#include "region/core/state/node_state.h"
 
 namespace atolldb::node {
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <set>
 
-#include "crdt/row_key.h"
-#include "region/core/reads.h"
-#include "region/core/replies.h"
+#include "crdt/rows/row_key.h"
+#include "region/core/operations/reads.h"
+#include "region/core/operations/replies.h"
 #include "region/node/departures.h"
 #include "region/node/health.h"
 #include "region/node/report.h"

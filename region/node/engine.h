@@ -18,13 +18,13 @@
 #include "crdt/base/ids.h"
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
-#include "region/core/clear_steps.h"
+#include "region/core/state/clear_steps.h"
 #include "region/request/file_vote.h"
 #include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/request/request_script.h"
-#include "storage/store.h"
+#include "storage/interface/store.h"
 #include "topology/revision.h"
 
 namespace atolldb::node {

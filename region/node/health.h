@@ -7,7 +7,7 @@
 #include <map>
 #include <optional>
 
-#include "region/core/node_state.h"
+#include "region/core/state/node_state.h"
 #include "region/node/engine.h"
 
 namespace atolldb::node {

@@ -5,7 +5,7 @@
 
 #include "crdt/base/base64.h"
 #include "crdt/base/utf8.h"
-#include "crdt/digest.h"
+#include "crdt/encoding/digest.h"
 #include "region/request/request_conflict.h"
 #include "topology/known_nodes.h"
 
@@ -96,7 +96,7 @@ Differing differing_of(const region::NodeState& state) {
   return out;
 }
 
-// Nodes that keep new forms of data from being written (region/core/forms.h).
+// Nodes that keep new forms of data from being written (region/core/formats/forms.h).
 json awaited_of(const region::NodeState& state) {
   json out = json::array();
   for (const NodeNumber node : state.forms.awaited) out.push_back(state.name_of(node));

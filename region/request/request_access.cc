@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "crdt/row_key.h"
+#include "crdt/rows/row_key.h"
 #include "region/request/file_vote.h"
 #include "region/request/request_conflict.h"
 #include "region/request/request_own_keys.h"
@@ -12,7 +12,7 @@ namespace atolldb::region {
 namespace {
 
 // A place among the conflicts has the key's hash, a byte for the database and the kind of row, and the row's
-// id. The key's name follows (region/core/conflict_index.h).
+// id. The key's name follows (region/core/replica/conflict_index.h).
 constexpr size_t kConflictPlaceBytes = sizeof(uint64_t) + 1 + sizeof(crdt::RowId);
 
 bool any_matches(const std::vector<KeyPattern>& patterns, BytesView key) {

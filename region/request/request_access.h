@@ -1,6 +1,7 @@
 #pragma once
-// Users and their rights. A node's settings may name a file of users (region/io/access_file.h): each has
-// secrets to sign in with, and rights to keys by how these begin. Without users everybody may do everything.
+// Users and their rights. A node's settings may name a file of users (region/io/security/access_file.h): each
+// has secrets to sign in with, and rights to keys by how these begin. Without users everybody may do
+// everything.
 //
 // One decision for all doors: the engine takes requests as Admitted only, and nobody but Access makes these.
 // So the key that was checked is the key that is used, whatever a door has overlooked.

@@ -7,8 +7,8 @@
 #include "region/request/request_codec.h"
 
 #include "crdt/base/ensure.h"
-#include "crdt/hlc.h"
-#include "crdt/wire.h"
+#include "crdt/causality/hlc.h"
+#include "crdt/encoding/wire.h"
 
 namespace atolldb::region {
 namespace {

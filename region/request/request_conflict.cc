@@ -5,8 +5,8 @@
 #include <string>
 
 #include "crdt/base/big_endian.h"
-#include "crdt/codec.h"
-#include "crdt/digest.h"
+#include "crdt/encoding/codec.h"
+#include "crdt/encoding/digest.h"
 
 namespace atolldb::region {
 

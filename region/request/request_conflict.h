@@ -6,8 +6,8 @@
 #include <set>
 #include <string>
 
-#include "crdt/conflict.h"
-#include "crdt/fields.h"
+#include "crdt/deltas/conflict.h"
+#include "crdt/encoding/fields.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {

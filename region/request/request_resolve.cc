@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
-#include "crdt/context_codec.h"
+#include "crdt/deltas/context_codec.h"
 
 namespace atolldb::region {
 

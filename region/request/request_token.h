@@ -20,7 +20,7 @@ namespace atolldb::region {
 
 struct SeenIn {
   RegionId region{};
-  uint64_t stamp = 0;  // an HLC of that region (crdt/hlc.h): milliseconds in the upper 48 bits
+  uint64_t stamp = 0;  // an HLC of that region (crdt/causality/hlc.h): milliseconds in the upper 48 bits
   friend bool operator==(const SeenIn&, const SeenIn&) = default;
 };
 using Seen = std::vector<SeenIn>;  // ascending regions, each once, no stamp of 0

@@ -7,7 +7,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/result.h"
-#include "crdt/fields.h"
+#include "crdt/encoding/fields.h"
 
 namespace atolldb::region {
 

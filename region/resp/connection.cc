@@ -5,10 +5,10 @@
 
 #include "crdt/base/ensure.h"
 #include "region/request/large_replies.h"
+#include "region/resp/dispatch/portions.h"
+#include "region/resp/dispatch/rights.h"
+#include "region/resp/dispatch/subcommands.h"
 #include "region/resp/execution.h"
-#include "region/resp/portions.h"
-#include "region/resp/rights.h"
-#include "region/resp/subcommands.h"
 
 namespace atolldb::resp {
 

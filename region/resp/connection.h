@@ -15,11 +15,11 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/prng.h"
-#include "region/resp/command.h"
-#include "region/resp/output.h"
-#include "region/resp/parser.h"
-#include "region/resp/postponed_reads.h"
-#include "region/resp/session.h"
+#include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/session.h"
+#include "region/resp/protocol/output.h"
+#include "region/resp/protocol/parser.h"
+#include "region/resp/protocol/postponed_reads.h"
 
 namespace atolldb::resp {
 

@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include "region/resp/script_digest.h"
+#include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
 

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "region/request/request_transaction.h"
-#include "region/resp/command.h"
+#include "region/resp/dispatch/command.h"
 #include "region/resp/transaction_replies.h"
 
 namespace atolldb::resp {

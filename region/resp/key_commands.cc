@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "region/request/request_script.h"
-#include "region/resp/portions.h"
-#include "region/resp/script_digest.h"
-#include "region/resp/subcommands.h"
+#include "region/resp/dispatch/portions.h"
+#include "region/resp/dispatch/subcommands.h"
+#include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
 

@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "region/request/request_transaction.h"
-#include "region/resp/command.h"
-#include "region/resp/parser.h"
+#include "region/resp/dispatch/command.h"
+#include "region/resp/protocol/parser.h"
 
 namespace atolldb::resp {
 

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <unordered_map>
 
-#include "region/resp/command.h"
+#include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/portions.h"
 #include "region/resp/key_commands.h"
-#include "region/resp/portions.h"
 
 namespace atolldb::resp {
 

@@ -10,7 +10,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "region/resp/transaction.h"
+#include "region/resp/dispatch/transaction.h"
 
 namespace atolldb::resp {
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "region/resp/command.h"
+#include "region/resp/dispatch/command.h"
 
 namespace atolldb::resp {
 

@@ -7,7 +7,7 @@
 #include <memory>
 #include <vector>
 
-#include "region/resp/output.h"
+#include "region/resp/protocol/output.h"
 #include "region/resp/transaction_plan.h"
 
 namespace atolldb::resp {

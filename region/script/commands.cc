@@ -3,9 +3,9 @@
 #include <algorithm>
 
 #include "crdt/base/ensure.h"
+#include "region/resp/dispatch/render.h"
+#include "region/resp/dispatch/subcommands.h"
 #include "region/resp/key_commands.h"
-#include "region/resp/render.h"
-#include "region/resp/subcommands.h"
 
 namespace atolldb::script {
 

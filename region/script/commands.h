@@ -6,7 +6,7 @@
 #include <optional>
 #include <vector>
 
-#include "region/resp/command.h"
+#include "region/resp/dispatch/command.h"
 #include "region/script/run.h"
 
 namespace atolldb::script {

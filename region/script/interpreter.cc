@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "region/resp/script_digest.h"
+#include "region/resp/protocol/script_digest.h"
 #include "region/script/commands.h"
 #include "region/script/libraries.h"
 #include "region/script/replies.h"

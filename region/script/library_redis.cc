@@ -1,6 +1,6 @@
 // The library `redis`: commands, and the helpers that scripts written for Redis expect.
 
-#include "region/resp/script_digest.h"
+#include "region/resp/protocol/script_digest.h"
 #include "region/script/commands.h"
 #include "region/script/libraries.h"
 #include "region/script/replies.h"

@@ -6,7 +6,7 @@
 
 #include "crdt/base/prng.h"
 #include "region/request/request_script.h"
-#include "region/resp/writer.h"
+#include "region/resp/dispatch/writer.h"
 
 namespace atolldb::script {
 

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/io/access_rules.h"
+#include "region/io/security/access_rules.h"
 #include "region/request/request_access.h"
 
 namespace atolldb::region {

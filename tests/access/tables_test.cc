@@ -8,7 +8,7 @@
 
 #include "region/http/exchange.h"
 #include "region/http/names.h"
-#include "region/io/gate.h"
+#include "region/io/ports/gate.h"
 #include "region/node/engine.h"
 #include "region/resp/connection.h"
 #include "storage/virtual_store.h"

@@ -16,7 +16,7 @@
 #include <vector>
 
 #include "crdt/base/prng.h"
-#include "crdt/replica.h"
+#include "crdt/replica/replica.h"
 #include "tests/bench/report.h"
 #include "tests/command_line.h"
 #include "tests/crdt/map_rows.h"

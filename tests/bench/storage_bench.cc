@@ -19,7 +19,7 @@
 
 #include "crdt/base/prng.h"
 #include "storage/disk_store.h"
-#include "storage/log_format.h"
+#include "storage/log/log_format.h"
 #include "tests/bench/report.h"
 #include "tests/command_line.h"
 

@@ -16,7 +16,7 @@
 
 #include "crdt/base/ensure.h"
 #include "crdt/base/prng.h"
-#include "storage/sync_in_pieces.h"
+#include "storage/files/sync_in_pieces.h"
 #include "tests/bench/report.h"
 #include "tests/command_line.h"
 

@@ -5,7 +5,7 @@
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
-#include "crdt/wire.h"
+#include "crdt/encoding/wire.h"
 
 namespace atolldb::region {
 

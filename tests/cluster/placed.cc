@@ -7,8 +7,8 @@
 #include <thread>
 #include <vector>
 
-#include "tools/atoll/clock.h"
-#include "tools/atoll/node_calls.h"
+#include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/node_calls.h"
 #include "topology/ring.h"
 
 namespace atolldb::tests {

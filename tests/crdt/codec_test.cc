@@ -4,9 +4,9 @@
 #include <catch2/catch.hpp>
 #include <functional>
 
-#include "crdt/context_codec.h"
-#include "crdt/units_codec.h"
-#include "crdt/wire.h"
+#include "crdt/deltas/context_codec.h"
+#include "crdt/encoding/wire.h"
+#include "crdt/rows/units_codec.h"
 #include "tests/crdt/hex.h"
 #include "tests/crdt/site.h"
 

@@ -4,7 +4,7 @@
 #include <deque>
 
 #include "crdt/base/prng.h"
-#include "crdt/draft.h"
+#include "crdt/replica/draft.h"
 #include "tests/crdt/site.h"
 
 namespace atolldb::crdt {

@@ -1,7 +1,7 @@
 // Each database has keys of its own: the same bytes name another key in another one.
 #include <catch2/catch.hpp>
 
-#include "crdt/context_codec.h"
+#include "crdt/deltas/context_codec.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;

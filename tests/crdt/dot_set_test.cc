@@ -1,13 +1,13 @@
 // DotSet against what it stands for: a set of dots.
-#include "crdt/dot_set.h"
+#include "crdt/causality/dot_set.h"
 
 #include <rapidcheck.h>
 
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "crdt/codec.h"
-#include "crdt/packed_dots.h"
+#include "crdt/encoding/codec.h"
+#include "crdt/encoding/packed_dots.h"
 
 using namespace atolldb;
 using namespace atolldb::crdt;

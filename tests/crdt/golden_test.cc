@@ -11,8 +11,8 @@
 #include <functional>
 #include <map>
 
-#include "crdt/context_codec.h"
-#include "crdt/units_codec.h"
+#include "crdt/deltas/context_codec.h"
+#include "crdt/rows/units_codec.h"
 #include "tests/crdt/hex.h"
 #include "tests/crdt/site.h"
 

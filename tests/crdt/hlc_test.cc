@@ -1,8 +1,8 @@
-#include "crdt/hlc.h"
+#include "crdt/causality/hlc.h"
 
 #include <catch2/catch.hpp>
 
-#include "crdt/digest.h"
+#include "crdt/encoding/digest.h"
 
 using namespace atolldb;
 using namespace atolldb::crdt;

@@ -4,7 +4,7 @@
 #include <map>
 
 #include "crdt/base/ensure.h"
-#include "crdt/indexed_rows.h"
+#include "crdt/replica/indexed_rows.h"
 
 namespace atolldb::crdt {
 

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
-#include "crdt/row.h"
+#include "crdt/rows/row.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;

@@ -1,10 +1,10 @@
-// The short way of a SET (crdt/replica_plain.cc) beside the long one: the same bytes in deltas and rows, the
-// same clocks and digests, whatever the key was before.
+// The short way of a SET (crdt/replica/replica_plain.cc) beside the long one: the same bytes in deltas and
+// rows, the same clocks and digests, whatever the key was before.
 
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
-#include "crdt/codec.h"
+#include "crdt/encoding/codec.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;

@@ -3,7 +3,7 @@
 
 #include <vector>
 
-#include "crdt/replica.h"
+#include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
 

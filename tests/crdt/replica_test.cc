@@ -1,5 +1,5 @@
 // One replica, by hand: what each operation answers and what it refuses.
-#include "crdt/replica.h"
+#include "crdt/replica/replica.h"
 
 #include <catch2/catch.hpp>
 

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 #include <vector>
 
-#include "crdt/replica.h"
+#include "crdt/replica/replica.h"
 #include "tests/crdt/map_rows.h"
 
 namespace atolldb::crdt {

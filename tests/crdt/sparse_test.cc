@@ -1,10 +1,10 @@
-// Keys whose rows are mostly kept for an absent region (crdt/indexed_rows.h): what reads and clears cost, and
-// that the index changes nothing else.
+// Keys whose rows are mostly kept for an absent region (crdt/replica/indexed_rows.h): what reads and clears
+// cost, and that the index changes nothing else.
 #include <catch2/catch.hpp>
 #include <deque>
 
 #include "crdt/base/prng.h"
-#include "crdt/draft.h"
+#include "crdt/replica/draft.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;

@@ -1,6 +1,6 @@
 // The vocabulary that every format of the project is written in. Reader refuses whatever is not in its
 // shortest form, so that reading back what Writer wrote shows that msgpack-c packs canonically.
-#include "crdt/wire.h"
+#include "crdt/encoding/wire.h"
 
 #include <catch2/catch.hpp>
 #include <functional>

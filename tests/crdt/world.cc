@@ -4,8 +4,8 @@
 #include <sstream>
 #include <stdexcept>
 
-#include "crdt/row.h"
-#include "crdt/units_codec.h"
+#include "crdt/rows/row.h"
+#include "crdt/rows/units_codec.h"
 #include "tests/crdt/records_of.h"
 
 namespace atolldb::crdt {

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "crdt/base/prng.h"
-#include "crdt/replica.h"
+#include "crdt/replica/replica.h"
 #include "tests/crdt/map_rows.h"
 #include "tests/crdt/oracle.h"
 

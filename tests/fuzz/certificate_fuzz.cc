@@ -5,7 +5,7 @@
 
 #include <memory>
 
-#include "region/io/certificate.h"
+#include "region/io/security/certificate.h"
 #include "tests/fuzz/input.h"
 
 namespace {

@@ -1,7 +1,7 @@
 // Commands with any words, of which many are such as the commands look for: names of commands and subcommands
 // from their table, options and numbers. Each has one whole reply, whatever the node answers to its requests.
 
-#include "region/resp/command.h"
+#include "region/resp/dispatch/command.h"
 #include "tests/fuzz/answers.h"
 #include "tests/fuzz/redis_node.h"
 

@@ -1,13 +1,13 @@
 // Every MessagePack form that comes from a disk or a network: it is refused with an error, or what was
 // understood says the same when it is encoded and read again.
 
-#include "crdt/context_codec.h"
-#include "crdt/delta.h"
-#include "crdt/dot_set.h"
-#include "crdt/row.h"
-#include "crdt/units_codec.h"
-#include "region/core/message.h"
-#include "region/core/record.h"
+#include "crdt/causality/dot_set.h"
+#include "crdt/deltas/context_codec.h"
+#include "crdt/deltas/delta.h"
+#include "crdt/rows/row.h"
+#include "crdt/rows/units_codec.h"
+#include "region/core/formats/message.h"
+#include "region/core/formats/record.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_conflict.h"
 #include "region/request/request_revision.h"

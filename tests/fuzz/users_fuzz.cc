@@ -1,7 +1,7 @@
 // Any text as a users file is either accepted or refused with a message that names the file. An accepted file
 // gives every secret to the user that has it.
 
-#include "region/io/access_rules.h"
+#include "region/io/security/access_rules.h"
 #include "tests/fuzz/input.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {

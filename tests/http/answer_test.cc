@@ -3,7 +3,7 @@
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
-#include "crdt/context_codec.h"
+#include "crdt/deltas/context_codec.h"
 #include "region/http/call.h"
 #include "region/http/encoding.h"
 #include "region/request/request_conflict.h"

@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "crdt/codec.h"
-#include "crdt/replica.h"
+#include "crdt/encoding/codec.h"
+#include "crdt/replica/replica.h"
 #include "tests/crdt/map_rows.h"
 
 using namespace atolldb;

@@ -1,6 +1,6 @@
 // What a replica answers its coordinators, and a candidate who wants to become one.
 
-#include "region/core/acceptor.h"
+#include "region/core/replica/acceptor.h"
 
 #include <catch2/catch.hpp>
 

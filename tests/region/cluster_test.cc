@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
-#include "crdt/row_key.h"
+#include "crdt/rows/row_key.h"
 #include "tests/region/serving.h"
 #include "tests/region/world.h"
 

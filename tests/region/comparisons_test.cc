@@ -1,8 +1,8 @@
-#include "region/core/comparisons.h"
+#include "region/core/repair/comparisons.h"
 
 #include <catch2/catch.hpp>
 
-#include "crdt/difference.h"
+#include "crdt/deltas/difference.h"
 #include "tests/region/coordinator_rig.h"
 #include "tests/sim/planted.h"
 

@@ -1,4 +1,4 @@
-#include "region/core/conditional_writes.h"
+#include "region/core/replica/conditional_writes.h"
 
 #include <catch2/catch.hpp>
 

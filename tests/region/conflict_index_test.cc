@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
-#include "crdt/codec.h"
-#include "region/core/message.h"
+#include "crdt/encoding/codec.h"
+#include "region/core/formats/message.h"
 #include "region/request/request_conflict.h"
 #include "tests/region/conditional.h"
 #include "tests/region/frames.h"

@@ -5,10 +5,10 @@
 #include <utility>
 #include <vector>
 
-#include "crdt/delta.h"
-#include "region/core/message.h"
-#include "region/core/quorum.h"
-#include "region/core/replies.h"
+#include "crdt/deltas/delta.h"
+#include "region/core/coordinator/quorum.h"
+#include "region/core/formats/message.h"
+#include "region/core/operations/replies.h"
 #include "tests/region/open_store.h"
 #include "tests/sim/world.h"
 

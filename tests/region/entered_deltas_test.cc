@@ -1,4 +1,4 @@
-#include "region/core/entered_deltas.h"
+#include "region/core/replica/entered_deltas.h"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "region/core/epochs.h"
+#include "region/core/replica/epochs.h"
 
 #include <catch2/catch.hpp>
 

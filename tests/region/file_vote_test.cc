@@ -5,7 +5,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/core/rings.h"
+#include "region/core/cluster/rings.h"
 #include "tests/region/serving.h"
 #include "tests/topology/small_topology.h"
 

@@ -7,8 +7,8 @@
 #include <tuple>
 #include <vector>
 
-#include "crdt/row_key.h"
-#include "region/core/message.h"
+#include "crdt/rows/row_key.h"
+#include "region/core/formats/message.h"
 #include "tests/region/serving.h"
 
 using namespace atolldb;

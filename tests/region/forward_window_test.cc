@@ -1,4 +1,4 @@
-#include "region/core/forward_window.h"
+#include "region/core/routing/forward_window.h"
 
 #include <catch2/catch.hpp>
 

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "crdt/row_key.h"
+#include "crdt/rows/row_key.h"
 #include "tests/region/serving.h"
 #include "tests/region/world.h"
 

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
-#include "region/core/message.h"
+#include "region/core/formats/message.h"
 #include "tests/region/frames.h"
 #include "tests/region/world.h"
 

@@ -4,7 +4,7 @@
 #include <set>
 
 #include "crdt/base/prng.h"
-#include "region/core/settling.h"
+#include "region/core/replica/settling.h"
 
 using namespace atolldb;
 using region::KeyUnsettled;

@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "region/resp/scan.h"
+#include "region/resp/dispatch/scan.h"
 #include "tests/region/conditional.h"
 #include "tests/region/serving.h"
 

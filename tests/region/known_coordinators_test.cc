@@ -1,4 +1,4 @@
-#include "region/core/known_coordinators.h"
+#include "region/core/routing/known_coordinators.h"
 
 #include <catch2/catch.hpp>
 

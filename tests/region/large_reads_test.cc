@@ -3,8 +3,8 @@
 #include <catch2/catch.hpp>
 #include <map>
 
-#include "crdt/sizes.h"
-#include "region/core/large_answers.h"
+#include "crdt/encoding/sizes.h"
+#include "region/core/state/large_answers.h"
 #include "tests/region/serving.h"
 #include "tests/region/session.h"
 #include "tests/region/world.h"

@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "region/core/markers.h"
+#include "region/core/coordinator/markers.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "crdt/context_codec.h"
+#include "crdt/deltas/context_codec.h"
 #include "tests/region/serving.h"
 #include "tests/region/world.h"
 

@@ -2,8 +2,8 @@
 
 #include <catch2/catch.hpp>
 
-#include "crdt/hlc.h"
-#include "region/core/message.h"
+#include "crdt/causality/hlc.h"
+#include "region/core/formats/message.h"
 #include "tests/region/frames.h"
 #include "tests/region/serving.h"
 #include "tests/region/world.h"

@@ -1,4 +1,4 @@
-#include "region/core/node_disk.h"
+#include "region/core/repair/node_disk.h"
 
 #include <catch2/catch.hpp>
 

@@ -3,8 +3,8 @@
 // them.
 
 #include "region/core/inbox.h"
-#include "region/core/node_disk.h"
-#include "region/core/node_state.h"
+#include "region/core/repair/node_disk.h"
+#include "region/core/state/node_state.h"
 
 namespace atolldb::testing {
 

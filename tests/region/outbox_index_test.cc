@@ -1,7 +1,7 @@
-// What checkpoints keep of the outboxes (region/core/outbox_index.h): a node that starts from it knows what a
-// node knows that reads its whole log.
+// What checkpoints keep of the outboxes (region/core/replica/outbox_index.h): a node that starts from it
+// knows what a node knows that reads its whole log.
 
-#include "region/core/outbox_index.h"
+#include "region/core/replica/outbox_index.h"
 
 #include <catch2/catch.hpp>
 #include <map>

@@ -1,4 +1,4 @@
-#include "region/core/parked_requests.h"
+#include "region/core/routing/parked_requests.h"
 
 #include <catch2/catch.hpp>
 

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "crdt/fields.h"
+#include "crdt/encoding/fields.h"
 #include "region/core/node.h"
 #include "storage/virtual_store.h"
 #include "tests/region/serving.h"

@@ -1,4 +1,4 @@
-#include "region/core/progress_order.h"
+#include "region/core/replica/progress_order.h"
 
 #include <catch2/catch.hpp>
 

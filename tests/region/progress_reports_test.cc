@@ -1,4 +1,4 @@
-#include "region/core/progress_reports.h"
+#include "region/core/coordinator/progress_reports.h"
 
 #include <catch2/catch.hpp>
 

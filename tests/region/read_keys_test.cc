@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/core/reads.h"
+#include "region/core/operations/reads.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;

@@ -1,4 +1,4 @@
-#include "region/core/request_ids.h"
+#include "region/core/replica/request_ids.h"
 
 #include <catch2/catch.hpp>
 

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/core/script_turns.h"
+#include "region/core/state/script_turns.h"
 #include "tests/region/world.h"
 
 using namespace atolldb;

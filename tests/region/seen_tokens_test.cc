@@ -1,4 +1,4 @@
-#include "region/core/seen_tokens.h"
+#include "region/core/routing/seen_tokens.h"
 
 #include <catch2/catch.hpp>
 

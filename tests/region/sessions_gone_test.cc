@@ -2,8 +2,8 @@
 
 #include <catch2/catch.hpp>
 
-#include "crdt/row_key.h"
-#include "region/core/message.h"
+#include "crdt/rows/row_key.h"
+#include "region/core/formats/message.h"
 #include "tests/region/frames.h"
 #include "tests/region/session.h"
 #include "wan/core/message.h"

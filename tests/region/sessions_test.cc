@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "crdt/hlc.h"
+#include "crdt/causality/hlc.h"
 #include "tests/region/frames.h"
 #include "tests/region/session.h"
 #include "tests/region/world.h"

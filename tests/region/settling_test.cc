@@ -1,4 +1,4 @@
-#include "region/core/settling.h"
+#include "region/core/replica/settling.h"
 
 #include <catch2/catch.hpp>
 

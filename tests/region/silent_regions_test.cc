@@ -3,7 +3,7 @@
 #include <catch2/catch.hpp>
 #include <tuple>
 
-#include "region/core/message.h"
+#include "region/core/formats/message.h"
 #include "tests/region/frames.h"
 #include "tests/region/session.h"
 #include "wan/core/message.h"

@@ -1,4 +1,4 @@
-#include "region/core/staged_chunks.h"
+#include "region/core/replica/staged_chunks.h"
 
 #include <catch2/catch.hpp>
 

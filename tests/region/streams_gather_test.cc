@@ -5,7 +5,7 @@
 #include <catch2/catch.hpp>
 #include <map>
 
-#include "region/core/peers.h"
+#include "region/core/cluster/peers.h"
 #include "tests/region/serving.h"
 #include "tests/region/world.h"
 

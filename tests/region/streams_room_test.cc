@@ -7,7 +7,7 @@
 #include <memory>
 #include <nlohmann/json.hpp>
 
-#include "region/core/message.h"
+#include "region/core/formats/message.h"
 #include "tests/region/frames.h"
 #include "tests/region/serving.h"
 #include "tests/region/world.h"

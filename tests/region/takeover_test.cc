@@ -5,7 +5,7 @@
 #include <catch2/catch.hpp>
 #include <span>
 
-#include "region/core/message.h"
+#include "region/core/formats/message.h"
 #include "tests/region/conditional.h"
 #include "tests/region/frames.h"
 #include "tests/region/serving.h"

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "region/core/watches.h"
+#include "region/core/state/watches.h"
 #include "region/resp/connection.h"
 #include "tests/region/world.h"
 #include "tests/resp/encode.h"

@@ -1,4 +1,4 @@
-#include "region/core/unsettled_watch.h"
+#include "region/core/replica/unsettled_watch.h"
 
 #include <catch2/catch.hpp>
 #include <vector>

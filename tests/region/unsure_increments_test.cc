@@ -1,4 +1,4 @@
-#include "region/core/unsure_increments.h"
+#include "region/core/routing/unsure_increments.h"
 
 #include <catch2/catch.hpp>
 

@@ -1,6 +1,6 @@
 // The age of updates that no other region has, also after the log has dropped them.
 
-#include "region/core/update_ages.h"
+#include "region/core/state/update_ages.h"
 
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/core/held_partitions.h"
+#include "region/core/replica/held_partitions.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;

@@ -2,8 +2,8 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/core/message.h"
-#include "region/core/record.h"
+#include "region/core/formats/message.h"
+#include "region/core/formats/record.h"
 
 using namespace atolldb;
 using namespace atolldb::region;

@@ -4,8 +4,8 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "crdt/delta.h"
-#include "region/core/message.h"
+#include "crdt/deltas/delta.h"
+#include "region/core/formats/message.h"
 #include "tests/region/conditional.h"
 #include "tests/region/frames.h"
 #include "tests/region/serving.h"

@@ -3,9 +3,9 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
-#include "crdt/delta.h"
-#include "region/core/message.h"
-#include "region/core/record.h"
+#include "crdt/deltas/delta.h"
+#include "region/core/formats/message.h"
+#include "region/core/formats/record.h"
 #include "tests/region/conditional.h"
 #include "tests/region/frames.h"
 #include "tests/region/serving.h"

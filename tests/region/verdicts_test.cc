@@ -1,4 +1,4 @@
-#include "region/core/verdicts.h"
+#include "region/core/coordinator/verdicts.h"
 
 #include <catch2/catch.hpp>
 

@@ -1,15 +1,15 @@
 // The client port with real sockets: what a client is told when it sends something wrong, too much, or
 // nothing that makes sense; and that all of it costs nobody else anything (G9, G10).
 
-#include "region/io/client_server.h"
+#include "region/io/ports/client_server.h"
 
 #include <poll.h>
 
 #include <catch2/catch.hpp>
 #include <functional>
 
-#include "region/io/http_server.h"
-#include "region/io/resp_server.h"
+#include "region/io/ports/http_server.h"
+#include "region/io/ports/resp_server.h"
 #include "tests/region_io/test_client.h"
 #include "tests/wan/transport_rig.h"
 

@@ -1,7 +1,7 @@
 // What a client's connection is told to do when its other end has gone without a word (G9). That real nodes
 // do so at their doors is resp_bounds_test.py's: test_connections_of_silent_clients_are_asked_after.
 
-#include "region/io/client_socket.h"
+#include "region/io/net/client_socket.h"
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

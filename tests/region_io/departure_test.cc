@@ -7,7 +7,7 @@
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "region/io/client_server.h"
+#include "region/io/ports/client_server.h"
 #include "region/request/request_revision.h"
 #include "tests/wan/transport_rig.h"
 #include "wan/io/zap_handler.h"

@@ -1,6 +1,6 @@
 // How many clients may connect, by the file descriptors that there are.
 
-#include "region/io/descriptors.h"
+#include "region/io/ports/descriptors.h"
 
 #include <algorithm>
 #include <catch2/catch.hpp>

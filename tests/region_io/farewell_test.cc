@@ -1,6 +1,6 @@
 // The steps by which a removed node parts from its clients.
 
-#include "region/io/farewell.h"
+#include "region/io/net/farewell.h"
 
 #include <catch2/catch.hpp>
 

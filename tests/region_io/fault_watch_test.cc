@@ -1,6 +1,6 @@
 // A mapped file that becomes shorter under the process: what a person and a supervisor are told.
 
-#include "region/io/fault_watch.h"
+#include "region/io/os/fault_watch.h"
 
 #include <fcntl.h>
 #include <sys/mman.h>

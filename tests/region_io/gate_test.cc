@@ -1,11 +1,11 @@
 // What the last step before the engine says of clients that come without a key.
 
-#include "region/io/gate.h"
+#include "region/io/ports/gate.h"
 
 #include <catch2/catch.hpp>
 
-#include "region/io/access_rules.h"
-#include "region/io/client_socket.h"
+#include "region/io/net/client_socket.h"
+#include "region/io/security/access_rules.h"
 #include "tests/wan/transport_rig.h"
 
 namespace atolldb::region {

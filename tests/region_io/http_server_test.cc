@@ -1,6 +1,6 @@
 // The HTTP port and clients that are slow, silent, or want too much; no call reaches a key.
 
-#include "region/io/http_server.h"
+#include "region/io/ports/http_server.h"
 
 #include <netinet/in.h>
 #include <sys/socket.h>

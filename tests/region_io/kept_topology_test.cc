@@ -1,6 +1,6 @@
 // Which topology file counts for a node that is started, since its cluster has agreed on others.
 
-#include "region/io/kept_topology.h"
+#include "region/io/config/kept_topology.h"
 
 #include <sys/mount.h>
 

@@ -1,6 +1,6 @@
 // Log lines: what is written as fields comes back as fields, whatever the values hold.
 
-#include "region/io/log_line.h"
+#include "region/io/log/log_line.h"
 
 #include <catch2/catch.hpp>
 

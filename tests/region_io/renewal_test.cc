@@ -14,10 +14,10 @@
 #include <functional>
 #include <thread>
 
-#include "region/io/access_file.h"
-#include "region/io/tls_files.h"
+#include "region/io/net/tls_files.h"
+#include "region/io/security/access_file.h"
 #include "tests/wan/transport_rig.h"
-#include "tools/atoll/new_certificate.h"
+#include "tools/atoll/base/new_certificate.h"
 
 namespace atolldb::region {
 namespace {

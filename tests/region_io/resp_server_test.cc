@@ -1,6 +1,6 @@
 // The port for Redis clients where all its places are taken.
 
-#include "region/io/resp_server.h"
+#include "region/io/ports/resp_server.h"
 
 #include <netinet/in.h>
 #include <poll.h>
@@ -12,7 +12,7 @@
 #include <optional>
 #include <string>
 
-#include "region/io/clock.h"
+#include "region/io/os/clock.h"
 #include "tests/wan/free_port.h"
 #include "tests/wan/transport_rig.h"
 

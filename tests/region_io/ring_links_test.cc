@@ -1,7 +1,7 @@
 // Frames between the nodes of a region, over real sockets on loopback. Losing a frame is allowed, saying so
 // wrongly, blocking or mistaking the sender is not.
 
-#include "region/io/ring_links.h"
+#include "region/io/ring/ring_links.h"
 
 #include <arpa/inet.h>
 #include <malloc.h>

@@ -1,6 +1,6 @@
 // Who may speak inside a ring: both ends in one thread, without sockets.
 
-#include "region/io/ring_session.h"
+#include "region/io/ring/ring_session.h"
 
 #include <openssl/evp.h>
 #include <openssl/ssl.h>

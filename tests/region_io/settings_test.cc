@@ -1,6 +1,6 @@
 // The file of a node's settings: what it may say, and what a person is told where it says something else.
 
-#include "region/io/settings.h"
+#include "region/io/config/settings.h"
 
 #include <catch2/catch.hpp>
 

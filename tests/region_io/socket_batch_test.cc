@@ -1,6 +1,6 @@
 // Many sockets at once, through io_uring and without it: both do the same.
 
-#include "region/io/socket_batch.h"
+#include "region/io/os/socket_batch.h"
 
 #include <sys/socket.h>
 #include <unistd.h>

@@ -11,9 +11,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "region/io/certificate.h"
-#include "region/io/tls_stream.h"
-#include "tools/atoll/new_certificate.h"
+#include "region/io/security/certificate.h"
+#include "region/io/security/tls_stream.h"
+#include "tools/atoll/base/new_certificate.h"
 
 namespace atolldb::region {
 namespace {

@@ -5,8 +5,8 @@
 #include <fstream>
 
 #include "crdt/base/prng.h"
-#include "region/io/node_key.h"
-#include "region/io/token_key.h"
+#include "region/io/config/node_key.h"
+#include "region/io/config/token_key.h"
 
 namespace atolldb::region {
 namespace {

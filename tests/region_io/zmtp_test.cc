@@ -13,8 +13,8 @@
 #include <list>
 
 #include "crdt/base/big_endian.h"
-#include "region/io/client_server.h"
-#include "region/io/zmtp_server.h"
+#include "region/io/net/zmtp_server.h"
+#include "region/io/ports/client_server.h"
 #include "tests/region_io/test_client.h"
 #include "tests/wan/transport_rig.h"
 

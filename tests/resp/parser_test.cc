@@ -1,4 +1,4 @@
-#include "region/resp/parser.h"
+#include "region/resp/protocol/parser.h"
 
 #include <catch2/catch.hpp>
 

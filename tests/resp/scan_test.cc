@@ -1,4 +1,4 @@
-#include "region/resp/scan.h"
+#include "region/resp/dispatch/scan.h"
 
 #include <catch2/catch.hpp>
 

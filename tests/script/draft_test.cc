@@ -4,12 +4,12 @@
 #include <deque>
 
 #include "crdt/base/prng.h"
-#include "crdt/context_codec.h"
-#include "region/core/mutate_expiry.h"
-#include "region/core/mutate_value.h"
-#include "region/core/reads.h"
-#include "region/core/replies.h"
-#include "region/core/script_batch.h"
+#include "crdt/deltas/context_codec.h"
+#include "region/core/operations/mutate_expiry.h"
+#include "region/core/operations/mutate_value.h"
+#include "region/core/operations/reads.h"
+#include "region/core/operations/replies.h"
+#include "region/core/operations/script_batch.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;

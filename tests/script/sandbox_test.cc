@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/resp/command.h"
+#include "region/resp/dispatch/command.h"
 #include "tests/script/costly.h"
 #include "tests/script/rig.h"
 

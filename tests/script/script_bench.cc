@@ -4,8 +4,8 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "region/core/script_batch.h"
-#include "region/io/clock.h"
+#include "region/core/operations/script_batch.h"
+#include "region/io/os/clock.h"
 #include "region/script/interpreter.h"
 #include "tests/crdt/map_rows.h"
 #include "tests/script/costly.h"

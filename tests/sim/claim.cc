@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "crdt/row_key.h"
+#include "crdt/rows/row_key.h"
 
 namespace atolldb::sim {
 

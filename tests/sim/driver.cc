@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "region/core/request_ids.h"
+#include "region/core/replica/request_ids.h"
 #include "region/request/request_conflict.h"
 #include "tests/sim/claim.h"
 #include "tests/sim/field_key.h"

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "region/core/exchange_cursor.h"
+#include "region/core/repair/exchange_cursor.h"
 #include "tests/sim/field_key.h"
 
 namespace atolldb::sim {

@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "crdt/row_key.h"
+#include "crdt/rows/row_key.h"
 #include "tests/sim/dated_key.h"
 #include "tests/sim/script_key.h"
 

@@ -1,7 +1,7 @@
 #include "tests/sim/frame_probe.h"
 
-#include "crdt/wire.h"
-#include "region/core/message.h"
+#include "crdt/encoding/wire.h"
+#include "region/core/formats/message.h"
 #include "wan/core/message.h"
 
 namespace atolldb::sim {

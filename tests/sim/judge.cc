@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
-#include "crdt/row_key.h"
+#include "crdt/rows/row_key.h"
 
 namespace atolldb::sim {
 

@@ -1,6 +1,6 @@
 #include "tests/sim/observed_store.h"
 
-#include "crdt/row_key.h"
+#include "crdt/rows/row_key.h"
 
 namespace atolldb::sim {
 

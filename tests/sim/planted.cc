@@ -6,8 +6,8 @@
 #include <nlohmann/json.hpp>
 #include <stdexcept>
 
-#include "crdt/delta.h"
-#include "region/core/message.h"
+#include "crdt/deltas/delta.h"
+#include "region/core/formats/message.h"
 #include "tests/sim/world.h"
 #include "wan/core/message.h"
 

@@ -10,7 +10,7 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/base/result.h"
-#include "region/core/clear_steps.h"
+#include "region/core/state/clear_steps.h"
 
 namespace atolldb::sim {
 

@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "crdt/base/prng.h"
-#include "region/core/rings.h"
+#include "region/core/cluster/rings.h"
 #include "region/node/engine.h"
 #include "storage/virtual_disk.h"
 #include "tests/sim/clock.h"
@@ -180,7 +180,7 @@ class World {
 
   // -- clients. The answer comes back unless the machine's process ends first; a machine without one refuses
   // at once.
-  // `connection`: seven bytes or none; the requests of one have an order (region/io/resp_server.h).
+  // `connection`: seven bytes or none; the requests of one have an order (region/io/ports/resp_server.h).
   void request(uint32_t machine, region::Request&& request, OnResponse&& done, BytesView connection = {});
   // What a node says of itself, in no time: status, digest, inspect.
   std::string ask(uint32_t machine, region::Op op, const Key& key = {});

@@ -7,7 +7,7 @@
 #include <chrono>
 #include <functional>
 
-#include "storage/worker_thread.h"
+#include "storage/files/worker_thread.h"
 #include "tests/storage/disk_fixture.h"
 
 namespace atolldb::storage::testing {

@@ -1,4 +1,4 @@
-// What storage/store.h promises, checked against every store.
+// What storage/interface/store.h promises, checked against every store.
 
 #include <catch2/catch.hpp>
 #include <map>

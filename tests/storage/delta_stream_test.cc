@@ -1,7 +1,7 @@
 // The one delta path: an outbox, and what a stream through it does when acknowledgements come late, out of
 // order or never.
 
-#include "storage/delta_stream.h"
+#include "storage/interface/delta_stream.h"
 
 #include <catch2/catch.hpp>
 

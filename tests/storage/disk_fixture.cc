@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <map>
 
-#include "storage/log_format.h"
+#include "storage/log/log_format.h"
 
 namespace atolldb::storage::testing {
 

@@ -1,4 +1,4 @@
-// Rows between a checkpoint and the tree, in a store with its threads at work (storage/lmdb_runs.h).
+// Rows between a checkpoint and the tree, in a store with its threads at work (storage/tables/lmdb_runs.h).
 
 #include <algorithm>
 #include <catch2/catch.hpp>

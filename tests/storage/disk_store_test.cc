@@ -17,7 +17,7 @@
 #include <optional>
 
 #include "crdt/base/prng.h"
-#include "storage/sync_in_pieces.h"
+#include "storage/files/sync_in_pieces.h"
 #include "tests/storage/disk_fixture.h"
 
 using namespace atolldb;
@@ -60,7 +60,8 @@ TEST_CASE("disk store: a failed sync, stops the store and nothing is durable aft
   CHECK(applied[0] == "before");
 }
 
-// Else checkpoints would hold up the log's syncs again (storage/sync_in_pieces.h), and nothing would say so.
+// Else checkpoints would hold up the log's syncs again (storage/files/sync_in_pieces.h), and nothing would
+// say so.
 TEST_CASE("disk store: LMDB syncs, by the store's own fdatasync", "[storage][disk]") {
   Dl_info program{}, found{};
   REQUIRE(::dladdr(reinterpret_cast<void*>(&small_options), &program) != 0);

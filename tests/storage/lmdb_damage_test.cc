@@ -12,8 +12,8 @@
 #include <map>
 
 #include "crdt/base/prng.h"
-#include "storage/lmdb_table.h"
-#include "storage/merged_walk.h"
+#include "storage/tables/lmdb_table.h"
+#include "storage/tables/merged_walk.h"
 #include "tests/storage/store_harness.h"
 
 namespace atolldb::storage::testing {

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 #include <functional>
 
-#include "storage/lmdb_table.h"
+#include "storage/tables/lmdb_table.h"
 #include "tests/storage/store_harness.h"
 
 using namespace atolldb;

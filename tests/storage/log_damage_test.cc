@@ -10,7 +10,7 @@
 #include <map>
 
 #include "crdt/base/prng.h"
-#include "storage/log_format.h"
+#include "storage/log/log_format.h"
 #include "tests/storage/disk_fixture.h"
 
 using namespace atolldb;

@@ -1,6 +1,6 @@
 // Records on their way into the log's file.
 
-#include "storage/log_group.h"
+#include "storage/log/log_group.h"
 
 #include <catch2/catch.hpp>
 

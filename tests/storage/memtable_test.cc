@@ -1,6 +1,6 @@
 // The memtable against a plain map that does the same.
 
-#include "storage/memtable.h"
+#include "storage/tables/memtable.h"
 
 #include <catch2/catch.hpp>
 #include <map>

@@ -1,7 +1,7 @@
 // An outbox of many entries, most of them packed, against a plain list of all that it holds; and the packed
 // form by itself.
 
-#include "storage/outbox.h"
+#include "storage/interface/outbox.h"
 
 #include <catch2/catch.hpp>
 #include <vector>

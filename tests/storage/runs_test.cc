@@ -5,9 +5,9 @@
 #include <map>
 
 #include "crdt/base/prng.h"
-#include "storage/lmdb_table.h"
-#include "storage/merged_walk.h"
-#include "storage/run_format.h"
+#include "storage/tables/lmdb_table.h"
+#include "storage/tables/merged_walk.h"
+#include "storage/tables/run_format.h"
 #include "tests/storage/store_harness.h"
 
 using namespace atolldb;

@@ -8,7 +8,7 @@
 #include <fstream>
 
 #include "storage/disk_store.h"
-#include "storage/lmdb_table.h"
+#include "storage/tables/lmdb_table.h"
 #include "storage/virtual_store.h"
 
 namespace atolldb::storage::testing {

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "storage/store.h"
-#include "storage/table.h"
+#include "storage/interface/store.h"
+#include "storage/tables/table.h"
 
 namespace atolldb::storage::testing {
 

@@ -1,6 +1,6 @@
 // What `atoll status` says of who is admitted.
 
-#include "tools/atoll/access_remarks.h"
+#include "tools/atoll/status/access_remarks.h"
 
 #include <catch2/catch.hpp>
 

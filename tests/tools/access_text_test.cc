@@ -1,6 +1,6 @@
 // Changes to a file of users: what people wrote around them stays.
 
-#include "tools/atoll/access_text.h"
+#include "tools/atoll/access/access_text.h"
 
 #include <catch2/catch.hpp>
 

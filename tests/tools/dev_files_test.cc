@@ -1,7 +1,7 @@
 // `down --wipe` removes directories: only those that `up` made. Keys stay secret. A crash half-way is
 // repaired.
 
-#include "tools/atoll/dev_files.h"
+#include "tools/atoll/setup/dev_files.h"
 
 #include <sys/stat.h>
 #include <unistd.h>

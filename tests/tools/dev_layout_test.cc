@@ -1,6 +1,6 @@
 // Ports and names of a dev cluster are promised by formula (docs/guide/dev-cluster.md); scripts rely on it.
 
-#include "tools/atoll/dev_layout.h"
+#include "tools/atoll/connect/dev_layout.h"
 
 #include <catch2/catch.hpp>
 

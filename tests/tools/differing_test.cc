@@ -1,6 +1,6 @@
 // What the answers of all nodes say together of their topology files and versions.
 
-#include "tools/atoll/differing.h"
+#include "tools/atoll/status/differing.h"
 
 #include <catch2/catch.hpp>
 

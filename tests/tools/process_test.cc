@@ -1,6 +1,6 @@
 // `atoll dev kill` sends SIGKILL by a number from a file: it must never hit anybody else.
 
-#include "tools/atoll/process.h"
+#include "tools/atoll/base/process.h"
 
 #include <signal.h>
 #include <sys/ptrace.h>

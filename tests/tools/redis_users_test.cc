@@ -1,11 +1,11 @@
 // Users of a Redis ACL file, and the rules that are refused.
 
-#include "tools/atoll/redis_users.h"
+#include "tools/atoll/access/redis_users.h"
 
 #include <catch2/catch.hpp>
 
-#include "region/io/access_rules.h"
-#include "tools/atoll/access_text.h"
+#include "region/io/security/access_rules.h"
+#include "tools/atoll/access/access_text.h"
 
 namespace atolldb::tools {
 namespace {

@@ -47,7 +47,7 @@ class Reference(unittest.TestCase):
         for name, page in self.helps.items():
             with self.subTest(name):
                 examples = page.sections.get("Examples", [])
-                self.assertTrue(examples, "found no example, expected one in tools/atoll/examples.cc")
+                self.assertTrue(examples, "found no example, expected one in tools/atoll/base/examples.cc")
                 for example in examples:
                     words = shlex.split(example.name)
                     command = self.command_of(words)
@@ -57,7 +57,7 @@ class Reference(unittest.TestCase):
 
     def test_every_setting_is_in_the_reference(self):
         allowed = re.findall(r"\b(section|document)\.allow\(\s*\{([^}]*)\}",
-                             (SOURCE / "region/io/settings.cc").read_text())
+                             (SOURCE / "region/io/config/settings.cc").read_text())
         forms = {"document": "\n## [{}]\n", "section": "\n| `{}` |"}
         wanted = [forms[kind].format(name) for kind, names in allowed for name in re.findall(r'"(\w+)"', names)]
         page = (SOURCE / "docs/settings.md").read_text()

@@ -1,6 +1,6 @@
 // What is said of disks and clocks below the table of `atoll status`.
 
-#include "tools/atoll/remarks.h"
+#include "tools/atoll/status/remarks.h"
 
 #include <catch2/catch.hpp>
 

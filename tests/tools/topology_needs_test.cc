@@ -1,12 +1,12 @@
 // The needs that `atoll topology plan` and `apply` name before nodes can take a file.
 
-#include "tools/atoll/topology_needs.h"
+#include "tools/atoll/topology/topology_needs.h"
 
 #include <catch2/catch.hpp>
 
 #include "region/request/request_revision.h"
 #include "tests/topology/small_topology.h"
-#include "tools/atoll/topology_agreement.h"
+#include "tools/atoll/topology/topology_agreement.h"
 
 namespace atolldb::tools {
 namespace {

@@ -1,6 +1,6 @@
 // What `atoll status` says of a change of the topology, and who keeps it waiting.
 
-#include "tools/atoll/topology_remarks.h"
+#include "tools/atoll/status/topology_remarks.h"
 
 #include <catch2/catch.hpp>
 

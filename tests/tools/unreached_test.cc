@@ -1,6 +1,6 @@
 // What the answers of all nodes say together of connections that carry nothing.
 
-#include "tools/atoll/unreached.h"
+#include "tools/atoll/status/unreached.h"
 
 #include <catch2/catch.hpp>
 

@@ -1,11 +1,11 @@
 // What the answers of all nodes say together of partitions that nobody serves.
 
-#include "tools/atoll/unserved.h"
+#include "tools/atoll/status/unserved.h"
 
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "tools/atoll/dev_layout.h"
+#include "tools/atoll/connect/dev_layout.h"
 
 namespace atolldb::tools {
 namespace {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "crdt/wire.h"
+#include "crdt/encoding/wire.h"
 
 namespace atolldb::testing {
 

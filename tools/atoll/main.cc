@@ -10,16 +10,16 @@
 #include <string>
 #include <vector>
 
-#include "region/io/standard_descriptors.h"
-#include "tools/atoll/checked_options.h"
-#include "tools/atoll/command.h"
-#include "tools/atoll/connect.h"
-#include "tools/atoll/examples.h"
-#include "tools/atoll/node_calls.h"
-#include "tools/atoll/output.h"
-#include "tools/atoll/plain_stream.h"
-#include "tools/atoll/run.h"
-#include "tools/atoll/shell_state.h"
+#include "region/io/os/standard_descriptors.h"
+#include "tools/atoll/base/checked_options.h"
+#include "tools/atoll/base/command.h"
+#include "tools/atoll/base/examples.h"
+#include "tools/atoll/base/output.h"
+#include "tools/atoll/base/plain_stream.h"
+#include "tools/atoll/base/run.h"
+#include "tools/atoll/base/shell_state.h"
+#include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/node_calls.h"
 #include "topology/names.h"
 
 namespace atolldb::tools {

@@ -10,7 +10,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
-#include "crdt/dot_set.h"
+#include "crdt/causality/dot_set.h"
 
 namespace atolldb::wan {
 

@@ -9,8 +9,8 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
 #include "crdt/base/result.h"
-#include "crdt/dot_set.h"
-#include "crdt/hlc.h"
+#include "crdt/causality/dot_set.h"
+#include "crdt/causality/hlc.h"
 
 namespace atolldb::wan {
 

@@ -1,4 +1,4 @@
-#include "crdt/fields.h"
+#include "crdt/encoding/fields.h"
 #include "wan/core/message.h"
 
 namespace atolldb::wan {

@@ -10,9 +10,9 @@
 #include "crdt/base/ids.h"
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
-#include "crdt/dot_set.h"
-#include "crdt/hlc.h"
-#include "storage/outbox.h"
+#include "crdt/causality/dot_set.h"
+#include "crdt/causality/hlc.h"
+#include "storage/interface/outbox.h"
 
 namespace atolldb::wan {
 

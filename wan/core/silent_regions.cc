@@ -4,7 +4,7 @@
 #include "wan/core/silent_regions.h"
 
 #include "crdt/base/canary.h"
-#include "crdt/restrict.h"
+#include "crdt/causality/restrict.h"
 #include "wan/core/streams.h"
 
 namespace atolldb::wan {

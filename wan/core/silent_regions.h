@@ -11,7 +11,7 @@
 
 #include "crdt/base/ids.h"
 #include "crdt/base/time.h"
-#include "crdt/dot_set.h"
+#include "crdt/causality/dot_set.h"
 
 namespace atolldb::wan {
 

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
-#include "crdt/delta.h"
-#include "crdt/restrict.h"
+#include "crdt/causality/restrict.h"
+#include "crdt/deltas/delta.h"
 
 namespace atolldb::wan {
 

@@ -29,7 +29,7 @@
 #include <set>
 #include <vector>
 
-#include "storage/delta_stream.h"
+#include "storage/interface/delta_stream.h"
 #include "wan/core/backlog.h"
 #include "wan/core/message.h"
 #include "wan/core/port.h"

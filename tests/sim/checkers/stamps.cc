@@ -2,7 +2,7 @@
 // that it wrote would win over what is written beside it for as long. Judged where the clocks of most
 // machines are right and every node can hear them.
 
-#include "crdt/hlc.h"
+#include "crdt/causality/hlc.h"
 #include "tests/sim/checkers/checker.h"
 #include "tests/sim/clock.h"
 

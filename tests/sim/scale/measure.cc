@@ -8,7 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
-#include "region/core/peers.h"
+#include "region/core/cluster/peers.h"
 #include "tests/sim/scale/traffic.h"
 #include "tests/sim/world.h"
 

@@ -9,8 +9,8 @@
 #include <utility>
 
 #include "crdt/base/ensure.h"
-#include "tools/atoll/clock.h"
-#include "tools/atoll/connect.h"
+#include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/connect.h"
 
 namespace atolldb::tools {
 namespace {

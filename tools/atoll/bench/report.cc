@@ -5,7 +5,7 @@
 #include <iostream>
 #include <nlohmann/json.hpp>
 
-#include "tools/atoll/table.h"
+#include "tools/atoll/base/table.h"
 
 namespace atolldb::tools {
 namespace {

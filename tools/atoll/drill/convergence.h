@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "tools/atoll/base/progress.h"
 #include "tools/atoll/drill/drill_report.h"
-#include "tools/atoll/progress.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {

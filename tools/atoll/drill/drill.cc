@@ -4,12 +4,12 @@
 #include <optional>
 #include <thread>
 
-#include "tools/atoll/clock.h"
+#include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/drill/convergence.h"
 #include "tools/atoll/drill/drill_plan.h"
 #include "tools/atoll/drill/load_phase.h"
 #include "tools/atoll/drill/verification.h"
-#include "tools/atoll/node_calls.h"
 
 namespace atolldb::tools {
 namespace {

@@ -5,10 +5,10 @@
 #include <string>
 
 #include "crdt/base/result.h"
-#include "tools/atoll/dev_cluster.h"
+#include "tools/atoll/base/progress.h"
 #include "tools/atoll/drill/drill_report.h"
 #include "tools/atoll/drill/package_index.h"
-#include "tools/atoll/progress.h"
+#include "tools/atoll/setup/dev_cluster.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {

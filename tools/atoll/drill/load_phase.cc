@@ -8,7 +8,7 @@
 #include <mutex>
 #include <vector>
 
-#include "tools/atoll/clock.h"
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/drill/drill_plan.h"
 #include "tools/atoll/drill/loader.h"
 

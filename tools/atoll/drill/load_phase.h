@@ -2,11 +2,11 @@
 // The drill's load: a loader a region, all at once, and the outage in the middle.
 
 #include "crdt/base/result.h"
-#include "tools/atoll/dev_cluster.h"
+#include "tools/atoll/base/progress.h"
 #include "tools/atoll/drill/drill.h"
 #include "tools/atoll/drill/drill_report.h"
 #include "tools/atoll/drill/package_index.h"
-#include "tools/atoll/progress.h"
+#include "tools/atoll/setup/dev_cluster.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {

@@ -4,8 +4,8 @@
 #include <utility>
 
 #include "crdt/base/ensure.h"
-#include "tools/atoll/clock.h"
-#include "tools/atoll/node_calls.h"
+#include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/node_calls.h"
 
 namespace atolldb::tools {
 namespace {

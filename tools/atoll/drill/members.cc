@@ -6,11 +6,11 @@
 #include <nlohmann/json.hpp>
 #include <thread>
 
-#include "tools/atoll/clock.h"
+#include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/drill/convergence.h"
-#include "tools/atoll/node_calls.h"
-#include "tools/atoll/topology_apply.h"
-#include "tools/atoll/topology_moves.h"
+#include "tools/atoll/topology/topology_apply.h"
+#include "tools/atoll/topology/topology_moves.h"
 
 namespace atolldb::tools {
 namespace {

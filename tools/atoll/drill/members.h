@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "crdt/base/result.h"
-#include "tools/atoll/dev_cluster.h"
+#include "tools/atoll/base/progress.h"
 #include "tools/atoll/drill/members_load.h"
-#include "tools/atoll/progress.h"
+#include "tools/atoll/setup/dev_cluster.h"
 
 namespace atolldb::tools {
 

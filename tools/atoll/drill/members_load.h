@@ -13,8 +13,8 @@
 
 #include "client/client.h"
 #include "crdt/base/result.h"
+#include "tools/atoll/base/progress.h"
 #include "tools/atoll/drill/latency.h"
-#include "tools/atoll/progress.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {

@@ -6,8 +6,8 @@
 #include <mutex>
 #include <vector>
 
-#include "tools/atoll/clock.h"
-#include "tools/atoll/node_calls.h"
+#include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/node_calls.h"
 
 namespace atolldb::tools {
 namespace {

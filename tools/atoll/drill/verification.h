@@ -2,10 +2,10 @@
 // All nodes at once against the file, and the look around before a drill begins.
 
 #include "crdt/base/result.h"
+#include "tools/atoll/base/progress.h"
 #include "tools/atoll/drill/drill_plan.h"
 #include "tools/atoll/drill/drill_report.h"
 #include "tools/atoll/drill/verifier.h"
-#include "tools/atoll/progress.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {

@@ -1,0 +1,248 @@
+#include "crdt/replica/draft.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/deltas/delta_codec.h"
+#include "crdt/replica/replica_impl.h"
+
+namespace atolldb::crdt {
+
+Draft::Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sharing, Meter meter)
+    : replica_(replica),
+      key_(key),
+      prefix_(replica.locate(key).prefix),
+      dot_(dot),
+      sharing_(sharing),
+      meter_(std::move(meter)) {
+  begin();
+}
+
+// The copy knows what the replica knows of this key. It clears every collection in steps, and never takes
+// one.
+void Draft::begin() {
+  rows_.clear();
+  seen_.clear();
+  after_.clear();
+  writes_ = 0;
+  Rows& rows = *this;
+  data_ = std::make_unique<Replica>(replica_.partition_, replica_.placement_, rows, 0);
+  data_->clock_ = replica_.clock_;
+  data_->ahead_ = replica_.ahead_;
+  data_->ahead_unknown_ = replica_.ahead_unknown_;
+  data_->pull_ = replica_.pull_;
+  data_->dated_ = replica_.dated_;
+  data_->counts_.lay_over(replica_);
+  data_->set_time(replica_.time());
+  const auto& waiting = replica_.waiting_.rows();
+  for (auto at = waiting.lower_bound(prefix_); at != waiting.end() && at->first.starts_with(prefix_); ++at)
+    data_->waiting_.wait(at->first, at->second);
+  if (const Sweep* sweep = replica_.sweep_of(prefix_)) {
+    data_->sweeps_.emplace(prefix_, *sweep);
+    data_->live_names_ = sweep->live ? sweep->live->size() : 0;
+  }
+}
+
+// -- rows
+
+bool Draft::get(BytesView row_key, Bytes& row) {
+  const auto at = rows_.find(row_key);
+  bool found = false;
+  if (at == rows_.end()) {
+    found = replica_.rows_.get(row_key, row);
+  } else if (const auto& value = at->second.value) {
+    row = *value;
+    found = true;
+  }
+  meter_(found ? BytesView(row) : BytesView(), false);
+  return found;
+}
+
+void Draft::put(BytesView row_key, Bytes&& row, bool) {
+  meter_(row, true);
+  rows_[Bytes(row_key)].value = std::move(row);
+}
+
+void Draft::erase(BytesView row_key) {
+  meter_({}, true);
+  rows_[Bytes(row_key)].value.reset();
+}
+
+void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) {
+  const auto metered = [&](BytesView key, BytesView row) { return meter_(row, false) && visit(key, row); };
+  walk_changed(rows_, from, to, metered, [&](const auto& stored) { replica_.rows_.walk(from, to, stored); });
+}
+
+void Draft::walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) {
+  const auto metered = [&](BytesView key, BytesView row) { return meter_(row, false) && visit(key, row); };
+  walk_changed(rows_, from, to, metered,
+               [&](const auto& stored) { replica_.rows_.walk_live(prefix, from, to, stored); });
+}
+
+// The replica's index does not know the rows that the draft has changed.
+std::optional<Rows::SinceClear> Draft::since_clear(BytesView prefix, const Actor& actor) {
+  std::optional<SinceClear> since = replica_.rows_.since_clear(prefix, actor);
+  if (!since) return since;
+  std::vector<RowName>& names = since->rows;
+  for (const auto& [key, change] : rows_)
+    if (const auto row = parse_row_key(key); row && is_item(row->name.tag)) names.push_back(row->name);
+  std::ranges::sort(names);
+  names.erase(std::unique(names.begin(), names.end()), names.end());
+  return since;
+}
+
+// -- writes
+
+void Draft::apply(const Delta& delta) {
+  ensure(delta.dot() == next_dot(), "a draft's writes take its dots in their order");
+  data_->apply(delta);
+  ++writes_;
+  after_.join(delta.after);
+  for (const Part& part : delta.parts) {
+    Part& seen = seen_[part.name];
+    seen.name = part.name;
+    if (part.context != Part::kNoContext) seen.context = 0;  // every mutator's context is the clock
+    seen.extra.join(part.extra);
+    seen.baseline = later(seen.baseline, part.baseline);
+    join_baselines(seen.baselines, part.baselines);
+    if (part.after_add > 0 && part.after_add < dot_.counter) seen.after_add = part.after_add;
+    if (!part.after.empty() && !is_own(part.after.front())) seen.after = part.after;
+  }
+}
+
+void Draft::replace(const Delta& delta) {
+  if (writes_ == 0) return apply(delta);
+  const Live* value = nullptr;
+  for (const Part& part : delta.parts)
+    if (part.name.tag == RowTag::string) value = find(part.live, delta.dot());
+  passed_ = passed();
+  begin();
+  auto again =
+      value != nullptr ? data_->set(key_, value->value, dot_, value->hlc) : data_->del(key_, dot_, {});
+  std::optional<Delta>& made = again->delta;
+  if (!made) return;
+  data_->date(*made, value != nullptr ? value->until_ms : kNever, false);
+  apply(*made);
+}
+
+// -- the update
+
+Row Draft::stored(const RowName& name) const {
+  Bytes bytes;
+  return replica_.rows_.get(row_key(prefix_, name), bytes) ? decode_stored(name, bytes) : Row{};
+}
+
+// Nobody else hears of adds that a later write of the draft has voided, so a baseline names the total as it
+// was before them.
+std::optional<Baseline> Draft::before_own_adds(const RowName& name) const {
+  const Row row = stored(name);
+  for (const Live& l : row.live)
+    if (l.is_total() && l.dot.actor == dot_.actor) return Baseline{l.dot.counter, l.sum};
+  return name.tag == RowTag::total ? row.baseline : baseline_of(row.baselines, dot_.actor);
+}
+
+Part Draft::part_for(const Part& seen) const {
+  Part part = seen;
+  DotSet own;
+  own.insert(dot_.actor, dot_.counter, dot_.counter + writes_);
+  part.extra.subtract(own);
+  if (part.baseline && is_own({actor_of(part.name), part.baseline->counter}))
+    part.baseline = before_own_adds(part.name);
+  const auto of_own_add = [this](const ActorBaseline& b) { return is_own({b.actor, b.baseline.counter}); };
+  if (std::erase_if(part.baselines, of_own_add) > 0)
+    if (const auto before = before_own_adds(part.name)) join_baseline(part.baselines, dot_.actor, *before);
+
+  Row row = data_->hold({key_, prefix_, 0}, part.name).row;
+  const auto let_stand = [&](const Dot& dot) {
+    const bool is_seen = part.extra.contains(dot) || (part.context == 0 && replica_.clock_.contains(dot));
+    if (is_seen && part.name.tag == RowTag::string) insert_sorted(part.live, {.dot = dot, .standing = true});
+  };
+  for (const Live& l : row.live)
+    if (!is_own(l.dot)) let_stand(l.dot);
+  for (const Timer& timer : row.timers) {
+    if (is_own(timer.dot))
+      part.timers.assign(1, timer);  // the last one
+    else
+      let_stand(timer.dot);
+  }
+  for (Live& l : row.live) {
+    if (!is_own(l.dot)) continue;
+    insert_sorted(part.live, std::move(l));
+    part.subject = row.subject;
+  }
+  return part;
+}
+
+// A row cannot hold a value and a timer under one dot, so the value takes the timer's deadline and its role
+// (Live::timed). Where not all nodes know that role, the update's own total takes the deadline, too. Timers
+// that the draft's has taken over from stay, since they are about values that are under way.
+void Draft::give_timer_to_value(Part& string, Part* total) const {
+  const auto value = std::ranges::find_if(string.live, [this](const Live& l) { return is_own(l.dot); });
+  if (value == string.live.end() || string.timers.empty()) return;
+  const Timer timer = std::move(string.timers.front());
+  string.timers.clear();
+  value->until_ms = timer.until_ms;
+  value->timed = sharing_ == DotSharing::within_rows;
+  if (total != nullptr && !value->timed)
+    for (Live& l : total->live) l.until_ms = timer.until_ms;
+  if (timer.names.size() == 1) return;
+  for (const Timer& before : stored(string_row()).timers)
+    if (std::ranges::find_first_of(before.names, timer.names) != before.names.end() &&
+        find(string.live, before.dot) == nullptr)
+      insert_sorted(string.live, {.dot = before.dot, .standing = true});
+}
+
+// Looks for a value and a total that may not share their dot. A total counts from 0 without a value, too.
+// True: the sum had to become part of the value.
+bool Draft::unite(std::vector<Live>& values, std::vector<Live>& totals, bool may_share) const {
+  const auto value =
+      std::ranges::find_if(values, [this](const Live& l) { return is_own(l.dot) && !l.is_total(); });
+  const auto total = std::ranges::find_if(totals, &Live::is_total);
+  if (value == values.end() || total == totals.end()) return false;
+  const std::optional<int64_t> number = parse_integer(value->value);
+  ensure(number.has_value(), "increments go to numbers");
+  const bool faulty = canary(Canary::script_sum_in_value);
+  if (may_share && !faulty) return false;
+  if (number == 0 && !faulty) {
+    values.erase(value);
+    return false;
+  }
+  value->value = to_decimal(number.value_or(0) + total->sum);
+  totals.erase(total);
+  return true;
+}
+
+std::optional<Draft::Update> Draft::update(const Dot& dot) {
+  if (writes_ == 0) return std::nullopt;
+  Update out;
+  Delta& delta = out.delta;
+  delta.key = key_;
+  delta.dots.insert(dot);
+  delta.contexts.push_back(
+      replica_.clock_);  // also where no part refers to it: takeovers ask what it had seen
+  delta.parts.reserve(seen_.size());
+  Part *string = nullptr, *total = nullptr;
+  for (const auto& [name, seen] : seen_) {
+    Part& part = delta.parts.emplace_back(part_for(seen));
+    if (name.tag == RowTag::string) string = &part;
+    if (name == total_row(dot_.actor)) total = &part;
+    if (name.tag == RowTag::field && unite(part.live, part.live, sharing_ == DotSharing::within_rows))
+      out.sum_in_value = true;
+  }
+  if (string != nullptr) give_timer_to_value(*string, total);
+  if (string != nullptr && total != nullptr && unite(string->live, total->live, sharing_ != DotSharing::none))
+    out.sum_in_value = true;
+  for (Part& part : delta.parts) {
+    for (Live& l : part.live) {
+      if (!is_own(l.dot)) continue;
+      l.dot = dot;
+      l.started = std::min(l.started, dot.counter);
+    }
+    for (Timer& timer : part.timers) timer.dot = dot;
+  }
+  delta.after_add = first_after_add(delta.parts);
+  delta.after = after_;
+  return out;
+}
+
+}  // namespace atolldb::crdt

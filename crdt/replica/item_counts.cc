@@ -1,0 +1,278 @@
+#include "crdt/replica/item_counts.h"
+
+#include <algorithm>
+
+#include "crdt/encoding/wire.h"
+#include "crdt/replica/replica_impl.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+constexpr size_t kSeekRows = 16, kBytesOfRow = 1024;  // a seek, or so many bytes, cost as much as these rows
+constexpr size_t kCountFields = 5;
+
+BytesView collection_of(BytesView row_key) { return row_key.substr(0, row_key.size() - sizeof(RowId)); }
+BytesView prefix_of(BytesView collection) { return collection.substr(0, collection.size() - 1); }
+RowTag tag_of(BytesView collection) { return static_cast<RowTag>(collection.back()); }
+
+// A write does not know how large its collection is. Row ids are hashes, so one item in 32 is a sample, and a
+// large collection has one almost surely. Only a sample makes the replica count the collection.
+bool is_sample(BytesView row_key) { return static_cast<uint8_t>(row_key.back()) % 32 == 0; }
+
+// Takes out of the row what a clear in steps has excluded.
+Row without_cleared(const Sweep* sweep, RowTag tag, Row row) {
+  if (sweep != nullptr) sweep->strip({tag, {}}, row);
+  return row;
+}
+
+Row stored_item(const Sweep* sweep, BytesView row_key, BytesView bytes) {
+  const std::optional<RowKeyParts> parts = parse_row_key(row_key);
+  ensure(parts.has_value(), "the store holds row keys");
+  return without_cleared(sweep, parts->name.tag, decode_stored(parts->name, bytes));
+}
+
+bool is_collection_of(PartitionId partition, BytesView collection) {
+  const Bytes first_row = Bytes(collection) + Bytes(sizeof(RowId), '\0');
+  const std::optional<RowKeyParts> parts = parse_row_key(first_row);
+  return parts && parts->place.partition == partition && is_item(parts->name.tag);
+}
+
+}  // namespace
+
+void ItemCounts::Count::add(const Row& row) {
+  items += row.live.empty() ? 0 : 1;
+  first_deadline = std::min(first_deadline, row.first_deadline());
+}
+
+// -- reading
+
+std::optional<uint64_t> ItemCounts::count(const Replica& replica, BytesView prefix, RowTag tag) {
+  if (replica.dated_ && replica.lifetimes(prefix).items_are_over()) return std::nullopt;
+  const Bytes collection = tag_begin(prefix, tag);
+  const Count count = complete_count(replica, collection);
+  if (!none_has_expired(replica, collection, count)) return std::nullopt;
+  return static_cast<uint64_t>(count.items);
+}
+
+ItemCounts::Count ItemCounts::complete_count(const Replica& replica, BytesView collection) {
+  Count count{base_ != nullptr ? Stage::relative : Stage::counting};
+  if (const auto at = counts_.find(collection); at != counts_.end()) count = at->second;
+  if (count.stage == Stage::complete) {
+    if (!count.deadline_may_be_later || none_has_expired(replica, collection, count)) return count;
+    count = {};
+  }
+  if (count.stage == Stage::relative) {
+    const Count stored = base_->counts_.complete_count(*base_, collection);
+    count = {Stage::complete, count.items + stored.items,
+             std::min(count.first_deadline, stored.first_deadline)};
+  } else {
+    advance(replica, collection, count, SIZE_MAX);
+  }
+  keep(collection, count);
+  return count;
+}
+
+// While all timers of the items are in force, an item lives if one that was written under an earlier deadline
+// does. Items that were written without a deadline all fare alike.
+bool ItemCounts::none_has_expired(const Replica& replica, BytesView collection, const Count& count) {
+  if (!replica.dated_ || count.items == 0) return true;
+  Lifetimes of_key = replica.lifetimes(prefix_of(collection));
+  const auto has_ended = [&](const Timer& timer) { return timer.of_items && !of_key.is_in_force(timer); };
+  if (count.first_deadline != kNever && std::ranges::any_of(of_key.timers(), has_ended)) return false;
+  Row earliest;
+  earliest.live.push_back({.dot = {{}, 1}, .until_ms = count.first_deadline});
+  of_key.strip({tag_of(collection), {}}, earliest, replica.clock_);
+  return !earliest.live.empty();
+}
+
+// Moves the cursor on by about `rows_max` rows, and returns the work done.
+size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& count, size_t rows_max) {
+  const BytesView prefix = prefix_of(collection);
+  const Sweep* sweep = replica.sweep_of(prefix);
+  const Bytes from = count.cursor.empty() ? Bytes(collection) : count.cursor + '\0';
+  size_t work = 0;
+  bool stopped = false;
+  const auto visit = [&](BytesView key, BytesView bytes) {
+    if (sweep != nullptr || is_dated(bytes))
+      count.add(stored_item(sweep, key, bytes));
+    else
+      count.items += holds_live(bytes) ? 1 : 0;
+    work += 1 + bytes.size() / kBytesOfRow;
+    stopped = work >= rows_max;
+    if (stopped) count.cursor = key;
+    return !stopped;
+  };
+  if (sweep != nullptr && sweep->live) {
+    Bytes bytes;
+    for (const RowName& name : *sweep->live) {
+      const Bytes key = row_key(prefix, name);
+      if (key < from || name.tag != tag_of(collection)) continue;
+      if (replica.rows_.get(key, bytes) && !visit(key, bytes)) break;
+    }
+  } else {
+    replica.rows_.walk_live(prefix, from, item_end(prefix, tag_of(collection)), std::cref(visit));
+  }
+  if (stopped) return work;
+  count.stage = Stage::complete;
+  count.cursor.clear();
+  return work;
+}
+
+// -- following the rows
+
+void ItemCounts::note_change(const Replica& replica, const Change& change) {
+  const BytesView collection = collection_of(change.row_key);
+  auto at = counts_.find(collection);
+  if (at == counts_.end()) {
+    if (base_ == nullptr) {
+      if (!change.held_live_dot && !change.row.live.empty() && is_sample(change.row_key))
+        begin_count(collection);
+      return;
+    }
+    at = counts_.emplace(collection, Count{Stage::relative}).first;
+  }
+  Count& count = at->second;
+  if (count.stage == Stage::counting && change.row_key > count.cursor) return;
+  if (change.first_deadline_before != kNever && change.first_deadline_before <= count.first_deadline)
+    count.deadline_may_be_later = true;
+  if (const Sweep* sweep = replica.sweep_of(prefix_of(collection))) {
+    Bytes before;
+    if (change.held_live_dot && replica.rows_.get(change.row_key, before))
+      count.items -= stored_item(sweep, change.row_key, before).live.empty() ? 0 : 1;
+    count.add(without_cleared(sweep, tag_of(collection), change.row));
+  } else {
+    count.items -= change.held_live_dot ? 1 : 0;
+    count.add(change.row);
+  }
+  if (base_ == nullptr && count.stage == Stage::complete && count.items < counted_from_ / 2)
+    forget(collection);
+}
+
+void ItemCounts::note_clear(BytesView prefix) {
+  for (const RowTag tag : {RowTag::element, RowTag::field})
+    if (const Bytes collection = tag_begin(prefix, tag); base_ != nullptr || counts_.contains(collection))
+      restart(collection);
+}
+
+void ItemCounts::restart_leaf(const Replica& replica, uint32_t leaf) {
+  for (auto at = counts_.lower_bound(leaf_begin(replica.placement_, replica.partition_, leaf));
+       at != counts_.end() && replica.placement_.leaf_of(hash_in(at->first)) == leaf; ++at)
+    restart(at->first);
+}
+
+// -- which collections have a count
+
+void ItemCounts::begin_count(BytesView collection) {
+  if (counts_.size() < kCountsMax && !counts_.contains(collection)) restart(collection);
+}
+
+void ItemCounts::restart(BytesView collection) {
+  counts_.insert_or_assign(Bytes(collection), Count{});
+  unfinished_.emplace(collection);
+}
+
+// Requires: the count is complete.
+void ItemCounts::keep(BytesView collection, const Count& count) {
+  if (base_ == nullptr && count.items < counted_from_) return forget(collection);
+  if (const auto at = unfinished_.find(collection); at != unfinished_.end()) unfinished_.erase(at);
+  counts_.insert_or_assign(Bytes(collection), count);
+  while (counts_.size() - unfinished_.size() >= kCountsMax) {
+    counted_from_ *= 2;
+    std::erase_if(counts_, [this](const auto& one) {
+      return one.second.stage == Stage::complete && one.second.items < counted_from_;
+    });
+  }
+}
+
+void ItemCounts::forget(BytesView collection) {
+  if (const auto at = counts_.find(collection); at != counts_.end()) counts_.erase(at);
+  if (const auto at = unfinished_.find(collection); at != unfinished_.end()) unfinished_.erase(at);
+  if (counts_.size() < kCountsMax / 4) counted_from_ = kCountedFrom;
+}
+
+// -- counting in the background
+
+size_t ItemCounts::step(const Replica& replica, size_t rows_max, const std::function<bool()>& met_damage) {
+  if (unfinished_.empty()) {
+    const size_t work = survey(replica, rows_max);
+    met_damage();  // the survey only finds collections, so a row that it has missed does no harm
+    return kSeekRows + work;
+  }
+  const Bytes collection = *unfinished_.begin();
+  Count& count = counts_.at(collection);
+  const size_t work = advance(replica, collection, count, rows_max);
+  if (met_damage())
+    forget(collection);
+  else if (count.stage == Stage::complete)
+    keep(collection, Count(count));
+  return kSeekRows + work;
+}
+
+// Walks on to the next sample, and begins to count its collection.
+size_t ItemCounts::survey(const Replica& replica, size_t rows_max) {
+  const std::optional<Bytes> from = std::exchange(survey_from_, std::nullopt);
+  if (!from) return 0;
+  size_t work = 0;
+  const auto visit = [&](BytesView key, BytesView bytes) {
+    work += 1 + bytes.size() / kBytesOfRow;
+    const BytesView collection = collection_of(key);
+    if (is_item(tag_of(collection)) && is_sample(key)) {
+      begin_count(collection);
+      survey_from_ = item_end(prefix_of(collection), tag_of(collection));
+    } else if (work >= rows_max) {
+      survey_from_ = Bytes(key) + '\0';
+    }
+    return !survey_from_.has_value();
+  };
+  replica.rows_.walk(std::max(*from, partition_begin(replica.partition_)), partition_end(replica.partition_),
+                     std::cref(visit));
+  return work;
+}
+
+// -- checkpoints
+
+// An unfinished count is stored as its name alone, and begins again after a restart.
+Bytes ItemCounts::encode() const {
+  Bytes out;
+  Writer writer(out);
+  writer.array(2);
+  survey_from_ ? writer.bin(*survey_from_) : writer.nil();
+  writer.array(kCountFields * counts_.size());
+  for (const auto& [collection, count] : counts_) {
+    const bool complete = count.stage == Stage::complete;
+    writer.bin(collection);
+    writer.boolean(complete);
+    writer.integer(complete ? count.items : 0);
+    writer.uint(complete ? count.first_deadline : kNever);
+    writer.boolean(complete && count.deadline_may_be_later);
+  }
+  return out;
+}
+
+Status ItemCounts::restore(const Replica& replica, BytesView bytes) {
+  *this = {};
+  survey_from_.emplace();
+  if (bytes.empty()) return ok();
+  ItemCounts read;
+  Reader reader(bytes);
+  reader.array_of(2);
+  if (!reader.try_nil()) read.survey_from_ = reader.bin();
+  const size_t fields = reader.array();
+  if (fields % kCountFields != 0) reader.fail("a count has 5 fields");
+  for (size_t i = 0; i < fields && reader.ok(); i += kCountFields) {
+    const BytesView collection = reader.bin();
+    if (!is_collection_of(replica.partition_, collection)) reader.fail("a count of no collection here");
+    const Count count{reader.boolean() ? Stage::complete : Stage::counting,
+                      static_cast<int64_t>(reader.uint(INT64_MAX)), reader.uint(), reader.boolean()};
+    if (count.stage == Stage::complete)
+      read.counts_.emplace(collection, count);
+    else
+      read.restart(collection);
+  }
+  if (!reader.done()) return reader.error("counts of collections");
+  *this = std::move(read);
+  return ok();
+}
+
+}  // namespace atolldb::crdt

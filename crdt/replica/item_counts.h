@@ -1,0 +1,98 @@
+#pragma once
+// The number of members of each large set and of fields of each large map, so that counting takes constant
+// time (docs/internals/data-model.md, Counts). Every replica derives its own counts from its rows. They are
+// no part of deltas, digests or exchanges, and a missing count only costs a walk over the rows.
+//
+// An *item* is an element or a field. Invariants:
+// - A count is the number of item rows up to its cursor that hold a live dot which no clear in steps has
+//   excluded. It knows nothing of time: expired items are counted until they are removed.
+// - No such dot was written under an earlier deadline than the count's `first_deadline`. A read uses the
+// count
+//   only if this proves that no item has expired.
+// - Replica::store() reports each change of an item row. Whatever else changes rows restarts their counts.
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <set>
+
+#include "crdt/base/result.h"
+#include "crdt/rows/row.h"
+
+namespace atolldb::crdt {
+
+class Replica;
+
+class ItemCounts {
+ public:
+  // Smaller collections are walked. While a replica has kCountsMax counts, this threshold doubles.
+  static constexpr int64_t kCountedFrom = 64;
+  static constexpr size_t kCountsMax = 4096;
+
+  // Returns the number of items that a read of `replica` shows, or nothing if some may have expired. If the
+  // count is not complete yet, this call completes it.
+  std::optional<uint64_t> count(const Replica& replica, BytesView prefix, RowTag tag);
+
+  // An item row is about to be stored or erased.
+  struct Change {
+    BytesView row_key;
+    const Row& row;
+    bool held_live_dot;
+    uint64_t first_deadline_before;
+  };
+  void note_change(const Replica& replica, const Change& change);
+  // A clear in steps has excluded items of the key.
+  void note_clear(BytesView prefix);
+  // Rows of the leaf were found missing, or were replaced.
+  void restart_leaf(const Replica& replica, uint32_t leaf);
+
+  // Makes these the counts of a draft, whose rows lie over those of `base`.
+  void lay_over(const Replica& base) { base_ = &base; }
+
+  // -- counting in the background
+  bool has_work() const { return !unfinished_.empty() || survey_from_.has_value(); }
+  // Counts about `rows_max` rows of one collection, or searches them for large collections. Returns the work
+  // done, in rows. If `met_damage` says that a row could not be read, that collection gets no count.
+  size_t step(const Replica& replica, size_t rows_max, const std::function<bool()>& met_damage);
+
+  // -- checkpoints. The bytes are valid only with the rows of the same checkpoint.
+  Bytes encode() const;
+  // Empty bytes stand for a checkpoint of a version without counts: all rows are then surveyed.
+  // Errc::corrupt.
+  Status restore(const Replica& replica, BytesView bytes);
+
+ private:
+  enum class Stage : uint8_t {
+    counting,
+    complete,
+    relative,  // of a draft: `items` is what the draft has added to the count of its base
+  };
+  struct Count {
+    Stage stage = Stage::counting;
+    int64_t items = 0;
+    uint64_t first_deadline = kNever;
+    bool deadline_may_be_later = false;  // a row that had `first_deadline` has changed
+    Bytes cursor = {};                   // while counting: the key of the last row that is included
+
+    void add(const Row& row);
+  };
+  // A collection is named by what the keys of its item rows begin with: the key's prefix and the tag.
+  using Counts = std::map<Bytes, Count, std::less<>>;
+
+  Count complete_count(const Replica& replica, BytesView collection);
+  static bool none_has_expired(const Replica& replica, BytesView collection, const Count& count);
+  static size_t advance(const Replica& replica, BytesView collection, Count& count, size_t rows_max);
+  size_t survey(const Replica& replica, size_t rows_max);
+  void begin_count(BytesView collection);
+  void restart(BytesView collection);
+  void keep(BytesView collection, const Count& count);
+  void forget(BytesView collection);
+
+  Counts counts_;
+  std::set<Bytes, std::less<>> unfinished_;  // the collections whose stage is `counting`
+  int64_t counted_from_ = kCountedFrom;
+  std::optional<Bytes> survey_from_;  // the rows from this key on have not been surveyed
+  const Replica* base_ = nullptr;
+};
+
+}  // namespace atolldb::crdt

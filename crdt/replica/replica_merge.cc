@@ -1,0 +1,381 @@
+// Merging a delta (rules 1, 2, 4 and 10 of docs/internals/data-model.md): fill on the way in, strip on the
+// way out.
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/replica/replica_impl.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+bool adds_nothing(const Part& part) {
+  return part.context == Part::kNoContext && part.extra.empty() && part.live.empty() && !part.baseline &&
+         part.baselines.empty() && part.timers.empty();
+}
+
+// Whether a row that is not there is still not there behind it. `rests`: what the clock does not cover of the
+// delta's contexts.
+bool leaves_nothing(const Part& part, const std::vector<DotSet>& rests) {
+  return part.live.empty() && !part.baseline && part.baselines.empty() && part.timers.empty() &&
+         part.extra.empty() && (part.context == Part::kNoContext || rests[part.context].empty());
+}
+
+struct Seen {
+  const DotSet* context = nullptr;
+  const DotSet& extra;
+  bool contains(const Dot& dot) const { return by_clock(dot) || extra.contains(dot); }
+  // A total needs no context: baselines say what was seen of it. Only a whole clock speaks of one (rule 4).
+  bool contains(const Live& l) const { return l.is_total() ? by_clock(l.dot) : contains(l.dot); }
+  bool by_clock(const Dot& dot) const { return context != nullptr && context->contains(dot); }
+};
+
+Seen seen_of(const Part& part, const std::vector<DotSet>& contexts) {
+  return {part.context == Part::kNoContext ? nullptr : &contexts[part.context], part.extra};
+}
+
+// Whether the part adds the live dot, or names it as left standing.
+bool stands_in(const Part& part, const Live& l) {
+  const Live* named = find(part.live, l.dot);
+  return named != nullptr && (named->standing || find_like(part.live, l) != nullptr);
+}
+
+// Totals join by the larger counter, baselines void up to theirs. True: something went.
+bool join_totals(Row& row) {
+  const size_t before = row.live.size();
+  if (row.live.size() > 1) row.live.erase(row.live.begin(), row.live.end() - 1);
+  if (row.baseline && !row.live.empty() && row.live.front().dot.counter <= row.baseline->counter)
+    row.live.clear();
+  row.context.clear();
+  return row.live.size() != before;
+}
+
+}  // namespace
+
+// What contexts in rows are stripped of: while scans run, only what the clock from before the first of them
+// covers (rule 10).
+const DotSet& Replica::retained() const {
+  return scans_.empty() || canary(Canary::scan_strips_all) ? clock_ : scans_.begin()->second.clock;
+}
+
+// Whether a running exchange's clock counts for this row: its place is behind the cursor (rule 11). Header,
+// string, total and journal rows have their key's prefix as their place, elements and fields their row key.
+bool Replica::has_arrived(const At& at, const RowName& name) const {
+  if (!pull_) return false;
+  if (canary(Canary::clock_before_range)) return true;
+  if (is_item(name.tag)) return row_key(at.prefix, name) <= pull_->cursor;
+  return at.prefix <= pull_->cursor;
+}
+
+Replica::Held Replica::hold(const At& at, const RowName& name) const {
+  Held held;
+  held.name = name;
+  held.row_key = row_key(at.prefix, name);
+  Bytes bytes;
+  if (!rows_.get(held.row_key, bytes)) return held;
+  held.present = true;
+  held.row = decode_stored(name, bytes);
+  held.digest = digest_of_row(held.row_key, name.tag, bytes);
+  held.context_before = held.row.context;
+  if (is_dated(bytes)) held.first_deadline = held.row.first_deadline();
+  held.old_baselines = old_baselines(held.row);
+  held.changed = strip_cleared(at.prefix, name, held.row);
+  return held;
+}
+
+Replica::Held Replica::held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write) {
+  Held held;
+  held.name = parts.name;
+  held.present = true;
+  held.row = decode_stored(parts.name, bytes);
+  if (!to_write) return held;
+  held.row_key = row_key;
+  held.digest = digest_of_row(row_key, parts.name.tag, bytes);
+  held.context_before = held.row.context;
+  if (is_dated(bytes)) held.first_deadline = held.row.first_deadline();
+  held.old_baselines = old_baselines(held.row);
+  return held;
+}
+
+// Holds the rows before the items, and the items that a clear changes. If those are too many, it holds none
+// of them, and the clear goes on in steps. Where it meets a row without a live dot, it holds the live ones
+// alone.
+Replica::ItemsHeld Replica::walk_to_clear(const At& at, std::vector<Held>& out) {
+  size_t items = 0, before = 0;
+  bool at_journal = false;  // its rows are stepped over
+  bool at_idle = false;
+  const auto visit = [&](BytesView key, BytesView bytes) {
+    const std::optional<RowKeyParts> row = parse_row_key(key);
+    ensure(row.has_value(), "the store holds row keys");
+    at_journal = row->name.tag == RowTag::journal;
+    at_idle = is_item(row->name.tag) && !holds_live(bytes);
+    if (at_journal || at_idle) return false;
+    if (!is_item(row->name.tag))
+      ++before;
+    else if (++items > cleared_at_once_max_)
+      return false;
+    out.push_back(held_row(*row, key, bytes, true));
+    return true;
+  };
+  if (sweep_of(at.prefix) != nullptr) {
+    rows_.walk(at.prefix, tag_begin(at.prefix, RowTag::element), std::cref(visit));
+    return ItemsHeld::none;
+  }
+  const Bytes end = key_end(at.prefix);
+  rows_.walk(at.prefix, end, std::cref(visit));
+  if (at_journal) rows_.walk(tag_begin(at.prefix, RowTag::field), end, std::cref(visit));
+  const ItemsHeld held = at_idle ? ItemsHeld::live : ItemsHeld::all;
+  if (held == ItemsHeld::live) {
+    out.resize(before);
+    items = 0;
+    const auto visit_live = [&](BytesView key, BytesView bytes) {
+      return !holds_live(bytes) || visit(key, bytes);
+    };
+    for (const RowTag tag : {RowTag::element, RowTag::field})
+      rows_.walk_live(at.prefix, tag_begin(at.prefix, tag), item_end(at.prefix, tag), std::cref(visit_live));
+  }
+  if (items <= cleared_at_once_max_) return held;
+  out.resize(before);
+  return ItemsHeld::none;
+}
+
+// The rows that these parts may change, in order. A clear may change every element and field, and then they
+// and the rows before them are walked; of a write of this replica its mutator has just read the rows before
+// the items. Rows that are not there and stay so are left out.
+std::vector<Replica::Held> Replica::hold_rows(const At& at, const std::vector<Part>& parts,
+                                              const std::vector<DotSet>& contexts,
+                                              const std::vector<DotSet>& rests, bool whole) {
+  std::vector<Held> out;
+  bool clears = !parts.empty() && parts.front().name.tag == RowTag::header && !adds_nothing(parts.front());
+  bool knows_strings = false, knows_items = false;
+  if (remembered_ && remembered_->prefix == at.prefix && !(clears && remembered_->item_rows)) {
+    out = std::move(remembered_->rows);
+    knows_strings = true;
+    knows_items = !remembered_->item_rows;
+  } else if (clears) {
+    knows_strings = true;
+    const ItemsHeld held = walk_to_clear(at, out);
+    knows_items = held == ItemsHeld::all;
+    if (held == ItemsHeld::none) {
+      begin_sweep(at, parts.front(), contexts, whole);
+      clears = false;
+    }
+  }
+  remembered_.reset();
+  out.reserve(out.size() + parts.size() + 1);
+  // Rows are appended in the order of the parts, and sorted among those that are held already at the end.
+  const auto first_added = static_cast<ptrdiff_t>(out.size());
+  const auto add = [&](const RowName& name, bool to_stay) {
+    if (std::ranges::binary_search(out.begin(), out.begin() + first_added, name, {}, &Held::name)) return;
+    if (!out.empty() && out.back().name == name) return;
+    const bool known = is_item(name.tag) ? knows_items : name.tag != RowTag::journal && knows_strings;
+    if (known && !to_stay) return;
+    Held absent;
+    absent.name = name;
+    absent.row_key = row_key(at.prefix, name);
+    out.push_back(known ? std::move(absent) : hold(at, name));
+  };
+  if (!clears && std::ranges::any_of(parts, [](const Part& part) { return is_item(part.name.tag); }))
+    add(header_row(), true);
+  for (const Part& part : parts) add(part.name, !leaves_nothing(part, rests));
+  const auto by_name = [](const Held& a, const Held& b) { return a.name < b.name; };
+  if (!std::ranges::is_sorted(out, by_name)) std::ranges::sort(out, by_name);
+  return out;
+}
+
+// Merges timers by the rules for live dots.
+void Replica::merge_timers(Held& held, const Part& part, const Test& has_seen, const Test& is_gone) {
+  std::vector<Timer>& timers = held.row.timers;
+  const auto stands = [&](const Dot& dot) {
+    return find(part.live, dot) != nullptr || find(part.timers, dot) != nullptr;
+  };
+  if (std::erase_if(timers, [&](const Timer& timer) { return has_seen(timer.dot) && !stands(timer.dot); }) >
+      0)
+    held.changed = true;
+  held.left_timers = !timers.empty() && part.timers.empty();
+  for (const Timer& timer : part.timers) {
+    if (find(timers, timer.dot) != nullptr || is_gone(timer.dot)) continue;
+    insert_sorted(timers, timer);
+    held.changed = true;
+  }
+}
+
+void Replica::merge(const At& at, Held& held, const Part& part, const std::vector<DotSet>& contexts,
+                    const std::vector<DotSet>& rests, const DotSet* excluded) const {
+  Row& row = held.row;
+  const Seen seen = seen_of(part, contexts);
+  if (!row.live.empty()) {
+    const auto voided = [&](const Live& l) {
+      if (canary(Canary::wall_clock_first) && !part.live.empty() && part.live.front().hlc < l.hlc)
+        return false;
+      if (canary(Canary::element_kept) && !part.live.empty()) return false;
+      return seen.contains(l) && !stands_in(part, l);
+    };
+    if (std::erase_if(row.live, voided) > 0) held.changed = true;
+  }
+  // A dot that the clock has and no row holds was removed.
+  const auto gone = [&](const Live& l) {
+    return (clock_.contains(l.dot) && !canary(Canary::removed_returns)) ||
+           (!l.is_total() &&
+            ((canary(Canary::remove_by_name) ? !row.context.empty() : row.context.contains(l.dot)) ||
+             (excluded != nullptr && excluded->contains(l.dot)))) ||
+           (pull_ && pull_->clock.contains(l.dot) && has_arrived(at, part.name));
+  };
+  if (!row.timers.empty() || !part.timers.empty()) {
+    const auto is_gone = [&](const Dot& dot) { return gone({.dot = dot}); };
+    merge_timers(
+        held, part, [&](const Dot& dot) { return seen.contains(dot); }, is_gone);
+  }
+  for (const Live& l : part.live) {
+    if (l.standing || find_like(row.live, l) != nullptr || gone(l)) continue;
+    if (canary(Canary::sibling_dropped) && part.name.tag == RowTag::string) row.live.clear();
+    insert_sorted(row.live, l);
+    row.subject = part.subject;
+    held.changed = true;
+  }
+  if (join_baselines(row.baselines, part.baselines)) held.changed = true;
+  if (part.name.tag == RowTag::field && join_totals(row.live, row.baselines)) held.changed = true;
+  if (row.live.empty()) row.subject.clear();
+  const std::optional<Baseline> baseline = later(row.baseline, part.baseline);
+  if (baseline != row.baseline) {
+    row.baseline = baseline;
+    held.changed = true;
+  }
+  if (part.name.tag == RowTag::total) {
+    if (join_totals(row)) held.changed = true;
+    return;
+  }
+  const DotSet* rest = part.context == Part::kNoContext ? nullptr : &rests[part.context];
+  if ((rest == nullptr || rest->empty()) && part.extra.empty()) return;
+  DotSet context = rest == nullptr ? part.extra : join(*rest, part.extra);
+  for (const Live& l : part.live) context.erase(l.dot);
+  for (const Timer& timer : part.timers) context.erase(timer.dot);
+  if (canary(Canary::context_not_kept)) return;
+  row.context.join(context);
+}
+
+// One key's parts, header first. `joins`: the dots that the clock takes up with them; none in a repair.
+void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
+                        const DotSet* joins) {
+  const At at = locate(key);
+  std::vector<DotSet> rests(contexts.size());
+  for (size_t i = 0; i < contexts.size(); ++i)
+    if (!retained().covers(contexts[i])) rests[i] = minus(contexts[i], retained());
+  std::vector<Held> rows = hold_rows(at, parts, contexts, rests, joins != nullptr);
+
+  auto held = rows.begin();
+  const Held* header = !rows.empty() && rows.front().name.tag == RowTag::header ? &rows.front() : nullptr;
+  for (const Part& part : parts) {
+    while (held != rows.end() && held->name < part.name) ++held;
+    const bool excludes = is_item(part.name.tag) && header != nullptr && !canary(Canary::clear_by_element);
+    if (held != rows.end() && held->name == part.name)
+      merge(at, *held, part, contexts, rests, excludes ? &header->row.context : nullptr);
+    if (part.name.tag != RowTag::header || adds_nothing(part)) continue;
+    const Seen seen = seen_of(part, contexts);
+    for (Held& row : rows) {  // the items of a cleared collection go; a field's totals by its own part
+      if (!is_item(row.name.tag)) continue;
+      std::erase_if(row.row.live, [&](const Live& l) {
+        if (l.is_total() || !seen.contains(l.dot)) return false;
+        row.row.context.insert(l.dot);
+        return row.changed = true;
+      });
+      if (row.row.live.empty()) row.row.subject.clear();
+    }
+  }
+  const auto adds = [](const Part& part) { return !part.live.empty(); };
+  if (canary(Canary::remove_without_dot) && std::none_of(parts.begin(), parts.end(), adds)) joins = nullptr;
+  if (joins != nullptr)
+    clock_.join(*joins);
+  else
+    note_ahead(at.leaf, parts);
+  for (Held& row : rows) store(at, row);
+}
+
+void Replica::store(const At& at, Held& held) {
+  Row& row = held.row;
+  if (!row.context.empty()) row.context.subtract(retained());
+  if (!held.changed && row.context == held.context_before) return;
+  time_.prefix.clear();
+  if (!row.context.empty())
+    waiting_.wait(held.row_key, {row.context.entries().back().actor, row.context.entries().back().last()});
+  else if (!waiting_.empty())
+    waiting_.remove(held.row_key);
+  if (is_item(held.name.tag))
+    counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
+  account_idle(at.leaf, held.row_key, held.old_baselines, old_baselines(row));
+  note_item(at.prefix, held.name, held.present, row);
+  if (row.empty()) {
+    if (held.changed && !canary(Canary::digest_left))
+      account(at.leaf, held.row_key, held.digest, std::nullopt);
+    if (held.present) rows_.erase(held.row_key);
+    return;
+  }
+  RowLayout layout;
+  Bytes bytes = encode(row, held.name, &layout);
+  if (held.changed)
+    account(at.leaf, held.row_key, held.digest, digest_of_row(held.row_key, held.name.tag, bytes, layout));
+  if (is_dated(bytes)) note_deadline(at, held);
+  if (const uint64_t old = old_baselines(row); old != 0 && old != held.old_baselines)
+    rows_.note_old_baselines(held.row_key, old);
+  if (!sweeps_.empty() && !row.live.empty() && is_item(held.name.tag)) note_live(at, held.name);
+  rows_.put(held.row_key, std::move(bytes), !held.present);
+}
+
+void Replica::note_item(BytesView prefix, const RowName& name, bool was_stored, const Row& row) {
+  if (!is_item(name.tag)) return;
+  using State = Rows::ItemState;
+  rows_.note_item(prefix, name, was_stored,
+                  row.empty()        ? State::erased
+                  : row.live.empty() ? State::idle
+                                     : State::live);
+}
+
+void Replica::drop_baselines(BytesView row_key, uint64_t which) {
+  const std::optional<RowKeyParts> parts = parse_row_key(row_key);
+  ensure(parts.has_value(), "baselines are noted with their row key");
+  const At at{parts->key, Bytes(parts->prefix), placement_.leaf_of(parts->place.hash)};
+  Held held = hold(at, parts->name);
+  if (!held.present || held.old_baselines != which) return;
+  remembered_.reset();
+  drop_old_baselines(held.row);
+  held.changed = true;
+  store(at, held);
+}
+
+// Strips the rows that waited for one of these dots.
+void Replica::settle(const DotSet& covered) {
+  for (const Bytes& key : waiting_.take(covered)) {
+    remembered_.reset();
+    const std::optional<RowKeyParts> parts = parse_row_key(key);
+    ensure(parts.has_value(), "rows wait under their row key");
+    At at{parts->key, Bytes(parts->prefix), placement_.leaf_of(parts->place.hash)};
+    Held held = hold(at, parts->name);
+    if (!held.present) continue;
+    store(at, held);
+    if (held.row.context == held.context_before && !held.row.context.empty())
+      waiting_.wait(key, {held.row.context.entries().back().actor, held.row.context.entries().back().last()});
+  }
+}
+
+bool Replica::apply(const Delta& delta) {
+  if (clock_.covers(delta.dots)) return false;
+  merge_key(delta.key, delta.contexts, delta.parts, &delta.dots);
+  if (rows_.indexes_any() && !delta.parts.empty() && delta.parts.front().name.tag == RowTag::header &&
+      delta.dots.size() == 1)
+    rows_.note_clear(locate(delta.key).prefix, delta);
+  if (scans_.empty()) settle(delta.dots);
+  return true;
+}
+
+bool Replica::ready(const Delta& delta) const {
+  if (!delta.after.empty() && !clock_.covers(delta.after)) return false;
+  if (canary(Canary::adds_in_any_order)) return true;
+  for (const Part& part : delta.parts) {
+    if (part.after_add > 0 && !clock_.contains({actor_of(part.name), part.after_add})) return false;
+    for (const Dot& dot : part.after)
+      if (!clock_.contains(dot)) return false;
+  }
+  return true;
+}
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,141 @@
+#include "crdt/rows/row_key.h"
+
+#include <xxhash.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/encoding/codec.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+constexpr size_t kBeforeKey = 2 + 8 + 2;
+constexpr size_t kAfterKey = 1 + sizeof(RowId);
+
+void append_big_endian(Bytes& out, uint64_t value, int width) {
+  const uint64_t shifted = __builtin_bswap64(value << (64 - 8 * width));
+  char bytes[sizeof shifted];
+  std::memcpy(bytes, &shifted, sizeof shifted);
+  out.append(bytes, static_cast<size_t>(width));
+}
+
+template <size_t kSize>
+RowId padded(const std::array<char, kSize>& packed) {
+  static_assert(kSize <= sizeof(RowId));
+  RowId id{};
+  std::copy(packed.begin(), packed.end(), id.begin());
+  return id;
+}
+
+Bytes with_behind(BytesView prefix, char last) {
+  Bytes out;
+  out.reserve(prefix.size() + 1);
+  out.append(prefix);
+  out.push_back(last);
+  return out;
+}
+
+RowId id_of(const XXH128_hash_t& hash) {
+  XXH128_canonical_t canonical;
+  XXH128_canonicalFromHash(&canonical, hash);
+  RowId id;
+  static_assert(sizeof canonical.digest == sizeof(RowId));
+  std::copy(std::begin(canonical.digest), std::end(canonical.digest), id.begin());
+  return id;
+}
+
+}  // namespace
+
+RowName header_row() { return {RowTag::header, {}}; }
+RowName string_row() { return {RowTag::string, {}}; }
+RowName journal_place() { return {RowTag::journal, {}}; }
+RowName total_row(const Actor& actor) { return {RowTag::total, padded(pack(actor))}; }
+RowName journal_row(const Dot& loser) { return {RowTag::journal, padded(pack(loser))}; }
+
+RowName element_row(BytesView element) {
+  return {RowTag::element, id_of(XXH3_128bits(element.data(), element.size()))};
+}
+
+RowName field_row(BytesView field) {
+  return {RowTag::field, id_of(XXH3_128bits(field.data(), field.size()))};
+}
+
+RowName journal_row(const Dot& loser, BytesView item) {
+  const auto packed = pack(loser);
+  const XXH64_hash_t seed = XXH3_64bits(packed.data(), packed.size());
+  return {RowTag::journal, id_of(XXH3_128bits_withSeed(item.data(), item.size(), seed))};
+}
+
+Actor actor_of(const RowName& total) { return unpack_actor({total.id.data(), kActorBytes}); }
+
+Bytes key_prefix(const KeyPlace& place, KeyView key) {
+  ensure(key.size() <= kKeyBytesMax, "keys are checked before they are placed");
+  Bytes out;
+  out.reserve(kBeforeKey + key.size() + kAfterKey + 2);  // a row key and the store's chunk number fit as well
+  append_big_endian(out, raw(place.partition), 2);
+  append_big_endian(out, place.hash, 8);
+  append_big_endian(out, uint64_t{key.database()} << 12 | key.size(), 2);
+  out.append(key.bytes());
+  return out;
+}
+
+Bytes key_end(BytesView prefix) { return with_behind(prefix, '\xff'); }
+
+Bytes tag_begin(BytesView prefix, RowTag tag) { return with_behind(prefix, static_cast<char>(tag)); }
+
+Bytes row_key(BytesView prefix, const RowName& name) {
+  Bytes out;
+  out.reserve(prefix.size() + kAfterKey + 2);
+  out.append(prefix);
+  out.push_back(static_cast<char>(name.tag));
+  out.append(name.id.data(), name.id.size());
+  return out;
+}
+
+Bytes partition_begin(PartitionId partition) {
+  Bytes out;
+  append_big_endian(out, raw(partition), 2);
+  return out;
+}
+
+PartitionId partition_of(BytesView row_key) {
+  ensure(row_key.size() >= 2, "row keys begin with their partition");
+  return PartitionId{static_cast<uint16_t>(read_big_endian(row_key.substr(0, 2)))};
+}
+
+Bytes partition_end(PartitionId partition) {
+  // The end of the last partition: no row's database and length begin with 0xff.
+  if (raw(partition) == UINT16_MAX) return Bytes(kBeforeKey, '\xff');
+  return partition_begin(PartitionId{static_cast<uint16_t>(raw(partition) + 1)});
+}
+
+// The lowest hash that Placement::leaf_of() puts there.
+Bytes leaf_begin(const Placement& placement, PartitionId partition, uint32_t leaf) {
+  static_assert(kTreeLeaves == 256);
+  const Uint128 place = static_cast<Uint128>(raw(partition)) << 64 | static_cast<Uint128>(leaf) << 56;
+  Bytes out = partition_begin(partition);
+  append_big_endian(out, static_cast<uint64_t>((place + placement.partitions - 1) / placement.partitions), 8);
+  return out;
+}
+
+std::optional<RowKeyParts> parse_row_key(BytesView row_key) {
+  std::optional<RowKeyParts> out;  // made in place: walks parse every row's key
+  if (row_key.size() < kBeforeKey + kAfterKey) return out;
+  const uint64_t database_and_size = read_big_endian(row_key.substr(10, 2));
+  const size_t key_size = key_size_of(database_and_size), prefix_size = kBeforeKey + key_size;
+  if (key_size > kKeyBytesMax || row_key.size() != prefix_size + kAfterKey) return out;
+  const auto tag = static_cast<uint8_t>(row_key[prefix_size]);
+  if (tag < static_cast<uint8_t>(RowTag::header) || tag > static_cast<uint8_t>(RowTag::field)) return out;
+  RowKeyParts& parts = out.emplace();
+  parts.place = {partition_of(row_key), read_big_endian(row_key.substr(2, 8))};
+  parts.prefix = row_key.substr(0, prefix_size);
+  parts.key = {row_key.substr(kBeforeKey, key_size), static_cast<uint8_t>(database_and_size >> 12)};
+  parts.name.tag = RowTag{tag};
+  std::memcpy(parts.name.id.data(), row_key.data() + prefix_size + 1, sizeof(RowId));
+  return out;
+}
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,57 @@
+#pragma once
+// The rows of one partition as the data types see them: an ordered map from row key (crdt/rows/row_key.h) to
+// encoded row (crdt/rows/row.h). Implemented over the store by region/core and over std::map by tests.
+
+#include <functional>
+#include <optional>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/ids.h"
+#include "crdt/rows/row_key.h"
+
+namespace atolldb::crdt {
+
+struct Delta;
+
+class Rows {
+ public:
+  using Visitor = std::function<bool(BytesView key, BytesView row)>;
+
+  virtual ~Rows() = default;
+  virtual bool get(BytesView row_key, Bytes& row) = 0;  // false: absent, and `row` is unchanged
+  // `is_new`: get() or walk() has just shown that there is no such row.
+  virtual void put(BytesView row_key, Bytes&& row, bool is_new) = 0;
+  virtual void erase(BytesView row_key) = 0;
+  // from <= key < to in order; the visitor returns false to stop and must not change rows.
+  virtual void walk(BytesView from, BytesView to,
+                    const std::function<bool(BytesView key, BytesView row)>& visit) = 0;
+  // Something of the key with this prefix expires then, or has to be looked at.
+  virtual void note_deadline(BytesView, uint64_t) {}
+  // The row has baselines that bear on no total. `which`: see old_baselines().
+  virtual void note_old_baselines(BytesView /*row_key*/, uint64_t /*which*/) {}
+
+  // -- The rest serves an index of the live items of a key (crdt/replica/indexed_rows.h). The defaults keep
+  // none.
+
+  virtual bool indexes_any() const { return false; }
+  // Like walk(), over elements or fields of the key with this prefix, but may skip rows without a live dot.
+  // The visitor must not call walk_live().
+  virtual void walk_live(BytesView /*prefix*/, BytesView from, BytesView to, const Visitor& visit) {
+    walk(from, to, visit);
+  }
+  // A clear that is merged only after `clear` need not speak of other item rows than `rows`, which is sorted.
+  struct SinceClear {
+    Dot clear;
+    std::vector<RowName> rows;
+  };
+  // Finds an earlier clear of the key by this actor. Nothing: the next clear has to look at all rows.
+  virtual std::optional<SinceClear> since_clear(BytesView /*prefix*/, const Actor&) { return std::nullopt; }
+  // Reports every change of an element's or field's row.
+  enum class ItemState : uint8_t { erased, idle, live };
+  virtual void note_item(BytesView /*prefix*/, const RowName&, bool /*was_stored*/, ItemState) {}
+  // Reports an update that clears the key, after it was merged.
+  virtual void note_clear(BytesView /*prefix*/, const Delta&) {}
+};
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,65 @@
+#include "region/core/cluster/configurations.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kProcessesMax = 8;
+
+Configuration configuration_of(const topology::Topology& topology, const std::vector<topology::Ring>& rings,
+                               Bytes&& version) {
+  Configuration out{topology.file_hash(), std::move(version), {}, kForms, 0};
+  for (const topology::Region& region : topology.regions)
+    out.placement.push_back(topology::placement_of(topology, region.id, rings[raw(region.id)]));
+  return out;
+}
+}  // namespace
+
+Configurations::Configurations(const topology::Topology& topology, const std::vector<topology::Ring>& rings,
+                               Bytes version)
+    : own_(configuration_of(topology, rings, std::move(version))) {}
+
+void Configurations::adopt(const topology::Topology& topology, const std::vector<topology::Ring>& rings) {
+  own_ = configuration_of(topology, rings, std::move(own_.version));
+  for (auto& [node, other] : others_) other.elsewhere.clear();
+}
+
+Configurations::News Configurations::hear(NodeNumber from, uint32_t process, const Configuration& theirs,
+                                          bool comparable) {
+  const auto [at, first] = others_.try_emplace(from);
+  std::vector<uint32_t> reads_all = std::move(at->second.reads_all);
+  if (theirs.forms >= kFormsOfNewRows && std::ranges::find(reads_all, process) == reads_all.end()) {
+    if (reads_all.size() == kProcessesMax) reads_all.erase(reads_all.begin());
+    reads_all.push_back(process);
+  }
+  const Other before =
+      std::exchange(at->second, {theirs.file, theirs.version, theirs.forms, process, std::move(reads_all),
+                                 comparable ? topology::difference(own_.placement, theirs.placement) : ""});
+  // The first report of a node is news only if it differs from this node's own configuration.
+  return {theirs.file != (first ? own_.file : before.file),
+          theirs.version != (first ? own_.version : before.version)};
+}
+
+bool Configurations::note_elsewhere(NodeNumber node, std::string elsewhere) {
+  std::string& known = others_[node].elsewhere;
+  return std::exchange(known, std::move(elsewhere)) != known;
+}
+
+const Configurations::Other* Configurations::find(NodeNumber node) const {
+  const auto at = others_.find(node);
+  return at == others_.end() ? nullptr : &at->second;
+}
+
+bool Configurations::reads_all(NodeNumber node, uint32_t process) const {
+  const Other* other = find(node);
+  return other != nullptr && std::ranges::find(other->reads_all, process) != other->reads_all.end();
+}
+
+bool Configurations::disagrees(NodeNumber node) const {
+  const Other* other = find(node);
+  return other != nullptr && !other->elsewhere.empty();
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,85 @@
+#include "region/core/cluster/rings.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace atolldb::region {
+namespace {
+
+std::vector<RingMembers> members_of(const topology::Topology& topology, RegionId region_id,
+                                    const topology::Ring& ring) {
+  const topology::Region& region = topology.region(region_id);
+  std::vector<RingMembers> out;
+  out.reserve(topology.placement.partitions);
+  for (uint32_t p = 0; p < topology.placement.partitions; ++p) {
+    const auto nodes = ring.replicas(PartitionId{static_cast<uint16_t>(p)});
+    const auto n = static_cast<uint32_t>(nodes.size());
+    out.push_back({{nodes.begin(), nodes.end()}, std::min(region.r, n), std::min(region.w, n)});
+  }
+  return out;
+}
+
+}  // namespace
+
+Rings::Rings(const topology::Revision& revision, RegionId home)
+    : version_(revision.number), change_(revision.change), base_(revision.base), dead_(revision.dead) {
+  for (const topology::Region& region : revision.file.regions) now_.emplace_back(revision.file, region.id);
+  target_ = members_of(revision.file, home, of(home));
+  if (!revision.moves()) return;
+  for (const topology::Region& region : revision.file.regions) {
+    const topology::Ring before(revision.other, region.id);
+    if (region.id == home) other_ = members_of(revision.other, home, before);
+    auto& lists = asked_.emplace_back();
+    for (uint32_t p = 0; p < revision.file.placement.partitions; ++p) {
+      const PartitionId partition{static_cast<uint16_t>(p)};
+      const auto first = of(region.id).replicas(partition), then = before.replicas(partition);
+      auto& list = lists.emplace_back(first.begin(), first.end());
+      std::ranges::copy_if(then, std::back_inserter(list),
+                           [&](NodeNumber node) { return std::ranges::find(first, node) == first.end(); });
+    }
+  }
+}
+
+std::span<const NodeNumber> Rings::replicas(RegionId region, PartitionId partition) const {
+  if (asked_.empty()) return of(region).replicas(partition);
+  return asked_[raw(region)][raw(partition)];
+}
+
+Members Rings::members(PartitionId partition, uint32_t stage) const {
+  if (!moves(partition)) return Members({target(partition)});
+  const RingMembers& other = other_[raw(partition)];
+  if (stage > 2 * base_ && counts_both(stage)) {
+    const bool newest = stage + 1 == 2 * change_;
+    return Members({newest ? target(partition) : rest_of(target(partition)), rest_of(other)});
+  }
+  if (stage == 2 * change_) return Members({target(partition)});
+  // Each change behind `base` leads to the other ring.
+  const uint32_t change = std::max(base_, stage / 2);
+  return Members({rest_of((change_ - change) % 2 == 0 ? target(partition) : other)});
+}
+
+// A takeover by the running members needs the whole ring's promises, and so finds all that was settled.
+RingMembers Rings::rest_of(const RingMembers& ring) const {
+  RingMembers out = ring;
+  std::ranges::copy_if(ring.nodes, std::back_inserter(out.silent),
+                       [this](NodeNumber node) { return is_dead(node); });
+  if (out.silent.empty()) return out;
+  out.w_of_all = ring.w;
+  out.r = std::min(ring.r, out.running());
+  out.w = std::min(ring.w, out.running());
+  return out;
+}
+
+bool Rings::is_outdated(const Epoch& epoch, const Epoch& promised) const {
+  const uint32_t stage = stage_of(epoch);
+  return counts_both(stage) && stage > stage_of(promised) && stage + 1 < 2 * change_;
+}
+
+uint32_t Rings::stage_behind(PartitionId partition, const Epoch& highest) const {
+  const uint32_t stage = std::max(stage_of(highest), 2 * base_);
+  const bool both = moves(partition) && counts_both(stage);
+  return both ? std::max(stage, 2 * change_ - 1) : stage;  // while both count, the newest change says why
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,425 @@
+// A coordinator answers reads and writes: rules 8 to 12 and 14.
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
+#include "crdt/encoding/codec.h"
+#include "region/core/coordinator/coordinator.h"
+#include "region/core/operations/mutate_conflicts.h"
+#include "region/core/operations/mutate_expiry.h"
+#include "region/core/operations/mutate_seen.h"
+#include "region/core/operations/mutate_value.h"
+#include "region/core/operations/reads.h"
+#include "region/core/replica/request_ids.h"
+#include "region/core/state/value_share.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr const char* kNoRoom = "this node accepts no writes now: its disk or its memtables are full";
+constexpr const char* kNoSpaceForWrite =
+    "this node's disk has no space for a write of this size; give the disk more space";
+constexpr const char* kReserveOnly =
+    "this node accepts only deletes now: its disk or its memtables are full; delete what is not needed, or "
+    "give the disk more space";
+constexpr size_t kPartsMax = 300'000;  // rows of one update: each replica merges them in one event
+constexpr size_t kUnsettledOfKeyMax = 16'384;
+constexpr uint64_t kIdAheadMaxMs = 24 * 3'600'000;  // a client cannot have been told a stamp that far ahead
+
+// Every answer but that of a plain set tells something of the row, and waits until the row is settled.
+bool tells_of_row(Op op) {
+  return op != Op::set && op != Op::set_context && !canary(Canary::sum_before_settled);
+}
+
+}  // namespace
+
+void Coordinator::execute(const Request& request, const ReplyTo& to, Instant deadline) {
+  ensure(active_, "requests come to coordinators that have taken over");
+  if (request.op == Op::route) return replies_.send(to, Response{});
+  const uint32_t n = quorum_.members().n();
+  if (request.r > n || request.w > n)
+    return replies_.reject(to, Errc::invalid,
+                           "r=" + std::to_string(request.r) + " w=" + std::to_string(request.w) +
+                               " was asked for, but a key has " + std::to_string(n) + " replicas");
+  if (!request.seen.empty() && session_waits_.hold(request, to, deadline)) return;
+  perform(request, to, deadline);
+}
+
+// This region has all that the request's session has seen, or the session takes stale data.
+void Coordinator::perform(const Request& request, const ReplyTo& to, Instant deadline) {
+  if (work_.out.refused_forwards().overtakes(to))  // what was ahead of it has been sent back since it came
+    return replies_.reject(to, Errc::unavailable, kWouldOvertake);
+  if (key_waits_.hold(request, to, deadline, is_stale(request))) {  // scripts and transactions always queue
+    if (is_transaction(request.op)) run_due_transactions();
+    return;
+  }
+  if (!request.seen.empty() && partition_.data().dated()) raise_to_seen(request);
+  if (!reads_key(request.op)) return write(request, to, deadline);
+  if (request.op == Op::watch) return watch(request, to, deadline);
+  Response response = execute_read(node_, partition_, request);
+  if (node_.held.damaged.contains(partition_.id)) return replies_.send(to, std::move(response));
+  if (!request.seen.empty() && response.outcome == Outcome::done)
+    response.behind = session_waits_.behind(request);
+  if (response.behind) response.stale = true;  // as the session has chosen
+  answer_read(request, to, deadline, std::move(response));
+}
+
+// Raises the clock to the stamps that the session has seen: a key it saw expire stays expired everywhere.
+void Coordinator::raise_to_seen(const Request& request) {
+  if (canary(Canary::session_raises_no_stamp)) return;
+  const uint64_t wall_max = node_.peers.clamped_wall(node_.now) + 2 * crdt::HybridClock::kDriftMaxMs;
+  for (const SeenIn& seen : request.seen)
+    if (const crdt::Hlc stamp{seen.stamp}; stamp.wall_ms() <= wall_max) partition_.raise_stamp(stamp);
+}
+
+void Coordinator::serve() {
+  answers_.serve();
+  if (!key_waits_.empty()) run_waiting();
+  if (active_) markers_->complete();
+}
+
+void Coordinator::run_waiting() {
+  key_waits_.run([this](const auto&... request) { execute(request...); });
+  run_due_transactions();
+}
+
+void Coordinator::resume_sessions() {
+  if (!active_ || deposed() || partition_.merging()) return;  // rows are ahead of the clock
+  const size_t returned = work_.effects.given_back();
+  for (SessionWaits::Waiter& waiter : session_waits_.take_ready()) {
+    if (work_.effects.given_back() == returned)
+      perform(waiter.request, waiter.to, waiter.deadline);
+    else  // one before it found no room and comes again
+      work_.effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
+  }
+}
+
+void Coordinator::on_covered() {
+  progress_.note_covered();
+  resume_sessions();
+}
+
+bool Coordinator::mark(crdt::Hlc at_least, bool entered) {
+  return !active_ || deposed() || markers_->want(at_least, entered);
+}
+
+void Coordinator::resign(const char* why) {
+  answers_.resign(why);
+  key_waits_.expire(Errc::unavailable, why, Instant::never());
+  session_waits_.return_all();
+}
+
+// -- reads
+
+// Whether a read asks for fewer than the topology's R replicas, and is answered from this one. Only a quorum
+// can tell whether a replica has all that a session has seen in this region, so that a session gets such an
+// answer only if it takes stale data.
+bool Coordinator::is_stale(const Request& request) const {
+  return reads_key(request.op) && !runs_on_draft(request.op) && request.op != Op::watch && request.r != 0 &&
+         request.r < quorum_.members().r() && (request.seen.empty() || request.on_behind == OnBehind::stale);
+}
+
+PendingAnswer Coordinator::answer_to(const Request& request, const ReplyTo& to, Instant deadline,
+                                     Response&& response) const {
+  PendingAnswer answer;
+  answer.to = to;
+  answer.response = std::move(response);
+  answer.session = request.session;
+  answer.since = node_.now.monotonic;
+  answer.deadline = deadline;
+  return answer;
+}
+
+// The answer tells of the row as it stands: all that was applied to it has to be settled.
+void Coordinator::wait_for_row(PendingAnswer& answer, std::shared_ptr<const KeyUnsettled> of_key) const {
+  answer.of_key = std::move(of_key);
+  answer.up_to = partition_.last_entered();
+  answer.bulk = !partition_.unsettled_bulk().empty();
+}
+
+// Rule 8: answers the row as it stands, once every update that was applied to the key is settled, and R-1
+// replicas have confirmed since the read began that the epoch stands.
+void Coordinator::answer_read(const Request& request, const ReplyTo& to, Instant deadline,
+                              Response&& response) {
+  if (is_stale(request)) {
+    response.stale = true;
+    return replies_.send_unsettled(request, to, std::move(response));
+  }
+  PendingAnswer answer = answer_to(request, to, deadline, std::move(response));
+  answer.r = request.r;
+  answer.confirm = quorum_.needs_confirming(answer.r) && !canary(Canary::read_without_confirming);
+  wait_for_row(answer, partition_.unsettled_of(request.key));
+  if (const uint64_t passed = partition_.data().passed(); passed > 0 && !canary(Canary::expired_not_raised)) {
+    answer.raised = crdt::Hlc::from_wall(passed);
+    if (markers_->latest() < answer.raised) markers_->want(answer.raised, false);
+  }
+  if (canary(Canary::read_before_settled) ||
+      (canary(Canary::delete_not_waited_for) && !answer.response.found))
+    answer.of_key.reset();
+  answers_.add(std::move(answer));
+}
+
+// -- writes
+
+// Above every stamp that entered, and no further ahead than clocks are: deadlines are judged by stamps.
+crdt::Hlc Coordinator::next_stamp() {
+  const crdt::Hlc issued = work_.hlc.issue(node_.peers.clamped_wall(node_.now));
+  const crdt::Hlc above_ids = canary(Canary::stamps_above_lost_ids)
+                                  ? crdt::Hlc::from_wall(partition_.request_ids().forgotten_ms() + 1)
+                                  : crdt::Hlc{};
+  return std::max({issued, crdt::Hlc{partition_.stamp().value + 1}, above_ids});
+}
+
+Result<crdt::Mutation> Coordinator::mutate(const Request& request, const Dot& dot, crdt::Hlc stamp) {
+  if (request.op == Op::restore) return restore_conflict(node_, partition_, request, dot, stamp);
+  if (request.op == Op::drop_lost) return drop_conflicts(node_, partition_, request, dot, stamp);
+  return mutate_value(partition_.data(), request, dot, stamp);
+}
+
+// Room may have run out since the router's check. If memtables are full, the request goes back to the router
+// and waits; if the disk is, the client is told.
+void Coordinator::refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline) {
+  const auto wanted = removes(request) ? storage::Room::reserve : storage::Room::plenty;
+  if (!node_.store.disk_full(wanted)) return work_.effects.give_back(to, request, deadline);
+  replies_.reject(to, Errc::full, why_no_room());
+}
+
+const char* Coordinator::why_no_room() const {
+  const storage::Room room = node_.store.room();
+  if (room == storage::Room::plenty) return kNoSpaceForWrite;
+  return room == storage::Room::reserve ? kReserveOnly : kNoRoom;
+}
+
+// False: there is no room for the write, or too many are not settled, and the client has been told.
+bool Coordinator::may_write(const Request& request, const ReplyTo& to, Instant deadline,
+                            const KeyUnsettled* of_key) {
+  if (!(removes(request) ? node_.store.has_reserve() : node_.store.has_room())) {
+    refuse_for_room(request, to, deadline);
+    return false;
+  }
+  if (partition_.unsettled().size() < kUnsettledMax && work_.load.unsettled < kUnsettledOfNodeMax &&
+      (of_key == nullptr || of_key->size() < kUnsettledOfKeyMax))
+    return true;
+  ReplyTo sure = to;  // an earlier attempt would have been found
+  sure.unsure = false;
+  replies_.reject(sure, Errc::busy,
+                  "too many writes are not acknowledged by enough replicas yet; try again soon");
+  return false;
+}
+
+// Names what the update has to follow, and keeps the key's journal within its bounds.
+Result<Bytes> Coordinator::encode_bounded(crdt::Delta& delta) {
+  if (Status fits = check_value_share(node_, partition_.data(), delta); !fits) return fits.error();
+  if (const auto* before = partition_.journalled(delta.key)) delta.after.join(*before);
+  work_.counted.conflicts_dropped += partition_.data().bound_journal(delta);
+  if (delta.parts.size() > kPartsMax)
+    return {Errc::too_large, "the update changes " + std::to_string(delta.parts.size()) +
+                                 " rows, which is too much at once: send it in smaller parts"};
+  Bytes bytes = crdt::encode(delta, node_.dot_form());
+  if (bytes.size() > crdt::kDeltaBytesMax)
+    return {Errc::too_large, "the update has " + std::to_string(bytes.size()) +
+                                 " bytes including the values that it overwrites; at most " +
+                                 std::to_string(crdt::kDeltaBytesMax) +
+                                 " are allowed: send it in smaller parts"};
+  return bytes;
+}
+
+void Coordinator::write(const Request& request, const ReplyTo& from, Instant deadline) {
+  Bytes request_id;
+  if (request.id && decide_by_id(request, from, deadline, request_id)) return;
+  const auto in_flight = partition_.unsettled_of(request.key);
+  if (!may_write(request, from, deadline, in_flight.get())) return;
+  ReplyTo sure;  // nobody has counted the increment before: it would have been found
+  if (from.unsure) (sure = from).unsure = false;
+  const ReplyTo& to = from.unsure ? sure : from;
+
+  const Actor actor = canary(Canary::actor_kept) ? Actor{node_.self, 1, 1} : node_.actor();
+  const Dot dot{actor, partition_.last_of(actor) + 1};
+  const crdt::Hlc stamp = next_stamp();
+  partition_.data().set_time(stamp.wall_ms());
+  if (request_id.empty() && set_plain(request, to, deadline, dot, stamp)) return;
+  auto mutation = mutate(request, dot, stamp);
+  if (node_.held.damaged.contains(partition_.id))
+    return replies_.reject(to, Errc::unavailable, kBeingRepaired);
+  // An answer that writes nothing tells what the row is: a read.
+  if (!mutation) return answer_read(request, to, deadline, rejected(mutation.error()));
+  if (!mutation->delta) return answer_read(request, to, deadline, response_of(request, *mutation));
+  if (partition_.data().dated() || request.expiry.gives_deadline())
+    give_deadline(partition_.data(), request, stamp, *mutation);
+  const auto bytes = encode_bounded(*mutation->delta);
+  if (!bytes) return replies_.send(to, rejected(bytes.error()));
+  if (!partition_.secure_space(bytes->size())) return replies_.reject(to, Errc::full, kNoSpaceForWrite);
+
+  Entry entry{stamp, request_id, *bytes};
+  if (entry.verdict = verdict_of(request); entry.verdict != Verdict::none)
+    entry.epoch = entry.judged = epoch_;
+  PendingAnswer answer = answer_to(request, to, deadline, response_of(request, *mutation));
+  if (tells_of_row(request.op)) wait_for_row(answer, in_flight);
+  const Merged merged = partition_.merge(epoch_, entry, *mutation->delta);
+  if (merged == Merged::damaged) return replies_.reject(to, Errc::unavailable, kBeingRepaired);
+  if (merged == Merged::no_room) return refuse_for_room(request, from, deadline);
+  ensure(merged == Merged::merged, "a fresh delta merges");
+  work_.watches.note_change(request.key, node_.now.monotonic);
+  send_entered(dot, entry);
+  wait_for_copies(request, std::move(answer), dot, stamp);
+}
+
+void Coordinator::wait_for_copies(const Request& request, PendingAnswer&& answer, const Dot& dot,
+                                  crdt::Hlc stamp) {
+  answer.write = true;
+  answer.own = answer.dot = dot;
+  answer.stamp = stamp;
+  if (request.w > quorum_.members().w()) answer.copies = request.w;
+  answers_.add(std::move(answer));
+}
+
+// Most SETs are plain. False: this one is not, or cannot be written so now.
+bool Coordinator::set_plain(const Request& request, const ReplyTo& to, Instant deadline, const Dot& dot,
+                            crdt::Hlc stamp) {
+  if (request.op != Op::set || request.expiry.kind != Expiry::Kind::none || is_conditional(request))
+    return false;
+  if (request.value.size() > value_share(node_)) return false;  // the ordinary path refuses it
+  const auto set = partition_.set_plain(epoch_, request.key, request.value, dot, stamp);
+  if (!set) return false;
+  if (!canary(Canary::watch_misses_plain_set)) work_.watches.note_change(request.key, node_.now.monotonic);
+  Response response;
+  response.number = 1;
+  const Entry entry{stamp, {}, set->delta};
+  send_entered(dot, {.entry = entry,
+                     .over = set->before ? Append::Over::string : Append::Over::nothing,
+                     .replaced = set->before.value_or(crdt::Digest())});
+  wait_for_copies(request, answer_to(request, to, deadline, std::move(response)), dot, stamp);
+  return true;
+}
+
+uint64_t Coordinator::remove_expired(KeyView key, uint64_t covered_ms) {
+  constexpr uint64_t kSoonMs = 1'000, kLaterMs = 60'000;
+  const crdt::Hlc stamp = next_stamp();
+  if (partition_.awaits_verdict(key) || key_waits_.is_in_transaction(Key(key)) || !may_enter())
+    return stamp.wall_ms() + kSoonMs;
+  partition_.data().set_time(stamp.wall_ms());
+  const Actor actor = node_.actor();
+  const Dot dot{actor, partition_.last_of(actor) + 1};
+  crdt::Replica::Expired found = partition_.data().remove_expired(key, dot);
+  if (!found.delta) return found.next_ms;
+  if (found.latest_ms > covered_ms) return found.latest_ms;
+  const auto bytes = encode_bounded(*found.delta);
+  if (!bytes) return stamp.wall_ms() + kLaterMs;
+  const Entry entry{stamp, {}, *bytes};
+  if (partition_.merge(epoch_, entry, *found.delta) != Merged::merged) return stamp.wall_ms() + kSoonMs;
+  ++work_.counted.expired;
+  send_entered(dot, entry);
+  return found.next_ms;
+}
+
+// -- what enters from elsewhere (rule 11)
+
+bool Coordinator::may_enter() const {
+  return partition_.unsettled().size() < kUnsettledMax && work_.load.unsettled < kUnsettledOfNodeMax &&
+         verdicts_.missing() == 0;
+}
+
+// This limit is for other regions only. Updates from replicas of this region may be needed to settle what has
+// arrived.
+bool Coordinator::takes_arrivals() const {
+  return work_.load.arriving_bytes < Arrivals::kBytesMax && may_enter();
+}
+
+bool Coordinator::enter(const Entry& entry) {
+  if (!may_enter()) return false;
+  auto delta = crdt::decode_update(entry.delta);
+  if (!delta) return true;  // broken for good; the sender's log says why
+  // A paused transaction waits for the end of an exchange, and then begins again.
+  if (key_waits_.is_in_transaction(delta->key) && !partition_.merging()) return false;
+  Entry in = entry;
+  in.stamp = next_stamp();
+  in.epoch = in.verdict == Verdict::none ? Epoch{} : epoch_;
+  if (entry.pending()) {
+    if (partition_.pending(delta->dot()) != nullptr) return true;
+    verdicts_.judge_late(in, *delta);
+  }
+  switch (partition_.merge(epoch_, in, *delta)) {
+    case Merged::merged:
+      if (entry.pending() && in.verdict == Verdict::superseded) ++work_.counted.superseded;
+      if (!in.pending()) arrivals_.add(node_.now.monotonic, delta->dot(), in.delta.size());
+      if (!canary(Canary::watch_misses_arrivals)) work_.watches.note_change(delta->key, node_.now.monotonic);
+      send_entered(delta->dot(), in);
+      return true;
+    case Merged::known:
+    case Merged::broken:
+      return true;
+    case Merged::not_ready:
+    case Merged::damaged:
+    case Merged::no_room:
+      return false;
+  }
+  return false;
+}
+
+// -- increments with a request id (rule 14)
+
+// Whether every replica has told what it has, and none has lost anything since the id was made.
+bool Coordinator::nobody_else_can_bring(const RequestId& id) const {
+  if (id.epoch == epoch_) return true;
+  uint64_t lost_epoch = partition_.lost_epoch();
+  for (const Follower& follower : quorum_.followers()) lost_epoch = std::max(lost_epoch, follower.lost_epoch);
+  return id.epoch < epoch_ && quorum_.has_all_promises() && id.epoch.number > lost_epoch;
+}
+
+bool Coordinator::can_tell(const RequestId& id) const {
+  if (const auto dot = partition_.request_ids().find(RequestIds::encode(id)))
+    return partition_.data().clock().contains(*dot);
+  return id.made_ms > partition_.request_ids().forgotten_ms() && nobody_else_can_bring(id);
+}
+
+// Rule 14. A first attempt that names another epoch or too old a stamp is rejected: certainly nothing
+// happened, for it was sent once and is here. A retry may have predecessors anywhere.
+bool Coordinator::decide_by_id(const Request& request, const ReplyTo& to, Instant deadline, Bytes& id_bytes) {
+  const RequestId& id = *request.id;
+  const auto answer = [&](Outcome outcome, Errc code, const char* message) {
+    Response response = rejected(code, message);
+    response.outcome = outcome;
+    replies_.send(to, std::move(response));
+    return true;
+  };
+  if (!takes_request_id(request.op))
+    return answer(Outcome::rejected, Errc::invalid, "only increments take a request id");
+  const bool first = request.attempt <= 1;
+  if (id.region != node_.region && !canary(Canary::request_id_of_elsewhere))
+    return answer(
+        first ? Outcome::rejected : Outcome::unknown, Errc::behind,
+        "the request id was made in another region: only that region can tell whether it was counted");
+  id_bytes = RequestIds::encode(id);
+  if (const auto dot = partition_.request_ids().find(id_bytes)) {
+    if (!partition_.data().clock().contains(
+            *dot))  // an exchange has brought the id, and not yet what it names
+      return answer(Outcome::unknown, Errc::unavailable,
+                    "the increment was counted, and this replica is still fetching it: try again soon");
+    PendingAnswer counted = answer_to(request, to, deadline, {});
+    counted.write = true;
+    counted.bulk = !partition_.unsettled_bulk().empty();
+    counted.own = *dot;
+    answers_.add(std::move(counted));
+    return true;
+  }
+  if (id.made_ms > replies_.present_ms() + kIdAheadMaxMs)
+    return answer(Outcome::rejected, Errc::invalid,
+                  "the request id contains a timestamp that no node of this region has issued");
+  if (id.made_ms <= partition_.request_ids().forgotten_ms())
+    return answer(first ? Outcome::rejected : Outcome::unknown, Errc::behind,
+                  "the request id is older than the ids that this node retains");
+  if (id.epoch == epoch_) return false;
+  if (first)
+    return answer(Outcome::rejected, Errc::behind,
+                  "the partition has a new coordinator: make a new request id");
+  if (canary(Canary::retry_runs_early)) return false;
+  if (!nobody_else_can_bring(id))
+    return answer(Outcome::unknown, Errc::unavailable,
+                  "not every replica has reported since the request id was made: whether it was counted is "
+                  "not known yet");
+  return false;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,51 @@
+#pragma once
+// Finds out what no baseline of a deleted total is needed for any more (rule 13 of
+// docs/internals/data-model.md). An actor that has not seen the delete may yet issue an add which contains
+// what was deleted. So every region is asked what its actors have issued; what they issue after their answer
+// has seen all that was asked about.
+//
+// Replicas that wait for one ask again and again, and each question takes the round a step further: Horizons
+// has no timer of its own.
+
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "region/core/coordinator/quorum.h"
+#include "region/core/formats/message.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+class Horizons {
+ public:
+  static constexpr Duration kPatience = Duration::seconds(60);  // with a round: what it waits for may be lost
+
+  Horizons(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum)
+      : node_(node), work_(work), partition_(partition), quorum_(quorum) {}
+
+  // Somebody in this region waits for one. All are told once it is there.
+  void advance();
+  // Another region's coordinator asks. Nothing: that cannot be said now.
+  std::optional<crdt::DotSet> issued_without(const crdt::DotSet& seen) const;
+  void on_answer(RegionId region, const Horizon& answer);
+
+ private:
+  struct Round {
+    crdt::DotSet seen, issued;
+    std::map<RegionId, bool> answered;  // the other regions
+    Instant began;
+  };
+
+  void begin();
+  void finish();
+
+  const NodeState& node_;
+  Work& work_;
+  Partition& partition_;
+  const Quorum& quorum_;
+  std::unique_ptr<Round> round_;
+};
+
+}  // namespace atolldb::region

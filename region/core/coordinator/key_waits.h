@@ -1,0 +1,110 @@
+#pragma once
+// Queues requests by key, in their order. A request waits behind a conditional write of its key that is not
+// decided, until W replicas have the takeover's verdicts, or, if it writes, until enough replicas can take it
+// (docs/internals/replication.md, rules 10, 12 and 13). Nothing may overtake a conditional write of its key,
+// or the next coordinator could not tell what came before it. A script also waits until this region's updates
+// of its key are settled, and then for its turn (rule 23). A transaction waits likewise, but needs no turn;
+// while it pauses, it stays at the head of its key's queue (rule 24).
+//
+// Reads that have waited, here or for another region, are released a few at a time if their replies are
+// large.
+
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "region/core/coordinator/quorum.h"
+#include "region/core/coordinator/verdicts.h"
+#include "region/core/operations/replies.h"
+
+namespace atolldb::region {
+
+struct BegunTransaction;
+
+class KeyWaits {
+ public:
+  struct Waiter {
+    Request request;
+    ReplyTo to;
+    Instant deadline;
+    std::shared_ptr<BegunTransaction> begun = nullptr;
+    bool partly_done = false;  // a transaction that is too large for one update has committed a part
+  };
+  using Execute = std::function<void(const Request& request, const ReplyTo& to, Instant deadline)>;
+
+  KeyWaits(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum, Verdicts& verdicts,
+           const Replies& replies)
+      : node_(node),
+        work_(work),
+        partition_(partition),
+        quorum_(quorum),
+        verdicts_(verdicts),
+        replies_(replies) {}
+
+  bool empty() const { return waiting_.empty(); }
+  size_t keys() const { return waiting_.size(); }
+  // True: the request waits, or was refused because too many do. `stale`: a read below R, which may pass
+  // queued requests, but no undecided conditional write.
+  bool hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale);
+  // A conditional write of this key is settled.
+  void note_settled(const Key& key) {
+    if (waiting_.contains(key)) released_.push_back(key);
+  }
+  // Executes those that need not wait any longer.
+  void run(const Execute& execute);
+  // Calls run() if a request has expired and those behind it may go on.
+  void run_released(const Execute& execute) {
+    if (!released_.empty()) run(execute);
+  }
+  // Rejects those whose deadline is not after `due`: they have not begun.
+  void expire(Errc code, const char* why, Instant due);
+
+  // Answers that the request was not carried out, or only in part.
+  void refuse(const Waiter& waiter, const Error& why) const;
+  // Whether a transaction of the key has begun and not ended. No update of the key may enter then.
+  bool is_in_transaction(const Key& key) const;
+  // A key whose first request is a transaction that can run now. It is in its turn from now on.
+  std::optional<Key> take_due();
+
+  // -- in the turn of a key's scripts or transactions
+  // The key's first request, if that is a script which need not wait any longer. Else nullptr.
+  const Waiter* next_script(const Key& key);
+  Waiter* next_transaction(const Key& key);  // likewise
+  Waiter take_first(const Key& key);         // requires: one of these two has shown it
+  // The key's transaction goes on in a later turn of the loop.
+  void pause(const Key& key);
+  // The key's other requests go on with the next run().
+  void end_turn(const Key& key);
+
+ private:
+  using Queue = std::deque<Waiter>;
+
+  // The takeover's verdicts are held. The first time, all keys are released.
+  bool may_run();
+  Waiter* next_ready(const Key& key);
+  bool lacks_replicas(const Request& request) const;
+  bool has_own_unsettled(KeyView key) const;
+  bool waits_for_replies(const Request& request, const ReplyTo& to) const;
+  bool has_room_for(const Request& request) const;
+  void ask_for_turn(const Request& first);
+  void forget(const Waiter& waiter) const;
+  void return_to_router(Waiter& waiter) const;
+
+  const NodeState& node_;
+  Work& work_;
+  Partition& partition_;
+  const Quorum& quorum_;
+  Verdicts& verdicts_;
+  const Replies& replies_;
+  std::map<Key, Queue> waiting_;  // by key
+  std::vector<Key> released_;     // keys whose first request may go on
+  std::set<Key> held_back_;       // keys whose first request lacks replicas
+  std::set<Key> in_turn_;         // keys that wait in ScriptTurns, or in due_
+  std::vector<Key> due_;
+};
+
+}  // namespace atolldb::region

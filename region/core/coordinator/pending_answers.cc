@@ -1,0 +1,119 @@
+#include "region/core/coordinator/pending_answers.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
+#include "region/request/large_replies.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr Duration kConfirmPatience = Duration::millis(100);
+constexpr size_t kAnswerBytesLarge = 4096;     // smaller ones are bounded by the number of requests in work
+constexpr size_t kAnswerBytesMax = 96u << 20;  // half of what a link queues for one peer
+
+size_t bytes_of_values(const Response& response) {
+  size_t bytes = response.value.size();
+  for (const Bytes& value : response.values) bytes += value.size();
+  return bytes;
+}
+}  // namespace
+
+void PendingAnswers::send(PendingAnswer& answer) const {
+  if (answer.session)
+    replies_.note_session(answer.response,
+                          answer.stamp == crdt::Hlc{} ? std::max(settled_, answer.raised) : answer.stamp);
+  replies_.send(answer.to, std::move(answer.response));
+}
+
+void PendingAnswers::add(PendingAnswer&& answer) {
+  ensure(answer.round == 0, "a new answer has not been confirmed yet");
+  if (is_ripe(answer)) return send(answer);
+  answer.bytes = bytes_of_values(answer.response);
+  if (answer.bytes < kAnswerBytesLarge) answer.bytes = 0;
+  if (!answer.write && work_.answers.waiting() + answer.bytes > kAnswerBytesMax)
+    return replies_.reject(answer.to, Errc::busy, kTooManyLargeReplies);
+  answer.period = work_.answers.add(node_.now.monotonic, answer.bytes);
+  ++work_.load.waiting;
+  if (answer.confirm) work_.effects.want_confirmation(partition_.id);
+  answers_.push_back(std::move(answer));
+}
+
+void PendingAnswers::forget(const PendingAnswer& answer) const {
+  --work_.load.waiting;
+  work_.answers.remove(answer.period, answer.bytes);
+}
+
+bool PendingAnswers::is_ripe(const PendingAnswer& answer) const {
+  if (answer.own && partition_.is_unsettled(*answer.own)) return false;
+  if (answer.of_key && !answer.of_key->empty() && answer.of_key->first() <= answer.up_to) return false;
+  if (answer.bulk && !partition_.unsettled_bulk().empty()) return false;
+  if (answer.raised > raised_) return false;
+  if (answer.copies > 0 && !quorum_.has_copies(answer.dot, answer.copies)) return false;
+  if (!answer.confirm) return true;
+  if (answer.round == 0 && !canary(Canary::confirmed_before_the_read)) return false;
+  return quorum_.is_confirmed(answer.round, answer.r);
+}
+
+void PendingAnswers::serve() {
+  for (auto at = answers_.begin(); at != answers_.end();) {
+    if (!is_ripe(*at)) {
+      ++at;
+      continue;
+    }
+    send(*at);
+    forget(*at);
+    at = answers_.erase(at);
+  }
+}
+
+void PendingAnswers::expire() {
+  const Instant now = node_.now.monotonic;
+  for (auto at = answers_.begin(); at != answers_.end();) {
+    if (at->confirm && now - at->since > kConfirmPatience) {
+      ask_everybody_ = true;
+      at->since = now;
+      work_.effects.want_confirmation(partition_.id);
+    }
+    if (now < at->deadline) {
+      ++at;
+      continue;
+    }
+    Response late =
+        rejected(Errc::timeout, "the request timed out before enough replicas confirmed the read");
+    if (at->write) {
+      late.outcome = Outcome::unknown;
+      late.message =
+          "the request timed out before enough replicas acknowledged the write; it may have happened";
+    }
+    replies_.send(at->to, std::move(late));
+    forget(*at);
+    at = answers_.erase(at);
+  }
+}
+
+void PendingAnswers::resign(const char* why) {
+  for (const PendingAnswer& answer : answers_) {
+    Response response = rejected(Errc::unavailable, why);
+    if (answer.write && !canary(Canary::deposed_is_rejected)) response.outcome = Outcome::unknown;
+    work_.out.reply(answer.to, std::move(response));  // this node cannot say who coordinates
+    forget(answer);
+  }
+  answers_.clear();
+}
+
+void PendingAnswers::assign_round(uint64_t round) {
+  for (PendingAnswer& answer : answers_)
+    if (answer.round == 0) answer.round = round;
+  ask_everybody_ = false;
+}
+
+std::vector<NodeNumber> PendingAnswers::confirmers() const {
+  uint32_t r = 0;
+  for (const PendingAnswer& answer : answers_) r = std::max(r, answer.r);
+  return quorum_.confirmers(r, ask_everybody_);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,79 @@
+#include "region/core/coordinator/progress_reports.h"
+
+#include <utility>
+
+#include "crdt/causality/restrict.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr Duration kProgressEvery = Duration::millis(100), kProgressSoon = Duration::millis(10);
+}
+
+// The updates that have durably taken effect at this node. For a conditional write, the quorum counts the own
+// log as soon as it has the verdict, which is not enough here.
+crdt::DotSet ProgressReports::applied_here() {
+  while (!unsynced_outcomes_.empty() && unsynced_outcomes_.front().first <= node_.journal.durable)
+    unsynced_outcomes_.pop_front();
+  crdt::DotSet here = quorum_.own_durable();
+  here.intersect(partition_.data().clock());
+  for (const auto& [position, dot] : unsynced_outcomes_) here.erase(dot);
+  if (!unsynced_outcomes_.empty()) acknowledged_ = true;  // They are counted again after the sync.
+  return here;
+}
+
+// An update is confirmed when every replica has it and, if it is of this region, every other region.
+void ProgressReports::confirm() {
+  const crdt::DotSet here = applied_here();
+  crdt::DotSet held = quorum_.held_by_all();
+  held.intersect(here);
+  const auto ours = [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; };
+  crdt::DotSet confirmed = crdt::restrict_to(held, ours);
+  if (node_.topology.regions.size() > 1) confirmed.intersect(partition_.regions_have());
+  confirmed.join(crdt::restrict_to(held, [&](const Actor& actor) { return !ours(actor); }));
+  const crdt::DotSet fresh = crdt::minus(std::move(confirmed), partition_.confirmed());
+  if (!fresh.empty()) partition_.note_confirmed(fresh);
+  for (const auto& entry : fresh.entries()) actors_.insert(entry.actor);
+  count_applied(crdt::restrict_to(here, ours));
+}
+
+// A takeover need not wait for these updates, even after the log has dropped them (rule 12).
+void ProgressReports::count_applied(const crdt::DotSet& here) {
+  const crdt::DotSet fresh = quorum_.held_among(
+      crdt::minus(crdt::minus(here, partition_.confirmed()), partition_.applied_by_quorum()));
+  partition_.note_applied_by_quorum(fresh);
+  for (const auto& entry : fresh.entries()) actors_.insert(entry.actor);
+}
+
+void ProgressReports::tick() {
+  const Instant now = node_.now.monotonic;
+  if (now - told_ < (soon_ ? kProgressSoon : kProgressEvery)) return;
+  soon_ = false;
+  if (std::exchange(acknowledged_, false) || partition_.take_regions_news()) confirm();
+  told_ = now;
+  const auto changed = std::exchange(actors_, {});
+  const bool covered = std::exchange(covered_, false);
+  const auto of_changed = [&](const crdt::DotSet& dots) {
+    return crdt::restrict_to(dots, [&](const Actor& actor) { return changed.contains(actor); });
+  };
+  for (Follower& follower : quorum_.followers()) {
+    if (!node_.peers.up(follower.node)) continue;  // it is told everything when it is back
+    if (changed.empty() && !covered && !follower.progress_whole) continue;
+    Progress progress{partition_.id,
+                      epoch_,
+                      {},
+                      {},
+                      std::exchange(follower.progress_whole, false),
+                      ++follower.progress_number,
+                      {}};
+    if (covered || progress.whole)
+      progress.covered.assign(partition_.covered().begin(), partition_.covered().end());
+    progress.settled = progress.whole ? partition_.settled() : of_changed(partition_.settled());
+    progress.confirmed = progress.whole ? partition_.confirmed() : of_changed(partition_.confirmed());
+    progress.applied =
+        progress.whole ? partition_.applied_by_quorum() : of_changed(partition_.applied_by_quorum());
+    work_.out.send(follower.node, progress);
+  }
+}
+
+}  // namespace atolldb::region

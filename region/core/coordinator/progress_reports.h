@@ -1,0 +1,60 @@
+#pragma once
+// Tells the other replicas what is settled, and what nobody needs as a delta any more
+// (docs/internals/replication.md, rule 7). Only what has changed is told again: whole clocks grow with the
+// number of regions, and every region's updates change them.
+
+#include <deque>
+#include <set>
+#include <utility>
+
+#include "region/core/coordinator/quorum.h"
+
+namespace atolldb::region {
+
+class ProgressReports {
+ public:
+  ProgressReports(const NodeState& node, Work& work, Partition& partition, Quorum& quorum, const Epoch& epoch)
+      : node_(node), work_(work), partition_(partition), quorum_(quorum), epoch_(epoch) {}
+
+  // Updates of this actor were settled. Other regions' streams hear of that, too.
+  void note_settled(const Actor& actor) {
+    actors_.insert(actor);
+    work_.effects.for_streams().settled.emplace(partition_.id, node_.region_of(actor.node));
+  }
+  void note_settled(const crdt::DotSet& dots) {
+    for (const auto& entry : dots.entries()) note_settled(entry.actor);
+  }
+  // A replica has missed that updates of this actor are settled.
+  void repeat(const Actor& actor) { actors_.insert(actor); }
+  // A conditional write was carried out: it has no effect at other replicas until they are told.
+  void note_carried_out(const Dot& dot) {
+    soon_ = true;
+    unsynced_outcomes_.emplace_back(node_.store.log_end(), dot);
+  }
+  void note_acknowledged() { acknowledged_ = true; }
+  // More of other regions is covered here (rule 18).
+  void note_covered() { covered_ = true; }
+
+  bool idle() const { return actors_.empty() && !acknowledged_ && !covered_ && !partition_.regions_news(); }
+  void tick();
+
+ private:
+  crdt::DotSet applied_here();
+  void confirm();
+  void count_applied(const crdt::DotSet& here);
+
+  const NodeState& node_;
+  Work& work_;
+  Partition& partition_;
+  Quorum& quorum_;
+  const Epoch epoch_;
+  std::set<Actor> actors_;  // of which more is settled or confirmed than was told
+  // The conditional writes that a power loss would make pending again, with the log position that ends that.
+  std::deque<std::pair<storage::LogPosition, Dot>> unsynced_outcomes_;
+  bool covered_ = false;
+  bool acknowledged_ = true;  // more may be confirmed since the last tick
+  bool soon_ = false;
+  Instant told_{INT64_MIN / 2};
+};
+
+}  // namespace atolldb::region

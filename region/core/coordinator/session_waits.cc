@@ -1,0 +1,117 @@
+#include "region/core/coordinator/session_waits.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "crdt/base/canary.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kBehindBytesMax = 64u << 20;  // of a node
+}
+
+// What this region itself has answered needs no look: its coordinator has it, and a quorum confirms that.
+std::optional<Behind> SessionWaits::behind(const Request& request) const {
+  if (canary(Canary::token_ignored)) return std::nullopt;
+  std::optional<Behind> out;
+  for (const SeenIn& seen : request.seen) {
+    if (seen.region == node_.region) continue;
+    const crdt::Hlc covered = partition_.covered_of(seen.region);
+    const crdt::Hlc wanted{seen.stamp};
+    if (wanted <= covered) continue;
+    const bool known = covered != crdt::Hlc{};
+    const uint64_t ms = known ? std::max<uint64_t>(1, wanted.wall_ms() - covered.wall_ms()) : 0;
+    if (!out || ms == 0 || (out->ms != 0 && ms > out->ms)) out = Behind{seen.region, ms};
+  }
+  return out;
+}
+
+Response SessionWaits::too_far_behind(const Behind& behind) const {
+  const std::string here = node_.home().name, there = node_.topology.region(behind.region).name;
+  const std::string by_how_much =
+      behind.ms == 0
+          ? "region " + here + " is behind what this session has seen in " + there +
+                ", and does not know by how much: " + there +
+                " has sent no watermark for this key's partition since the local coordinator was elected"
+          : "region " + here + " is " + std::to_string(behind.ms) +
+                " ms behind what this session has seen in " + there;
+  Response response = rejected(Errc::behind, by_how_much);
+  response.behind = behind;
+  return response;
+}
+
+bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadline) {
+  const auto missing = behind(request);
+  if (!missing || request.on_behind == OnBehind::stale) return false;
+  if (request.on_behind == OnBehind::refuse) {
+    replies_.send_unsettled(request, to, too_far_behind(*missing));
+    return true;
+  }
+  const size_t bytes = bytes_of(request);
+  if (work_.load.behind_bytes + bytes > kBehindBytesMax) {
+    replies_.reject(to, Errc::busy, "too many requests wait for other regions at this node; try again soon");
+    return true;
+  }
+  work_.load.behind_bytes += bytes;
+  ++work_.load.waiting;
+  waiters_.push_back({request, to, deadline, bytes});
+  want_markers(request);
+  return true;
+}
+
+void SessionWaits::want_markers(const Request& request) {
+  for (const SeenIn& seen : request.seen) {
+    const crdt::Hlc stamp{seen.stamp};
+    if (seen.region == node_.region || stamp <= partition_.covered_of(seen.region)) continue;
+    crdt::Hlc& wanted = work_.effects.for_streams().wanted[{partition_.id, seen.region}];
+    wanted = std::max(wanted, stamp);
+  }
+}
+
+void SessionWaits::forget(const Waiter& waiter) const {
+  work_.load.behind_bytes -= waiter.bytes;
+  --work_.load.waiting;
+}
+
+std::list<SessionWaits::Waiter> SessionWaits::take_ready() {
+  std::list<Waiter> ready;
+  for (auto at = waiters_.begin(); at != waiters_.end();) {
+    const auto next = std::next(at);
+    if (!behind(at->request)) {
+      forget(*at);
+      ready.splice(ready.end(), waiters_, at);
+    }
+    at = next;
+  }
+  return ready;
+}
+
+void SessionWaits::tick() {
+  for (auto at = waiters_.begin(); at != waiters_.end();) {
+    const auto missing = behind(at->request);
+    if (node_.now.monotonic < at->deadline || (!missing && !partition_.merging())) {
+      want_markers(at->request);  // asked again where an answer was lost
+      ++at;
+      continue;
+    }
+    replies_.send_unsettled(
+        at->request, at->to,
+        missing ? too_far_behind(*missing)
+                : rejected(Errc::timeout,
+                           "the request timed out while this replica was merging an anti-entropy sync"));
+    forget(*at);
+    at = waiters_.erase(at);
+  }
+}
+
+void SessionWaits::return_all() {
+  for (Waiter& waiter : waiters_) {
+    forget(waiter);
+    work_.effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
+  }
+  waiters_.clear();
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,182 @@
+#include "region/core/coordinator/verdicts.h"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
+#include "crdt/causality/restrict.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr Duration kSendEvery = Duration::millis(500), kSendPauseMax = Duration::seconds(16);
+constexpr size_t kSendBytes = 1u << 20;  // in one message
+
+struct Holding {
+  Dot dot;
+  const Partition::Pending* write = nullptr;
+};
+
+crdt::Delta delta_of(const Partition::Pending& write) {
+  auto delta = crdt::decode_update(write.delta);
+  ensure(delta.has_value(), "a conditional write was decoded before it was kept");
+  return std::move(*delta);
+}
+
+// A delta without a context cannot tell, and its rival may have been answered.
+bool may_have_seen(const crdt::Delta& delta, const Dot& other) {
+  return delta.contexts.empty() ||
+         std::ranges::any_of(delta.contexts, [&](const crdt::DotSet& seen) { return seen.contains(other); });
+}
+
+// Two writes of one key are rivals if neither has seen the other. Adds to `losers` each one whose rival holds
+// under a higher epoch.
+void find_losers(std::vector<Holding>& of_key, std::set<Dot>& losers) {
+  std::ranges::sort(of_key, std::greater<>{}, [](const Holding& one) { return one.write->judged; });
+  if (of_key.front().write->judged == of_key.back().write->judged) return;
+  std::vector<crdt::Delta> deltas;
+  deltas.reserve(of_key.size());
+  for (const Holding& one : of_key) deltas.push_back(delta_of(*one.write));
+  for (size_t low = 0; low < of_key.size(); ++low)
+    for (size_t high = 0; of_key[high].write->judged > of_key[low].write->judged; ++high)
+      if (!may_have_seen(deltas[high], of_key[low].dot) && !may_have_seen(deltas[low], of_key[high].dot))
+        losers.insert(of_key[low].dot);
+}
+}  // namespace
+
+// Every takeover sees a settled write. So a write was never settled if a takeover above its verdict's epoch
+// has missed it: either that takeover has opened without judging it, or it has let a rival hold.
+std::set<Dot> Verdicts::never_settled() const {
+  std::set<Dot> out;
+  std::map<Key, std::vector<Holding>> by_key;
+  for (const auto& [dot, write] : partition_.pending()) {
+    if (write.verdict == Verdict::superseded) continue;
+    if (write.judged < partition_.entered_epoch() && !canary(Canary::takeover_gives_no_verdict))
+      out.insert(dot);
+    else
+      by_key[write.key].push_back({dot, &write});
+  }
+  if (canary(Canary::rivals_both_hold)) return out;
+  for (auto& [key, of_key] : by_key) find_losers(of_key, out);
+  return out;
+}
+
+// Every other write may have been answered, and keeps its verdict.
+bool Verdicts::judge_all() {
+  const std::set<Dot> superseded = never_settled();
+  std::vector<Dot> unjudged;
+  for (const auto& [dot, pending] : partition_.pending())
+    if (pending.judged != epoch_) unjudged.push_back(dot);
+  for (const Dot& dot : unjudged) {
+    const Partition::Pending pending = *partition_.pending(dot);
+    Entry entry = pending.entry();
+    if (superseded.contains(dot)) entry.verdict = Verdict::superseded;
+    entry.judged = epoch_;
+    if (partition_.merge(epoch_, entry, delta_of(pending)) != Merged::merged) return false;
+    if (entry.verdict != pending.verdict) ++work_.counted.superseded;
+    quorum_.forget_durable(dot);  // the record of an earlier coordinator here
+    work_.effects.logged(node_.store.log_end(), partition_.id, dot);
+  }
+  return true;
+}
+
+// The write may not hold even where its condition does: a later takeover would take it for the rival of an
+// answered write that it has not seen.
+void Verdicts::judge_late(Entry& entry, const crdt::Delta& delta) const {
+  ensure(entry.pending() && partition_.pending(delta.dot()) == nullptr,
+         "a late write waits for its verdict, and the takeover has not judged it");
+  if (!canary(Canary::late_condition_holds)) entry.verdict = Verdict::superseded;
+  entry.judged = epoch_;
+}
+
+void Verdicts::begin() {
+  for (uint64_t s = partition_.outbox().begin(); s < partition_.outbox().end(); ++s) {
+    const auto& entry = partition_.outbox().at(s);
+    if (entry.conditional) open_.insert(entry.dot);
+  }
+  for (const auto& [dot, pending] : partition_.pending()) open_.insert(dot);
+  if (!partition_.pending().empty() && outcomes_enter_epochs())
+    opening_key_ = partition_.pending().begin()->second.key;
+  if (!canary(Canary::dropped_outcomes_ignored)) {
+    unlisted_ = crdt::restrict_to(partition_.data().clock(), [this](const Actor& actor) {
+      return node_.region_of(actor.node) == node_.region;
+    });
+    unlisted_.subtract(partition_.outbox().dots());
+    unlisted_.subtract(partition_.confirmed());
+    unlisted_.subtract(partition_.applied_by_quorum());
+    unlisted_.subtract(quorum_.held_among(unlisted_));
+  }
+  said_held_ = released_ = open_.empty() && unlisted_.empty();
+}
+
+// True: none is left. The search stops at the first verdict that is missing, since each acknowledged write
+// asks.
+bool Verdicts::forget_held() {
+  while (!open_.empty() && quorum_.holds(*open_.begin())) open_.erase(open_.begin());
+  if (!unlisted_.empty()) unlisted_.subtract(quorum_.held_among(unlisted_));
+  return open_.empty() && unlisted_.empty();
+}
+
+const Key* Verdicts::opening_due() {
+  return opening_key_ && !opening_ && forget_held() ? &*opening_key_ : nullptr;
+}
+
+bool Verdicts::has_opened() {
+  if (opening_key_ && opening_ && quorum_.holds(*opening_)) opening_key_.reset();
+  return forget_held() && !opening_key_;
+}
+
+bool Verdicts::may_tell_outcomes() { return has_opened() || canary(Canary::takeover_opens_early); }
+
+std::vector<Dot> Verdicts::take_released() {
+  std::vector<Dot> out;
+  if (released_ || !has_opened()) return out;
+  released_ = true;
+  for (Follower& follower : quorum_.followers()) follower.stream.forget_received();
+  for (const auto& [dot, pending] : partition_.pending()) out.push_back(dot);
+  return out;
+}
+
+size_t Verdicts::missing() const {
+  const auto listed = std::ranges::count_if(open_, [this](const Dot& dot) { return !quorum_.holds(dot); });
+  return static_cast<size_t>(listed) + unlisted_.size();
+}
+
+bool Verdicts::has(const Dot& dot, const Epoch& judged) const {
+  const auto* here = partition_.pending(dot);
+  return here != nullptr ? here->judged >= judged : partition_.data().clock().contains(dot);
+}
+
+void Verdicts::note_acknowledged(Follower& follower, const crdt::DotSet& dots) const {
+  follower.pending_pause = kSendEvery;
+  follower.judged.join(dots);
+  follower.judged.subtract(follower.stream.acked());
+  // No outcome frees the stream's window before all verdicts have passed through it.
+  if (!released_) follower.stream.note_received(node_.now.monotonic, dots);
+}
+
+void Verdicts::send_again(Follower& follower) const {
+  const Instant now = node_.now.monotonic;
+  if (partition_.pending().empty()) return;
+  if (now - follower.pending_sent < follower.pending_pause + node_.peers.delay(node_.now, follower.node))
+    return;
+  follower.pending_sent = now;
+  Append append{partition_.id, epoch_, {}};
+  size_t bytes = 0;
+  for (const auto& [dot, pending] : partition_.pending()) {
+    if (bytes > kSendBytes) break;
+    if (pending.judged != epoch_ || partition_.outbox().dots().contains(dot)) continue;
+    if (follower.judged.contains(dot) || follower.stream.acked().contains(dot)) continue;
+    append.entries.push_back(pending.entry());
+    bytes += pending.delta.size();
+  }
+  if (append.entries.empty()) return;
+  follower.pending_pause = std::min(std::max(follower.pending_pause * 2, kSendEvery), kSendPauseMax);
+  work_.out.send(follower.node, append);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,191 @@
+#include "region/core/election/coordinators.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kMovesMax = 4;  // at once
+}  // namespace
+
+Coordinator* Coordinators::find(PartitionId id) {
+  const Partition* held = partitions_.peek(id);
+  if (held == nullptr || held->coordinator() == nullptr) return nullptr;
+  partitions_.find(id);
+  if (!held->coordinator()->deposed()) return held->coordinator();
+  depose(id);
+  return nullptr;
+}
+
+const Coordinator* Coordinators::peek(PartitionId id) const {
+  const Partition* held = partitions_.peek(id);
+  const bool any = held != nullptr && held->coordinator() != nullptr && !held->coordinator()->deposed();
+  return any ? held->coordinator() : nullptr;
+}
+
+// The node has to know whose votes count under the next epoch.
+bool Coordinators::may_coordinate(const Partition& partition, const Epoch& above) const {
+  const uint32_t stage = stage_of(std::max(partition.highest(), above));
+  return !node_.rings.is_unknown(stage) && node_.rings.members(partition.id, stage).has(node_.self);
+}
+
+void Coordinators::take_over(Partition& partition) {
+  if (may_coordinate(partition))
+    take_over(partition, node_.rings.stage_behind(partition.id, partition.highest()));
+}
+
+void Coordinators::take_over(Partition& partition, uint32_t stage) {
+  auto coordinator = std::make_shared<Coordinator>(node_, work_, partition, stage);
+  running_[partition.id] = coordinator;
+  partition.begin_coordination(*coordinator);
+  count_own_log(partition.id);
+}
+
+// Once it is synced, the log that holds all of a partition counts for its coordinator here.
+void Coordinators::count_own_log(PartitionId id) {
+  const auto at = running_.find(id);
+  if (at == running_.end()) return;
+  work_.out.run_when(node_.store.log_end(),
+                     [weak = std::weak_ptr(at->second), clock = partitions_.peek(id)->data().clock()] {
+                       if (auto alive = weak.lock()) alive->on_own_durable_all(clock);
+                     });
+}
+
+void Coordinators::depose(PartitionId id) {
+  const auto at = running_.find(id);
+  if (at == running_.end()) return;
+  const auto coordinator = std::move(at->second);
+  running_.erase(at);
+  partitions_.find(id)->end_coordination();
+  coordinator->resign("another node has taken over the key's partition");
+  on_returned_();
+  takeover_after_[id] =
+      node_.now.monotonic + Duration::millis(100 + static_cast<int64_t>(work_.prng.below(200)));
+}
+
+// True: again in the next tick.
+bool Coordinators::tick(Partition& partition) {
+  const auto at = running_.find(partition.id);
+  if (at != running_.end() && at->second->deposed())
+    depose(partition.id);
+  else if (at != running_.end()) {
+    Coordinator& coordinator = *at->second;
+    if (!coordinator.active() && !fitness_.may_take_over(partition.members())) {
+      depose(partition.id);  // it would fence others when it hears them again
+      return false;
+    }
+    const bool busy = coordinator.tick();
+    const auto to = heir(partition);
+    if (to && !coordinator.active() && (node_.full || coordinator.is_late()))
+      coordinator.give_up(*to);
+    else if (to && (coordinator.handing_over() || coordinator.nearly_has_all(*to)))
+      coordinator.hand_over(*to);
+    else if (move_on(partition, coordinator))
+      return true;
+    else
+      coordinator.keep();
+    return busy || coordinator.handing_over();
+  }
+  if (!partition.is_member() || !preferred(partition)) return false;
+  if (node_.now.monotonic >= takeover_after_[partition.id] && node_.store.has_reserve()) take_over(partition);
+  return true;
+}
+
+bool Coordinators::preferred(const Partition& partition) const {
+  const Epoch& epoch = partition.highest();
+  const Members& members = partition.members();
+  if (fitness_.first(members) != node_.self || !fitness_.may_take_over(members)) return false;
+  // A coordinator that serves is left to finish, and hands over itself.
+  return epoch.number == 0 || epoch.node == node_.self || !fitness_.holds(members, epoch);
+}
+
+// The first fit replica leaves a partition to the holder of the epoch that it has promised. Who has promised
+// a later one that nobody serves, or holds that epoch itself and serves no more, says so.
+void Coordinators::report_vacant(const Partition& partition) {
+  const Epoch& epoch = partition.highest();
+  const auto to = fitness_.first(partition.members());
+  if (epoch.number == 0 || !to || *to == node_.self) return;
+  if (!fitness_.holds(partition.members(), epoch)) work_.out.send(*to, Handover{partition.id, epoch});
+}
+
+// The node that should take the partition over from this one. Only a member of the new ring can end a change,
+// so a member that was silent of late takes it, too.
+std::optional<NodeNumber> Coordinators::heir(const Partition& partition) const {
+  const auto better = fitness_.better(partition.members());
+  const RingMembers& target = node_.rings.target(partition.id);
+  if (partition.members().rings().size() < 2) return better;
+  if (target.has(node_.self)) return better && target.has(*better) ? better : std::nullopt;
+  if (better && target.has(*better)) return better;
+  const auto is_able = [this](NodeNumber node) {
+    const Peer* peer = node_.peers.find(node);
+    return peer != nullptr && peer->up && peer->vote && !peer->leaving && !peer->full;
+  };
+  const auto able = std::ranges::find_if(target.nodes, is_able);
+  return able == target.nodes.end() ? better : std::optional(*able);
+}
+
+// Takes the next step of a partition's way to another ring. True: it is being taken.
+bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
+  const PartitionId id = partition.id;
+  if (!coordinator.active() || coordinator.has_arrived()) {
+    moving_.erase(id);
+    return false;
+  }
+  if (!moving_.contains(id) && moving_.size() >= kMovesMax) return false;
+  moving_.insert(id);
+  coordinator.teach();
+  const auto stage = coordinator.next_stage();
+  if (!stage) return false;
+  const bool rests = coordinator.has_come_to_rest();
+  if (!rests && (coordinator.handing_over() || !coordinator.is_superseded()))
+    return coordinator.handing_over();
+  if (!node_.store.has_reserve()) return coordinator.handing_over();
+  depose(id);
+  take_over(partition, *stage);
+  return true;
+}
+
+// A round of confirmations serves the reads that waited when it was sent; one message a peer for all
+// partitions.
+void Coordinators::ask_for_confirmations() {
+  if (!work_.effects.any_confirmations()) return;
+  ++round_;
+  std::map<NodeNumber, Confirm> asks;
+  for (const PartitionId id : work_.effects.take_confirmations()) {
+    Coordinator* coordinator = find(id);
+    if (coordinator == nullptr) continue;
+    const auto confirmers = coordinator->confirmers();
+    if (confirmers.empty()) {
+      work_.effects.want_confirmation(id);  // asked again when somebody is there
+      continue;
+    }
+    for (const NodeNumber node : confirmers) {
+      Confirm& ask = asks[node];
+      ask.round = round_;
+      ask.epochs.emplace_back(id, coordinator->epoch());
+    }
+    coordinator->assign_round(round_);
+  }
+  for (const auto& [node, ask] : asks) work_.out.send(node, ask);
+}
+
+// Rule 11. False: it cannot enter now.
+bool Coordinators::enter(PartitionId id, const Entry& entry) {
+  Coordinator* coordinator = find(id);
+  if (coordinator != nullptr && coordinator->active()) return coordinator->enter(entry);
+  Partition& partition = *partitions_.find(id);
+  auto delta = crdt::decode_update(entry.delta);
+  if (!delta) return true;  // broken for good
+  Entry in = entry;
+  if (in.stamp == crdt::Hlc{}) in.stamp = partition.stamp();
+  if (in.epoch.number > kEpochNumberMax) return true;
+  // Where it names no epoch, it may not say that anything has entered under the promised one: that may still
+  // be closed (rule 12).
+  const Merged merged = partition.merge(partition.entered_epoch(), in, *delta);
+  if (merged == Merged::merged && coordinator != nullptr && !in.pending())
+    work_.effects.logged(node_.store.log_end(), id, delta->dot());
+  return merged == Merged::merged || merged == Merged::known;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,84 @@
+#pragma once
+// The coordinators that run on this node: which partitions it takes over, gives back, and leads to another
+// ring (rules 3, 20 and 21 of docs/internals/replication.md).
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "region/core/coordinator/coordinator.h"
+#include "region/core/election/fitness.h"
+#include "region/core/replica/held_partitions.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+class Coordinators {
+ public:
+  // `on_returned`: a coordinator has given back requests that it had not begun.
+  Coordinators(const NodeState& node, Work& work, const Fitness& fitness, HeldPartitions& partitions,
+               std::function<void()> on_returned)
+      : node_(node),
+        work_(work),
+        fitness_(fitness),
+        partitions_(partitions),
+        on_returned_(std::move(on_returned)) {}
+
+  // Whoever handles something of a partition takes its coordinator from here, and thereby wakes it. nullptr:
+  // none runs here. One that is deposed is let go of.
+  Coordinator* find(PartitionId id);
+  const Coordinator* peek(PartitionId id) const;  // for those who only look
+  template <typename Visit>
+  void each(const Visit& visit) const {
+    for (const auto& [id, coordinator] : running_) visit(*coordinator);
+  }
+
+  // An update from elsewhere: by the coordinator, where one serves here. False: it cannot enter now.
+  bool enter(PartitionId id, const Entry& entry);
+  // Begins what this node has to do for the partition, or goes on with it. True: again in the next tick.
+  bool tick(Partition& partition);
+  // Whether this node would count under an epoch above this one.
+  bool may_coordinate(const Partition& partition, const Epoch& above = {}) const;
+  void take_over(Partition& partition);
+  void depose(PartitionId id);
+  void depose_all() {
+    while (!running_.empty()) depose(running_.begin()->first);
+  }
+  // Once it is synced, the log that holds all of a partition counts for its coordinator here.
+  void count_own_log(PartitionId id);
+  // One message a peer for all partitions whose reads wait.
+  void ask_for_confirmations();
+
+  // -- once a second
+  // Tells who should take the partition over that nobody serves it.
+  void report_vacant(const Partition& partition);
+  void forget_moves() {
+    std::erase_if(moving_, [this](PartitionId id) { return peek(id) == nullptr; });
+  }
+  void tell_if_unserved();
+
+  // The reason why a partition that is held here is not served, in words; empty: none is known here.
+  std::string waits_for(PartitionId id) const;
+
+ private:
+  void take_over(Partition& partition, uint32_t stage);
+  bool preferred(const Partition& partition) const;
+  std::optional<NodeNumber> heir(const Partition& partition) const;
+  bool move_on(Partition& partition, Coordinator& coordinator);
+
+  const NodeState& node_;
+  Work& work_;
+  const Fitness& fitness_;
+  HeldPartitions& partitions_;
+  const std::function<void()> on_returned_;
+  std::map<PartitionId, std::shared_ptr<Coordinator>> running_;
+  std::map<PartitionId, Instant> takeover_after_;
+  std::set<PartitionId> moving_;  // coordinated here, and on the way to another ring
+  uint64_t round_ = 0;            // of confirmations
+  uint32_t unserved_seconds_ = 0;
+};
+
+}  // namespace atolldb::region

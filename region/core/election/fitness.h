@@ -1,0 +1,78 @@
+#pragma once
+// Judges which replica of a partition is to coordinate it (rule 20 of docs/internals/replication.md). A node
+// that sends heartbeats may hear nobody, or be heard by some and not by others. So the nodes of a region tell
+// each other whom they cannot work with, and a partition belongs to the replica that most others can work
+// with; among equals, to the first of its preference list. A coordinator that enough others can work with is
+// left alone.
+//
+// Owned by Node. Nothing here bears on safety: a wrong judgement costs a takeover.
+
+#include <map>
+#include <optional>
+
+#include "region/core/cluster/members.h"
+#include "region/core/formats/message.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+class Fitness {
+ public:
+  // A node that comes back takes its partitions again once it has been there for so long.
+  static constexpr Duration kReturnAfter = Duration::seconds(3);
+  // One whose process ran on while it was silent may fall silent again. For so long it is preferred to
+  // nobody; where it does so soon after that, for twice as long.
+  static constexpr Duration kShaky = Duration::seconds(30), kShakyMax = Duration::seconds(1920);
+
+  Fitness(const NodeState& node, Peers& peers) : node_(node), peers_(peers) {}
+
+  // -- what is known of the region's nodes
+  // True: it says something new.
+  bool note_report(NodeNumber from, const Hearing& report);
+  // It is up again. `same`: the process that had been down.
+  void note_return(NodeNumber peer, bool same);
+  // The report for the other nodes, and its form for one of them: padded if that node has been silent of
+  // late, or if another one does not work well with one of the two. Heartbeats would pass where values do
+  // not, and nothing else might be sent there until somebody coordinates.
+  Hearing report() const;
+  Hearing padded(NodeNumber to, const Hearing& report) const;
+  // Called in every tick, before anybody is judged.
+  void refresh();
+
+  // -- who is to coordinate
+  // The replica that should take the partition over; none if no replica that is up has a vote.
+  std::optional<NodeNumber> first(const Members& members) const;
+  // Whether the holder of an epoch may still serve under it.
+  bool holds(const Members& members, const Epoch& epoch) const;
+  // Whether this node hears enough replicas to become a coordinator: its epoch would only depose others.
+  bool may_take_over(const Members& members) const;
+  // To whom this node, which coordinates the partition, is to hand it over.
+  std::optional<NodeNumber> better(const Members& members) const;
+
+ private:
+  bool is_settled() const;
+  bool fit(NodeNumber node) const;
+  bool has_room(NodeNumber node) const;
+  bool is_shaky(NodeNumber peer) const;
+  bool is_well() const;
+  bool is_doubted(NodeNumber node) const;
+  std::optional<Trouble> trouble(const Peer& peer) const;
+  bool misses(NodeNumber node, NodeNumber other, Trouble least) const;
+  bool linked(NodeNumber a, NodeNumber b, Trouble least = Trouble::apart) const;
+  uint32_t links(NodeNumber node, const std::vector<NodeNumber>& replicas,
+                 Trouble least = Trouble::apart) const;
+  uint32_t links_of_late(const std::vector<NodeNumber>& replicas) const;
+
+  const NodeState& node_;
+  Peers& peers_;
+  std::map<NodeNumber, Hearing> reports_;  // of nodes that make them: earlier versions do not
+  struct Record {
+    Duration shaky_for;
+    Instant shaky_until{INT64_MIN / 2};
+  };
+  std::map<NodeNumber, Record> records_;
+  std::optional<Instant> began_;
+  bool all_well_ = false;  // nobody has any trouble: the preference list decides
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,364 @@
+#pragma once
+// What the nodes of a cluster say to each other. A frame is a header and any number of messages; the header
+// speaks for all of them: whose process this is, how far its log is synced, whether it has a vote. Votes are
+// Promise, Ack, Stands and Raised: a frame holds them only once what they say is synced. Rules are numbered
+// as in docs/internals/replication.md; bytes in docs/internals/formats/peer.md.
+//
+// Views inside a decoded message borrow from the frame.
+
+#include <cstdint>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/ids.h"
+#include "crdt/base/result.h"
+#include "crdt/causality/dot_set.h"
+#include "crdt/causality/hlc.h"
+#include "crdt/encoding/digest.h"
+#include "crdt/encoding/wire.h"
+#include "region/core/formats/entry.h"
+#include "storage/interface/store.h"
+#include "topology/region_placement.h"
+#include "topology/revision.h"
+
+namespace atolldb::region {
+
+inline constexpr uint8_t kPeerProtocolVersion = 1;
+inline constexpr size_t kPeerFrameTargetBytes =
+    1u << 20;  // a full frame goes out; the next message starts a new one
+
+// All messages with their types. Persistent on the wire: numbers are never reused, and those from 32 to 127
+// belong to wan/core.
+#define ATOLL_PEER_MESSAGES(X)        \
+  X(1, append, Append)                \
+  X(2, ack, Ack)                      \
+  X(3, fenced, Fenced)                \
+  X(4, prepare, Prepare)              \
+  X(5, promise, Promise)              \
+  X(6, late, Late)                    \
+  X(7, confirm, Confirm)              \
+  X(8, stands, Stands)                \
+  X(9, progress, Progress)            \
+  X(10, hello, Hello)                 \
+  X(11, position, Position)           \
+  X(12, need_exchange, NeedExchange)  \
+  X(13, pull, Pull)                   \
+  X(14, chunk, Chunk)                 \
+  X(15, forward, Forward)             \
+  X(16, forward_reply, ForwardReply)  \
+  X(17, refuse, Refuse)               \
+  X(18, pull_gone, PullGone)          \
+  X(19, relay, Relay)                 \
+  X(20, handover, Handover)           \
+  X(21, send_again, SendAgain)        \
+  X(22, progress_lost, ProgressLost)  \
+  X(23, raise, Raise)                 \
+  X(24, raised, Raised)               \
+  X(25, offer, Offer)                 \
+  X(26, ask_leaf, AskLeaf)            \
+  X(27, leaf, Leaf)                   \
+  X(28, configuration, Configuration) \
+  X(29, hearing, Hearing)             \
+  X(30, ask_horizon, AskHorizon)      \
+  X(31, horizon, Horizon)             \
+  X(128, revised, Revised)            \
+  X(129, compare, Compare)            \
+  X(130, ask_scripts, AskScripts)     \
+  X(131, scripts, Scripts)            \
+  X(140, delivered, Delivered)        \
+  X(141, ask_leaf_vote, AskLeafVote)  \
+  X(142, leaf_vote, LeafVote)
+
+enum class MessageType : uint8_t {
+#define X(number, name, Message) name = number,
+  ATOLL_PEER_MESSAGES(X)
+#undef X
+};
+
+struct FrameHeader {
+  uint32_t start = 0;
+  uint32_t random = 0;
+  bool vote = false;     // counts in R, W and epochs
+  bool joining = false;  // has not settled on its start yet (rule 15)
+  bool leaving = false;  // is draining: others take over
+  bool full = false;     // has had no room for writes for a while: others take over
+  uint64_t wall_ms = 0;
+  uint64_t cluster = 0;  // hash of what must be equal on all nodes
+  storage::LogPosition synced;
+  std::vector<std::pair<NodeNumber, uint32_t>>
+      forgot;  // starts known to have lost what came before them (rule 16)
+  // The highest stamp that the sender has answered a session at within the last second; none: it has not
+  // answered any. While somebody has, all partitions of the region are marked (rule 18).
+  crdt::Hlc sessions;
+  uint64_t revision = 0;      // the number of the file that the sender goes by (rule 21)
+  uint32_t forms = 0;         // of stored data, that it reads: see kForms
+  bool gives_notice = false;  // it was removed, and serves its clients until its notice period ends
+};
+
+struct Append {  // rule 6
+  PartitionId partition{};
+  Epoch epoch;
+  std::vector<Entry> entries;
+  // Where its one entry is a SET of a key that was one plain string, or nothing, at its coordinator: which of
+  // both, and the digest of the row that was there.
+  enum class Over : uint8_t { unsaid = 0, nothing = 1, string = 2 };
+  Over over = Over::unsaid;
+  crdt::Digest replaced = {};
+};
+struct Ack {  // the clock's entries of the actors that an append touched; cumulative
+  PartitionId partition{};
+  Epoch epoch;
+  crdt::DotSet dots;
+  crdt::DotSet judged;  // conditional writes of the append that wait, with a verdict of this epoch (rule 12)
+};
+struct Fenced {  // a hint to one who works under an epoch that has passed; proves nothing
+  PartitionId partition{};
+  Epoch promised;
+};
+struct Prepare {  // rule 3
+  PartitionId partition{};
+  Epoch epoch;
+  crdt::DotSet clock;  // of the candidate: what it lacks is sent along
+};
+struct Promise {  // rule 4
+  PartitionId partition{};
+  Epoch epoch;
+  crdt::DotSet clock, settled;
+  crdt::Hlc stamp;  // the highest with which anything entered the partition
+  uint64_t lost_epoch =
+      0;  // number of the epoch under which this replica last regained its memory; 0: never lost it
+  bool needs_exchange = false;  // the clock holds what the outbox no longer has
+  Epoch entered = {};           // the highest under which anything entered the partition
+  std::vector<std::pair<Dot, Epoch>>
+      pending;  // conditional writes that wait, and are not in the clock: who gave their verdicts
+  uint64_t ids_forgotten_ms = 0;  // request ids made up to here may be missing at this replica
+};
+struct Late {  // rule 11: what a promise brings, and repairs
+  PartitionId partition{};
+  std::vector<Entry> entries;
+};
+struct Confirm {  // rule 9
+  uint64_t round = 0;
+  std::vector<std::pair<PartitionId, Epoch>> epochs;
+};
+struct Stands {
+  uint64_t round = 0;
+  std::vector<std::pair<PartitionId, Epoch>> epochs;
+};
+struct Progress {  // the coordinator tells replicas what is settled, and what nobody needs any more
+  PartitionId partition{};
+  Epoch epoch;
+  crdt::DotSet settled, confirmed;
+  bool whole = true;    // false: only actors of which something changed since the last one
+  uint64_t number = 0;  // of this coordinator to this replica: one that is missing is noticed
+  // What is settled here of other regions' (rule 18), where that has changed: a next coordinator knows it.
+  std::vector<std::pair<RegionId, crdt::Hlc>> covered;
+  crdt::DotSet applied = {};  // Partition::applied_by_quorum()
+};
+struct ProgressLost {  // a Progress under this epoch is missing here: say everything
+  PartitionId partition{};
+  Epoch epoch;
+};
+struct Hello {  // rule 15: is this disk my latest?
+  uint32_t start = 0, random = 0;
+  uint32_t disk_start = 0;             // the last start that the disk knows
+  storage::LogPosition disk_position;  // and how far its log went
+};
+struct Position {
+  uint32_t start = 0, random = 0;  // of the hello that is answered
+  uint32_t known_start = 0;
+  storage::LogPosition known_position;
+  uint32_t highest_start = 0;
+  bool running = false;  // another process of this node was heard of just now
+  crdt::Hlc marked;      // the highest marker of its region that was heard: it issues stamps above that
+};
+struct NeedExchange {
+  PartitionId partition{};
+  Epoch epoch;
+};
+struct Offer {  // from a replica, where these have long been unsettled: unless its coordinator has them all,
+                // it is to pull the partition from there
+  PartitionId partition{};
+  Epoch epoch;
+  crdt::DotSet dots;
+};
+struct SendAgain {  // some of what was sent under this epoch was dropped, and would be taken now
+  PartitionId partition{};
+  Epoch epoch;
+};
+struct Pull {
+  PartitionId partition{};
+  uint64_t id = 0;          // chosen by the receiver
+  uint64_t scan = 0;        // 0: begin one
+  uint32_t lost_start = 0;  // not 0: the puller's start, which has lost its memory (rule 16)
+  BytesView cursor;
+  // With scan 0, to exchange by difference: sums over what the puller has in its leaves, and its clock.
+  BytesView sums = {};
+  crdt::DotSet had = {};
+};
+struct Chunk {
+  PartitionId partition{};
+  uint64_t id = 0, scan = 0;
+  crdt::DotSet clock;  // of the sender, before the scan
+  BytesView cursor, units, next;
+  bool last = false;
+  bool vote = false;  // the sender had one when the scan began
+  Epoch promised;     // on the last chunk
+  crdt::DotSet settled;
+  uint64_t lost_epoch = 0;
+  uint64_t ids_forgotten_ms = 0;  // ids made up to here may be missing in the list
+  std::vector<std::pair<BytesView, BytesView>> request_ids;
+  std::vector<Entry> entries;  // deltas that entered at the sender while it scanned
+  Epoch entered = {};          // as in Promise; on the last chunk
+  crdt::Hlc stamp;  // on the last chunk, inside a region: the highest with which anything had entered
+  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};  // the same: by key, see journalled.h
+  // By difference: leaves that are as the puller has them. The exchange does not speak of them.
+  BytesView equal = {};
+};
+struct PullGone {  // the scan is not known (any more): begin again
+  PartitionId partition{};
+  uint64_t id = 0;
+};
+struct AskLeaf {  // rows are missing in this leaf of my hash tree: which do you have?
+  PartitionId partition{};
+  uint32_t leaf = 0;
+};
+struct Leaf {
+  PartitionId partition{};
+  uint32_t leaf = 0;
+  crdt::DotSet clock;
+  bool whole = false;  // the rows are all that this clock speaks of there
+  std::vector<std::pair<BytesView, BytesView>> rows;
+};
+// The trouble that a node has with another one of its region, mildest first.
+enum class Trouble : uint8_t {
+  shaky = 0,   // it had fallen silent, not long ago
+  apart = 1,   // it says that it does not hear the sender
+  silent = 2,  // nothing comes from it
+};
+struct Hearing {  // rule 20; whom this does not name the sender works with
+  std::vector<std::pair<NodeNumber, Trouble>> troubles;
+  BytesView padding = {};  // to a shaky node: whether large frames get through, too
+  friend bool operator==(const Hearing&, const Hearing&) = default;
+};
+struct Forward {
+  uint64_t token = 0;
+  BytesView request;         // one frame of request_codec.h with one request
+  uint64_t refused = 0;      // the highest token of which the sender has heard that it was sent back
+  bool nobody_else = false;  // the sender hears of no other replica of the partition
+};
+struct ForwardReply {
+  uint64_t token = 0;
+  BytesView response;
+};
+struct Raise {  // what enters this partition from now on has a stamp above this one (rule 18)
+  PartitionId partition{};
+  Epoch epoch;
+  crdt::Hlc stamp;
+};
+struct Raised {  // that is in this replica's log
+  PartitionId partition{};
+  Epoch epoch;
+  crdt::Hlc stamp;
+};
+// Baselines of deleted totals wait for a horizon (horizons.h). From another region's coordinator: what have
+// your actors issued without having seen this?
+struct AskHorizon {
+  PartitionId partition{};
+  crdt::DotSet seen;
+};
+struct Horizon {  // of what is issued from now on, all that `issued` lacks has seen all of `seen`
+  PartitionId partition{};
+  crdt::DotSet seen, issued;
+};
+struct Handover {  // nobody serves under this epoch or has anything in work: take the partition over
+  PartitionId partition{};
+  Epoch epoch;
+};
+// The topology file that the sender goes by, for who goes by an earlier one (rule 21).
+struct Revised {
+  topology::Revision revision;
+};
+// Of replicas with the same clock (comparisons.h).
+struct PartitionSum {
+  PartitionId partition{};
+  uint64_t clock = 0, digest = 0;  // hash of the clock; the lower half of the digest
+  bool leads = false;              // the sender is the partition's coordinator in its region
+};
+struct Compare {
+  std::vector<PartitionSum> sums;
+};
+// Answers a sum with another clock: nobody is going to send these updates to the receiver (clock_gaps.h).
+struct Delivered {
+  PartitionId partition{};
+  crdt::DotSet dots;
+};
+// Asks for the digests of all leaves. Only a replica whose clock has this hash answers (leaf_votes.h).
+struct AskLeafVote {
+  PartitionId partition{};
+  uint64_t clock = 0;
+};
+struct LeafVote {
+  PartitionId partition{};
+  uint64_t clock = 0;
+  BytesView digests;  // crdt::LeafSums
+};
+// To the other nodes of the region (script_lookups.h).
+struct AskScripts {
+  uint64_t token = 0;
+  std::vector<Bytes> digests;  // whose texts are wanted; none: forget all texts
+};
+struct Scripts {
+  uint64_t token = 0;
+  std::vector<std::pair<BytesView, BytesView>> texts;  // by digest
+};
+struct Refuse {  // this node number belongs to the process with this start and this random part now
+  uint32_t start = 0;
+  uint32_t random = 0;  // 0: not said
+};
+
+// With what the sender's process runs: to who joins, and now and then to all.
+struct Configuration {
+  uint64_t file = 0;  // Topology::file_hash()
+  Bytes version;      // of the program
+  topology::RegionPlacements placement;
+  uint32_t forms = 0;   // of stored data, that it reads: see kForms
+  uint32_t common = 0;  // that all nodes read, as far as it knows
+};
+
+// Messages of these types belong to wan/core; region/core hands them over unread.
+inline constexpr uint8_t kWanTypesFrom = 32, kWanTypesEnd = 128;
+
+// A message for the partition's coordinator that another region's node sent to the wrong node of this region.
+struct Relay {
+  PartitionId partition{};
+  NodeNumber origin{};
+  BytesView message;
+};
+
+class MessageHandler {
+ public:
+  virtual ~MessageHandler() = default;
+#define X(number, name, Message) \
+  virtual void on(const Message&) {}
+  ATOLL_PEER_MESSAGES(X)
+#undef X
+  virtual void on_wan(BytesView /*encoded message*/) {}
+};
+
+// One message as bytes, appended to `out`.
+#define X(number, name, Message) void encode(const Message& message, Bytes& out);
+ATOLL_PEER_MESSAGES(X)
+#undef X
+
+// The beginning of a frame. Its messages follow.
+Bytes encode_header(const FrameHeader& header);
+// Errc::version: spoken by another version (the message names both). Errc::corrupt: not a frame.
+Result<FrameHeader> decode_header(BytesView& frame);
+// Hands over every message of what is left of a frame, in order; those before a broken one have been handled
+// when Errc::corrupt comes back. Types that this version does not know are skipped.
+Status dispatch(BytesView messages, MessageHandler& handler);
+
+}  // namespace atolldb::region

@@ -1,0 +1,266 @@
+#include "crdt/encoding/fields.h"
+#include "region/core/formats/message.h"
+
+namespace atolldb::region {
+
+using crdt::decode_typed;
+using crdt::encode_typed;
+
+template <typename Io>
+void fields(Io& io, FrameHeader& h) {
+  io(h.start, h.random, h.vote, h.joining, h.leaving, h.full, h.wall_ms, h.cluster, h.synced.value, h.forgot);
+  io.behind(h.sessions != crdt::Hlc{} || h.revision > 0 || h.forms > 0, h.sessions);
+  io.behind(h.revision > 0 || h.forms > 0, h.revision);
+  io.behind(h.forms > 0, h.forms);
+  io.behind(h.forms > 0 && h.gives_notice, h.gives_notice);
+}
+template <typename Io>
+void fields(Io& io, Append& m) {
+  io(m.partition, m.epoch, m.entries);
+  io.behind(m.over != Append::Over::unsaid, m.over, m.replaced.high, m.replaced.low);
+}
+template <typename Io>
+void fields(Io& io, Ack& m) {
+  io(m.partition, m.epoch, m.dots);
+  io.behind(!m.judged.empty(), m.judged);
+}
+template <typename Io>
+void fields(Io& io, Fenced& m) {
+  io(m.partition, m.promised);
+}
+template <typename Io>
+void fields(Io& io, Prepare& m) {
+  io(m.partition, m.epoch, m.clock);
+}
+template <typename Io>
+void fields(Io& io, Promise& m) {
+  io(m.partition, m.epoch, m.clock, m.settled, m.stamp, m.lost_epoch, m.needs_exchange);
+  io.behind(m.entered.number != 0 || !m.pending.empty() || m.ids_forgotten_ms != 0, m.entered);
+  io.behind(!m.pending.empty() || m.ids_forgotten_ms != 0, m.pending);
+  io.behind(m.ids_forgotten_ms != 0, m.ids_forgotten_ms);
+}
+template <typename Io>
+void fields(Io& io, Late& m) {
+  io(m.partition, m.entries);
+}
+template <typename Io>
+void fields(Io& io, Confirm& m) {
+  io(m.round, m.epochs);
+}
+template <typename Io>
+void fields(Io& io, Stands& m) {
+  io(m.round, m.epochs);
+}
+template <typename Io>
+void fields(Io& io, Progress& m) {
+  io(m.partition, m.epoch, m.settled, m.confirmed, m.whole, m.number);
+  io.behind(!m.covered.empty() || !m.applied.empty(), m.covered);
+  io.behind(!m.applied.empty(), m.applied);
+}
+template <typename Io>
+void fields(Io& io, Hello& m) {
+  io(m.start, m.random, m.disk_start, m.disk_position.value);
+}
+template <typename Io>
+void fields(Io& io, Position& m) {
+  io(m.start, m.random, m.known_start, m.known_position.value, m.highest_start, m.running);
+  io.behind(m.marked != crdt::Hlc{}, m.marked);
+}
+template <typename Io>
+void fields(Io& io, NeedExchange& m) {
+  io(m.partition, m.epoch);
+}
+template <typename Io>
+void fields(Io& io, Offer& m) {
+  io(m.partition, m.epoch, m.dots);
+}
+template <typename Io>
+void fields(Io& io, SendAgain& m) {
+  io(m.partition, m.epoch);
+}
+template <typename Io>
+void fields(Io& io, ProgressLost& m) {
+  io(m.partition, m.epoch);
+}
+template <typename Io>
+void fields(Io& io, Pull& m) {
+  io(m.partition, m.id, m.scan, m.lost_start, m.cursor);
+  io.behind(!m.sums.empty(), m.sums, m.had);
+}
+template <typename Io>
+void fields(Io& io, Chunk& m) {
+  io(m.partition, m.id, m.scan, m.clock, m.cursor, m.units, m.next, m.last, m.vote, m.promised, m.settled,
+     m.lost_epoch, m.ids_forgotten_ms, m.request_ids, m.entries);
+  const bool equal = !m.equal.empty(), journalled = equal || !m.journalled.empty(),
+             stamp = journalled || m.stamp != crdt::Hlc{};
+  io.behind(stamp || m.entered.number != 0, m.entered);
+  io.behind(stamp, m.stamp);
+  io.behind(journalled, m.journalled);
+  io.behind(equal, m.equal);
+}
+template <typename Io>
+void fields(Io& io, PullGone& m) {
+  io(m.partition, m.id);
+}
+template <typename Io>
+void fields(Io& io, Forward& m) {
+  io(m.token, m.request);
+  io.behind(m.refused != 0 || m.nobody_else, m.refused);
+  io.behind(m.nobody_else, m.nobody_else);
+}
+template <typename Io>
+void fields(Io& io, ForwardReply& m) {
+  io(m.token, m.response);
+}
+template <typename Io>
+void fields(Io& io, Refuse& m) {
+  io(m.start);
+  io.behind(m.random != 0, m.random);
+}
+template <typename Io>
+void fields(Io& io, Relay& m) {
+  io(m.partition, m.origin, m.message);
+}
+
+template <typename Io>
+void fields(Io& io, Handover& m) {
+  io(m.partition, m.epoch);
+}
+template <typename Io>
+void fields(Io& io, Raise& m) {
+  io(m.partition, m.epoch, m.stamp);
+}
+template <typename Io>
+void fields(Io& io, Raised& m) {
+  io(m.partition, m.epoch, m.stamp);
+}
+template <typename Io>
+void fields(Io& io, Hearing& m) {
+  io(m.troubles);
+  io.behind(!m.padding.empty(), m.padding);
+}
+template <typename Io>
+void fields(Io& io, AskHorizon& m) {
+  io(m.partition, m.seen);
+}
+template <typename Io>
+void fields(Io& io, Horizon& m) {
+  io(m.partition, m.seen, m.issued);
+}
+template <typename Io>
+void fields(Io& io, AskLeaf& m) {
+  io(m.partition, m.leaf);
+}
+template <typename Io>
+void fields(Io& io, Leaf& m) {
+  io(m.partition, m.leaf, m.clock, m.whole, m.rows);
+}
+template <typename Io>
+void fields(Io& io, Configuration& m) {
+  io(m.file, m.version, m.placement);
+  io.behind(m.forms > 0, m.forms, m.common);
+}
+
+template <typename Io>
+void fields(Io& io, Revised& m) {
+  io(m.revision);
+}
+template <typename Io>
+void fields(Io& io, PartitionSum& s) {
+  io(s.partition, s.clock, s.digest);
+  io.behind(s.leads, s.leads);
+}
+template <typename Io>
+void fields(Io& io, Delivered& m) {
+  io(m.partition, m.dots);
+}
+template <typename Io>
+void fields(Io& io, AskLeafVote& m) {
+  io(m.partition, m.clock);
+}
+template <typename Io>
+void fields(Io& io, LeafVote& m) {
+  io(m.partition, m.clock, m.digests);
+}
+template <typename Io>
+void fields(Io& io, Compare& m) {
+  io(m.sums);
+}
+template <typename Io>
+void fields(Io& io, AskScripts& m) {
+  io(m.token, m.digests);
+}
+template <typename Io>
+void fields(Io& io, Scripts& m) {
+  io(m.token, m.texts);
+}
+
+namespace {
+template <typename Message>
+bool deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
+  Message message;
+  if (!decode_typed(reader, elements, message)) return false;
+  handler.on(message);
+  return true;
+}
+
+// False: broken.
+bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler) {
+  const size_t elements = reader.array();
+  const uint64_t number = reader.uint(255);
+  if (!reader.ok() || elements == 0) return false;
+  if (number >= kWanTypesFrom && number < kWanTypesEnd) {
+    const char* begin = whole.data();
+    for (size_t i = 1; i < elements && reader.ok(); ++i) reader.skip();
+    if (!reader.ok()) return false;
+    handler.on_wan(BytesView(begin, whole.size() - reader.rest().size()));
+    return true;
+  }
+  switch (static_cast<MessageType>(number)) {
+#define X(number, name, Message) \
+  case MessageType::name:        \
+    return deliver<Message>(reader, elements, handler);
+    ATOLL_PEER_MESSAGES(X)
+#undef X
+  }
+  for (size_t i = 1; i < elements && reader.ok(); ++i) reader.skip();  // a newer version's
+  return reader.ok();
+}
+}  // namespace
+
+#define X(number, name, Message) \
+  void encode(const Message& message, Bytes& out) { encode_typed(number, message, out); }
+ATOLL_PEER_MESSAGES(X)
+#undef X
+
+Bytes encode_header(const FrameHeader& header) {
+  Bytes out;
+  out.reserve(64);
+  crdt::Writer(out).uint(kPeerProtocolVersion);
+  encode_typed(0, header, out);
+  return out;
+}
+
+Result<FrameHeader> decode_header(BytesView& frame) {
+  crdt::Reader reader(frame);
+  const uint64_t version = reader.uint();
+  if (!reader.ok()) return {Errc::corrupt, "a peer's frame does not begin with a protocol version"};
+  if (version != kPeerProtocolVersion)
+    return {Errc::version, "a peer speaks protocol version " + std::to_string(version) +
+                               ", this node speaks " + std::to_string(kPeerProtocolVersion)};
+  FrameHeader header;
+  const size_t elements = reader.array();
+  if (reader.uint(0) != 0 || !reader.ok() || !decode_typed(reader, elements, header))
+    return reader.error("frame header");
+  frame = reader.rest();
+  return header;
+}
+
+Status dispatch(BytesView messages, MessageHandler& handler) {
+  crdt::Reader reader(messages);
+  while (reader.ok() && !reader.at_end())
+    if (!dispatch_one(reader, reader.rest(), handler)) return reader.error("message of a peer");
+  return ok();
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,64 @@
+#include "region/core/operations/mutate_expiry.h"
+
+#include <algorithm>
+
+#include "region/core/operations/reads.h"
+
+namespace atolldb::region {
+
+namespace {
+
+uint64_t deadline_of(const Expiry& expiry, crdt::Hlc stamp) {
+  const uint64_t until_ms = expiry.kind == Expiry::Kind::in ? stamp.wall_ms() + expiry.ms : expiry.ms;
+  return std::min(until_ms, crdt::kDeadlineMax);
+}
+
+// A key without a deadline counts as one that lives for ever.
+bool holds(int64_t conditions, uint64_t before, uint64_t after) {
+  if ((conditions & kIfNone) != 0 && before != crdt::kNever) return false;
+  if ((conditions & kIfAny) != 0 && before == crdt::kNever) return false;
+  if ((conditions & kIfLater) != 0 && (before == crdt::kNever || after <= before)) return false;
+  return (conditions & kIfEarlier) == 0 || after < before;
+}
+
+bool replaces_all(const Request& request) {
+  return request.op == Op::set || request.op == Op::sreplace ||
+         (request.op == Op::set_context && request.args.size() == 1);
+}
+
+}  // namespace
+
+Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request, const Dot& dot,
+                                     crdt::Hlc stamp) {
+  std::optional<Bytes> value;
+  if (request.op == Op::getex) {
+    auto shown = data.read(request.key);
+    if (!shown) return shown.error();
+    if (shown->type == crdt::Type::none) return crdt::Mutation{};
+    if (shown->type != crdt::Type::string) return {Errc::wrong_type, kWrongType};
+    value = std::move(shown->value);
+  }
+  const crdt::Replica::Life life = data.life(request.key);
+  const bool persists = !request.expiry.gives_deadline();
+  const uint64_t until_ms = persists ? crdt::kNever : deadline_of(request.expiry, stamp);
+  Result<crdt::Mutation> out = crdt::Mutation{};
+  if (life.present && holds(request.amount, life.until_ms, until_ms))
+    out = until_ms > stamp.wall_ms() ? data.set_deadline(request.key, until_ms, dot, stamp)
+                                     : data.del(request.key, dot, stamp);
+  if (!out || !value) return out;
+  out->found = true;
+  out->value = std::move(*value);
+  return out;
+}
+
+void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation) {
+  if (request.op == Op::expire || request.op == Op::getex) return;
+  std::optional<uint64_t> until_ms = mutation.until_ms;
+  if (request.expiry.gives_deadline())
+    until_ms = deadline_of(request.expiry, stamp);
+  else if (replaces_all(request) && request.expiry.kind == Expiry::Kind::none)
+    until_ms = crdt::kNever;
+  data.date(*mutation.delta, until_ms, request.op == Op::set_context && request.args.size() == 1);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,15 @@
+#pragma once
+// Turns a write of one key's value into the update that it is, and that into its answer.
+
+#include "crdt/replica/replica.h"
+#include "region/request/request.h"
+
+namespace atolldb::region {
+
+// Changes nothing: the caller gives the update its deadline (mutate_expiry.h), and merges it.
+Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
+                                    crdt::Hlc stamp);
+// Takes the values out of `mutation`.
+Response response_of(const Request& request, crdt::Mutation& mutation);
+
+}  // namespace atolldb::region

@@ -1,0 +1,165 @@
+// `conflicts`: a page of the conflicts of a partition, from its index.
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/utf8.h"
+#include "crdt/deltas/context_codec.h"
+#include "region/core/operations/reads.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
+#include "region/request/request_conflict.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kPagePlaces = 256;
+constexpr size_t kPlacesLookedAt = 1024;  // where most conflicts have expired, a page shows few or none
+constexpr size_t kKeyBytes = 32u << 20;
+constexpr size_t kPageEntryBytes = 4u << 20;  // a key's journal, which comes whole, may be on top
+
+Bytes shortened(Bytes&& value, size_t bytes_max) {
+  value.resize(utf8_beginning(value, bytes_max).size());
+  return std::move(value);
+}
+
+// The conflicts at one place of a key, and the context of all values there if they are open.
+struct AtPlace {
+  std::vector<crdt::Conflict> conflicts;
+  Bytes context;
+};
+
+AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& place) {
+  AtPlace out{data.conflicts(key, place), {}};
+  if (out.conflicts.empty() || out.conflicts.front().lost) return out;
+  const std::optional<Bytes>& field = out.conflicts.front().field;
+  if (const auto all = field ? data.siblings_of_field(key, *field) : data.siblings(key))
+    out.context = crdt::encode_context(all->context, key);
+  if (out.context.size() > ConflictEntry::kContextBytesMax) out.context.clear();
+  return out;
+}
+
+ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict, const Bytes& context,
+                       size_t bytes_max = ConflictEntry::kValueBytesMax) {
+  ConflictEntry out;
+  out.id = conflict_id(hash, key, conflict);
+  out.key = key;
+  out.lost = conflict.lost;
+  out.what = conflict.what;
+  out.in_field = conflict.field.has_value();
+  if (conflict.field) out.field = std::move(*conflict.field);
+  out.value_bytes = conflict.value.size();
+  out.value = shortened(std::move(conflict.value), bytes_max);
+  out.dot = conflict.dot;
+  out.wall_ms = conflict.hlc.wall_ms();
+  out.by = std::move(conflict.by);
+  out.shown_bytes = conflict.shown.size();
+  out.shown = shortened(std::move(conflict.shown), ConflictEntry::kValueBytesMax);
+  out.shown_dot = conflict.shown_dot;
+  out.shown_ms = conflict.shown_hlc.wall_ms();
+  out.until_ms = conflict.until_ms == crdt::kNever ? 0 : conflict.until_ms;
+  out.context = context;
+  return out;
+}
+
+// The place where the next partition begins; empty behind the last one.
+Bytes next_partition(const Placement& placement, PartitionId partition) {
+  const uint64_t next = raw(partition) + uint64_t{1};
+  Bytes out;
+  if (next < placement.partitions) append_big_endian(out, placement.first_hash(static_cast<uint32_t>(next)));
+  return out;
+}
+
+// Whole values, as many as a frame holds; the rest is shortened.
+class WholeValues {
+ public:
+  explicit WholeValues(Response& response) : response_(response) {}
+  void add(uint64_t hash, const Key& key, crdt::Conflict&& conflict, const Bytes& context) {
+    const size_t bytes_max = conflict.value.size() <= left_ ? left_ : ConflictEntry::kValueBytesMax;
+    response_.values.push_back(encode(entry_of(hash, key, std::move(conflict), context, bytes_max)));
+    left_ -= std::min(left_, response_.values.back().size());
+  }
+
+ private:
+  Response& response_;
+  size_t left_ = kKeyBytes;
+};
+
+Response conflicts_of_key(const Placement& placement, Partition& partition, const Key& key) {
+  Response response;
+  response.found = partition.conflicts().whole();
+  WholeValues values(response);
+  const uint64_t hash = placement.place(key).hash;
+  for (const crdt::RowName& place : partition.conflicts().places_of(key)) {
+    AtPlace found = conflicts_at(partition.data(), key, place);
+    for (crdt::Conflict& conflict : found.conflicts)
+      values.add(hash, key, std::move(conflict), found.context);
+  }
+  return response;
+}
+
+// Conflicts whose ids begin so. Their keys lie together, at the end of one partition and the beginning of
+// another at most.
+Response conflicts_of_id(const Placement& placement, Partition& partition, Bytes&& from, BytesView id) {
+  Response response;
+  response.found = partition.conflicts().whole();
+  WholeValues values(response);
+  const auto is_in_reach = [&](uint64_t hash) {
+    return hash >> (64 - kIdHashBits) == *first_hash_of(id) >> (64 - kIdHashBits);
+  };
+  while (!from.empty()) {
+    ConflictIndex::Page page = partition.conflicts().page(from, 1);
+    for (const ConflictIndex::Entry& entry : page.entries) {
+      const uint64_t hash = placement.place(entry.key).hash;
+      if (!is_in_reach(hash)) return response;
+      AtPlace found = conflicts_at(partition.data(), entry.key, entry.place);
+      for (crdt::Conflict& conflict : found.conflicts)
+        if (conflict_id(hash, entry.key, conflict).starts_with(id))
+          values.add(hash, entry.key, std::move(conflict), found.context);
+    }
+    from = std::move(page.next);
+  }
+  Bytes next = next_partition(placement, partition.id);
+  if (!next.empty() && is_in_reach(read_big_endian(next))) response.value = std::move(next);
+  return response;
+}
+}  // namespace
+
+Result<Response> read_conflicts(const NodeState& node, Partition& partition, const Request& request) {
+  const Placement& placement = node.topology.placement;
+  if (!request.key.empty()) return conflicts_of_key(placement, partition, request.key);
+  if (const auto place = place_of(request); !place) return place.error();
+  if (request.args.size() == 2) {
+    if (!first_hash_of(request.args[1])) return {Errc::invalid, "no conflict id has this prefix"};
+    return conflicts_of_id(placement, partition, Bytes(request.args[0]), request.args[1]);
+  }
+  // A hash alone is where a partition begins.
+  const bool first = request.args.empty() || request.args[0].size() == sizeof(uint64_t);
+  Response response;
+  const ConflictIndex& index = partition.conflicts();
+  response.found = index.whole();
+  size_t bytes = 0;
+  Bytes from = first ? Bytes() : request.args[0];
+  for (size_t looked_at = 0; bytes < kPageEntryBytes && looked_at < kPlacesLookedAt; ++looked_at) {
+    ConflictIndex::Page page = index.page(from, 1);
+    for (const ConflictIndex::Entry& entry : page.entries) {
+      const uint64_t hash = placement.place(entry.key).hash;
+      AtPlace found = conflicts_at(partition.data(), entry.key, entry.place);
+      for (crdt::Conflict& conflict : found.conflicts) {
+        response.values.push_back(encode(entry_of(hash, entry.key, std::move(conflict), found.context)));
+        bytes += response.values.back().size();
+      }
+    }
+    from = std::move(page.next);
+    if (from.empty()) {
+      response.value = next_partition(placement, partition.id);
+      return response;
+    }
+    if (response.values.size() >= kPagePlaces) break;
+  }
+  response.value = std::move(from);
+  return response;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,204 @@
+#include <functional>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/ensure.h"
+#include "crdt/rows/row_key.h"
+#include "region/core/operations/reads.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
+#include "region/request/request_own_keys.h"
+
+namespace atolldb::region {
+
+namespace {
+
+// A page ends with so many keys, or when it has passed as many rows as the node allows. Looking a key up
+// takes as long as passing some rows.
+constexpr size_t kPageKeys = 512, kRowsOfLookUp = 16;
+// Rows of a key behind the one that shows its type are passed, up to so many; then the walk jumps over the
+// rest.
+constexpr size_t kPassedRowsMax = 4;
+
+const char* name_of(crdt::Type type) {
+  switch (type) {
+    case crdt::Type::string:
+      return "string";
+    case crdt::Type::set:
+      return "set";
+    case crdt::Type::map:
+      return "map";
+    case crdt::Type::none:
+      break;
+  }
+  return "none";
+}
+
+Bytes encode_place(uint64_t hash) {
+  Bytes out;
+  append_big_endian(out, hash);
+  return out;
+}
+
+// SCAN's cursors have 48 bits of a place (region/resp/dispatch/scan.h): the next lower one must not be in the
+// partition before.
+constexpr uint64_t kCursorStep = 1u << 16;
+
+// A place in the partition behind this one with all that lies there before it. Nothing: this is the last.
+std::optional<uint64_t> behind(const Placement& placement, PartitionId partition) {
+  const uint64_t next = raw(partition) + uint64_t{1};
+  if (next >= placement.partitions) return std::nullopt;
+  return (placement.first_hash(static_cast<uint32_t>(next)) + kCursorStep - 1) / kCursorStep * kCursorStep;
+}
+
+uint64_t hash_of(BytesView row_key) {
+  return read_big_endian(row_key.substr(sizeof(uint16_t), sizeof(uint64_t)));
+}
+
+// A walk over the keys of one partition that show something. A page ends between two hashes: keys that share
+// one come together.
+class KeyPage {
+ public:
+  using Visitor = std::function<void(KeyView, crdt::Type)>;
+  KeyPage(const NodeState& node, Partition& partition, const Visitor& visit)
+      : node_(node), partition_(partition), visit_(visit) {}
+
+  // Returns where the next page begins. Nothing: this was the last one.
+  std::optional<uint64_t> walk(uint64_t from, size_t rows_max) {
+    const uint64_t first = node_.topology.placement.first_hash(raw(partition_.id));
+    if (from - first < kCursorStep) from = first;
+    const Bytes end = crdt::partition_end(partition_.id);
+    steps_.left = rows_max;
+    at_ = crdt::key_prefix({partition_.id, from}, {});
+    while (!at_.empty()) {
+      const Bytes begin = std::exchange(at_, {});
+      partition_.rows().walk(
+          begin, end, [this](BytesView row_key, BytesView row) { return look(row_key, row); }, steps_);
+      passed_ = rows_max - steps_.left;
+      if (next_) return next_;
+      if (steps_.stopped_at.empty()) continue;
+      // One hash at least, or the next page would begin here again.
+      const uint64_t hash = hash_of(steps_.stopped_at);
+      if (hash / kCursorStep > from / kCursorStep) return hash;
+      at_ = std::exchange(steps_.stopped_at, {});
+      steps_.left = node_.host.walked_max;
+    }
+    return behind(node_.topology.placement, partition_.id);
+  }
+  size_t passed() const { return passed_; }
+
+ private:
+  bool look(BytesView row_key, BytesView row) {
+    const auto parts = crdt::parse_row_key(row_key);
+    ensure(parts.has_value(), "the store holds row keys");
+    if (BytesView(prefix_) != parts->prefix) {
+      if (keys_ >= kPageKeys && parts->place.hash != hash_) {
+        next_ = parts->place.hash;
+        return false;
+      }
+      prefix_ = parts->prefix;
+      hash_ = parts->place.hash;
+      told_ = false;
+      passed_rows_ = 0;
+    }
+    if (told_) {
+      if (++passed_rows_ < kPassedRowsMax) return true;
+      at_ = crdt::key_end(prefix_);
+      return false;
+    }
+    std::optional<crdt::Type> type = partition_.data().type_by(*parts, row);
+    told_ = !type || *type != crdt::Type::none;
+    if (!type) {
+      type = partition_.data().type(parts->key);
+      steps_.left -= std::min(steps_.left, kRowsOfLookUp);
+    }
+    if (*type == crdt::Type::none || is_own(parts->key)) return true;
+    ++keys_;
+    visit_(parts->key, *type);
+    return true;
+  }
+
+  const NodeState& node_;
+  Partition& partition_;
+  const Visitor& visit_;
+  storage::Steps steps_;
+  Bytes at_;                      // where the walk goes on, after it has jumped
+  std::optional<uint64_t> next_;  // the page ends before this hash
+  size_t keys_ = 0, passed_ = 0;
+  // The key that the walk is at.
+  Bytes prefix_;
+  uint64_t hash_ = 0;
+  bool told_ = false;
+  size_t passed_rows_ = 0;
+};
+
+Response page_of(const NodeState& node, Partition& partition, uint64_t from, uint8_t database) {
+  Response response;
+  const KeyPage::Visitor visit = [&](KeyView key, crdt::Type type) {
+    response.number |= int64_t{1} << key.database();
+    if (key.database() != database) return;
+    response.values.emplace_back(key.bytes());
+    response.values.emplace_back(name_of(type));
+  };
+  KeyPage page(node, partition, visit);
+  const auto next = page.walk(from, node.host.walked_max);
+  response.number |= static_cast<int64_t>(page.passed()) << kDatabases;
+  if (next) response.value = encode_place(*next);
+  return response;
+}
+
+}  // namespace
+
+KeyCounts estimate_keys(const NodeState& node, const Partitions& partitions) {
+  KeyCounts found{};
+  uint64_t keys = 0;
+  size_t rows_left = node.host.walked_max;
+  Uint128 looked_at = 0;  // of all hashes, 2^64
+  const KeyPage::Visitor visit = [&](KeyView key, crdt::Type) {
+    ++found[key.database()];
+    ++keys;
+  };
+  for (const auto& [id, partition] : partitions) {
+    if (!partition->is_member()) continue;  // it has left, or is to come
+    if (partition->data().dated()) partition->tell_time();
+    const uint64_t from = node.topology.placement.first_hash(raw(id));
+    KeyPage page(node, *partition, visit);
+    looked_at += page.walk(from, rows_left).value_or(0) - from;  // 0: behind them all
+    rows_left -= std::min(rows_left, page.passed());
+    if (keys >= kPageKeys || rows_left == 0) break;
+  }
+  if (looked_at == 0) return found;  // there is one partition, and this was all of it
+  for (uint64_t& count : found)
+    count = static_cast<uint64_t>(((static_cast<Uint128>(count) << 64) + looked_at / 2) / looked_at);
+  return found;
+}
+
+Result<uint64_t> place_of(const Request& request) {
+  if (request.args.empty()) return uint64_t{0};
+  const bool longer = request.op == Op::conflicts;  // it goes on inside a hash
+  const size_t size = request.args[0].size();
+  if (request.args.size() > (longer ? 2 : 1) || size < sizeof(uint64_t) ||
+      (size > sizeof(uint64_t) && !longer))
+    return {Errc::invalid, "a place among the keys has 8 bytes"};
+  return read_big_endian(BytesView(request.args[0]).substr(0, sizeof(uint64_t)));
+}
+
+Result<Response> read_keys(const NodeState& node, Partition& partition, const Request& request) {
+  const auto from = place_of(request);
+  if (!from) return from.error();
+  return page_of(node, partition, *from, request.key.database());
+}
+
+Response read_type(crdt::Replica& data, const Request& request) {
+  Response response;
+  const crdt::Type type = data.type(request.key);
+  response.found = type != crdt::Type::none;
+  if (response.found) response.value = name_of(type);
+  const uint64_t until_ms = response.found ? data.life(request.key).until_ms : crdt::kNever;
+  if (until_ms == crdt::kNever) return response;
+  response.number = static_cast<int64_t>(until_ms - data.time());
+  response.values.push_back(std::to_string(until_ms));
+  return response;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,141 @@
+#include <algorithm>
+#include <cstring>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/prng.h"
+#include "crdt/rows/row_key.h"
+#include "region/core/operations/reads.h"
+
+namespace atolldb::region {
+
+namespace {
+
+constexpr size_t kPageElements = 1000, kWholeElementsMax = 512;
+constexpr size_t kSampleBytes = 16u << 20;  // fits a frame with room to spare
+
+// `amount` asks for a smaller page. As in Redis, a small set comes in one page nevertheless.
+size_t elements_of_page(crdt::Replica& data, const Request& request) {
+  if (request.amount <= 0 || request.amount >= static_cast<int64_t>(kPageElements)) return kPageElements;
+  if (request.args.empty())
+    if (const auto all = data.count_members(request.key); all && *all <= kWholeElementsMax)
+      return kPageElements;
+  return static_cast<size_t>(request.amount);
+}
+
+Result<Response> get_page_of_elements(crdt::Replica& data, const Request& request) {
+  const BytesView after = request.args.empty() ? BytesView() : BytesView(request.args[0]);
+  auto page = data.members(request.key, after, elements_of_page(data, request));
+  if (!page) return page.error();
+  Response response;
+  response.values = std::move(page->elements);
+  response.value = std::move(page->next);
+  return response;
+}
+
+Result<Response> contains(crdt::Replica& data, const Request& request) {
+  auto contained =
+      data.contains(request.key, request.args.empty() ? BytesView() : BytesView(request.args[0]));
+  if (!contained) return contained.error();
+  Response response;
+  response.found = *contained;
+  return response;
+}
+
+Result<Response> contains_each(crdt::Replica& data, const Request& request) {
+  Response response;
+  for (const Bytes& element : request.args) {
+    auto contained = data.contains(request.key, element);
+    if (!contained) return contained.error();
+    response.values.emplace_back(*contained ? "1" : "0");
+  }
+  return response;
+}
+
+Result<Response> count(crdt::Replica& data, const Request& request) {
+  auto count = data.count_members(request.key);
+  if (!count) return count.error();
+  Response response;
+  response.number = static_cast<int64_t>(*count);
+  return response;
+}
+
+}  // namespace
+
+namespace {
+
+// At least so many members from a place in the set on, and round, or all where there are fewer: what some at
+// random are drawn among. Of a few, whose hashes may leave any gaps, each is as likely as any other.
+constexpr size_t kDrawnAmong = 64;  // each costs a quarter of a microsecond
+
+// Each with all members that are drawn among; nothing: they are too large.
+Result<std::optional<std::vector<Bytes>>> neighbours(crdt::Replica& data, const Request& request) {
+  const auto wanted = static_cast<size_t>(request.amount);
+  const BytesView place = request.args[0];
+  const size_t among = std::max(wanted, kDrawnAmong);
+  auto behind = data.members(request.key, place, among, kSampleBytes);
+  if (!behind) return behind.error();
+  std::vector<Bytes> out = std::move(behind->elements);
+  if (out.size() >= among) return std::optional(std::move(out));
+  if (!behind->next.empty()) return out.size() < wanted ? std::nullopt : std::optional(std::move(out));
+  auto before = data.members(request.key, {}, among - out.size(), kSampleBytes);
+  if (!before) return before.error();
+  // A set that is taken whole has each member on one side of the place.
+  bool all = before->next.empty();
+  for (Bytes& element : before->elements) {
+    if (std::memcmp(crdt::element_row(element).id.data(), place.data(), sizeof(crdt::RowId)) > 0) {
+      all = true;
+      break;
+    }
+    out.push_back(std::move(element));
+  }
+  if (!all && out.size() < wanted) return std::optional<std::vector<Bytes>>();
+  return std::optional(std::move(out));
+}
+
+}  // namespace
+
+Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request& request) {
+  if (request.args.size() != 1 || request.args[0].size() != sizeof(crdt::RowId))
+    return {Errc::invalid, "members at random take 16 random bytes, found " +
+                               std::to_string(request.args.empty() ? 0 : request.args[0].size())};
+  if (request.amount < 0)
+    return {Errc::invalid, "so many members cannot be taken: " + std::to_string(request.amount)};
+  auto among = neighbours(data, request);
+  if (!among) return among.error();
+  size_t bytes = 0;
+  if (*among) {
+    std::vector<Bytes>& out = **among;
+    Prng random(read_big_endian(BytesView(request.args[0]).substr(8)));
+    const size_t taken = std::min(out.size(), static_cast<size_t>(request.amount));
+    for (size_t i = 0; i < taken; ++i) {
+      std::swap(out[i], out[i + random.below(out.size() - i)]);
+      bytes += out[i].size();
+    }
+    out.resize(taken);
+    if (bytes <= kSampleBytes) return std::move(out);
+  }
+  return {Errc::too_large, "so many members have more than " + std::to_string(kSampleBytes >> 20) +
+                               " MiB together: take fewer at once"};
+}
+
+Result<Response> read_set(crdt::Replica& data, const Request& request) {
+  switch (request.op) {
+    case Op::smembers:
+      return get_page_of_elements(data, request);
+    case Op::sismember:
+      return contains(data, request);
+    case Op::smismember:
+      return contains_each(data, request);
+    case Op::scard:
+      return count(data, request);
+    default: {
+      auto members = members_at_random(data, request);
+      if (!members) return members.error();
+      Response response;
+      response.values = std::move(*members);
+      return response;
+    }
+  }
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,31 @@
+#include "region/core/operations/replies.h"
+
+#include <algorithm>
+
+namespace atolldb::region {
+
+uint64_t Replies::present_ms() const {
+  return std::max(partition_.present_ms(), work_.hlc.highest().wall_ms());
+}
+
+void Replies::send(const ReplyTo& to, Response&& response) const {
+  response.node = node_.self;
+  response.coordinator = node_.self;
+  response.epoch = epoch_;
+  response.stamp_ms = present_ms();
+  work_.out.reply(to, std::move(response));
+}
+
+void Replies::send_unsettled(const Request& request, const ReplyTo& to, Response&& response) const {
+  if (request.session && response.outcome == Outcome::done) note_session(response, partition_.stamp());
+  send(to, std::move(response));
+}
+
+void Replies::note_session(Response& response, crdt::Hlc stamp) const {
+  response.seen = stamp.value;
+  if (node_.topology.regions.size() == 1) return;
+  work_.effects.for_streams().sessions = true;
+  work_.sessions.note_answer(node_.now.monotonic, stamp);
+}
+
+}  // namespace atolldb::region

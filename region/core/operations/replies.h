@@ -1,0 +1,50 @@
+#pragma once
+// Answers a coordinator's clients. Each answer says who coordinates, under which epoch, and the partition's
+// present time, from which clients make their next request ids.
+
+#include <string>
+#include <utility>
+
+#include "crdt/causality/hlc.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
+#include "region/core/state/reply_to.h"
+#include "region/request/request.h"
+
+namespace atolldb::region {
+
+// A response that says that nothing has happened.
+inline Response rejected(Errc code, std::string message) {
+  Response response;
+  response.outcome = Outcome::rejected;
+  response.code = code;
+  response.message = std::move(message);
+  return response;
+}
+inline Response rejected(const Error& error) { return rejected(error.code, error.message); }
+
+class Replies {
+ public:
+  Replies(const NodeState& node, Work& work, const Partition& partition, const Epoch& epoch)
+      : node_(node), work_(work), partition_(partition), epoch_(epoch) {}
+
+  void send(const ReplyTo& to, Response&& response) const;
+  void reject(const ReplyTo& to, Errc code, std::string message) const {
+    send(to, rejected(code, std::move(message)));
+  }
+  // An answer to `request` that was made at once, from rows that may hold unsettled updates.
+  void send_unsettled(const Request& request, const ReplyTo& to, Response&& response) const;
+  // Tells a session up to which stamp it has now seen this region, and other regions that there are sessions.
+  void note_session(Response& response, crdt::Hlc stamp) const;
+
+  // The time that request ids are made at now.
+  uint64_t present_ms() const;
+
+ private:
+  const NodeState& node_;
+  Work& work_;
+  const Partition& partition_;
+  const Epoch epoch_;
+};
+
+}  // namespace atolldb::region

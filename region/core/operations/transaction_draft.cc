@@ -1,0 +1,114 @@
+#include "region/core/operations/transaction_draft.h"
+
+#include <algorithm>
+
+#include "crdt/base/prng.h"
+#include "region/core/operations/mutate_value.h"
+#include "region/core/operations/reads.h"
+#include "region/core/operations/replies.h"
+#include "region/core/operations/script_batch.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
+// Once a transaction needs several updates, large ones gain nothing and hold up the replicas.
+constexpr size_t kRowsOfLaterUpdate = 16'000;
+}  // namespace
+
+TransactionDraft::TransactionDraft(const crdt::Replica& data, KeyView key, Interpreter& interpreter,
+                                   const Setting& setting)
+    : data_(data),
+      key_(key),
+      interpreter_(interpreter),
+      setting_(setting),
+      commands_(interpreter.begin_transaction(setting.seed)) {}
+
+crdt::Draft& TransactionDraft::draft() {
+  const auto count = [this](BytesView row, bool written) {
+    steps_ += (written ? kStepsOfRowWritten : kStepsOfRowRead) + row.size() / ScriptBudget::kBytesInStep;
+    return true;
+  };
+  if (!draft_)
+    draft_ = std::make_unique<crdt::Draft>(data_, key_, setting_.provisional, setting_.sharing, count);
+  return *draft_;
+}
+
+Result<TransactionDraft::Progress> TransactionDraft::run(const Request& transaction, uint64_t& steps_left) {
+  while (true) {
+    const Result<const Request*> next = commands_->next(transaction);
+    if (!next) return next.error();
+    if (*next == nullptr) return Progress::ended;
+    if (steps_left == 0) return Progress::paused;
+    if (draft().rows_changed() > setting_.rows_max) {
+      setting_.rows_max = std::min(setting_.rows_max, kRowsOfLaterUpdate);
+      return Progress::full;
+    }
+    commands_->answer(perform(**next));
+    passed_ = std::max(passed_, draft().passed());
+    steps_left -= std::min(steps_left, std::exchange(steps_, 0));
+  }
+}
+
+Response TransactionDraft::perform(const Request& request) {
+  steps_ += kStepsOfRequest;
+  if (runs_script(request.op)) return run_script(request);
+  if (reads_key(request.op)) return read_value(draft().data(), request);
+  auto mutation = mutate_value(draft().data(), request, draft().next_dot(), setting_.stamp);
+  if (!mutation) return rejected(mutation.error());
+  if (mutation->delta) {
+    apply_write(draft(), request, setting_.stamp, *mutation);
+    wrote_ = true;
+    if (writes_ != nullptr) writes_->push_back(request);
+  }
+  return response_of(request, *mutation);
+}
+
+// A script that fails must leave no trace, and a draft cannot take writes back. So the script runs on a trial
+// draft that lies over this one. If it ends well, its writes are repeated here, where they find the same.
+Response TransactionDraft::run_script(const Request& script) {
+  std::vector<Request> writes;
+  ScriptBatch trial(draft().data(), key_, draft().next_dot(), setting_.stamp, setting_.sharing, &writes);
+  ScriptBatch::Ran ran = trial.run(interpreter_, script, ++setting_.seed);
+  steps_ += ran.steps;
+  script_steps_ += ran.steps;
+  passed_ = std::max(passed_, trial.passed());
+  ensure(ran.response.has_value(), "the first script of a batch has a response");
+  Response response = std::move(ran.response).value_or(Response());
+  if (response.number != 0)
+    for (const Request& write : writes) perform(write);
+  return response;
+}
+
+Response TransactionDraft::take_response() {
+  Response response;
+  response.found = true;
+  response.number = wrote_ ? 1 : 0;
+  response.values = commands_->take_replies();
+  return response;
+}
+
+// The transaction runs on a trial draft, as a script does.
+std::optional<Response> TransactionDraft::run_next(const Request& transaction, uint64_t& steps_left) {
+  Setting setting = setting_;
+  setting.provisional = draft().next_dot();
+  setting.seed = Prng(++setting_.seed).next();
+  TransactionDraft trial(draft().data(), key_, interpreter_, setting);
+  std::vector<Request> writes;
+  trial.writes_ = &writes;
+  const Result<Progress> progress = trial.run(transaction, steps_left);
+  script_steps_ += trial.script_steps_;
+  if (!progress || *progress != Progress::ended) return std::nullopt;
+  passed_ = std::max(passed_, trial.passed_);
+  for (const Request& write : writes) perform(write);
+  steps_left -= std::min(steps_left, std::exchange(steps_, 0));
+  return trial.take_response();
+}
+
+std::optional<crdt::Delta> TransactionDraft::take_update(const Dot& dot) {
+  const std::unique_ptr<crdt::Draft> draft = std::move(draft_);
+  std::optional<crdt::Draft::Update> made = draft ? draft->update(dot) : std::nullopt;
+  return made ? std::optional(std::move(made->delta)) : std::nullopt;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,527 @@
+#include "region/core/repair/exchange.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
+#include "crdt/causality/hlc.h"
+#include "crdt/causality/restrict.h"
+#include "crdt/deltas/delta.h"
+#include "region/core/formats/forms.h"
+#include "region/core/repair/exchange_cursor.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr uint32_t kStagedInReserve = 4;  // chunks: what a full disk keeps aside of an exchange
+}  // namespace
+
+// The receiver; who sends is in exchange_scans.cc.
+
+// Requests to a node that is away do not count: they may never be answered, and others can be asked.
+bool Exchanges::wanted(PartitionId partition) const {
+  return pulls_.contains(partition) || std::any_of(queue_.begin(), queue_.end(), [&](const Wanted& w) {
+           return w.partition == partition && node_.peers.up(w.from);
+         });
+}
+
+bool Exchanges::answers(PartitionId partition, NodeNumber from) const {
+  const auto running = pulls_.find(partition);
+  if (running != pulls_.end() && running->second.from == from) return running->second.unanswered <= kAsksSome;
+  return std::none_of(queue_.begin(), queue_.end(), [&](const Wanted& w) {
+    return w.partition == partition && w.from == from && w.unanswered > kAsksSome;
+  });
+}
+
+void Exchanges::want(PartitionId partition, NodeNumber from, bool lost, crdt::DotSet lacks) {
+  const auto running = pulls_.find(partition);
+  if (running != pulls_.end() && running->second.from == from && running->second.lost == lost) return;
+  for (const Wanted& wanted : queue_)
+    if (wanted.partition == partition && wanted.from == from) return;
+  queue_.push_back({partition, from, lost, 0, 0, {}, std::move(lacks)});
+  start_next();
+}
+
+void Exchanges::start_next() {
+  // Another region that says nothing may not do so for long, and would hold up those that this one needs.
+  size_t busy = 0, aside = 0;
+  for (const auto& [partition, running] : pulls_) {
+    if (applying_.contains(partition))
+      aside += weight(partition);
+    else
+      busy += is_near(running.from) || running.unanswered == 0 ? weight(partition) : 0;
+  }
+  // Replicas of this region wait for the near ones, and what lies aside may wait for them in turn.
+  std::stable_partition(queue_.begin(), queue_.end(), [this](const Wanted& w) { return is_near(w.from); });
+  constexpr size_t kMost = kPullsMax * kSmallPulls;
+  for (auto at = queue_.begin(); at != queue_.end() && busy < kMost;) {
+    if (!is_near(at->from) && busy + aside >= kMost) break;
+    if (pulls_.contains(at->partition) || applying_.contains(at->partition) || !node_.peers.up(at->from)) {
+      ++at;
+      continue;
+    }
+    if (!at->lacks.empty() && find_(at->partition)->data().clock().covers(at->lacks)) {
+      at = queue_.erase(at);
+      continue;
+    }
+    Running& running = pulls_[at->partition];
+    running.from = at->from;
+    running.lost = at->lost;
+    running.id = at->id;
+    running.compared = std::move(at->compared);
+    running.lacks = std::move(at->lacks);
+    running.unanswered = at->unanswered;
+    if (!is_near(at->from)) running.cursor = kRows;  // request ids stay in their region
+    const PartitionId partition = at->partition;
+    at = queue_.erase(at);
+    ask(partition, running);
+    busy += weight(partition);
+  }
+}
+
+// A sender that says nothing must not keep others waiting, of the same partition above all: whoever has no
+// room, is about to merge an exchange itself, or waits until its region has settled something, may be silent
+// for long. What has come from another region already is given up for this one.
+bool Exchanges::gives_way(PartitionId partition, const Running& running, bool silent) const {
+  const auto waits = [&](auto&& which) {
+    return std::any_of(queue_.begin(), queue_.end(), [&](const Wanted& w) {
+      return w.partition == partition && node_.peers.up(w.from) && which(w);
+    });
+  };
+  // One that has been silent itself takes turns with the other region.
+  const auto near = [&](const Wanted& w) {
+    return is_near(w.from) && (w.unanswered == 0 || running.dropped);
+  };
+  if (running.unanswered > 0 && !is_near(running.from) && waits(near)) return node_.store.has_reserve();
+  if (!silent || queue_.empty()) return false;
+  const bool in_vain = running.unanswered > kAsksMax, others = waits([](const Wanted&) { return true; });
+  return running.begun ? in_vain && others && node_.store.has_reserve() : in_vain || others;
+}
+
+void Exchanges::ask(PartitionId partition, Running& running) {
+  if (running.id == 0) {
+    running.id = (work_.prng.next() >> 16 << 8) + ++next_pull_ % 256 + 1;
+    compare(*find_(partition), running);
+  }
+  running.asked = node_.now.monotonic;
+  running.dropped = false;
+  Pull pull{partition, running.id, running.scan, running.lost ? node_.own.start : 0, running.cursor};
+  const Bytes sums = running.scan == 0 ? crdt::to_bytes(running.compared.sums) : Bytes();
+  pull.sums = sums;
+  if (!sums.empty()) pull.had = running.compared.had;
+  work_.out.send(running.from, pull);
+}
+
+// Where there is nothing yet, everything differs. A disk that has damaged rows may have more of them, and a
+// complete exchange reads them all.
+void Exchanges::compare(const Partition& partition, Running& running) const {
+  running.compared = {};
+  if (!node_.exchanges_differences() || partition.data().clock().empty()) return;
+  if (running.lost && work_.counted.partitions_lost > 0) return;
+  running.compared.had = partition.data().clock();
+  running.compared.sums = partition.data().sums();
+}
+
+// False: nobody has asked for this difference, or what it was compared with is gone. Then it begins again.
+bool Exchanges::begin(Partition& partition, Running& running, const Chunk& chunk,
+                      storage::Batch& batch) const {
+  crdt::Difference difference = std::exchange(running.compared, {});
+  difference.equal = crdt::leaves_of(chunk.equal);
+  running.begun = true;
+  if (chunk.equal.empty()) {
+    batch.records.push_back(to_bytes(PullBeginRecord{partition.id, chunk.clock}));
+    partition.begin_staging(chunk.clock);
+    return true;
+  }
+  if (difference.had.empty() || !partition.data().clock().covers(difference.had)) return false;
+  if (canary(Canary::late_by_present_clock)) difference.had = partition.data().clock();
+  batch.records.push_back(
+      to_bytes(DifferenceBeginRecord{partition.id, chunk.clock, chunk.equal, difference.had}));
+  partition.begin_staging(chunk.clock, std::move(difference));
+  return true;
+}
+
+void Exchanges::abandon(PartitionId id, storage::Batch& batch) {
+  std::erase_if(queue_, [&](const Wanted& w) { return w.partition == id; });
+  stop(id, batch);
+}
+
+// What has arrived completely is kept: it needs its sender no more.
+void Exchanges::stop(PartitionId id, storage::Batch& batch) {
+  const auto at = pulls_.find(id);
+  if (at == pulls_.end() || applying_.contains(id)) return;
+  if (at->second.begun) drop(*find_(id), batch);
+  pulls_.erase(at);
+}
+
+void Exchanges::drop(Partition& partition, storage::Batch& batch) {
+  batch.records.push_back(to_bytes(PullAbandonRecord{partition.id}));
+  partition.drop_staging(batch);
+  partition.data().abandon_pull();
+  held_.rows.drain(batch);
+}
+
+void Exchanges::abandon_all(storage::Batch& batch) {
+  queue_.clear();
+  std::vector<PartitionId> running;
+  for (const auto& [partition, pull] : pulls_) running.push_back(partition);
+  for (const PartitionId partition : running) abandon(partition, batch);
+}
+
+void Exchanges::forget(PartitionId partition) {
+  pulls_.erase(partition);
+  applying_.erase(partition);
+}
+
+void Exchanges::on_peer_down(NodeNumber node) {
+  if (!node_.store.has_reserve()) return;  // asked again when the peer is back
+  std::vector<Wanted> broken;
+  for (const auto& [partition, running] : pulls_)
+    if (running.from == node && !applying_.contains(partition))
+      broken.push_back({partition, node, running.lost, 0, 0, {}, running.lacks});
+  storage::Batch batch;
+  for (Wanted& wanted : broken) {
+    stop(wanted.partition, batch);
+    queue_.push_back(std::move(wanted));  // goes on when the peer is back
+  }
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+  start_next();
+}
+
+void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
+  const auto at = pulls_.find(chunk.partition);
+  if (at == pulls_.end() || at->second.from != from || at->second.id != chunk.id) return;
+  if (applying_.contains(chunk.partition)) return;
+  Running& running = at->second;
+  if (chunk.cursor != running.cursor || (running.scan != 0 && chunk.scan != running.scan))
+    return;  // a duplicate
+  // Asked for again.
+  if (!running.begun && !is_near(from) && begun() >= kPullsMax * kSmallPulls) return;
+  Partition& partition = *find_(chunk.partition);
+  PullChunkRecord record{
+      chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.settled,
+      chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered, chunk.stamp, chunk.journalled};
+  if (!is_near(from) && brings_own(partition, chunk))
+    record.ids_forgotten_ms =
+        std::max(work_.hlc.highest().wall_ms(), node_.now.wall_ms) + crdt::HybridClock::kDriftMaxMs;
+  const Bytes bytes = to_bytes(record);
+  running.dropped =
+      !may_stage(partition) || !journal_.store.secure_space(bytes.size(), storage::IfNoSpace::wait);
+  if (running.dropped) return;  // asked for again when there is some
+  storage::Batch batch;
+  if (!running.begun && !begin(partition, running, chunk, batch)) {
+    const Running again = std::move(running);
+    pulls_.erase(at);
+    return want(chunk.partition, from, again.lost, again.lacks);
+  }
+  running.scan = chunk.scan;
+  batch.records.push_back(bytes);
+  keep_aside(partition, record, bytes, batch);
+  journal_.commit_from_reserve(std::move(batch));
+  if (partition.applying()) {
+    running.vote = chunk.vote;
+    running.promised = chunk.promised;
+    applying_.insert(chunk.partition);
+    return apply_some(chunk.partition);
+  }
+  running.cursor = Bytes(chunk.next);
+  running.unanswered = 0;
+  running.held = !may_go_on(chunk.partition);
+  if (!running.held) ask(chunk.partition, running);
+}
+
+// Updates of this region that this replica lacks still: another one does not know their request ids, and
+// whoever asks again for an increment must not be told that nobody has counted it.
+bool Exchanges::brings_own(const Partition& partition, const Chunk& chunk) const {
+  const auto lacks = [&](const crdt::DotSet& dots) {
+    const crdt::DotSet own =
+        crdt::restrict_to(dots, [this](const Actor& actor) { return is_near(actor.node); });
+    return !partition.data().clock().covers(own);
+  };
+  return (chunk.last && lacks(chunk.clock)) ||
+         std::any_of(chunk.entries.begin(), chunk.entries.end(), [&](const Entry& entry) {
+           const auto delta = crdt::decode_update(entry.delta);
+           return delta && lacks(delta->dots);
+         });
+}
+
+// Another region sends deltas without stamps and verdicts. An update of this region among them may be the
+// outcome of a conditional write, so a takeover has to treat it as one (rule 12).
+Entry Exchanges::as_possible_outcome(Entry entry) const {
+  if (entry.stamp != crdt::Hlc{} || entry.verdict != Verdict::none) return entry;
+  const auto delta = crdt::decode_update(entry.delta);
+  if (!delta || !is_near(delta->dot().actor.node)) return entry;
+  entry.verdict = Verdict::unchanged;
+  entry.judged = kFinal;
+  return entry;
+}
+
+// Another region's difference is mostly small, and then the way there and back is what takes the time.
+bool Exchanges::expects_little(PartitionId id) const {
+  const auto at = pulls_.find(id);
+  const StagedChunks& staging = find_(id)->staging();
+  const bool differs = !at->second.compared.had.empty() || !staging.difference().had.empty();
+  return !is_near(at->second.from) && differs && staging.staged() <= 1;
+}
+
+size_t Exchanges::weight(PartitionId id) const { return expects_little(id) ? 1 : kSmallPulls; }
+
+// The weight of all that have chunks aside that are not all there: what that takes on disk is bounded by it.
+size_t Exchanges::begun() const {
+  size_t out = 0;
+  for (const auto& [partition, running] : pulls_) out += running.begun ? weight(partition) : 0;
+  return out;
+}
+
+// A few of the pulls that turn out to bring much go on at a time.
+bool Exchanges::may_go_on(PartitionId id) const {
+  if (is_near(pulls_.at(id).from) || expects_little(id)) return true;
+  size_t before = 0;
+  for (const auto& [partition, running] : pulls_) {
+    if (partition == id) break;
+    before += running.begun && !is_near(running.from) && !expects_little(partition) ? 1 : 0;
+  }
+  return before < kPullsMax;
+}
+
+// Where little is left, an exchange may be what makes room: others have removed what is here still. One that
+// brings much would eat up the reserve.
+bool Exchanges::may_stage(const Partition& partition) const {
+  if (node_.store.has_room()) return true;
+  return node_.store.has_reserve() && partition.staging().left() < kStagedInReserve;
+}
+
+// Request ids are known at once; all else waits until everything is there.
+void Exchanges::keep_aside(Partition& partition, const PullChunkRecord& record, BytesView bytes,
+                           storage::Batch& batch) {
+  partition.adopt_ids(record.request_ids, batch);
+  if (is(kRows, record.cursor) || is(kEntries, record.cursor)) partition.stage(bytes, record.last, batch);
+  partition.note_ids_forgotten(record.ids_forgotten_ms);
+  if (!record.last) return;  // whoever is told of its rows before all has entered has to hear of these, too
+  partition.raise_entered_epoch(record.entered);
+  partition.raise_stamp(record.stamp);
+}
+
+// Nobody reads what another region has changed until enough replicas have it: a few partitions at a time, and
+// the others serve on. What is only kept aside holds up nobody, unless a replica of this region asks for the
+// partition, or this node is to fetch it from one.
+bool Exchanges::may_merge(const Partition& partition) {
+  const auto pull = pulls_.find(partition.id);
+  // A node that regains its memory serves nobody before it has everything.
+  if (pull == pulls_.end() || is_near(pull->second.from) || pull->second.lost) return true;
+  if (partition.merging() || merged_.contains(partition.id)) return true;
+  const auto fetched_here = [&](const Wanted& w) { return w.partition == partition.id && is_near(w.from); };
+  const auto asked_for = [&](const auto& later) {
+    return later.first.second == partition.id && is_near(later.first.first);
+  };
+  const Instant now = node_.now.monotonic;
+  std::erase_if(merged_, [&](const auto& one) {
+    const bool settled = !applying_.contains(one.first) && find_(one.first)->unsettled_bulk().empty();
+    return settled || now - one.second.since > kUnsettledPatience;
+  });
+  size_t merged = 0;
+  for (const auto& [other, one] : merged_) merged += one.weight;
+  if (merged >= kUnsettledMax * kSmallPulls && std::none_of(queue_.begin(), queue_.end(), fetched_here) &&
+      std::none_of(later_.begin(), later_.end(), asked_for))
+    return false;
+  merged_.insert({partition.id, {now, weight(partition.id)}});
+  return true;
+}
+
+// Merges what lies aside, a few chunks at a time: the rest in the next tick.
+void Exchanges::apply_some(PartitionId id) {
+  Partition& partition = *find_(id);
+  if (!may_merge(partition)) return;
+  if (partition.rows_ahead() && !end_scans(id)) return;
+  for (size_t bytes = 0; bytes < kApplyBytes && node_.store.has_reserve();) {
+    Bytes chunk;
+    storage::Batch batch;
+    batch.records.push_back(to_bytes(PullAppliedRecord{id}));
+    const auto applied = apply_next(partition, chunk, batch, false);
+    bytes += chunk.size();
+    if (!applied) {
+      node_.note(LogLevel::error, "an exchange brought bytes that cannot be read partition=" +
+                                      std::to_string(raw(id)) + " why=\"" + applied.error().message + "\"");
+      storage::Batch dropped;
+      drop(partition, dropped);
+      forget(id);
+      return static_cast<void>(journal_.commit_from_reserve(std::move(dropped)));
+    }
+    if (*applied == Applied::later) return;
+    if (*applied == Applied::all) return finish(partition, std::move(batch));
+    journal_.commit_from_reserve(std::move(batch));
+    part_merged_(id);
+  }
+}
+
+void Exchanges::finish(Partition& partition, storage::Batch&& batch) {
+  ensure(applying_.contains(partition.id), "an exchange ends once all its chunks are there");
+  const auto at = pulls_.find(partition.id);
+  const Running running = at != pulls_.end() ? at->second : Running{};  // none after a restart
+  // One commit: what the first of two fills up would leave no room for the second.
+  const bool joins = running.lost || (!node_.rings.is_outdated(running.promised, partition.promised()) &&
+                                      !node_.rings.is_unknown(stage_of(running.promised)));
+  if (running.promised > partition.promised() && joins)
+    partition.promise(running.promised, std::move(batch));
+  else
+    journal_.commit_from_reserve(std::move(batch));
+  forget(partition.id);
+  partition.recount();
+  done_({partition.id, running.from, running.vote, running.lost});
+  start_next();
+}
+
+Result<Exchanges::Applied> Exchanges::apply_next(Partition& partition, Bytes& chunk, storage::Batch& batch,
+                                                 bool replayed) {
+  ensure(partition.applying(), "chunks are merged once all are there");
+  if (!partition.staging().read(chunk))
+    return Error{Errc::corrupt, "a chunk that was kept aside is gone or damaged"};
+  const auto decoded = decode_record(chunk);
+  if (!decoded) return decoded.error();
+  const auto* record = std::get_if<PullChunkRecord>(&*decoded);
+  if (record == nullptr) return Error{Errc::corrupt, "what was kept aside is no chunk"};
+  if (is(kRows, record->cursor)) {
+    if (Status merged = apply_rows(partition, *record, batch); !merged) return merged.error();
+  } else if (!replayed) {  // each is logged as it enters
+    for (const Entry& entry : record->entries)
+      if (!enter_(partition.id, as_possible_outcome(entry))) return Applied::later;
+    if (!node_.store.has_reserve()) return Applied::later;  // for the record that all have entered
+  }
+  partition.unstage(batch);
+  partition.note_ids_forgotten(record->ids_forgotten_ms);
+  if (record->last) {
+    partition.settle(record->settled);
+    partition.raise_entered_epoch(record->entered);
+    partition.note_logged_stamp(record->stamp);  // with `batch`
+    for (const auto& [key, dots] : record->journalled) partition.adopt_journalled(key, dots);
+  }
+  return record->last ? Applied::all : Applied::chunk;
+}
+
+Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record, storage::Batch& batch) {
+  const StagedChunks& staging = partition.staging();
+  if (staging.merged() == 0) partition.data().begin_pull(staging.clock(), staging.difference());
+  const bool more = is(kRows, record.next);
+  const auto received = partition.data().receive(
+      record.cursor.substr(1), {Bytes(record.units), more ? Bytes(record.next.substr(1)) : Bytes()});
+  if (!received) {
+    storage::Batch dropped;
+    held_.rows.drain(dropped);
+    return received.error();
+  }
+  held_.rows.drain(batch);
+  partition.note_rows_changed(~staging.difference().equal, batch);
+  if (*received) partition.recount();
+  return ok();
+}
+
+void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {
+  const auto at = pulls_.find(gone.partition);
+  if (at == pulls_.end() || at->second.from != from || at->second.id != gone.id) return;
+  if (!node_.store.has_reserve() || applying_.contains(gone.partition)) return;
+  const bool lost = at->second.lost;
+  storage::Batch batch;
+  stop(gone.partition, batch);
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+  want(gone.partition, from, lost);
+}
+
+void Exchanges::tick() {
+  const Instant now = node_.now.monotonic;
+  if (!node_.own.joining)  // a log that is being judged stays as it is
+    for (const PartitionId partition : std::set<PartitionId>(applying_)) apply_some(partition);
+  for (auto at = pulls_.begin(); at != pulls_.end();) {
+    auto& [partition, running] = *at;
+    if (applying_.contains(partition) || (running.held && !may_go_on(partition))) {
+      ++at;
+      continue;
+    }
+    if (std::exchange(running.held, false)) ask(partition, running);
+    // Less and less often: a sender that is slow is not helped by being asked again.
+    const int64_t factor = int64_t{1} << std::min(running.unanswered, 3u);
+    const bool silent = now - running.asked > kPatience * factor + node_.peers.delay(node_.now, running.from);
+    running.unanswered += silent ? 1 : 0;
+    if (gives_way(partition, running, silent)) {
+      // Chunks that are still on their way are not for the next pull.
+      const uint64_t id = running.begun ? 0 : running.id;
+      const Wanted again{partition,          running.from,     running.lost, id,
+                         running.unanswered, running.compared, running.lacks};
+      storage::Batch batch;
+      stop((at++)->first, batch);
+      if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+      queue_.push_back(again);
+      continue;
+    }
+    if (silent || (running.dropped && node_.store.has_room())) ask(partition, running);
+    ++at;
+  }
+  for (auto at = scans_.begin(); at != scans_.end();) {
+    const Duration done = at->second.far ? kScanDoneFar : kScanDone;
+    if (now - at->second.used <=
+        (at->second.done ? done : kScanIdle) + node_.peers.delay(node_.now, at->second.to)) {
+      ++at;
+      continue;
+    }
+    if (!node_.store.has_reserve()) break;  // rows change with the end of a scan
+    at = end_scan(at);
+  }
+  if (!node_.own.joining) answer_those_that_wait();
+  start_next();
+}
+
+// -- recovery
+
+Status Exchanges::replay(const PullBeginRecord& record) {
+  if (Partition* partition = find_(record.partition)) partition->begin_staging(record.clock);
+  return ok();
+}
+
+Status Exchanges::replay(const DifferenceBeginRecord& record) {
+  if (Partition* partition = find_(record.partition))
+    partition->begin_staging(record.clock, {crdt::leaves_of(record.equal), record.had});
+  return ok();
+}
+
+Status Exchanges::replay(const PullChunkRecord& record) {
+  Partition* partition = find_(record.partition);
+  if (partition == nullptr || !partition->staging().any()) return ok();
+  storage::Batch batch;
+  keep_aside(*partition, record, to_bytes(record), batch);
+  return commit_replayed(std::move(batch));
+}
+
+Status Exchanges::replay(const PullAppliedRecord& record) {
+  Partition* partition = find_(record.partition);
+  if (partition == nullptr || !partition->applying()) return ok();
+  storage::Batch batch;
+  Bytes chunk;
+  const auto applied = apply_next(*partition, chunk, batch, true);
+  if (!applied) return applied.error();
+  if (*applied == Applied::all) partition->recount();
+  return commit_replayed(std::move(batch));
+}
+
+Status Exchanges::replay(const PullAbandonRecord& record) {
+  Partition* partition = find_(record.partition);
+  if (partition == nullptr) return ok();
+  storage::Batch batch;
+  partition->drop_staging(batch);
+  partition->data().abandon_pull();
+  partition->note_changed();
+  held_.rows.drain(batch);
+  return commit_replayed(std::move(batch));
+}
+
+Status Exchanges::commit_replayed(storage::Batch&& batch) {
+  const auto committed = journal_.store.commit(std::move(batch));
+  return committed ? ok() : Status(committed.error());
+}
+
+void Exchanges::recovered(Partition& partition, storage::Batch& batch) {
+  if (partition.applying())
+    applying_.insert(partition.id);
+  else if (partition.staging().any())
+    drop(partition, batch);  // its sender's scan was for a process that is gone
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,347 @@
+// The sender of a complete exchange; who receives is in exchange.cc.
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
+#include "crdt/causality/restrict.h"
+#include "region/core/repair/exchange.h"
+#include "region/core/repair/exchange_cursor.h"
+#include "region/core/repair/scrub.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr uint64_t kScanNumbers = uint64_t{1} << 40;  // of a partition
+constexpr Duration kBehindMax = Duration::seconds(10);
+// A learner gets its data little by little, as much at once as the rate gives in this time: it also works for
+// clients.
+constexpr Duration kAtOnce = Duration::millis(20);
+constexpr size_t kJournalledMax = 10'000;  // keys: 5 MB with the longest names
+}  // namespace
+
+// What cannot be answered yet is looked at again here: its receiver asks less and less often, and its region
+// may wait for the answer with all that is asked of that partition.
+void Exchanges::answer_later(NodeNumber from, const Pull& pull, Instant heard) {
+  if (later_.size() >= kScansMax) return;
+  Later& later = later_[{from, pull.partition}];
+  later.cursor = Bytes(pull.cursor);
+  later.pull = pull;
+  later.sums = Bytes(pull.sums);
+  later.pull.cursor = later.cursor;
+  later.pull.sums = later.sums;
+  later.heard = heard;
+}
+
+// Whoever still waits has asked again by now.
+void Exchanges::answer_those_that_wait() {
+  const Instant now = node_.now.monotonic;
+  if (later_.empty() || now - looked_ < (node_.revision.moves() ? kAtOnce : kLookAgain)) return;
+  looked_ = now;
+  const auto waiting = std::exchange(later_, {});
+  for (const auto& [key, later] : waiting)
+    if (node_.peers.up(key.first) && now - later.heard < kScanDoneFar)
+      answer(key.first, later.pull, later.heard);
+}
+
+void Exchanges::on_pull(NodeNumber from, const Pull& pull) {
+  later_.erase({from, pull.partition});
+  answer(from, pull, node_.now.monotonic);
+}
+
+void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
+  Partition* partition = find_(pull.partition);
+  if (partition == nullptr) return;
+  storage::LogPosition after;
+  if (pull.lost_start != 0) {
+    // The puller hears with the latest file whom it may vote for then.
+    if (node_.peers.find(from)->revision < node_.revision.number) return;
+    // It needs replicas that have written down that it had no vote.
+    if (!note_forgot_(from, pull.lost_start)) return;
+    after = node_.store.log_end();
+  }
+  // Of its clock. What its rows speak of then and has not entered yet may be lost still: another region gets
+  // it only if it has lost its memory.
+  if (partition->rows_ahead() || (partition->applying() && !is_near(from) && pull.lost_start == 0))
+    return answer_later(from, pull, heard);
+  if (!may_teach(*partition, from)) return answer_later(from, pull, heard);
+  auto serving = scans_.find(pull.scan);
+  if (pull.scan == 0) {
+    const auto same = [&](const auto& s) { return s.second.to == from && s.second.pull == pull.id; };
+    serving = std::find_if(scans_.begin(), scans_.end(), same);  // the first chunk was lost
+    if (serving == scans_.end()) {
+      if (!may_begin(*partition, from, pull)) return answer_later(from, pull, heard);
+      serving = begin_scan(*partition, from, pull);
+    }
+  }
+  if (serving == scans_.end() || serving->second.to != from || serving->second.pull != pull.id)
+    return work_.out.send(from, PullGone{pull.partition, pull.id});
+  serving->second.used = heard;
+  if (is_under_way(serving->second, pull.cursor)) return;
+  Chunk out;
+  Held held;
+  out.cursor = pull.cursor;
+  if (told_in_vain(*partition, serving->second) ||
+      !fill(*partition, serving->second, serving->first, out, held)) {
+    if (held_.damaged.contains(pull.partition)) return;
+    serving->second.pull = 0;
+    serving->second.used = Instant{INT64_MIN / 2};  // ends with the next tick that has room
+    return work_.out.send(from, PullGone{pull.partition, pull.id});
+  }
+  if (!out.last && out.next == out.cursor)
+    return answer_later(from, pull, heard);  // what was told is not settled
+  serving->second.done = out.last;
+  serving->second.sent_cursor = Bytes(pull.cursor);
+  serving->second.sent = node_.now.monotonic;
+  if (!partition->members().has(from)) {
+    teach_bytes_ -= static_cast<int64_t>(out.units.size());
+    work_.counted.bytes_taught += out.units.size();
+  }
+  // What is told must be durable here: the receiver will answer for it.
+  work_.out.send_when(std::max(after, node_.store.log_end()), from, out);
+}
+
+// Whether the chunk that is asked for again is still queued on a slow link. A copy would only queue behind
+// it.
+bool Exchanges::is_under_way(const Serving& serving, BytesView cursor) const {
+  const Duration delay = node_.peers.delay(node_.now, serving.to);
+  return delay > Duration{} && cursor == serving.sent_cursor &&
+         node_.now.monotonic - serving.sent < delay + kPatience;
+}
+
+bool Exchanges::may_teach(const Partition& partition, NodeNumber to) {
+  if (!is_near(to) || partition.members().has(to)) return true;
+  const int64_t rate = static_cast<int64_t>(node_.revision.bytes_per_second);
+  const Duration since =
+      std::min(node_.now.monotonic - std::exchange(taught_, node_.now.monotonic), kBehindMax);
+  const auto bytes_in = [rate](Duration time) { return rate / 1000 * (time.ns / 1000) / 1000; };
+  teach_bytes_ = std::min(teach_bytes_ + bytes_in(since), bytes_in(kAtOnce));
+  return teach_bytes_ > 0;
+}
+
+bool Exchanges::is_outside(const Partition& partition, NodeNumber to) const {
+  return !is_near(to) || !partition.members().has(to);
+}
+
+bool Exchanges::may_begin(const Partition& partition, NodeNumber to, const Pull& pull) {
+  if (scans_.size() >= kScansMax || is_being_mended(node_, partition.id)) return false;
+  const auto told = told_unsettled_.find(partition.id);
+  if (told == told_unsettled_.end() || !is_outside(partition, to)) return true;
+  if (pull.lost_start != 0 && needs_other_regions(partition)) return true;
+  if (!partition.settled().covers(told->second)) return false;
+  told_unsettled_.erase(told);
+  return true;
+}
+
+// Replicas that have processed the same updates have the same rows. Where they do not, one of them is
+// damaged: its receiver would take for deleted what only the other one has.
+crdt::Difference Exchanges::difference(const Partition& partition, const Pull& pull) {
+  const bool same = pull.had == partition.data().clock();
+  return {same ? ~crdt::Leaves() : partition.data().equal_leaves(crdt::sums_of(pull.sums)), pull.had};
+}
+
+Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumber from, const Pull& pull) {
+  const crdt::Difference by = pull.had.empty() ? crdt::Difference{} : difference(partition, pull);
+  auto scan = partition.data().begin_scan(by);
+  Serving serving;
+  if (!by.had.empty()) serving.equal = crdt::to_bytes(by.equal);
+  serving.partition = partition.id;
+  serving.to = from;
+  serving.pull = pull.id;
+  serving.clock = std::move(scan.clock);
+  serving.vote = node_.own.standing == Standing::vote;
+  serving.entered = partition.entered().begin_scan();
+  serving.far = !is_near(from);
+  serving.outside = is_outside(partition, from);
+  serving.lost = pull.lost_start != 0;
+  return scans_.emplace((uint64_t{raw(partition.id)} << 40) + scan.number, std::move(serving)).first;
+}
+
+// What this region's own actors have issued, when the last row has been told. The rest was settled in the
+// regions that it is from.
+void Exchanges::note_told(const Partition& partition, Serving& serving) {
+  serving.told =
+      crdt::restrict_to(partition.data().clock(), [this](const Actor& actor) { return is_near(actor.node); });
+  serving.told_end = partition.entered().end();
+  serving.told_at = node_.now.monotonic;
+}
+
+// Whether this region has lost so many disks that it regains the partition from other regions (rule 16).
+bool Exchanges::needs_other_regions(const Partition& partition) const {
+  const auto is_up = [this](NodeNumber node) { return node == node_.self || node_.peers.up(node); };
+  const auto votes = [this](NodeNumber node) {
+    return node == node_.self ? node_.own.standing == Standing::vote : node_.peers.votes(node);
+  };
+  return std::ranges::any_of(partition.members().rings(), [&](const RingMembers& ring) {
+    const std::vector<NodeNumber> nodes = ring.counting();
+    return std::ranges::all_of(nodes, is_up) &&
+           std::ranges::count_if(nodes, votes) < std::min(ring.n() - 1, ring.alone());
+  });
+}
+
+// An unsettled increment may be lost here and run again, so it must not leave. The exception keeps two
+// regions that have both lost their disks from waiting for each other. It is safe because this region then
+// forgets its request ids, and runs no increment again.
+bool Exchanges::may_end(const Partition& partition, const Serving& serving) const {
+  if (!serving.outside) return true;
+  if (!serving.told) return false;
+  return partition.settled().covers(*serving.told) ||
+         (serving.lost && is_late(serving) && needs_other_regions(partition));
+}
+
+bool Exchanges::is_late(const Serving& serving) const {
+  return serving.told && node_.now.monotonic - serving.told_at > kSettling;
+}
+
+// Its receiver has better things to do than to wait for a region without a quorum.
+bool Exchanges::told_in_vain(const Partition& partition, const Serving& serving) {
+  if (!is_late(serving) || may_end(partition, serving)) return false;
+  told_unsettled_.insert_or_assign(partition.id, *serving.told);
+  if (serving.lost)
+    node_.note(LogLevel::warn,
+               "a peer cannot resync from this node until this region has a write quorum again peer=" +
+                   node_.name_of(serving.to) + " partition=" + std::to_string(raw(partition.id)));
+  return true;
+}
+
+Exchanges::Scans::iterator Exchanges::end_scan(Scans::iterator scan) {
+  ensure(scan != scans_.end(), "only a running scan can end");
+  const PartitionId id = scan->second.partition;
+  const uint64_t number = scan->first % kScanNumbers;
+  const auto after = scans_.erase(scan);
+  Partition* partition = find_(id);
+  if (partition == nullptr) return after;
+  partition->data().end_scan(number);
+  partition->note_changed();
+  storage::Batch batch;  // contexts that were only kept for the scan
+  held_.rows.drain(batch);
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+  std::optional<uint64_t> needed;
+  for (const auto& [other, serving] : scans_)
+    if (serving.partition == id) needed = std::min(needed.value_or(serving.entered), serving.entered);
+  partition->entered().keep_from(needed);
+  return after;
+}
+
+// False: there is no room for what changes with the end of a scan.
+bool Exchanges::end_scans(PartitionId partition) {
+  for (auto at = scans_.begin(); at != scans_.end();) {
+    if (at->second.partition == partition && !node_.store.has_reserve()) return false;
+    at = at->second.partition == partition ? end_scan(at) : std::next(at);
+  }
+  return true;
+}
+
+// What the cursor asks for. False: it cannot be had any more.
+bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chunk& out, Held& held) {
+  const bool local = !serving.far;
+  out.partition = partition.id;
+  out.id = serving.pull;
+  out.scan = scan;
+  out.clock = serving.clock;
+  out.equal = serving.equal;
+  out.vote = serving.vote;
+  if (out.cursor.empty() || is(kIds, out.cursor)) {
+    fill_ids(partition, local, out, held);
+  } else if (is(kRows, out.cursor)) {
+    held.rows = partition.data().scan(scan % kScanNumbers, out.cursor.substr(1), kChunkBytes);
+    note_missing(node_, held_, partition.id, held.rows.differing);
+    if (is_being_mended(node_, partition.id)) return false;  // its receiver would take rows for deleted
+    if (held_.damaged.contains(partition.id)) return false;
+    out.units = held.rows.units;
+    if (held.rows.next.empty() && serving.outside) note_told(partition, serving);
+    out.last = held.rows.next.empty() && partition.entered().end() == serving.entered &&
+               !(local && !partition.pending().empty()) && !partition.applying() &&
+               may_end(partition, serving);
+    if (!out.last)
+      held.next = held.rows.next.empty() ? entries_from(serving.entered) : kRows + held.rows.next;
+  } else if (!fill_entries(partition, serving, out, held)) {
+    return false;
+  }
+  out.next = held.next;
+  if (!out.last || !local) return true;  // what follows is a matter of one region
+  out.settled = partition.settled();
+  out.stamp = partition.stamp();
+  out.promised = partition.promised();
+  out.entered = partition.entered_epoch();
+  out.lost_epoch = partition.lost_epoch();
+  out.ids_forgotten_ms = partition.request_ids().forgotten_ms();
+  for (const auto& [key, dots] : partition.all_journalled()) {
+    if (out.journalled.size() == kJournalledMax) break;
+    out.journalled.emplace_back(key, dots);
+  }
+  return true;
+}
+
+// A page of request ids; they are a matter of one region.
+void Exchanges::fill_ids(Partition& partition, bool local, Chunk& out, Held& held) {
+  const BytesView cursor = out.cursor.empty() ? BytesView() : out.cursor.substr(1);
+  auto& ids = held.ids;
+  if (local && partition.request_ids().count() > 0 && !canary(Canary::request_ids_not_exchanged))
+    partition.request_ids().walk(cursor, [&](BytesView id, BytesView entry) {
+      ids.emplace_back(id, entry);
+      return ids.size() < kIdsPerChunk;
+    });
+  held.next = ids.size() < kIdsPerChunk ? Bytes(1, kRows) : kIds + ids.back().first;
+  for (const auto& [id, entry] : ids) out.request_ids.emplace_back(id, entry);
+}
+
+// Deltas that have entered since the scan began: by now, or until its last row was told, where all that has
+// to settle. False: the log does not have them any more.
+bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk& out, Held& held) {
+  const bool local = !serving.far;
+  const EnteredDeltas& entered = partition.entered();
+  uint64_t number = number_of(out.cursor);
+  const uint64_t end = serving.outside ? serving.told_end : entered.end();
+  if (!is(kEntries, out.cursor) || number < serving.entered || number > end) return false;
+  for (size_t bytes = 0; number < end && bytes < kChunkBytes; ++number) {
+    auto sendable = partition.read(entered.at(number));
+    if (!sendable) return false;
+    bytes += sendable->record_bytes.size();
+    held.entries.push_back(std::move(*sendable));
+  }
+  // Stamps, request ids and verdicts are a matter of one region, too.
+  for (const auto& sendable : held.entries)
+    out.entries.push_back(local ? sendable.entry() : Entry{{}, {}, sendable.record.delta});
+  const uint64_t staged = staged_of(out.cursor);
+  out.last = number == end && may_end(partition, serving);
+  if (const uint64_t next = out.last ? add_staged(partition, staged, local, out, held) : 0; next != 0) {
+    out.last = false;
+    held.next = entries_from(number, next);
+    return true;
+  }
+  if (!out.last) held.next = entries_from(number, staged);
+  return !out.last || !local || add_pending(partition, out);
+}
+
+// The next chunk of what an exchange has brought here and could not enter yet, while the rows that came with
+// it speak of it: those who ask may be whom it waits for. Returns the number of the one behind it; 0: none is
+// left.
+uint64_t Exchanges::add_staged(const Partition& partition, uint64_t number, bool local, Chunk& out,
+                               Held& held) {
+  if (!partition.applying()) return 0;
+  const StagedChunks& staging = partition.staging();
+  number = std::max<uint64_t>(number, staging.merged());
+  if (number >= staging.staged()) return 0;
+  if (!staging.read(held.staged, static_cast<uint32_t>(number - staging.merged()))) return 0;
+  const auto record = decode_record(held.staged);
+  const auto* chunk = record ? std::get_if<PullChunkRecord>(&*record) : nullptr;
+  if (chunk == nullptr) return 0;  // whoever merges it says so
+  for (const Entry& entry : chunk->entries)
+    if (local || !entry.pending()) out.entries.push_back(local ? entry : Entry{{}, {}, entry.delta});
+  return number + 1;
+}
+
+// Conditional writes that wait are in no row. False: these are too many for a message.
+bool Exchanges::add_pending(const Partition& partition, Chunk& out) {
+  size_t bytes = 0;
+  for (const auto& [dot, pending] : partition.pending()) {
+    if (bytes > 0 && bytes + pending.delta.size() > kPendingBytesMax) return false;
+    bytes += pending.delta.size();
+    out.entries.push_back(pending.entry());
+  }
+  return true;
+}
+
+}  // namespace atolldb::region

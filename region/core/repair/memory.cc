@@ -1,0 +1,391 @@
+#include "region/core/repair/memory.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
+
+namespace atolldb::region {
+
+void Memory::begin(uint32_t disk_start, storage::LogPosition disk_position, bool lost,
+                   storage::Batch&& on_joining) {
+  ensure(!joined_, "a process judges its disk once");
+  disk_start_ = disk_start;
+  disk_position_ = disk_position;
+  on_joining_ = std::move(on_joining);
+  lost_ = lost;
+  own_.start = disk_start + 1;
+  own_.random = static_cast<uint32_t>(work_.prng.next() >> 32) | 1;
+  if (canary(Canary::random_not_of_the_seed)) {
+    static uint32_t starts = 0;
+    own_.random += 2 * ++starts;
+  }
+  own_.joining = true;
+  own_.standing = Standing::unsure;
+  began_ = looked_ = node_.now.monotonic;
+}
+
+bool Memory::has_local_peers() const { return node_.home().n > 1 && node_.home().nodes.size() > 1; }
+
+void Memory::ask() {
+  asked_ = node_.now.monotonic;
+  const Hello hello{own_.start, own_.random, disk_start_, disk_position_};
+  // Those of other regions stay asked: in a large cluster they are many, and their answers take a while.
+  for (const auto& [node, peer] : peers_.all()) {
+    if (!peer.local && agreed_.contains(node)) continue;
+    work_.out.send(node, node_.configuration());
+    work_.out.send(node, hello);
+  }
+}
+
+// Every other region whose nodes can be reached.
+bool Memory::regions_answered() const {
+  for (const auto& [node, peer] : peers_.all())
+    if (!peer.local && !regions_.contains(peer.region)) return false;
+  return true;
+}
+
+void Memory::on_hello(NodeNumber from, const Hello& hello) {
+  const Peer& peer = *peers_.find(from);
+  if (peer.revision < node_.revision.number) return;  // it is told of the later file, and asks again
+  Position answer;
+  answer.start = hello.start;
+  answer.random = hello.random;
+  answer.known_start = peer.start;
+  answer.known_position = peer.synced;
+  answer.highest_start = std::max(peer.start, peer.forgot);
+  answer.running = peer.runs_beside(hello.random, node_.now.monotonic);
+  if (!peer.local) answer.marked = highest_marker(peer.region);
+  work_.out.send(from, node_.configuration());  // first: the answer counts only where both agree
+  work_.out.send(from, answer);
+}
+
+// Covered is also what another coordinator here has told.
+crdt::Hlc Memory::highest_marker(RegionId region) const {
+  crdt::Hlc highest = work_.sessions.marker(region);
+  for (const Partition* partition : partitions_()) highest = std::max(highest, partition->covered_of(region));
+  return highest;
+}
+
+void Memory::on_position(NodeNumber from, const Position& position) {
+  // Below what its region has marked, other regions take everything for covered. Its clock may be behind, and
+  // its disks lost.
+  work_.hlc.restore(position.marked);
+  if (!own_.joining || joined_ || position.start > own_.start || position.random != own_.random) return;
+  if (position.running) {
+    if (!twin_since_) twin_since_ = node_.now.monotonic;
+    if (node_.now.monotonic - *twin_since_ > kTwinPatience)
+      work_.fatal = "another process is running as node " + node_.name_of(node_.self) +
+                    "; stop it first, or give this one a topology and a data directory of its own";
+    return;
+  }
+  const auto known = std::pair(position.known_start, position.known_position);
+  const bool older = known > std::pair(disk_start_, disk_position_) && !canary(Canary::old_disk_votes);
+  if (!lost_ && older) {
+    lost_ = true;
+    node_.note(LogLevel::warn,
+               "this disk is older than what the node acknowledged: it has no vote until exchanges have "
+               "repaired it witness=" +
+                   node_.name_of(from) + " known_start=" + std::to_string(position.known_start) +
+                   " known_position=" + std::to_string(position.known_position.value) + " disk_start=" +
+                   std::to_string(disk_start_) + " disk_position=" + std::to_string(disk_position_.value));
+  }
+  // A new disk of an old node: it may have started once more, shortly before the end of its region.
+  const uint32_t beyond = disk_start_ == 0 && position.highest_start > 0 ? kStartsUnheard : 1;
+  own_.start = std::max(own_.start, position.highest_start + beyond);
+  agreed_.insert(from);
+  regions_.insert(peers_.find(from)->region);
+  try_join();
+}
+
+// Whether a peer with a topology file that places partitions elsewhere keeps this node from joining. A new
+// disk has nothing to say against who has joined before; one that was used gives way to those at work in its
+// region.
+bool Memory::gives_way_to(const Peer& peer) const {
+  if (peer.joining || !node_.configurations.disagrees(peer.node)) return false;
+  if (node_.revision.number > 0 && !peer.up) return false;  // what its cluster has agreed on counts
+  return disk_start_ == 0 || (peer.local && peer.up);
+}
+
+// Nodes of the region that have not answered a node that nobody knows, where they are as many as hold a
+// partition: an older cluster may be among them, and hold what this file gives to new nodes.
+std::vector<NodeNumber> Memory::missing_at_first_start() const {
+  std::vector<NodeNumber> missing;
+  if (disk_start_ != 0 || lost_) return missing;
+  for (const auto& [node, peer] : peers_.all())
+    if (peer.local && !agreed_.contains(node)) missing.push_back(node);
+  return missing.size() < node_.home().n ? std::vector<NodeNumber>() : missing;
+}
+
+bool Memory::is_to_be_told() const {
+  return node_.host.awaits_file && disk_start_ == 0 && node_.revision.number == 0;
+}
+
+std::string Memory::waits_for() const {
+  if (is_to_be_told())
+    return "it is to join a cluster that runs already, and `atoll topology apply` has not told that cluster "
+           "of it";
+  for (const auto& [node, peer] : peers_.all())
+    if (node_.configurations.disagrees(node) && (disk_start_ == 0 || gives_way_to(peer)))
+      return node_.name_of(node) +
+             " has another topology file: " + node_.configurations.find(node)->elsewhere;
+  std::string names;
+  for (const NodeNumber node : missing_at_first_start())
+    names += (names.empty() ? "" : ", ") + node_.name_of(node);
+  return names.empty() ? ""
+                       : "its region begins when fewer than " + std::to_string(node_.home().n) +
+                             " nodes are missing, and these have not answered: " + names;
+}
+
+// For who starts it and wonders.
+void Memory::tell_if_waiting() {
+  if (told_waiting_ || node_.now.monotonic - began_ < kTellAfter) return;
+  const std::string why = waits_for();
+  if (why.empty()) return;
+  told_waiting_ = true;
+  node_.note(LogLevel::warn, "this node does not join: " + why);
+}
+
+void Memory::try_join() {
+  if (!own_.joining || joined_) return;
+  const Duration since = node_.now.monotonic - std::exchange(looked_, node_.now.monotonic);
+  if (since > kAsleepAfter) began_ = began_ + since;  // it has not listened
+  if (!node_.store.has_reserve() || is_to_be_told()) return;
+  const Duration age = node_.now.monotonic - began_;
+  size_t witnesses = 0, against = 0;
+  for (const auto& [node, peer] : peers_.all()) {
+    if (gives_way_to(peer)) return;
+    if (has_local_peers() && !peer.local) continue;
+    if (node_.configurations.disagrees(node))
+      ++against;
+    else if (agreed_.contains(node))
+      ++witnesses;
+    else if (peer.local ? peer.up || node_.topology.strict_disks : peer.up && age < kFarAnswersWithin)
+      return;
+  }
+  // Nobody has joined yet, and their files differ: most of them go on.
+  if (against > 0 && disk_start_ == 0 && (witnesses + 1) * 2 <= node_.home().nodes.size()) return;
+  if (!missing_at_first_start().empty()) return;
+  const bool alone = peers_.all().empty();
+  if (has_local_peers() ? witnesses == 0 || age < kHearAtLeast : !alone && age < kRegionsWithin) return;
+  // An empty disk may be a new one for an old node, in a region that has lost all of them: then only other
+  // regions know the starts that have been.
+  if (canary(Canary::start_waits_for_regions) && !regions_answered()) return;
+  if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
+  join(std::exchange(on_joining_, {}));
+}
+
+// The standing comes first: a power cut may keep the beginning of a batch, and what is behind it would make a
+// disk without memory look like the latest.
+void Memory::join(storage::Batch&& batch) {
+  ensure(own_.joining, "a node joins once for each start");
+  joined_ = true;
+  const Standing standing = lost_ ? Standing::lost : Standing::vote;
+  batch.records.insert(batch.records.begin(), to_bytes(StandingRecord{static_cast<uint8_t>(standing)}));
+  own_.logged.placement = node_.configurations.own().placement;
+  batch.records.push_back(to_bytes(StartRecord{own_.start, own_.random, own_.logged.placement}));
+  journal_.commit_from_reserve(std::move(batch));
+  own_.logged.start = own_.start;
+  own_.logged.standing = standing;
+  work_.out.run_when(node_.store.log_end(), [this, standing, start = own_.start] {
+    if (start != own_.start) return;  // memory was lost again
+    own_.joining = false;
+    own_.standing = standing;
+    node_.note(LogLevel::info,
+               "joined start=" + std::to_string(own_.start) + " standing=" + to_string(standing));
+  });
+}
+
+void Memory::lose(storage::Batch&& batch) {
+  ensure(joined_, "a node that has not joined has no memory to lose");
+  work_.out.drop_votes();
+  own_.start += 1;
+  own_.random = static_cast<uint32_t>(work_.prng.next() >> 32) | 1;
+  own_.standing = Standing::lost;
+  own_.joining = true;
+  joined_ = lost_ = true;
+  regaining_done_ = false;
+  exchanged_.clear();
+  join(std::move(batch));
+}
+
+void Memory::fetch_again(const std::set<PartitionId>& partitions, storage::Batch&& batch) {
+  for (const PartitionId partition : partitions) exchanged_.erase(partition);
+  journal_.commit(std::move(batch));
+}
+
+bool Memory::is_alone(const Partition& partition) const {
+  return std::ranges::all_of(partition.members().all(),
+                             [this](NodeNumber node) { return node == node_.self; });
+}
+
+std::vector<NodeNumber> Memory::witnesses(const Partition& partition) const {
+  std::vector<NodeNumber> out;
+  for (const NodeNumber replica : partition.members().all())
+    if (replica != node_.self) out.push_back(replica);
+  if (!out.empty()) return out;
+  // It was alone: whether others have taken the partition over since, only those can tell that were to get
+  // it.
+  out = far_witnesses(partition);
+  if (node_.rings.moves(partition.id))
+    for (const NodeNumber replica : node_.rings.target(partition.id).nodes)
+      if (replica != node_.self) out.push_back(replica);
+  return out;
+}
+
+// One of each other region: who has given back its part, else the first that is up and answers.
+std::vector<NodeNumber> Memory::far_witnesses(const Partition& partition) const {
+  const auto done = exchanged_.find(partition.id);
+  const auto gave = [&](NodeNumber n) { return done != exchanged_.end() && done->second.any.contains(n); };
+  const auto up = [&](NodeNumber n) { return peers_.up(n); };
+  const auto answers = [&](NodeNumber n) { return up(n) && exchanges_.answers(partition.id, n); };
+  std::vector<NodeNumber> out;
+  for (const topology::Region& region : node_.topology.regions) {
+    if (region.id == node_.region) continue;
+    const auto& replicas = node_.rings.replicas(region.id, partition.id);
+    auto witness = std::find_if(replicas.begin(), replicas.end(), gave);
+    if (witness == replicas.end()) witness = std::find_if(replicas.begin(), replicas.end(), answers);
+    if (witness == replicas.end()) witness = std::find_if(replicas.begin(), replicas.end(), up);
+    if (witness != replicas.end()) out.push_back(*witness);
+  }
+  return out;
+}
+
+bool Memory::can_regain_now(const Partition& partition) const {
+  const auto has_it = [this](NodeNumber node) { return peers_.up(node) && peers_.votes(node); };
+  const std::vector<NodeNumber> others = witnesses(partition);
+  return std::any_of(others.begin(), others.end(), has_it) || too_few_kept_theirs(partition);
+}
+
+// Other replicas that have to give back their part of a ring.
+uint32_t Memory::needed(const RingMembers& ring, NodeNumber self) {
+  const uint32_t others = ring.n() - (ring.has(self) ? 1 : 0);
+  return std::min(others, canary(Canary::memory_from_one) ? 1 : ring.alone());
+}
+
+bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& given_back) const {
+  const auto has = [&](NodeNumber node) { return given_back.contains(node); };
+  const auto is_given_back = [&](const RingMembers& ring) {
+    return std::ranges::count_if(ring.nodes, has) >= needed(ring, node_.self);
+  };
+  const Members& members = partition.members();
+  if (!is_alone(partition)) return std::ranges::all_of(members.rings(), is_given_back);
+  const auto far = far_witnesses(partition);
+  return (far.empty() || std::ranges::any_of(far, has)) &&
+         (!node_.rings.moves(partition.id) || is_given_back(node_.rings.target(partition.id)));
+}
+
+// All other replicas are there, and too few of them have a vote to give this one back its own: what W disks
+// had alone is gone, and waiting brings nothing back. What all of them and the other regions still have is
+// all there is (docs/internals/replication.md, rule 16).
+bool Memory::too_few_kept_theirs(const Partition& partition) const {
+  if (is_alone(partition)) return false;
+  std::set<NodeNumber> voting;
+  for (const NodeNumber replica : partition.members().all()) {
+    if (replica == node_.self) continue;
+    const Peer* peer = peers_.find(replica);
+    if (peer == nullptr || !peer->up || peer->joining) return false;
+    if (peer->vote) voting.insert(replica);
+  }
+  return !has_enough(partition, voting);
+}
+
+bool Memory::regained(const Partition& partition) const {
+  const auto at = exchanged_.find(partition.id);
+  const Done done = at == exchanged_.end() ? Done{} : at->second;
+  if (has_enough(partition, done.with_vote)) return true;
+  if (!too_few_kept_theirs(partition)) return false;
+  const auto have = [&](NodeNumber node) { return done.any.contains(node); };
+  const auto near = witnesses(partition), far = far_witnesses(partition);
+  return std::all_of(near.begin(), near.end(), have) && std::all_of(far.begin(), far.end(), have) &&
+         (!far.empty() || node_.topology.regions.size() == 1);
+}
+
+void Memory::on_exchanged(const Exchanges::Pulled& pulled) {
+  Done& done = exchanged_[pulled.partition];
+  done.any.insert(pulled.from);
+  if (pulled.vote) done.with_vote.insert(pulled.from);
+}
+
+void Memory::regain() {
+  bool all = true;
+  uint64_t ids_forgotten_ms = 0;
+  for (Partition* partition : partitions_()) {
+    const bool last_resort = too_few_kept_theirs(*partition);
+    if (last_resort || is_alone(*partition))  // nobody can tell which increments have been counted
+      ids_forgotten_ms =
+          std::max(work_.hlc.highest().wall_ms(), node_.now.wall_ms) + crdt::HybridClock::kDriftMaxMs;
+    if (last_resort && !std::exchange(told_too_few_, true))
+      node_.note(LogLevel::error,
+                 "too many replicas have lost their disks: what only they had acknowledged is lost, the rest "
+                 "comes from all that are left and from other regions");
+    if (regained(*partition)) continue;
+    all = false;
+    const Done& done = exchanged_[partition->id];
+    const auto want = [&](const std::vector<NodeNumber>& nodes, bool votes_only) {
+      for (const NodeNumber node : nodes) {
+        const Peer& peer = *peers_.find(node);
+        if (peer.up && (peer.vote || !votes_only) && !(votes_only ? done.with_vote : done.any).contains(node))
+          exchanges_.want(partition->id, node, true);
+      }
+    };
+    want(witnesses(*partition), !last_resort);
+    if (last_resort) want(far_witnesses(*partition), true);
+  }
+  if (!all || regaining_done_ || !node_.held.damaged.empty()) return;
+  regaining_done_ = true;
+  RegainedRecord regained;
+  regained.ids_forgotten_ms = ids_forgotten_ms;
+  for (Partition* partition : partitions_()) {
+    partition->note_regained(partition->promised().number, ids_forgotten_ms);
+    regained.lost_epochs.emplace_back(partition->id, partition->lost_epoch());
+  }
+  storage::Batch batch;
+  batch.records.push_back(to_bytes(regained));
+  batch.records.push_back(to_bytes(StandingRecord{static_cast<uint8_t>(Standing::vote)}));
+  journal_.commit(std::move(batch));
+  own_.logged.standing = Standing::vote;
+  work_.out.run_when(node_.store.log_end(), [this, start = own_.start] {
+    if (start != own_.start) return;  // memory was lost again
+    lost_ = false;
+    own_.standing = Standing::vote;
+    node_.note(LogLevel::info, "memory regained start=" + std::to_string(own_.start));
+  });
+}
+
+bool Memory::note_forgot(NodeNumber node, uint32_t began) {
+  Peer* peer = peers_.find(node);
+  if (peer == nullptr) return false;
+  if (peers_.note_forgot(node, began)) work_.effects.forgot(node);
+  if (began <= peer->logged_forgot) return true;
+  if (!node_.store.has_room()) return false;
+  storage::Batch batch;
+  batch.records.push_back(to_bytes(ForgotRecord{node, began}));
+  journal_.commit(std::move(batch));
+  peer->logged_forgot = began;
+  return true;
+}
+
+void Memory::tick() {
+  if (own_.joining && !joined_) {
+    if (node_.now.monotonic - asked_ >= kAskEvery) ask();
+    try_join();
+    if (!joined_) tell_if_waiting();
+  }
+  if (!own_.joining && own_.standing == Standing::lost && node_.store.has_room()) regain();
+}
+
+void Memory::witness(bool second, bool far_due) {
+  if (own_.joining || !node_.store.has_room()) return;
+  storage::Batch batch;
+  for (auto& [node, peer] : peers_.all()) {
+    if (!peer.local && !(second && (far_due || node_.topology.region(peer.region).n == 1))) continue;
+    if (peer.synced == peer.logged_position && peer.start == peer.logged_start) continue;
+    peer.logged_position = peer.synced;
+    peer.logged_start = peer.start;
+    batch.records.push_back(to_bytes(KnownRecord{node, peer.start, peer.random, peer.synced.value}));
+  }
+  if (!batch.empty()) journal_.commit_hearsay(std::move(batch));
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,118 @@
+#pragma once
+// Does this disk hold all that its node has ever acknowledged? Rules 15 and 16 of
+// docs/internals/replication.md. A process begins by asking its peers how far they have heard that its log
+// was synced. If one knows more than the disk does, the node has lost its memory: it takes part without a
+// vote until complete exchanges have brought back what it had acknowledged.
+
+#include <functional>
+#include <map>
+#include <set>
+
+#include "region/core/repair/exchange.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+class Memory {
+ public:
+  static constexpr Duration kAskEvery = Duration::millis(200);
+  static constexpr Duration kHearAtLeast = Duration::millis(250);      // let others than the fastest be heard
+  static constexpr Duration kRegionsWithin = Duration::seconds(2);     // where no replica can witness
+  static constexpr Duration kFarAnswersWithin = Duration::seconds(6);  // of who is heard, and may not hear
+  static constexpr uint32_t kStartsUnheard = 16;                       // that the others may have missed
+  static constexpr Duration kTwinPatience = Duration::seconds(6);
+  static constexpr Duration kAsleepAfter = Duration::seconds(1);
+  static constexpr Duration kTellAfter = Duration::seconds(3);
+
+  using Partitions = std::function<std::vector<Partition*>()>;
+
+  Memory(const NodeState& node, OwnStart& own, Work& work, Journal& journal, Peers& peers,
+         Exchanges& exchanges, Partitions partitions)
+      : node_(node),
+        own_(own),
+        work_(work),
+        journal_(journal),
+        peers_(peers),
+        exchanges_(exchanges),
+        partitions_(std::move(partitions)) {}
+
+  // What the disk says of the process before this one. Until it has been judged the log stays as it is, also
+  // where this process ends before; `on_joining` goes into the log with the start.
+  void begin(uint32_t disk_start, storage::LogPosition disk_position, bool lost, storage::Batch&& on_joining);
+  // A peer has lost its memory: what it acknowledged under earlier starts counts no more, from now on. False:
+  // there is no room to write that down yet.
+  bool note_forgot(NodeNumber node, uint32_t began);
+  void on_hello(NodeNumber from, const Hello& hello);
+  void on_position(NodeNumber from, const Position& position);
+  // A complete exchange that regains memory has ended.
+  void on_exchanged(const Exchanges::Pulled& pulled);
+  // A damaged row: the node begins a new start without memory, in the running process. Commits `batch`, which
+  // has what was forgotten.
+  void lose(storage::Batch&& batch);
+  // The node has lost its memory, and has not fetched enough yet to vote again.
+  bool regaining() const { return own_.standing == Standing::lost && !regaining_done_; }
+  // More damaged rows were found while regaining(): these partitions are fetched from the beginning.
+  void fetch_again(const std::set<PartitionId>& partitions, storage::Batch&& batch);
+  // This process's start has been logged.
+  bool joined() const { return joined_; }
+  // The reason why this node does not join yet, in words; empty if it only needs more time.
+  std::string waits_for() const;
+  // Somebody else holds the partition, if not now.
+  bool can_regain(const Partition& partition) const {
+    return !is_alone(partition) || node_.topology.regions.size() > 1;
+  }
+  // And somebody has it now, or all that are left of them have lost something, too (rule 16).
+  bool can_regain_now(const Partition& partition) const;
+  void tick();
+
+  // Writes down how far others have said that their logs were synced: a disk that comes back older than that
+  // is found out. Replicas of this region are witnesses at once; those of others stand in where these are
+  // lost too, and are asked for it with each `second` where they are alone, and else when it is `far_due`.
+  void witness(bool second, bool far_due);
+
+ private:
+  void ask();
+  void try_join();
+  bool gives_way_to(const Peer& peer) const;
+  bool is_to_be_told() const;
+  std::vector<NodeNumber> missing_at_first_start() const;
+  void tell_if_waiting();
+  void join(storage::Batch&& batch);
+  void regain();
+  static uint32_t needed(const RingMembers& ring, NodeNumber self);
+  bool has_enough(const Partition& partition, const std::set<NodeNumber>& given_back) const;
+  bool regained(const Partition& partition) const;
+  bool too_few_kept_theirs(const Partition& partition) const;
+  crdt::Hlc highest_marker(RegionId region) const;
+  bool is_alone(const Partition& partition) const;  // no other replica counts, as far as this disk knows
+  std::vector<NodeNumber> witnesses(const Partition& partition) const;
+  std::vector<NodeNumber> far_witnesses(const Partition& partition) const;
+  bool has_local_peers() const;
+  bool regions_answered() const;
+
+  const NodeState& node_;
+  OwnStart& own_;
+  Work& work_;
+  Journal& journal_;
+  Peers& peers_;
+  Exchanges& exchanges_;
+  Partitions partitions_;
+  uint32_t disk_start_ = 0;
+  storage::LogPosition disk_position_;
+  storage::Batch on_joining_;
+  bool lost_ = false;
+  bool joined_ = false;  // the start has been logged
+  bool regaining_done_ = false;
+  Instant began_, looked_, asked_{INT64_MIN / 2};
+  std::optional<Instant> twin_since_;  // another process of this node is running
+  std::set<NodeNumber> agreed_;
+  std::set<RegionId> regions_;  // that have answered
+  struct Done {
+    std::set<NodeNumber> with_vote, any;
+  };
+  std::map<PartitionId, Done> exchanged_;
+  bool told_too_few_ = false, told_waiting_ = false;
+};
+
+}  // namespace atolldb::region

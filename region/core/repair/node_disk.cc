@@ -1,0 +1,336 @@
+#include "region/core/repair/node_disk.h"
+
+#include <algorithm>
+
+#include "crdt/encoding/fields.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr uint8_t kNodeStateVersion = 1;
+constexpr const char *kNodeKey = "n", *kFormsKey = "f";
+
+struct KnownPeer {
+  NodeNumber node{};
+  uint32_t start = 0, random = 0;
+  uint64_t position = 0;
+  uint32_t forgot = 0;
+};
+template <typename Io>
+void fields(Io& io, KnownPeer& k) {
+  io(k.node, k.start, k.random, k.position, k.forgot);
+}
+
+struct NodeImage {
+  uint32_t start = 0, random = 0;
+  uint8_t standing = 0;
+  crdt::Hlc hlc;
+  std::vector<KnownPeer> known;
+  topology::RegionPlacements placement;
+};
+template <typename Io>
+void fields(Io& io, NodeImage& n) {
+  io(n.start, n.random, n.standing, n.hlc, n.known);
+  io.behind(!n.placement.empty(), n.placement);
+}
+
+Bytes partition_key(PartitionId id) {
+  Bytes key = "p";
+  key.push_back(static_cast<char>(raw(id) >> 8));
+  key.push_back(static_cast<char>(raw(id)));
+  return key;
+}
+
+Error would_move(const std::string& what) {
+  return {Errc::refused,
+          "the topology file would move partitions that nodes hold, and they cannot move: " + what +
+              ". Nothing was changed: start this node with the file that it had. Addresses, "
+              "ports and keys may differ from that"};
+}
+}  // namespace
+
+Status NodeDisk::check_placement(const topology::RegionPlacements& kept) {
+  if (node_.revision.number > 0) return ok();  // partitions may be anywhere between two rings
+  const std::string moved = topology::difference(node_.configurations.own().placement, kept);
+  if (!moved.empty()) return would_move(moved);
+  if (!kept.empty()) own_.logged.placement = kept;
+  return ok();
+}
+
+// Each checkpoint has the states of all partitions that its node held.
+std::set<PartitionId> NodeDisk::kept_states() const {
+  std::set<PartitionId> kept;
+  journal_.store.walk_meta("p", "q", [&](BytesView key, BytesView) {
+    if (key.size() == 3)
+      kept.insert(PartitionId{static_cast<uint16_t>(static_cast<unsigned char>(key[1]) << 8 |
+                                                    static_cast<unsigned char>(key[2]))});
+    return true;
+  });
+  return kept;
+}
+
+void NodeDisk::hold_kept() {
+  for (const PartitionId id : kept_states())
+    if (exists(id)) partitions_.hold(id);
+}
+
+Status NodeDisk::check_states() const {
+  const std::set<PartitionId> kept = kept_states();
+  size_t gone = kept.size(), come = partitions_.all().size();
+  for (const PartitionId id : kept)
+    if (partitions_.all().contains(id)) --gone, --come;
+  if (gone == 0 && come == 0) return ok();
+  return would_move("found that this node holds " + std::to_string(partitions_.all().size()) +
+                    " partitions, expected the " + std::to_string(kept.size()) +
+                    " that are in its data directory; " + std::to_string(gone) + " would go and " +
+                    std::to_string(come) + " come");
+}
+
+// For a log that does not say to which placement it belongs: a partition's coordinator held it, too.
+Status NodeDisk::check_epochs() const {
+  if (!own_.logged.placement.empty() || node_.revision.number > 0) return ok();
+  for (const auto& [id, partition] : partitions_.all()) {
+    const Epoch& epoch = partition->promised();
+    if (epoch.number > 0 && !partition->members().has(epoch.node))
+      return would_move("found partition " + std::to_string(raw(id)) + " without node number " +
+                        std::to_string(raw(epoch.node)) + ", expected it there, for it coordinated that one");
+  }
+  return ok();
+}
+
+Status NodeDisk::recover() {
+  bool restored = false;
+  Status failed = ok();
+  const auto restore_once = [&] {
+    if (!std::exchange(restored, true)) failed = restore_meta();
+    return failed.has_value();
+  };
+  outbox_index_.find();
+  const storage::LogRange known = outbox_index_.known();
+  bool loaded = false;
+  // Entries of the outboxes stand in the order of the log.
+  const auto load_up_to = [&](storage::LogPosition at) {
+    if (!restore_once()) return false;
+    if (at >= known.end && !std::exchange(loaded, true))
+      failed = outbox_index_.load([this](const OutboxImage& image) {
+        Partition* p = partitions_.find(image.partition);
+        return p != nullptr ? p->remember(image) : ok();
+      });
+    return failed.has_value();
+  };
+  auto recovered = journal_.store.recover(
+      [&](storage::LogPosition at, BytesView bytes) {
+        if (!load_up_to(at)) return false;
+        auto record = decode_record(bytes);
+        if (!record)
+          failed = record.error();
+        else if (const auto* delta = std::get_if<DeltaRecord>(&*record)) {
+          if (Partition* p = partitions_.find(delta->partition)) failed = p->remember(*delta, at);
+        } else if (const auto* verdict = std::get_if<VerdictRecord>(&*record)) {
+          if (Partition* p = partitions_.find(verdict->partition)) p->remember(*verdict, at);
+        }
+        return failed.has_value();
+      },
+      [&](storage::LogPosition at, BytesView bytes) {
+        if (load_up_to(at)) failed = replay(at, bytes);
+        return failed.has_value();
+      },
+      known);
+  if (!recovered) return failed ? recovered : failed;  // why the replay stopped it, where it did
+  if (!load_up_to(known.end)) return failed;
+  if (auto same = check_epochs(); !same) return same;
+  if (!held_.deadlines.empty()) forms_.agreed = std::max(forms_.agreed, kFormsOfNewRows);
+  storage::Batch dropped;
+  for (auto& [id, partition] : partitions_.all()) {
+    partition->outbox().drop_before(node_.store.log_begin());
+    exchanges_.recovered(*partition, dropped);
+    partition->recount();
+    work_.hlc.restore(std::max(work_.hlc.highest(), partition->stamp()));
+  }
+  journal_.durable = journal_.told_end = node_.store.log_end();
+  // What replay found damaged begins again once this start has joined (check_news).
+  const bool lost = standing_ == Standing::lost || node_.store.log_damaged() || !held_.damaged.empty();
+  own_.logged.start = start_;
+  own_.logged.standing = lost ? Standing::lost : standing_;  // a checkpoint covers up damage
+  // The disk is judged by where its log ends: until that is done, nothing more is written to it.
+  storage::Batch on_joining;
+  on_joining.records = std::exchange(dropped.records, {});
+  memory_.begin(start_, node_.store.log_end(), lost, std::move(on_joining));
+  if (!dropped.empty()) journal_.commit_from_reserve(std::move(dropped));
+  return ok();
+}
+
+Status NodeDisk::restore_meta() {
+  Bytes value;
+  if (journal_.store.get_meta(kNodeKey, value) == storage::Found::damaged)
+    return {Errc::corrupt, "the node's own state in LMDB is damaged"};
+  if (!value.empty())
+    if (auto restored = restore_node(value); !restored) return restored;
+  if (journal_.store.get_meta(kFormsKey, value) == storage::Found::yes && value.size() == 1)
+    forms_.agreed = forms_.logged = static_cast<uint8_t>(value[0]);
+  if (node_.revision.number > 0) hold_kept();
+  const std::vector<storage::Batch::Range> lost = node_.store.rows_damaged();
+  for (auto& [id, partition] : partitions_.all()) {
+    Bytes bytes;
+    const storage::Found found = journal_.store.get_meta(partition_key(id), bytes);
+    if (found == storage::Found::damaged)
+      return {Errc::corrupt, "the state of partition " + std::to_string(raw(id)) + " in LMDB is damaged"};
+    if (found == storage::Found::no) continue;
+    if (auto restored = partition->restore(bytes, start_); !restored) return restored;
+    for (const storage::Batch::Range& range : lost)
+      if (crdt::partition_begin(id) < range.to && range.from < crdt::partition_end(id))
+        held_.damaged.insert(id);
+  }
+  return value.empty() || node_.revision.number > 0 ? ok() : check_states();
+}
+
+Status NodeDisk::restore_node(BytesView value) {
+  crdt::Reader reader(value);
+  const size_t elements = reader.array();
+  const uint64_t version = reader.uint(255);
+  if (reader.ok() && version != kNodeStateVersion)
+    return {Errc::version, "the node's state has version " + std::to_string(version) +
+                               "; this program reads " + std::to_string(kNodeStateVersion)};
+  NodeImage image;
+  if (!crdt::decode_typed(reader, elements, image) || !reader.done()) return reader.error("node state");
+  if (auto same = check_placement(image.placement); !same) return same;
+  start_ = image.start;
+  standing_ = static_cast<Standing>(image.standing);
+  work_.hlc.restore(image.hlc);
+  for (const KnownPeer& known : image.known) {
+    Peer* peer = peers_.find(known.node);
+    if (peer == nullptr) continue;
+    peer->start = known.start;
+    peer->random = known.random;
+    peer->synced.value = known.position;
+    peers_.note_forgot(known.node, known.forgot);
+    peer->logged_forgot = peer->forgot;
+  }
+  return ok();
+}
+
+Bytes NodeDisk::encode_node() const {
+  NodeImage image;
+  image.start = own_.logged.start;
+  image.random = own_.random;
+  image.standing = static_cast<uint8_t>(own_.logged.standing);
+  image.hlc = work_.hlc.highest();
+  for (const auto& [node, peer] : peers_.all())
+    image.known.push_back({node, peer.start, peer.random, peer.synced.value, peer.forgot});
+  image.placement = own_.logged.placement;
+  Bytes out;
+  crdt::encode_typed(kNodeStateVersion, image, out);
+  return out;
+}
+
+Status NodeDisk::replay(storage::LogPosition at, BytesView bytes) {
+  auto record = decode_record(bytes);
+  if (!record) return record.error();
+  return std::visit(
+      [&](const auto& r) {
+        if constexpr (requires { r.partition; }) {
+          Partition* p = partitions_.find(r.partition);
+          if (p == nullptr && node_.revision.number > 0 && exists(r.partition))
+            p = &partitions_.hold(r.partition);
+          if (p == nullptr)
+            return Status(would_move("found partition " + std::to_string(raw(r.partition)) +
+                                     " at other nodes, expected it at this one, whose log has it"));
+          p->note_changed();  // no checkpoint has it yet
+        }
+        return replay(at, r);
+      },
+      *record);
+}
+
+Status NodeDisk::replay(storage::LogPosition at, const DeltaRecord& r) {
+  Partition* p = partitions_.find(r.partition);
+  return p != nullptr ? p->replay(r, at) : ok();
+}
+Status NodeDisk::replay(storage::LogPosition at, const VerdictRecord& r) {
+  Partition* p = partitions_.find(r.partition);
+  return p != nullptr ? p->replay(r, at) : ok();
+}
+Status NodeDisk::replay(storage::LogPosition, const PromiseRecord& r) {
+  if (Partition* p = partitions_.find(r.partition)) p->replay_promise(r.epoch);
+  return ok();
+}
+Status NodeDisk::replay(storage::LogPosition, const StartRecord& r) {
+  start_ = r.start;
+  return check_placement(r.placement);
+}
+Status NodeDisk::replay(storage::LogPosition, const StandingRecord& r) {
+  standing_ = static_cast<Standing>(r.standing);
+  forms_.logged = std::max(forms_.logged, r.forms);
+  forms_.agreed = std::max(forms_.agreed, r.forms);
+  return ok();
+}
+Status NodeDisk::replay(storage::LogPosition, const KnownRecord& r) {
+  Peer* peer = peers_.find(r.node);
+  if (peer == nullptr) return ok();
+  peer->start = r.start;
+  peer->random = r.random;
+  peer->synced.value = r.position;
+  return ok();
+}
+Status NodeDisk::replay(storage::LogPosition, const ForgotRecord& r) {
+  peers_.note_forgot(r.node, r.start);
+  if (Peer* peer = peers_.find(r.node)) peer->logged_forgot = peer->forgot;
+  return ok();
+}
+Status NodeDisk::replay(storage::LogPosition, const RegainedRecord& r) {
+  for (const auto& [id, epoch] : r.lost_epochs)
+    if (Partition* p = partitions_.find(id)) p->note_regained(epoch, r.ids_forgotten_ms);
+  return ok();
+}
+Status NodeDisk::replay(storage::LogPosition, const ResetRecord& r) {
+  held_.damaged.erase(r.partition);
+  Partition* p = partitions_.find(r.partition);
+  return p != nullptr ? p->replay_reset() : ok();
+}
+Status NodeDisk::replay(storage::LogPosition, const StampRecord& r) {
+  if (Partition* p = partitions_.find(r.partition)) p->note_logged_stamp(r.stamp);
+  return ok();
+}
+Status NodeDisk::replay(storage::LogPosition, const PullBeginRecord& r) { return exchanges_.replay(r); }
+Status NodeDisk::replay(storage::LogPosition, const DifferenceBeginRecord& r) { return exchanges_.replay(r); }
+Status NodeDisk::replay(storage::LogPosition, const PullChunkRecord& r) { return exchanges_.replay(r); }
+Status NodeDisk::replay(storage::LogPosition, const PullAppliedRecord& r) { return exchanges_.replay(r); }
+Status NodeDisk::replay(storage::LogPosition, const PullAbandonRecord& r) { return exchanges_.replay(r); }
+
+bool NodeDisk::checkpoint() {
+  if (checkpoint_runs_ || !node_.store.wants_checkpoint()) return false;
+  std::vector<storage::Batch::Change> meta;
+  meta.push_back({kNodeKey, encode_node()});
+  if (forms_.agreed > 0) meta.push_back({kFormsKey, Bytes(1, static_cast<char>(forms_.agreed))});
+  for (auto& [id, partition] : partitions_.all())
+    if (partition->dirty()) meta.push_back({partition_key(id), partition->encode_state()});
+  const auto indexed = index_outboxes(meta);
+  if (!journal_.store.begin_checkpoint(std::move(meta))) return false;
+  checkpoint_runs_ = true;
+  if (indexed) outbox_index_.written(*indexed);
+  for (auto& [id, partition] : partitions_.all()) partition->note_checkpoint(indexed);
+  return true;
+}
+
+// What a start would have to read the log for, where there is enough of it.
+std::optional<storage::LogRange> NodeDisk::index_outboxes(std::vector<storage::Batch::Change>& meta) const {
+  const auto range = outbox_index_.due([this](storage::LogPosition from) {
+    std::optional<storage::LogPosition> lowest;
+    for (const auto& [id, partition] : partitions_.all()) {
+      const uint64_t first = partition->outbox().first_from(from);
+      if (first == partition->outbox().end()) continue;
+      const storage::LogPosition at = partition->outbox().at(first).at;
+      lowest = std::min(lowest.value_or(at), at);
+    }
+    return lowest;
+  });
+  if (!range) return std::nullopt;
+  std::vector<OutboxImage> images;
+  for (const auto& [id, partition] : partitions_.all())
+    if (OutboxImage image = partition->outbox_image(*range); !image.empty())
+      images.push_back(std::move(image));
+  outbox_index_.write(*range, images, meta);
+  return range;
+}
+
+}  // namespace atolldb::region

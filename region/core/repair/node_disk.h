@@ -1,0 +1,88 @@
+#pragma once
+// What a node reads back from its disk when it starts, and what its checkpoints put there for the next time.
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "region/core/formats/record.h"
+#include "region/core/repair/exchange.h"
+#include "region/core/repair/memory.h"
+#include "region/core/replica/held_partitions.h"
+#include "region/core/replica/outbox_index.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+class NodeDisk {
+ public:
+  NodeDisk(const NodeState& node, OwnStart& own, AgreedForms& forms, Work& work, Journal& journal,
+           HeldRows& held, Peers& peers, HeldPartitions& partitions, Exchanges& exchanges, Memory& memory)
+      : node_(node),
+        own_(own),
+        forms_(forms),
+        work_(work),
+        journal_(journal),
+        held_(held),
+        peers_(peers),
+        partitions_(partitions),
+        exchanges_(exchanges),
+        memory_(memory),
+        outbox_index_(journal.store) {}
+
+  Status recover();
+
+  // Begins a checkpoint if the store wants one. False: it does not, or one runs.
+  bool checkpoint();
+  bool checkpoint_runs() const { return checkpoint_runs_; }
+  void note_checkpoint_done() { checkpoint_runs_ = false; }
+
+ private:
+  Status replay(storage::LogPosition at, BytesView bytes);
+  Status replay(storage::LogPosition at, const DeltaRecord& r);
+  Status replay(storage::LogPosition at, const VerdictRecord& r);
+  Status replay(storage::LogPosition at, const PromiseRecord& r);
+  Status replay(storage::LogPosition at, const StartRecord& r);
+  Status replay(storage::LogPosition at, const StandingRecord& r);
+  Status replay(storage::LogPosition at, const KnownRecord& r);
+  Status replay(storage::LogPosition at, const ForgotRecord& r);
+  Status replay(storage::LogPosition at, const RegainedRecord& r);
+  Status replay(storage::LogPosition at, const ResetRecord& r);
+  Status replay(storage::LogPosition at, const StampRecord& r);
+  Status replay(storage::LogPosition at, const PullBeginRecord& r);
+  Status replay(storage::LogPosition at, const DifferenceBeginRecord& r);
+  Status replay(storage::LogPosition at, const PullChunkRecord& r);
+  Status replay(storage::LogPosition at, const PullAppliedRecord& r);
+  Status replay(storage::LogPosition at, const PullAbandonRecord& r);
+  Status restore_meta();
+  Status restore_node(BytesView value);
+  Status check_placement(const topology::RegionPlacements& kept);
+  Status check_states() const;
+  std::set<PartitionId> kept_states() const;
+  void hold_kept();
+  Status check_epochs() const;
+  Bytes encode_node() const;
+
+  std::optional<storage::LogRange> index_outboxes(std::vector<storage::Batch::Change>& meta) const;
+  bool exists(PartitionId id) const { return raw(id) < node_.topology.placement.partitions; }
+
+  const NodeState& node_;
+  OwnStart& own_;
+  AgreedForms& forms_;
+  Work& work_;
+  Journal& journal_;
+  HeldRows& held_;
+  Peers& peers_;
+  HeldPartitions& partitions_;
+  Exchanges& exchanges_;
+  Memory& memory_;
+  OutboxIndex outbox_index_;
+  uint32_t start_ = 0;  // as the disk has them
+  Standing standing_ = Standing::unsure;
+  bool checkpoint_runs_ = false;
+};
+
+}  // namespace atolldb::region

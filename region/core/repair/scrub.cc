@@ -1,0 +1,159 @@
+#include "region/core/repair/scrub.h"
+
+#include <algorithm>
+#include <string>
+
+namespace atolldb::region {
+
+namespace {
+// All that hold the partition, this region's first.
+std::vector<NodeNumber> other_holders(const NodeState& node, PartitionId partition) {
+  std::vector<NodeNumber> out;
+  const auto add = [&](RegionId region) {
+    for (const NodeNumber other : node.rings.replicas(region, partition))
+      if (other != node.self) out.push_back(other);
+  };
+  add(node.region);
+  for (const topology::Region& region : node.topology.regions)
+    if (region.id != node.region) add(region.id);
+  return out;
+}
+
+// The holders that are up.
+std::vector<NodeNumber> others(const NodeState& node, PartitionId partition) {
+  std::vector<NodeNumber> out = other_holders(node, partition);
+  std::erase_if(out, [&](NodeNumber other) { return !node.peers.up(other); });
+  return out;
+}
+
+std::string place_of_leaf(const LeafName& leaf) {
+  return "partition=" + std::to_string(raw(leaf.first)) + " leaf=" + std::to_string(leaf.second);
+}
+}  // namespace
+
+void Scrub::tick() {
+  if (node_.own.joining || !held_.damaged.empty() || partitions_.empty()) return;
+  std::erase_if(searches_, [this](const auto& one) { return !held_.missing.contains(one.first); });
+  if (!held_.missing.empty() && node_.now.monotonic >= answer_by_ + node_.peers.delay(node_.now, asked_of_))
+    ask();
+  if (!at_) {
+    if (node_.now.monotonic < next_) return;
+    next_ = node_.now.monotonic + kEvery;
+    at_ = partitions_.begin()->first;
+  }
+  const auto at = partitions_.find(*at_);
+  const crdt::Replica::Checked checked = at->second->data().check(kRowsAStep, kBytesAStep);
+  held_.damaged.erase(*at_);  // such rows are missing in their leaf, and nobody has asked for them
+  work_.counted.rows_checked += checked.rows;
+  note_missing(node_, held_, *at_, checked.differing);
+  if (!checked.all) return;
+  const auto next = std::next(at);
+  at_ = next == partitions_.end() ? std::nullopt : std::optional(next->first);
+}
+
+// In turn, and each time somebody else: writes under way may keep two replicas apart, or both lack the same.
+void Scrub::ask() {
+  const Instant now = node_.now.monotonic;
+  const auto is_due = [&](const auto& one) { return one.second.next <= now; };
+  auto next = std::find_if(held_.missing.upper_bound(asked_for_), held_.missing.end(), is_due);
+  if (next == held_.missing.end()) next = std::find_if(held_.missing.begin(), held_.missing.end(), is_due);
+  if (next == held_.missing.end()) return;
+  auto& [leaf, missing] = *next;
+  asked_for_ = leaf;
+  const auto partition = partitions_.find(leaf.first);
+  if (partition != partitions_.end() && is_exhausted(leaf, *partition->second)) {
+    missing.next = now + kAskEvery;
+    return recount(asked_for_, *partition->second);
+  }
+  const std::vector<NodeNumber> who = others(node_, leaf.first);
+  if (who.empty()) return;
+  const uint32_t rounds = missing.asks / static_cast<uint32_t>(who.size());
+  const int64_t factor = rounds < kRounds ? 1 : int64_t{1} << std::min(rounds - kRounds + 1, 9u);
+  missing.next = now + std::min(kAskEvery * factor, kAskPauseMax);
+  asked_of_ = who[missing.asks++ % who.size()];
+  work_.out.send(asked_of_, AskLeaf{leaf.first, leaf.second});
+  answer_by_ = now + kAskEvery;
+}
+
+Scrub::Search& Scrub::search_for(const LeafName& leaf, const Partition& partition) {
+  return searches_.try_emplace(leaf, Search{node_.now.monotonic, partition.data().leaf(leaf.second)})
+      .first->second;
+}
+
+bool Scrub::is_exhausted(const LeafName& leaf, const Partition& partition) {
+  const Search& search = search_for(leaf, partition);
+  const std::vector<NodeNumber> holders = other_holders(node_, leaf.first);
+  if (holders.empty())
+    return search.digest != partition.data().leaf(leaf.second) ||
+           node_.now.monotonic - search.began >= kReportAlone;
+  return std::ranges::all_of(holders, [&](NodeNumber holder) { return search.in_vain.contains(holder); });
+}
+
+void Scrub::recount(const LeafName& leaf, Partition& partition) {
+  if (!node_.store.has_room()) return;
+  // A row that cannot be read is still damage, whatever the digest says.
+  partition.data().leaf_rows(leaf.second, kLeafBytesMax);
+  if (held_.damaged.erase(leaf.first) > 0) return;
+  partition.data().recount(leaf.second);
+  end_search(leaf, partition);
+  node_.note(LogLevel::error,
+             "no replica has other rows: the digest was computed again, and rows that all replicas had lost "
+             "stay lost " +
+                 place_of_leaf(leaf));
+}
+
+void Scrub::end_search(const LeafName& leaf, Partition& partition) {
+  storage::Batch batch;
+  held_.rows.drain(batch);
+  partition.note_changed();
+  partition.note_rows_changed(crdt::Leaves().set(leaf.second), batch);
+  if (!batch.empty()) journal_.commit(std::move(batch));
+  held_.missing.erase(leaf);
+  searches_.erase(leaf);
+  ++work_.counted.leaves_mended;
+}
+
+void Scrub::on_ask(NodeNumber from, const AskLeaf& m, const Partition& partition) const {
+  if (node_.own.joining || m.leaf >= kTreeLeaves || held_.damaged.contains(m.partition)) return;
+  const auto rows = partition.data().leaf_rows(m.leaf, kLeafBytesMax);
+  const bool damaged = held_.damaged.erase(m.partition) > 0;
+  if (!rows) return;
+  Leaf leaf{m.partition, m.leaf, rows->clock, rows->whole && !damaged, {}};
+  for (const auto& [key, row] : rows->rows) leaf.rows.emplace_back(key, row);
+  work_.out.send(from, leaf);
+}
+
+void Scrub::on_leaf(NodeNumber from, const Leaf& m, Partition& partition) {
+  answer_by_ = Instant{INT64_MIN};
+  const LeafName leaf{m.partition, m.leaf};
+  if (!held_.missing.contains(leaf) || held_.damaged.contains(m.partition) || !node_.store.has_room()) return;
+  const bool mended = partition.data().mend(m.leaf, m.clock, m.whole, m.rows);
+  const bool in_vain = !mended && !partition.data().may_lack(m.clock, m.rows);
+  held_.damaged.erase(m.partition);
+  if (mended) {
+    end_search(leaf, partition);
+    return node_.note(LogLevel::info, "rows that were missing are here again " + place_of_leaf(leaf));
+  }
+  if (in_vain)
+    search_for(leaf, partition).in_vain.insert(from);
+  else
+    search_for(leaf, partition).in_vain.erase(from);
+}
+
+void note_missing(const NodeState& node, HeldRows& held, PartitionId partition,
+                  const std::vector<uint32_t>& leaves) {
+  for (const uint32_t leaf : leaves)
+    if (held.missing.try_emplace({partition, leaf}).second)
+      node.note(LogLevel::error, "rows are damaged, missing, or older than what was written " +
+                                     place_of_leaf({partition, leaf}));
+}
+
+bool is_being_mended(const NodeState& node, PartitionId partition) {
+  const auto first = node.held.missing.lower_bound({partition, 0}),
+             last = node.held.missing.upper_bound({partition, kTreeLeaves});
+  if (first == last) return false;
+  const size_t enough = Scrub::kRounds * others(node, partition).size();
+  return std::any_of(first, last, [&](const auto& one) { return one.second.asks < enough; });
+}
+
+}  // namespace atolldb::region

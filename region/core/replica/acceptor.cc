@@ -1,0 +1,224 @@
+#include "region/core/replica/acceptor.h"
+
+#include "crdt/base/canary.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kLateBytes = 512u << 10;   // of one message
+constexpr size_t kLateBytesMax = 4u << 20;  // for one Prepare
+constexpr size_t kLateEntries = 4096;       // of one message
+}  // namespace
+
+bool Acceptor::is_fenced(NodeNumber from, const Epoch& epoch) {
+  if (epoch >= partition_.promised()) return false;
+  out_.send(from, Fenced{partition_.id, partition_.promised()});
+  return true;
+}
+
+// The append says which row its coordinator has replaced, so that this replica need not look.
+std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
+  if (m.over == Append::Over::unsaid) return std::nullopt;
+  return partition_.merge_plain(m.epoch, entry,
+                                m.over == Append::Over::string ? std::optional(m.replaced) : std::nullopt);
+}
+
+void Acceptor::append(NodeNumber from, const Append& m) {
+  if (canary(Canary::append_below_the_promise)) partition_.break_promise(m.epoch);
+  if (is_fenced(from, m.epoch)) return;
+  crdt::DotSet dots;
+  for (const Entry& entry : m.entries) {
+    if (const auto dot = merge_plain(m, entry)) {
+      dots.insert(*dot);
+      continue;
+    }
+    auto delta = crdt::decode_update(entry.delta);
+    if (!delta || entry.epoch > m.epoch) break;
+    const Merged merged = partition_.merge(m.epoch, entry, *delta);
+    if (merged == Merged::no_room) {  // a remove behind it may find room all the same
+      missed_.dropped(partition_, {m.epoch, delta->dot()});
+      continue;
+    }
+    if (merged == Merged::not_ready) {
+      missed_.out_of_order(partition_, {m.epoch, delta->dot()});
+      // The sender may have logged a conditional write before the update that its outcome has to follow.
+      if (entry.verdict != Verdict::none) continue;
+      break;
+    }
+    if (merged == Merged::merged) missed_.note_taken();
+    dots.insert(delta->dot());
+  }
+  if (damaged_.contains(partition_.id)) return;
+  partition_.hear(m.epoch);
+  if (partition_.promised() < m.epoch && store_.has_reserve()) partition_.promise(m.epoch);
+  // A node without a vote says nothing that could be counted once it has one again (rule 16).
+  if (standing_ == Standing::vote && partition_.promised() == m.epoch)
+    acknowledge(from, m.epoch, std::move(dots));
+}
+
+// An acknowledgement names all that the clock has of an actor: lost acknowledgements need not be sent again.
+// A conditional write is not in the clock until its verdict is settled; with a verdict of this epoch it is
+// acknowledged by itself.
+void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots) {
+  crdt::DotSet judged = partition_.judged_by(epoch, dots);
+  crdt::DotSet whole;
+  for (const auto& touched : dots.entries()) {
+    const auto* entry = partition_.data().clock().find(touched.actor);
+    if (entry == nullptr) continue;
+    if (entry->base > 0) whole.insert(entry->actor, 1, entry->base);
+    for (const auto& interval : entry->above) whole.insert(entry->actor, interval.first, interval.last);
+  }
+  if (!whole.empty() || !judged.empty())
+    out_.ack_when(store_.log_end(), to, partition_.id, epoch, std::move(whole), std::move(judged));
+}
+
+void Acceptor::acknowledge_all() {
+  if (partition_.follows_another())
+    out_.ack_when(store_.log_end(), partition_.promised().node, partition_.id, partition_.promised(),
+                  crdt::DotSet(partition_.data().clock()));
+}
+
+// Updates that the candidate lacks go ahead of the promise.
+void Acceptor::prepare(NodeNumber from, const Prepare& m) {
+  if (standing_ != Standing::vote) return;
+  if (is_fenced(from, m.epoch)) return;
+  if (m.epoch > partition_.promised()) {
+    partition_.hear(m.epoch);
+    if (!store_.has_reserve()) return;
+    partition_.promise(m.epoch);
+  }
+  const storage::LogPosition after = store_.log_end();
+  send_lacking(from, m.clock, after);
+  Promise promise{partition_.id,
+                  m.epoch,
+                  partition_.data().clock(),
+                  partition_.settled(),
+                  partition_.stamp(),
+                  partition_.lost_epoch(),
+                  false,
+                  partition_.entered_epoch(),
+                  {},
+                  partition_.request_ids().forgotten_ms()};
+  crdt::DotSet lacks = crdt::minus(partition_.data().clock(), m.clock);
+  for (const auto& [dot, pending] : partition_.pending()) {
+    promise.pending.emplace_back(dot, pending.judged);
+    if (!m.clock.contains(dot)) lacks.insert(dot);
+  }
+  promise.needs_exchange = !partition_.outbox().dots().covers(lacks);
+  out_.send_when(after, from, promise);
+}
+
+// As far as the outbox has it, and a bounded part at a time: the candidate asks again, with its clock of
+// then.
+void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::LogPosition after) {
+  std::vector<Partition::Sendable> read;
+  std::vector<storage::Outbox::Entry> unreadable;
+  size_t bytes = 0, sent = 0;
+  const auto flush = [&] {
+    if (read.empty()) return;
+    Late late{partition_.id, {}};
+    for (const auto& sendable : read) late.entries.push_back(sendable.entry());
+    out_.send_when(after, to, late);
+    read.clear();
+    bytes = 0;
+  };
+  read.reserve(kLateEntries);  // views point into the records: no reallocation while they are in use
+  for (uint64_t s = partition_.outbox().begin(); s < partition_.outbox().end(); ++s) {
+    const auto& entry = partition_.outbox().at(s);
+    if (clock.contains(entry.dot) || !partition_.outbox().is_newest(entry)) continue;
+    if (sent >= kLateBytesMax) break;
+    auto sendable = partition_.read(entry);
+    if (!sendable) {
+      unreadable.push_back(entry);
+      continue;
+    }
+    bytes += entry.bytes;
+    sent += entry.bytes;
+    read.push_back(std::move(*sendable));
+    if (bytes >= kLateBytes || read.size() == kLateEntries) flush();
+  }
+  flush();
+  for (const auto& entry : unreadable) partition_.outbox().lose(entry);  // an exchange brings it
+}
+
+bool Acceptor::confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after) {
+  if (is_fenced(from, epoch)) return false;
+  after = std::max(after, partition_.promised_at());
+  return true;
+}
+
+void Acceptor::progress(NodeNumber from, const Progress& m) {
+  if (m.epoch < partition_.promised()) return;
+  if (!partition_.progress_order().take(m.epoch, m.number, m.whole))
+    out_.send(from, ProgressLost{partition_.id, m.epoch});
+  // Updates of this epoch may still come, and have not seen what is settled now.
+  partition_.raise_entered_epoch(m.epoch);
+  if (!partition_.pending().empty()) carry_out(from, m);
+  partition_.settle(m.settled);
+  partition_.note_applied_by_quorum(m.applied);
+  for (const auto& [region, stamp] : m.covered) partition_.cover(region, stamp);
+  crdt::DotSet confirmed = m.confirmed;
+  confirmed.intersect(partition_.data().clock());
+  if (partition_.confirmed().covers(confirmed)) return;
+  partition_.note_confirmed(confirmed);
+}
+
+// Rule 12. A conditional write is logged with its coordinator's verdict, and waits here until W logs have
+// both: then it takes effect, or is dropped. Its dot among the settled ones says so, if the same coordinator
+// gave the verdict.
+void Acceptor::carry_out(NodeNumber from, const Progress& m) {
+  crdt::DotSet dots, late;
+  partition_.judged_by(m.epoch, m.settled).each([&](const Dot& dot) {
+    (partition_.carry_out(dot) ? dots : late).insert(dot);
+    return true;
+  });
+  if (damaged_.contains(partition_.id)) return;
+  late.each([&](const Dot& dot) {
+    missed_.dropped(partition_, {m.epoch, dot, true});  // asked for when there is room
+    return true;
+  });
+  if (standing_ == Standing::vote) acknowledge(from, m.epoch, std::move(dots));
+}
+
+// Promises the epoch as an append does.
+void Acceptor::raise(NodeNumber from, const Raise& m) {
+  if (standing_ != Standing::vote) return;
+  if (is_fenced(from, m.epoch)) return;
+  partition_.hear(m.epoch);
+  if (!store_.has_room()) return;
+  if (partition_.promised() < m.epoch) partition_.promise(m.epoch);
+  if (!partition_.log_stamp(m.stamp)) return;
+  out_.send_when(store_.log_end(), from, Raised{partition_.id, m.epoch, m.stamp});
+}
+
+void Acceptor::look_for_unsettled() {
+  ask_what_is_settled();
+  offer_unsettled();
+}
+
+// Asks the coordinator to repeat what is settled: its message may have been lost, or have come before the
+// updates that it was about. A coordinator that has nothing to do sends each message once.
+void Acceptor::ask_what_is_settled() {
+  const bool any = !partition_.unsettled().empty() || !partition_.unsettled_bulk().empty();
+  const bool due = partition_.unsettled_watch().asks(partition_.last_entered());
+  if (due && any && partition_.follows_another())
+    out_.send(partition_.promised().node, ProgressLost{partition_.id, partition_.promised()});
+}
+
+// Tells the coordinator which updates this replica has unsettled, since the coordinator may never have heard
+// of them: they may come from an exchange with another region that began while this node coordinated and
+// ended afterwards, and that region may be gone. A busy partition always has unsettled updates; its
+// coordinator then finds that it has them all.
+void Acceptor::offer_unsettled() {
+  const bool any = !partition_.unsettled().empty() || !partition_.unsettled_bulk().empty();
+  if (!partition_.unsettled_watch().offers(any) || standing_ != Standing::vote ||
+      !partition_.follows_another())
+    return;
+  crdt::DotSet dots = partition_.unsettled_bulk();
+  for (const auto& [dot, unsettled] : partition_.unsettled())
+    if (partition_.pending(dot) == nullptr) dots.insert(dot);  // else its verdict is on its way
+  if (dots.empty()) return;
+  out_.send(partition_.promised().node, Offer{partition_.id, partition_.promised(), std::move(dots)});
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,69 @@
+#pragma once
+// A replica of one partition as its coordinator meets it (docs/internals/replication.md): what it promises,
+// logs and acknowledges. The other half is coordinator.h; each answers the other like this:
+//
+//   Prepare   Late..., Promise   here is what you lack; nobody of a lower epoch is obeyed any more
+//   Append    Ack                the updates are in this log, and it is synced
+//   Confirm   Stands             no higher epoch has been promised here
+//   Progress  -                  what W logs have is settled, and takes effect here too
+//   Raise     Raised             what enters later has a higher stamp
+//
+// A coordinator below the promised epoch is told Fenced instead, except for Progress, which it sends unasked.
+// Owned by HeldPartitions; Inbox hands on what counts: from a replica of the partition, under an epoch that
+// can have come about.
+
+#include "region/core/formats/message.h"
+#include "region/core/replica/missed_updates.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
+#include "region/core/state/outgoing.h"
+
+namespace atolldb::region {
+
+class Acceptor {
+ public:
+  Acceptor(Partition& partition, const storage::Store& store, Outgoing& out, MissedUpdates& missed,
+           const Standing& standing, const std::set<PartitionId>& damaged)
+      : partition_(partition),
+        store_(store),
+        out_(out),
+        missed_(missed),
+        standing_(standing),
+        damaged_(damaged) {}
+
+  // Rules 3 and 4: somebody wants to coordinate.
+  void prepare(NodeNumber from, const Prepare& m);
+  // Rule 6: updates, which also promise their coordinator's epoch.
+  void append(NodeNumber from, const Append& m);
+  // Rule 9. True: the epoch stands, once the log is synced up to `after`, which is raised for that.
+  bool confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after);
+  // Rules 7 and 12: what is settled.
+  void progress(NodeNumber from, const Progress& m);
+  // Rule 18: promises the epoch, too.
+  void raise(NodeNumber from, const Raise& m);
+
+  // -- without being asked
+
+  // Tells the coordinator all that the log has: it may have counted on something else.
+  void acknowledge_all();
+  // Once a second.
+  void look_for_unsettled();
+
+ private:
+  bool is_fenced(NodeNumber from, const Epoch& epoch);
+  std::optional<Dot> merge_plain(const Append& m, const Entry& entry);
+  void acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots);
+  void carry_out(NodeNumber from, const Progress& m);
+  void send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::LogPosition after);
+  void ask_what_is_settled();
+  void offer_unsettled();
+
+  Partition& partition_;
+  const storage::Store& store_;
+  Outgoing& out_;
+  MissedUpdates& missed_;
+  const Standing& standing_;
+  const std::set<PartitionId>& damaged_;  // partitions with a damaged row, which say nothing
+};
+
+}  // namespace atolldb::region

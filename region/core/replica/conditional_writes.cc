@@ -1,0 +1,79 @@
+#include "region/core/replica/conditional_writes.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "crdt/base/ensure.h"
+
+namespace atolldb::region {
+
+uint64_t ConditionalWrites::last_of(const Actor& actor) const {
+  const auto behind = pending_.upper_bound({actor, UINT64_MAX});
+  if (behind == pending_.begin()) return 0;
+  const Dot& dot = std::prev(behind)->first;
+  return dot.actor == actor ? dot.counter : 0;
+}
+
+crdt::DotSet ConditionalWrites::judged_by(const Epoch& epoch, const crdt::DotSet& among) const {
+  crdt::DotSet out;
+  if (pending_.empty()) return out;
+  for (const auto& entry : among.entries()) {
+    const uint64_t first = entry.base > 0 ? 1 : entry.above.front().first;
+    for (auto at = pending_.lower_bound({entry.actor, first});
+         at != pending_.end() && at->first.actor == entry.actor && at->first.counter <= entry.last(); ++at)
+      if (at->second.judged == epoch && among.contains(at->first)) out.insert(at->first);
+  }
+  return out;
+}
+
+void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
+  const auto at = pending_.find(dot);
+  if (at == pending_.end())
+    ++of_key_[pending.key];
+  else
+    pending_bytes_ -= at->second.delta.size();
+  pending_bytes_ += pending.delta.size();
+  pending_.insert_or_assign(dot, std::move(pending));
+}
+
+void ConditionalWrites::remove(Place place) {
+  ensure(place != end(), "only a write that waits can be removed");
+  const auto of_key = of_key_.find(place->second.key);
+  if (--of_key->second == 0) of_key_.erase(of_key);
+  pending_bytes_ -= place->second.delta.size();
+  pending_.erase(place);
+}
+
+void ConditionalWrites::remove_known(const crdt::DotSet& clock) {
+  for (auto at = pending_.cbegin(); at != pending_.cend();) {
+    const auto next = std::next(at);
+    if (clock.contains(at->first)) remove(at);
+    at = next;
+  }
+}
+
+void ConditionalWrites::note_carried_out(const Dot& dot, storage::LogPosition at) {
+  ensure(carried_out_at_.empty() || carried_out_at_.back().first < at,
+         "outcomes are noted in the order of the log");
+  carried_out_.insert(dot);
+  carried_out_at_.emplace_back(at, dot);
+}
+
+crdt::DotSet ConditionalWrites::carried_out_in(storage::LogRange range) const {
+  crdt::DotSet out;
+  for (const auto& [at, dot] : carried_out_at_)
+    if (range.contains(at) && carried_out_.contains(dot)) out.insert(dot);
+  return out;
+}
+
+void ConditionalWrites::forget_places_before(storage::LogPosition end) {
+  while (!carried_out_at_.empty() && carried_out_at_.front().first < end) carried_out_at_.pop_front();
+}
+
+void ConditionalWrites::confirm(const crdt::DotSet& confirmed) {
+  carried_out_.subtract(confirmed);
+  while (!carried_out_at_.empty() && !carried_out_.contains(carried_out_at_.front().second))
+    carried_out_at_.pop_front();
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,213 @@
+#include "region/core/replica/conflict_index.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/canary.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kBeforeHash = 3, kBeforeKey = kBeforeHash + 8 + 1 + sizeof(crdt::RowId);
+
+constexpr char kVersion = 2;  // 1, without a byte for it, kept entries of fields whose map was deleted
+
+// Whether the update may take items that it does not name.
+bool clears_items(const crdt::Delta& delta) {
+  return !delta.parts.empty() && delta.parts.front().name.tag == crdt::RowTag::header;
+}
+
+// Whether the update is a set with context, whose value may stand beside siblings or in front of increments.
+// Every other write of a value clears the key, or has seen its field's row with a whole clock.
+bool may_leave_values(const crdt::Delta& delta) {
+  const auto is_value = [](const crdt::Live& l) { return !l.standing && !l.is_total(); };
+  return std::ranges::any_of(delta.parts, [&](const crdt::Part& part) {
+    const bool with_context =
+        part.name.tag == crdt::RowTag::string
+            ? !clears_items(delta)
+            : part.name.tag == crdt::RowTag::field && part.context == crdt::Part::kNoContext;
+    return with_context && std::ranges::any_of(part.live, is_value);
+  });
+}
+
+crdt::RowTag tag_of(BytesView name) { return static_cast<crdt::RowTag>(name[kBeforeHash + 8] & 0xf); }
+
+std::optional<ConflictIndex::Entry> parse(BytesView name) {
+  if (name.size() < kBeforeKey) return std::nullopt;
+  ConflictIndex::Entry entry;
+  entry.place.tag = tag_of(name);
+  std::copy_n(name.data() + kBeforeHash + 9, entry.place.id.size(), entry.place.id.data());
+  entry.key = Key(KeyView(name.substr(kBeforeKey), static_cast<uint8_t>(name[kBeforeHash + 8]) >> 4));
+  return entry;
+}
+}  // namespace
+
+Bytes ConflictIndex::begin() const {
+  Bytes out = "c";
+  for (const int shift : {8, 0}) out.push_back(static_cast<char>(raw(data_.partition()) >> shift));
+  return out;
+}
+
+Bytes ConflictIndex::name_of(const KeyPlace& at, KeyView key, const crdt::RowName& place) const {
+  Bytes out = begin();
+  append_big_endian(out, at.hash);
+  out.push_back(static_cast<char>(static_cast<uint8_t>(place.tag) | key.database() << 4));
+  out.append(place.id.data(), place.id.size());
+  out.append(key.bytes());
+  return out;
+}
+
+// What the entry of the whole index says.
+Bytes ConflictIndex::kept_since(uint32_t start) {
+  Bytes out;
+  append_big_endian(out, uint64_t{start});
+  out.push_back(kVersion);
+  return out;
+}
+
+// True: that is new.
+bool ConflictIndex::set(Bytes&& name, crdt::RowTag tag, bool in_conflict, storage::Batch& batch) {
+  Bytes value;
+  if ((store_.get_meta(name, value) == storage::Found::yes) == in_conflict) return false;
+  if (tag != crdt::RowTag::journal) open_ += in_conflict ? 1 : -1;
+  batch.meta.push_back({std::move(name), in_conflict ? std::optional<Bytes>(Bytes()) : std::nullopt});
+  return in_conflict;
+}
+
+bool ConflictIndex::look_at(const KeyPlace& at, KeyView key, const crdt::RowName& place,
+                            storage::Batch& batch) {
+  const bool in_conflict = data_.in_conflict(key, place);
+  if (!in_conflict && !may_have(at.hash)) return false;
+  list(at.hash);
+  return set(name_of(at, key, place), place.tag, in_conflict, batch);
+}
+
+std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::Delta& delta, bool fresh,
+                                                      storage::Batch& batch) {
+  if (may_leave_values(delta)) fresh = false;
+  if (canary(Canary::conflict_not_listed)) fresh = true;
+  const bool journals = crdt::journals(delta);
+  if (fresh && !journals && !any_listed_) return {};
+  const KeyPlace at = placement_.place(delta.key);
+  const bool listed = may_have(at.hash);
+  if (fresh && !journals && !listed) return {};
+  std::vector<crdt::RowName> out;
+  const auto look = [&](const crdt::RowName& place) {
+    if (look_at(at, delta.key, place, batch)) out.push_back(place);
+  };
+  look(crdt::string_row());
+  if (journals || listed) look(crdt::journal_place());
+  for (const crdt::Part& part : delta.parts)
+    if (part.name.tag == crdt::RowTag::field) look(part.name);
+  if (listed && clears_items(delta)) look_at_others(at, delta, batch);
+  return out;
+}
+
+// A delete names no fields.
+void ConflictIndex::look_at_others(const KeyPlace& at, const crdt::Delta& delta, storage::Batch& batch) {
+  for (const crdt::RowName& place : places_of(delta.key))
+    if (place.tag == crdt::RowTag::field &&
+        std::ranges::find(delta.parts, place, &crdt::Part::name) == delta.parts.end())
+      look_at(at, delta.key, place, batch);
+}
+
+void ConflictIndex::read_again(const crdt::Leaves& leaves) {
+  unread_ |= leaves;
+  step_ = Step::rows;
+  cursor_.clear();
+}
+
+void ConflictIndex::begin_again(const crdt::Leaves& leaves, storage::Batch& batch) {
+  if (leaves.none()) return;
+  read_again(leaves);
+  if (std::exchange(noted_, 0) != 0) batch.meta.push_back({begin(), std::nullopt});
+}
+
+void ConflictIndex::restore(uint32_t start) {
+  Bytes value;
+  if (store_.get_meta(begin(), value) == storage::Found::yes && value.size() == sizeof(uint64_t) + 1 &&
+      value.back() == kVersion)
+    noted_ = static_cast<uint32_t>(read_big_endian(BytesView(value).substr(0, sizeof(uint64_t))));
+  if (noted_ != start) read_again(~crdt::Leaves());
+  store_.walk_meta(begin() + '\0', begin() + Bytes(kBeforeKey, '\xff'), [this](BytesView name, BytesView) {
+    list(read_big_endian(name.substr(kBeforeHash, 8)));
+    if (tag_of(name) != crdt::RowTag::journal) ++open_;
+    return true;
+  });
+}
+
+size_t ConflictIndex::build(uint32_t start, size_t rows_max, storage::Batch& batch) {
+  if (step_ == Step::none && noted_ == start) return 0;
+  size_t looked_at = 1;
+  while (step_ == Step::rows && looked_at < rows_max)
+    looked_at += 1 + build_from_rows(rows_max - looked_at, batch);
+  if (step_ == Step::entries && looked_at < rows_max) looked_at += drop_outdated(rows_max - looked_at, batch);
+  if (step_ != Step::none) return looked_at;
+  batch.meta.push_back({begin(), kept_since(start)});
+  noted_ = start;
+  return looked_at;
+}
+
+// One run of neighbouring leaves after the other.
+size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch) {
+  const auto begin_of = [this](uint32_t leaf) {
+    return leaf == kTreeLeaves ? Bytes() : crdt::leaf_begin(placement_, data_.partition(), leaf);
+  };
+  uint32_t first = 0;
+  while (first < kTreeLeaves && !unread_[first]) ++first;
+  uint32_t end = first;
+  while (end < kTreeLeaves && unread_[end]) ++end;
+  if (cursor_.empty()) cursor_ = begin_of(first);
+  crdt::Replica::ConflictPlaces found = data_.find_conflicts(cursor_, begin_of(end), rows_max);
+  for (const auto& [key, place] : found.places) {
+    const KeyPlace at = placement_.place(key);
+    list(at.hash);
+    set(name_of(at, key, place), place.tag, true, batch);
+  }
+  cursor_ = std::move(found.next);
+  if (!cursor_.empty()) return found.looked_at;
+  for (uint32_t leaf = first; leaf < end; ++leaf) unread_.reset(leaf);
+  if (unread_.none()) step_ = Step::entries;
+  return found.looked_at;
+}
+
+size_t ConflictIndex::drop_outdated(size_t entries_max, storage::Batch& batch) {
+  Page some = page(cursor_, entries_max);
+  for (const Entry& entry : some.entries)
+    if (!data_.in_conflict(entry.key, entry.place))
+      set(name_of(placement_.place(entry.key), entry.key, entry.place), entry.place.tag, false, batch);
+  cursor_ = std::move(some.next);
+  if (cursor_.empty()) step_ = Step::none;
+  return some.entries.size();
+}
+
+ConflictIndex::Page ConflictIndex::page(BytesView from, size_t entries_max) const {
+  Page out;
+  Bytes first = begin() + Bytes(from);
+  if (from.empty()) first.push_back('\0');  // behind the entry that speaks of the whole index
+  store_.walk_meta(first, begin() + Bytes(kBeforeKey, '\xff'), [&](BytesView name, BytesView) {
+    auto entry = parse(name);
+    if (!entry) return true;
+    if (out.entries.size() == entries_max) {
+      out.next = name.substr(kBeforeHash);
+      return false;
+    }
+    out.entries.push_back(std::move(*entry));
+    return true;
+  });
+  return out;
+}
+
+std::vector<crdt::RowName> ConflictIndex::places_of(KeyView key) const {
+  std::vector<crdt::RowName> out;
+  Bytes first = begin();
+  append_big_endian(first, placement_.place(key).hash);
+  store_.walk_meta(first, first + Bytes(kBeforeKey, '\xff'), [&](BytesView name, BytesView) {
+    if (const auto entry = parse(name); entry && entry->key == key) out.push_back(entry->place);
+    return true;
+  });
+  return out;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,91 @@
+#pragma once
+// Which keys of a partition are in conflict (crdt/deltas/conflict.h): listing them reads this index, and no
+// rows but theirs. It costs nothing where there are no conflicts. An update can only make one if it is not
+// fresh, that is if its coordinator may not have seen all that this replica has; or it writes a journal
+// record, and says so. Only updates of keys that are listed here can end one.
+//
+// An entry may stand for a conflict that is over: whoever reads it looks at the key. None is missing, but
+// while the index is being built: after an exchange, and at the first start of a version that has it.
+//
+// Meta keys: 'c' partition | hash 8 | database and tag 1 | id 16 | key → nothing, where tag and id are those
+// of a place (crdt::Replica::in_conflict), and the database has the upper 4 bits; and 'c' partition → the
+// start of the process that last kept the index whole, and a version.
+
+#include <bitset>
+#include <optional>
+#include <vector>
+
+#include "crdt/base/placement.h"
+#include "crdt/deltas/delta.h"
+#include "crdt/deltas/difference.h"
+#include "crdt/replica/replica.h"
+#include "storage/interface/store.h"
+
+namespace atolldb::region {
+
+class ConflictIndex {
+ public:
+  ConflictIndex(storage::Store& store, const Placement& placement, crdt::Replica& data)
+      : store_(store), placement_(placement), data_(data) {}
+
+  // The update was merged into the rows. Returns the places that are in conflict since.
+  std::vector<crdt::RowName> note_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);
+  // Keys and fields with values behind the one that is shown.
+  size_t open() const { return open_; }
+  // Whether updates of the key are looked at, whatever is said of them.
+  bool is_listed(KeyView key) const { return any_listed_ && may_have(placement_.place(key).hash); }
+  // Updates of this key will be looked at, whatever is said of them.
+  void expect(KeyView key) { list(placement_.place(key).hash); }
+  // Rows of these leaves have changed in another way: they are read again.
+  void begin_again(const crdt::Leaves& leaves, storage::Batch& batch);
+
+  // At recovery of a partition that a checkpoint has; `start`: of the process that wrote it.
+  void restore(uint32_t start);
+  // Looks at about `rows_max` further rows and entries, if the index is not whole. Returns how many; 0: it
+  // is.
+  size_t build(uint32_t start, size_t rows_max, storage::Batch& batch);
+  bool whole() const { return step_ == Step::none; }
+
+  struct Entry {
+    Key key;
+    crdt::RowName place;
+  };
+  struct Page {
+    std::vector<Entry> entries;
+    Bytes next;  // where the next page begins; empty: that was all
+  };
+  // Entries from a place on; empty: from the first.
+  Page page(BytesView from, size_t entries_max) const;
+  std::vector<crdt::RowName> places_of(KeyView key) const;
+
+ private:
+  enum class Step : uint8_t { rows, entries, none };
+
+  Bytes name_of(const KeyPlace& at, KeyView key, const crdt::RowName& place) const;
+  Bytes begin() const;
+  static Bytes kept_since(uint32_t start);
+  void look_at_others(const KeyPlace& at, const crdt::Delta& delta, storage::Batch& batch);
+  bool look_at(const KeyPlace& at, KeyView key, const crdt::RowName& place, storage::Batch& batch);
+  bool set(Bytes&& name, crdt::RowTag tag, bool in_conflict, storage::Batch& batch);
+  bool may_have(uint64_t hash) const { return any_listed_ && listed_[hash % listed_.size()]; }
+  void list(uint64_t hash) {
+    listed_.set(hash % listed_.size());
+    any_listed_ = true;
+  }
+  void read_again(const crdt::Leaves& leaves);
+  size_t build_from_rows(size_t rows_max, storage::Batch& batch);
+  size_t drop_outdated(size_t entries_max, storage::Batch& batch);
+
+  storage::Store& store_;
+  const Placement& placement_;
+  crdt::Replica& data_;
+  std::bitset<4096> listed_;  // by hash: keys that may have an entry
+  bool any_listed_ = false;
+  size_t open_ = 0;         // entries, but for those of journals
+  Step step_ = Step::none;  // an empty partition has no conflicts
+  crdt::Leaves unread_;     // leaves whose rows have yet to be read
+  Bytes cursor_;            // of the step
+  uint32_t noted_ = 0;      // the start that the store has
+};
+
+}  // namespace atolldb::region

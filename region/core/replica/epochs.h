@@ -1,0 +1,59 @@
+#pragma once
+// The epochs that one replica of a partition knows (docs/internals/replication.md, rules 2 to 6). Each only
+// rises. Owned by Partition, which logs what is promised.
+
+#include <algorithm>
+
+#include "crdt/base/ensure.h"
+#include "crdt/base/ids.h"
+#include "storage/interface/store.h"
+
+namespace atolldb::region {
+
+// No counting could have reached more.
+inline constexpr uint64_t kEpochNumberMax = uint64_t{1} << 60;
+
+class Epochs {
+ public:
+  // The replica logs nothing for a coordinator with a lower epoch.
+  const Epoch& promised() const { return promised_; }
+  // The promise is durable once the log is synced up to here.
+  storage::LogPosition promised_at() const { return promised_at_; }
+  // The highest epoch that was promised or heard of. A coordinator on this node gives way to it.
+  const Epoch& highest() const { return std::max(promised_, heard_); }
+  // The highest epoch whose takeover is known to have opened: an update, an outcome or a Progress came under
+  // it (rule 12).
+  const Epoch& entered() const { return entered_; }
+
+  void promise(const Epoch& epoch) {
+    ensure(promised_ < epoch, "a replica promises only upwards");
+    promised_ = epoch;
+  }
+  // Promises `epoch` unless a higher one is promised. True: the promise has risen.
+  bool promise_at_least(const Epoch& epoch) {
+    if (epoch <= promised_) return false;
+    promised_ = epoch;
+    return true;
+  }
+  // The log has the promise, up to `log_end`.
+  void note_promise_logged(storage::LogPosition log_end) { promised_at_ = log_end; }
+
+  // Another node named this epoch. The replica may have had no room to log a promise of it.
+  void hear(const Epoch& epoch) { heard_ = std::max(heard_, epoch); }
+  void enter(const Epoch& epoch) { entered_ = std::max(entered_, epoch); }
+
+  // Takes over the epochs that a checkpoint kept.
+  void restore(const Epoch& promised, const Epoch& entered) {
+    promised_ = promised;
+    entered_ = entered;
+  }
+
+  // Breaks a promise: a canary's fault.
+  void break_promise(const Epoch& epoch) { promised_ = std::min(promised_, epoch); }
+
+ private:
+  Epoch promised_, heard_, entered_;
+  storage::LogPosition promised_at_;
+};
+
+}  // namespace atolldb::region

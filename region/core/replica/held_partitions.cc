@@ -1,0 +1,56 @@
+#include "region/core/replica/held_partitions.h"
+
+#include <algorithm>
+
+namespace atolldb::region {
+
+HeldPartitions::HeldPartitions(const NodeState& node, Work& work, Journal& journal, HeldRows& held,
+                               std::function<void()> hurry)
+    : node_(node),
+      work_(work),
+      journal_(journal),
+      held_(held),
+      hurry_(std::move(hurry)),
+      missed_(node.store, work.out, node.now) {
+  by_number_.resize(node.topology.placement.partitions);
+  acceptors_.resize(by_number_.size());
+}
+
+Partition* HeldPartitions::find(PartitionId id) {
+  Partition* held = raw(id) < by_number_.size() ? by_number_[raw(id)] : nullptr;
+  if (held != nullptr) wake(*held);
+  return held;
+}
+
+const Partition* HeldPartitions::peek(PartitionId id) const {
+  return raw(id) < by_number_.size() ? by_number_[raw(id)] : nullptr;
+}
+
+Partition& HeldPartitions::hold(PartitionId id) {
+  Partition*& held = by_number_[raw(id)];
+  if (held != nullptr) return *held;
+  held = all_.emplace(id, std::make_unique<Partition>(node_, work_, journal_, held_, id)).first->second.get();
+  acceptors_[raw(id)] =
+      std::make_unique<Acceptor>(*held, node_.store, work_.out, missed_, node_.own.standing, held_.damaged);
+  return *held;
+}
+
+// A partition that this node has left stays, without data: its promises still hold.
+void HeldPartitions::hold_own() {
+  for (uint32_t p = 0; p < by_number_.size(); ++p) {
+    const PartitionId id{static_cast<uint16_t>(p)};
+    if (std::ranges::count(node_.replicas(id), node_.self) > 0) hold(id);
+  }
+}
+
+void HeldPartitions::wake(Partition& partition) {
+  if (!partition.wake()) return;
+  awake_.push_back(&partition);
+  hurry_();
+}
+
+void HeldPartitions::wake_all() {
+  for (auto& [id, partition] : all_) wake(*partition);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,54 @@
+#pragma once
+// The partitions that this node has a replica of. Those with something under way are awake, and looked at in
+// each tick; whoever handles something of a partition wakes it.
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "region/core/replica/acceptor.h"
+#include "region/core/replica/missed_updates.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+class HeldPartitions {
+ public:
+  // `hurry`: a partition is awake that was not.
+  HeldPartitions(const NodeState& node, Work& work, Journal& journal, HeldRows& held,
+                 std::function<void()> hurry);
+
+  Partition* find(PartitionId id);              // wakes it; nullptr: it is not held here
+  const Partition* peek(PartitionId id) const;  // for those who only look
+  // Of a partition that is held here.
+  Acceptor& acceptor(PartitionId id) const { return *acceptors_[raw(id)]; }
+  const Partitions& all() const { return all_; }
+
+  Partition& hold(PartitionId id);
+  // Those that this node has, or is to get.
+  void hold_own();
+
+  void wake(Partition& partition);
+  void wake_all();
+  std::vector<Partition*> take_awake() { return std::exchange(awake_, {}); }
+  bool all_rest() const { return awake_.empty() && missed_.none(); }
+
+  MissedUpdates& missed() { return missed_; }
+
+ private:
+  const NodeState& node_;
+  Work& work_;
+  Journal& journal_;
+  HeldRows& held_;
+  const std::function<void()> hurry_;
+  MissedUpdates missed_;
+  Partitions all_;
+  std::vector<Partition*> by_number_;  // nullptr: not held here
+  std::vector<std::unique_ptr<Acceptor>> acceptors_;
+  std::vector<Partition*> awake_;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,120 @@
+#include "region/core/replica/settling.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "crdt/base/ensure.h"
+
+namespace atolldb::region {
+
+void KeyUnsettled::add(uint64_t number) {
+  ensure(number > (more_.empty() ? first_ : more_.back()), "updates are numbered as they enter");
+  if (empty())
+    first_ = number;
+  else
+    more_.push_back(number);
+}
+
+// Updates mostly settle in their order, so the first number is the one that goes.
+void KeyUnsettled::erase(uint64_t number) {
+  const auto begin = more_.begin() + static_cast<ptrdiff_t>(gone_);
+  if (number != first_) {
+    more_.erase(std::lower_bound(begin, more_.end(), number));
+  } else if (begin == more_.end()) {
+    first_ = 0;
+    more_.clear();
+    gone_ = 0;
+  } else {
+    first_ = *begin;
+    if (++gone_ <= more_.size() / 2) return;
+    more_.erase(more_.begin(), begin + 1);
+    gone_ = 0;
+  }
+}
+
+std::shared_ptr<const KeyUnsettled> Settling::unsettled_of(KeyView key) const {
+  if (unsettled_.empty()) return nullptr;
+  const auto at = by_key_.find(key);
+  return at == by_key_.end() ? nullptr : at->second;
+}
+
+void Settling::enter(const Dot& dot, KeyView key, crdt::Hlc stamp) {
+  if (settled_.contains(dot)) return;
+  const auto behind = unsettled_.lower_bound(dot);
+  if (behind != unsettled_.end() && behind->first == dot) return;
+  const std::shared_ptr<KeyUnsettled> updates = of_key(key);
+  updates->add(++last_entered_);
+  if (spare_.empty()) {
+    unsettled_.emplace_hint(behind, dot, Unsettled{last_entered_, updates, stamp});
+  } else {
+    spare_.back().key() = dot;
+    spare_.back().mapped() = {last_entered_, updates, stamp};
+    unsettled_.insert(behind, std::move(spare_.back()));
+    spare_.pop_back();
+  }
+  ++node_count_;
+  bulk_.erase(dot);
+}
+
+std::shared_ptr<KeyUnsettled> Settling::of_key(KeyView key) {
+  if (const auto at = by_key_.find(key); at != by_key_.end()) return at->second;
+  if (spare_keys_.empty()) {
+    auto made = std::make_shared<KeyUnsettled>(key);
+    const KeyView own = made->key();
+    return by_key_.emplace(own, std::move(made)).first->second;
+  }
+  ByKey::node_type again = std::move(spare_keys_.back());
+  spare_keys_.pop_back();
+  again.mapped()->begin(key);
+  again.key() = again.mapped()->key();
+  return by_key_.insert(std::move(again)).position->second;
+}
+
+Settling::Place Settling::remove(Place at) {
+  ensure(at != unsettled_.end(), "only an unsettled update can be removed");
+  const Place next = std::next(at);
+  All::node_type gone = unsettled_.extract(at);
+  const std::shared_ptr<KeyUnsettled> updates = std::move(gone.mapped().of_key);
+  updates->erase(gone.mapped().number);
+  if (updates->empty()) {
+    ByKey::node_type key = by_key_.extract(updates->key());
+    const bool held_by_nobody = updates.use_count() == 2;  // by these two
+    if (held_by_nobody && spare_keys_.size() < kSparesMax) spare_keys_.push_back(std::move(key));
+  }
+  if (spare_.size() < kSparesMax) spare_.push_back(std::move(gone));
+  --node_count_;
+  return next;
+}
+
+void Settling::settle(const Dot& dot) {
+  settled_.insert(dot);
+  if (const auto at = unsettled_.find(dot); at != unsettled_.end()) remove(at);
+}
+
+bool Settling::settle(const crdt::DotSet& dots, const crdt::DotSet& clock) {
+  crdt::DotSet here = dots;
+  here.intersect(clock);
+  if (settled_.covers(here)) return false;
+  for (auto at = unsettled_.begin(); at != unsettled_.end();)
+    at = here.contains(at->first) ? remove(at) : std::next(at);
+  bulk_.subtract(here);
+  settled_.join(here);
+  return true;
+}
+
+void Settling::recount(const crdt::DotSet& clock) {
+  ensure(clock.covers(settled_), "only updates that are here can be settled");
+  bulk_ = crdt::minus(clock, settled_);
+  for (const auto& [dot, entry] : unsettled_) bulk_.erase(dot);
+}
+
+void Settling::clear() {
+  node_count_ -= unsettled_.size();
+  settled_.clear();
+  unsettled_.clear();
+  by_key_.clear();
+  bulk_.clear();
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,54 @@
+#include "region/core/replica/staged_chunks.h"
+
+#include <utility>
+
+#include "crdt/base/ensure.h"
+
+namespace atolldb::region {
+
+// Meta key: 's', partition, number of the chunk → the chunk's record.
+Bytes StagedChunks::key(uint32_t number) const {
+  Bytes key = "s";
+  for (const int shift : {8, 0}) key.push_back(static_cast<char>(raw(partition_) >> shift));
+  for (const int shift : {24, 16, 8, 0}) key.push_back(static_cast<char>(number >> shift));
+  return key;
+}
+
+bool StagedChunks::read(Bytes& chunk_record, uint32_t ahead) const {
+  return store_.get_meta(key(image_.merged + ahead), chunk_record) == storage::Found::yes;
+}
+
+void StagedChunks::begin(const crdt::DotSet& clock, crdt::Difference&& difference) {
+  any_ = true;
+  image_ = {clock, 0, 0, false, std::move(difference)};
+}
+
+void StagedChunks::add(BytesView chunk_record, bool last, storage::Batch& batch) {
+  ensure(any_, "chunks come after their exchange has begun");
+  batch.meta.push_back({key(image_.staged++), Bytes(chunk_record)});
+  image_.complete = last;
+}
+
+void StagedChunks::remove_merged(storage::Batch& batch) {
+  ensure(left() > 0, "a chunk lies aside until it is merged");
+  batch.meta.push_back({key(image_.merged++), std::nullopt});
+  if (left() == 0) end();
+}
+
+void StagedChunks::drop(storage::Batch& batch) {
+  for (uint32_t number = image_.merged; number < image_.staged; ++number)
+    batch.meta.push_back({key(number), std::nullopt});
+  end();
+}
+
+void StagedChunks::restore(Image&& image) {
+  any_ = true;
+  image_ = std::move(image);
+}
+
+void StagedChunks::end() {
+  any_ = false;
+  image_ = {};
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,66 @@
+#include "region/core/routing/forward_window.h"
+
+#include "crdt/base/ensure.h"
+
+namespace atolldb::region {
+
+bool ForwardWindow::may_turn(Instant now) {
+  if (in_flight_.empty()) return true;
+  if (!awaited_since_) awaited_since_ = now;
+  return false;
+}
+
+void ForwardWindow::note_sent(NodeNumber to, uint64_t token) {
+  ensure(in_flight_.empty() || (to_ == to && in_flight_.back() < token),
+         "requests in flight are at one node, in the order of their tokens");
+  to_ = to;
+  in_flight_.push_back(token);
+}
+
+bool ForwardWindow::note_returned(uint64_t token) {
+  ensure(!in_flight_.empty(), "only a request in flight can be returned");
+  refused_ = std::max(refused_, token);
+  const bool first = !returned_;
+  if (!first && first_returned_ <= token) return first;
+  returned_ = true;
+  first_returned_ = token;
+  const auto behind = std::upper_bound(in_flight_.begin(), in_flight_.end(), token);
+  to_come_back_ = static_cast<size_t>(in_flight_.end() - behind);
+  return first;
+}
+
+void ForwardWindow::give_up() {
+  returned_ = true;
+  first_returned_ = 0;
+  to_come_back_ = in_flight_.size();
+}
+
+void ForwardWindow::note_written(const Job& job) {
+  if (is_read(job.request.op) || !is_ordered(job)) return;
+  uint64_t& latest = returned_ ? written_since_return_[connection_key(job)] : written_;
+  latest = std::max(latest, job.to.turn);
+}
+
+bool ForwardWindow::is_overtaken(const Job& job) const {
+  return is_read(job.request.op) && job.to.turn < written_ && is_ordered(job);
+}
+
+ForwardWindow::Answered ForwardWindow::note_answered(uint64_t token) {
+  const auto at = std::lower_bound(in_flight_.begin(), in_flight_.end(), token);
+  ensure(at != in_flight_.end() && *at == token, "only a request in flight is answered");
+  in_flight_.erase(at);
+  Answered out;
+  if (returned_) {
+    if (token > first_returned_) --to_come_back_;
+    if (to_come_back_ > 0) return out;
+    returned_ = false;
+    out.written = std::exchange(written_since_return_, {});
+  } else if (!in_flight_.empty()) {
+    return out;
+  }
+  out.may_go_on = awaited_since_.has_value();
+  awaited_since_.reset();
+  return out;
+}
+
+}  // namespace atolldb::region

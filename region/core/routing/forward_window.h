@@ -1,0 +1,64 @@
+#pragma once
+// The requests of one partition that are in flight to its coordinator at another node: the sender's half of
+// go-back-N; RefusedForwards is the receiver's. All of them are at one node. No request takes another way
+// while any is unanswered. When the receiver returns one, it also returns all that were sent after it, and
+// nothing new leaves until these are back: a later request would overtake them.
+
+#include <algorithm>
+#include <deque>
+#include <map>
+#include <optional>
+#include <utility>
+
+#include "region/core/routing/job.h"
+
+namespace atolldb::region {
+
+class ForwardWindow {
+ public:
+  static constexpr Duration kAwaitedMax = Duration::seconds(1);
+
+  // Whether a request may go to `to` now. If not, the window remembers that one waits.
+  bool may_send(NodeNumber to, Instant now) { return (!returned_ && to_ == to) || may_turn(now); }
+  // Whether a request may be carried out elsewhere, for nothing is in flight. If not, likewise.
+  bool may_turn(Instant now);
+  void note_sent(NodeNumber to, uint64_t token);
+  // A request waits for all answers, though it could have been sent.
+  void note_awaited(Instant now) { awaited_since_ = now; }
+  // Requests have waited for the answers for too long.
+  bool is_stuck(Instant now) const { return awaited_since_ && *awaited_since_ + kAwaitedMax <= now; }
+
+  // The receiver has returned a request. True: it is the first since all was in order.
+  bool note_returned(uint64_t token);
+  // All requests in flight count as returned.
+  void give_up();
+  // The highest token that was returned.
+  uint64_t refused() const { return refused_; }
+
+  // A write of this node's clients was answered, and may have happened.
+  void note_written(const Job& job);
+  // Whether a returned read would show a write that its connection sent after it. Which writes were carried
+  // out before the return is not known any more: any later one counts.
+  bool is_overtaken(const Job& job) const;
+
+  struct Answered {
+    // The latest turn of each connection's writes that were carried out although earlier requests came back.
+    std::map<ConnectionKey, uint64_t> written;
+    bool may_go_on = false;  // requests that waited for the answers
+  };
+  // An answer has come, or is not waited for any more.
+  Answered note_answered(uint64_t token);
+
+ private:
+  NodeNumber to_{};
+  std::deque<uint64_t> in_flight_;  // tokens
+  bool returned_ = false;           // one of them
+  uint64_t first_returned_ = 0;     // all that were sent after this one come back, too
+  size_t to_come_back_ = 0;         // how many of these are unanswered
+  uint64_t refused_ = 0;
+  uint64_t written_ = 0;  // the latest turn of a write that may have happened
+  std::map<ConnectionKey, uint64_t> written_since_return_;
+  std::optional<Instant> awaited_since_;
+};
+
+}  // namespace atolldb::region

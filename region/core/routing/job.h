@@ -1,0 +1,52 @@
+#pragma once
+// A client's request on its way to the coordinator of its partition, and what the parts of Router share.
+
+#include <string>
+#include <utility>
+
+#include "region/core/state/node_state.h"
+#include "region/core/state/reply_to.h"
+#include "region/request/request.h"
+
+namespace atolldb::region {
+
+// Whether a request has left the router, or why it has to wait.
+enum class Placed : uint8_t {
+  yes,
+  nobody,   // no coordinator takes it now
+  no_room,  // a checkpoint has to make room for writes
+  answers,  // large answers have to leave first
+};
+
+struct Job {
+  ReplyTo to;
+  Request request;
+  Instant deadline;
+  PartitionId partition{};
+  NodeNumber sent_to{};
+  Placed parked_for = Placed::nobody;    // of the first request of a lane (ParkedRequests)
+  Instant refuse_at = Instant::never();  // unless large answers have left by then
+  // For increments: this node has made the request id; it has made a second one; an attempt may have been
+  // counted.
+  bool named = false, renamed = false, unsure = false;
+  uint32_t tries = 0;
+  Instant again;  // when the next attempt is due
+};
+
+// The connection and the key of a request. Requests that have both in common are carried out in their order.
+using ConnectionKey = std::pair<Bytes, Key>;
+ConnectionKey connection_key(const Job& job);
+// Whether the connection expects an order. Requests of HTTP and of other nodes have none.
+bool is_ordered(const Job& job);
+
+inline bool is_read(Op op) { return reads_key(op) || op == Op::route; }
+
+// Answers that nothing has happened.
+void reject(const NodeState& node, Work& work, const ReplyTo& to, Errc code, std::string message,
+            NodeNumber coordinator = {});
+
+// Accounts for a request that has to wait. False: too many bytes wait already, and it was rejected.
+bool admit_waiting(const NodeState& node, Work& work, const Job& job);
+void forget_waiting(Work& work, const Job& job);
+
+}  // namespace atolldb::region

@@ -1,0 +1,115 @@
+#include "region/core/routing/parked_requests.h"
+
+#include <algorithm>
+#include <set>
+
+#include "region/request/large_replies.h"
+
+namespace atolldb::region {
+
+namespace {
+// Its client tries another node after a second, and would have it here twice.
+constexpr Duration kAnswersAwaitedMax = Duration::millis(700);
+}  // namespace
+
+void ParkedRequests::set_reason(Job& job, Placed why) const {
+  job.parked_for = why;
+  if (why != Placed::answers)
+    job.refuse_at = Instant::never();
+  else if (job.refuse_at == Instant::never())
+    job.refuse_at = node_.now.monotonic + kAnswersAwaitedMax;
+}
+
+std::optional<Placed> ParkedRequests::blocked_by(const Job& job) const {
+  const auto ahead = lanes_.find(lane_of(job));
+  if (ahead == lanes_.end()) return std::nullopt;
+  return ahead->second.begin()->second.parked_for;
+}
+
+void ParkedRequests::add(Job&& job, Placed why) {
+  if (!admit_waiting(node_, work_, job)) return;
+  set_reason(job, why);
+  ++size_;
+  auto& jobs = lanes_[lane_of(job)];
+  const uint64_t turn = job.to.turn;
+  jobs.emplace(turn, std::move(job));
+}
+
+void ParkedRequests::retry(const Place& place) {
+  std::set<std::pair<uint64_t, Lane>> first;
+  for (const auto& [lane, jobs] : lanes_) first.emplace(jobs.begin()->first, lane);
+  while (!first.empty()) {
+    const Lane lane = first.begin()->second;
+    first.erase(first.begin());
+    if (!retry_first(lane, place)) continue;
+    if (const auto of = lanes_.find(lane); of != lanes_.end()) first.emplace(of->second.begin()->first, lane);
+  }
+}
+
+void ParkedRequests::retry(PartitionId partition, const Place& place) {
+  while (retry_first({partition, NodeNumber{}}, place)) continue;
+}
+
+// False: the lane is empty or blocked.
+bool ParkedRequests::retry_first(const Lane& lane, const Place& place) {
+  const auto of = lanes_.find(lane);
+  if (of == lanes_.end()) return false;
+  auto taken = of->second.extract(of->second.begin());
+  if (of->second.empty()) lanes_.erase(of);
+  Job& job = taken.mapped();
+  forget_waiting(work_, job);  // a job that is placed may be parked anew in there, behind its likes
+  --size_;
+  const uint64_t turn = taken.key();
+  const Placed placed = place(job);
+  if (placed == Placed::yes) {
+    const auto again = lanes_.find(lane);  // it came back at once, for lack of room
+    return again == lanes_.end() || !again->second.contains(turn);
+  }
+  set_reason(job, placed);
+  work_.load.parked_bytes += bytes_of(job.request);
+  ++size_;
+  lanes_[lane].insert(std::move(taken));
+  return false;
+}
+
+std::vector<Job> ParkedRequests::take_if(PartitionId partition,
+                                         const std::function<bool(const Job&)>& which) {
+  std::vector<Job> out;
+  const auto of = lanes_.find({partition, NodeNumber{}});
+  if (of == lanes_.end()) return out;
+  std::erase_if(of->second, [&](auto& parked) {
+    if (!which(parked.second)) return false;
+    forget_waiting(work_, parked.second);
+    --size_;
+    out.push_back(std::move(parked.second));
+    return true;
+  });
+  if (of->second.empty()) lanes_.erase(of);
+  return out;
+}
+
+void ParkedRequests::reject_late(const Job& job, Placed why) const {
+  if (why == Placed::no_room)
+    return reject(node_, work_, job.to, Errc::busy,
+                  "checkpoints do not keep up with the writes of this node; try again soon");
+  if (why == Placed::answers) return reject(node_, work_, job.to, Errc::busy, kTooManyLargeReplies);
+  reject(node_, work_, job.to, Errc::unavailable,
+         "the key's partition has no coordinator in this region now: too few of its replicas are up");
+}
+
+void ParkedRequests::expire() {
+  for (auto of = lanes_.begin(); of != lanes_.end();) {
+    const Placed why = of->second.begin()->second.parked_for;  // all others wait for the first
+    size_ -= std::erase_if(of->second, [&](const auto& parked) {
+      const Job& job = parked.second;
+      const Instant until = why == Placed::answers ? std::min(job.refuse_at, job.deadline) : job.deadline;
+      if (node_.now.monotonic < until) return false;
+      reject_late(job, why);
+      forget_waiting(work_, job);
+      return true;
+    });
+    of = of->second.empty() ? lanes_.erase(of) : std::next(of);
+  }
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,51 @@
+#pragma once
+// Requests that no coordinator can take now. They are tried again in the order in which they came. Requests
+// that came through different nodes, or that concern different partitions, have no order among themselves: a
+// lane that is blocked holds up no other one.
+
+#include <functional>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "region/core/routing/job.h"
+
+namespace atolldb::region {
+
+class ParkedRequests {
+ public:
+  // Sends a request on its way. It moves the job away if it answers Placed::yes.
+  using Place = std::function<Placed(Job& job)>;
+
+  ParkedRequests(const NodeState& node, Work& work) : node_(node), work_(work) {}
+
+  size_t size() const { return size_; }
+  // The reason why requests ahead of this one wait; nothing if there are none.
+  std::optional<Placed> blocked_by(const Job& job) const;
+  // Rejects the request if too many bytes wait.
+  void add(Job&& job, Placed why = Placed::nobody);
+  // Tries all lanes, the request that has waited longest first, until each lane is blocked or empty.
+  void retry(const Place& place);
+  // Tries the requests of this node's own clients for one partition.
+  void retry(PartitionId partition, const Place& place);
+  // Takes out some of the requests of this node's own clients for a partition.
+  std::vector<Job> take_if(PartitionId partition, const std::function<bool(const Job&)>& which);
+  // Rejects those whose deadline has passed.
+  void expire();
+
+ private:
+  using Lane = std::pair<PartitionId, NodeNumber>;  // node: who forwarded them; 0: this node's clients
+  static Lane lane_of(const Job& job) { return {job.partition, job.to.via}; }
+
+  void set_reason(Job& job, Placed why) const;
+  bool retry_first(const Lane& lane, const Place& place);
+  void reject_late(const Job& job, Placed why) const;
+
+  const NodeState& node_;
+  Work& work_;
+  std::map<Lane, std::map<uint64_t, Job>> lanes_;  // by turn
+  size_t size_ = 0;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,477 @@
+#include "region/core/routing/router.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
+#include "region/core/operations/reads.h"
+#include "region/request/request_codec.h"
+#include "region/request/request_own_keys.h"
+
+namespace atolldb::region {
+
+namespace {
+// A retry that is refused so was decided upon before, and found that nobody had counted it.
+bool tells_that_it_never_ran(Errc code) { return code == Errc::wrong_type || code == Errc::overflow; }
+
+// A later attempt may succeed.
+bool may_pass(Errc code) {
+  return code == Errc::busy || code == Errc::full || code == Errc::unavailable || code == Errc::behind ||
+         code == Errc::timeout;
+}
+
+// Earlier versions say it in words alone (mutate_value.cc).
+bool is_unknown_operation(const Response& response) {
+  return response.outcome == Outcome::rejected &&
+         response.message.ends_with("is not one that this node knows");
+}
+
+// Whether versions that do not know deadlines or databases would not understand it.
+bool needs_new_forms(const Request& request) {
+  return request.key.database() != 0 || request.expiry.kind != Expiry::Kind::none ||
+         request.op == Op::expire || request.op == Op::getex || runs_on_draft(request.op) ||
+         request.op == Op::watch;
+}
+
+PartitionId partition_of(const Placement& placement, const Request& request) {
+  const bool by_place = request.op == Op::keys || (request.op == Op::conflicts && request.key.empty());
+  if (!by_place) return placement.place(request.key).partition;
+  const auto hash = place_of(request);
+  return placement.partition_of(hash ? *hash : 0);
+}
+}  // namespace
+
+// True: the client was told why.
+bool Router::is_refused(const ReplyTo& to, const Request& request) const {
+  const auto refuse = [&](Errc code, std::string message) {
+    reject(node_, work_, to, code, std::move(message));
+    return true;
+  };
+  if (std::string why = why_own(request); !why.empty()) return refuse(Errc::refused, std::move(why));
+  if (request.key.size() > crdt::kKeyBytesMax)
+    return refuse(Errc::too_large, "the key has " + std::to_string(request.key.size()) + " bytes; at most " +
+                                       std::to_string(crdt::kKeyBytesMax) + " are allowed");
+  const auto refuse_new = [&](const char* what) {
+    std::string message = what;
+    message += " once every node of all regions runs a version that supports them";
+    if (!node_.forms.awaited.empty()) {
+      const NodeNumber who = node_.forms.awaited.front();
+      message += (node_.peers.up(who) ? ": upgrade " : ": start ") + node_.name_of(who);
+    }
+    return refuse(Errc::unavailable, std::move(message));
+  };
+  const bool reads = is_read(request.op);
+  const bool older = !node_.forms.awaited.empty();
+  if (request.key.database() != 0 && (node_.forms.agreed < kFormsDatabases || (older && !reads)))
+    return refuse_new("databases other than 0 can be used");
+  if (request.expiry.gives_deadline() && (node_.forms.agreed < kFormsDeadlines || older))
+    return refuse_new("keys can have TTLs");
+  if ((is_transaction(request.op) || request.op == Op::watch) && node_.forms.agreed < kFormsTransactions)
+    return refuse_new("transactions run as one update, and keys can be watched,");
+  if (runs_on_draft(request.op) && node_.host.interpreter == nullptr)
+    return refuse(Errc::invalid, kNoInterpreter);
+  if (request.op == Op::script && (node_.forms.agreed < kFormsDeadlines || older))
+    return refuse_new("scripts may set TTLs, and can write");
+  const bool pairs = request.op == Op::hset;
+  if (request.args.size() > kElementsMax * (pairs ? 2 : 1) && !reads && request.op != Op::script)
+    return refuse(Errc::too_large, "found " + std::to_string(request.args.size() / (pairs ? 2 : 1)) +
+                                       (pairs ? " fields" : " members") + ", expected at most " +
+                                       std::to_string(kElementsMax) +
+                                       " in one request: send them in several");
+  for (const SeenIn& seen : request.seen)
+    if (raw(seen.region) >= node_.topology.regions.size())
+      return refuse(Errc::invalid, "the session names region number " + std::to_string(raw(seen.region)) +
+                                       ", but the topology has " +
+                                       std::to_string(node_.topology.regions.size()) + " regions");
+  if (in_work() >= kInWorkMax)
+    return refuse(Errc::busy, "this node has too many requests in flight; try again soon");
+  if (node_.leaving) return refuse(Errc::unavailable, "this node is stopping; use another one");
+  return false;
+}
+
+// Until every node knows deadlines, no key has one, and others may not understand what is asked of them.
+// True: the request is answered.
+bool Router::is_without_deadlines(const ReplyTo& to, Request& request) const {
+  const bool known = node_.forms.agreed >= kFormsDeadlines || !node_.held.deadlines.empty();
+  if (known || request.expiry.gives_deadline()) return false;
+  request.expiry = {};
+  if (request.op == Op::getex) request.op = Op::get;
+  if (request.op != Op::expire) return false;
+  Response nothing;
+  nothing.correlation = request.correlation;
+  nothing.node = node_.self;
+  work_.out.reply(to, std::move(nothing));
+  return true;
+}
+
+void Router::handle(const ReplyTo& to, Request&& request) {
+  take_returned();  // this request comes behind those that waited at a coordinator
+  // With an empty disk it learns that from the first peer that it hears.
+  if (node_.own.joining && node_.forms.agreed < kFormsOfNewRows && needs_new_forms(request))
+    return reject(node_, work_, to, Errc::unavailable,
+                  "this node is starting, and has not heard yet whether its cluster supports TTLs and "
+                  "databases other than 0; try again");
+  if (is_without_deadlines(to, request)) return;
+  if (is_refused(to, request)) return;
+  const uint32_t deadline_ms =
+      std::min(request.deadline_ms == 0 ? default_deadline_ms(request) : request.deadline_ms, kDeadlineMaxMs);
+  Job job;
+  job.to = to;
+  job.to.turn = ++turns_;
+  job.deadline = node_.now.monotonic + Duration::millis(deadline_ms);
+  job.partition = partition_of(node_.topology.placement, request);
+  job.request = std::move(request);
+  // Only the coordinator can tell what is missing here of all that a session has seen.
+  if (job.request.local && !job.request.seen.empty() && job.request.on_behind != OnBehind::stale)
+    job.request.local = false;
+  if (job.request.local) return answer_locally(job);
+  if (unsure_.holds_back(job)) return park_or_hold(std::move(job));
+  place_or_park(std::move(job));
+}
+
+void Router::answer_locally(const Job& job) {
+  Partition* partition = partition_(job.partition);
+  // A partition that has moved away stays here without its rows, and one that is to come has only some.
+  if (partition == nullptr || !partition->is_member())
+    return reject(node_, work_, job.to, Errc::refused, "this node holds no replica of the key");
+  if (!reads_key(job.request.op))
+    return reject(node_, work_, job.to, Errc::invalid, "only reads may ask for this node alone");
+  if (node_.own.standing != Standing::vote)  // it has no vote in R, and this would be R=1
+    return reject(node_, work_, job.to, Errc::unavailable,
+                  node_.own.standing == Standing::lost
+                      ? "this node is resyncing from its peers; retry on another node"
+                      : "this node is starting, and does not know yet whether its disk is current");
+  Response response = execute_read(node_, *partition, job.request);
+  response.stale = true;
+  response.node = node_.self;
+  work_.out.reply(job.to, std::move(response));
+}
+
+// -- on the way to the coordinator
+
+// A connection's commands for a key stay in their order: nobody overtakes parked requests.
+void Router::place_or_park(Job&& job) {
+  if (const auto ahead = parked_.blocked_by(job)) return parked_.add(std::move(job), *ahead);
+  const Placed placed = place(job);
+  if (placed == Placed::yes) return;
+  if (placed == Placed::no_room) ++work_.counted.slowed;
+  parked_.add(std::move(job), placed);
+}
+
+// Nothing overtakes an increment of its connection and key that may be counted yet.
+void Router::park_or_hold(Job&& job) {
+  if (std::exchange(job.named, false)) job.request.id.reset();  // nothing has happened under that name
+  if (unsure_.holds_back(job)) return unsure_.hold(std::move(job));
+  parked_.add(std::move(job));
+}
+
+void Router::take_returned() {
+  if (!work_.effects.any_returned()) return;
+  for (Effects::Returned& one : work_.effects.take_returned()) {
+    Job job;
+    job.partition = partition_of(node_.topology.placement, one.request);
+    job.to = std::move(one.to);
+    job.request = std::move(one.request);
+    job.deadline = one.deadline;
+    if (std::exchange(job.to.unsure, false)) {
+      job.named = true;
+      unsure_.wait(std::move(job));
+    } else {
+      parked_.add(std::move(job));
+    }
+  }
+}
+
+Placed Router::place(Job& job) {
+  if (Coordinator* coordinator = coordinator_(job.partition)) return place_here(job, *coordinator);
+  if (job.request.forwarded) {
+    reject(node_, work_, job.to, Errc::unavailable, "this node does not coordinate the key's partition",
+           known_.likely(job.partition).value_or(NodeNumber{}));
+    return Placed::yes;
+  }
+  const auto to = known_.next_to_ask(job.partition);
+  return to ? forward(job, *to) : Placed::nobody;
+}
+
+Placed Router::place_here(Job& job, Coordinator& coordinator) {
+  const bool reads = is_read(job.request.op);
+  if (job.request.forwarded && !job.to.nobody_else && coordinator.may_be_passed_over()) {
+    reject(node_, work_, job.to, Errc::unavailable,
+           "this node does not reach enough replicas of the key's partition");
+    return Placed::yes;
+  }
+  if (!coordinator.active() || coordinator.handing_over() || partition_(job.partition)->merging())
+    return Placed::nobody;
+  // Writers that are faster than checkpoints are slowed down. Those that meet a full disk are told.
+  const auto wanted = removes(job.request) ? storage::Room::reserve : storage::Room::plenty;
+  if (!reads && node_.store.room() < wanted && !node_.store.disk_full(wanted)) return Placed::no_room;
+  if (reads && work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes())) {
+    reads_wait_ = true;
+    return Placed::answers;
+  }
+  if (job.unsure && !coordinator.can_tell(*job.request.id)) return Placed::nobody;
+  if (const auto window = windows_.find(job.partition);
+      window != windows_.end() && !job.request.forwarded && !window->second.may_turn(node_.now.monotonic))
+    return Placed::nobody;
+  if (job.unsure) unsure_.note_decided(job);  // if it is handed back, it is undecided anew
+  job.to.unsure = job.unsure;
+  coordinator.execute(job.request, job.to, job.deadline);
+  take_returned();
+  return Placed::yes;
+}
+
+// Places a parked request, which may have to wait behind an increment by now.
+Placed Router::place_again(Job& job) {
+  if (!unsure_.holds_back(job)) return place(job);
+  park_or_hold(std::move(job));
+  return Placed::yes;
+}
+
+Placed Router::forward(Job& job, NodeNumber to) {
+  ensure(to != node_.self && !job.request.forwarded, "a request is forwarded once, to another node");
+  ForwardWindow& window = windows_[job.partition];
+  if (!window.may_send(to, node_.now.monotonic)) return Placed::nobody;
+  if (takes_request_id(job.request.op) && !job.request.id) {
+    job.request.id = known_.make_id(job.partition, job.renamed);
+    job.request.attempt = 1;
+    job.named = true;
+  }
+  job.request.forwarded = true;  // while it is encoded: it may yet be placed here
+  job.request.deadline_ms =
+      static_cast<uint32_t>(std::max<int64_t>(1, (job.deadline - node_.now.monotonic).as_millis()));
+  const Request* const one[] = {&job.request};
+  const Bytes bytes = encode_requests(one);
+  job.request.forwarded = false;
+  const uint64_t token = ++next_token_;
+  window.note_sent(to, token);
+  const auto is_up = [&](NodeNumber node) {
+    return node != to && (node == node_.self || node_.peers.up(node));
+  };
+  const bool nobody_else = std::ranges::none_of(node_.replicas(job.partition), is_up);
+  work_.out.send(to, Forward{token, bytes, window.refused(), nobody_else});
+  job.sent_to = to;
+  forwarded_.emplace(token, std::move(job));
+  return Placed::yes;
+}
+
+void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forward) {
+  const bool fresh = seen_[from].take(process, forward.token);
+  if (!fresh && !canary(Canary::forwarded_twice)) return;
+  auto requests = decode_requests(forward.request, kForwardedFrameBytesMax);
+  if (!requests || requests->size() != 1) return;
+  Request& request = requests->front();
+  request.forwarded = true;
+  ReplyTo to;
+  to.correlation = request.correlation;
+  to.via = from;
+  to.token = forward.token;
+  to.process = process;
+  to.partition = partition_of(node_.topology.placement, request);
+  to.in_order = request.attempt <= 1;  // who asks again makes what comes behind wait by itself
+  to.heard = forward.refused;
+  to.nobody_else = forward.nobody_else;
+  if (work_.out.refused_forwards().overtakes(to)) {
+    // The coordinator is named here, too: the sender believes what it has heard last.
+    const Coordinator* mine = coordinator_(to.partition);
+    const NodeNumber who = mine == nullptr               ? known_.likely(to.partition).value_or(NodeNumber{})
+                           : !mine->may_be_passed_over() ? node_.self
+                                                         : NodeNumber{};
+    return reject(node_, work_, to, Errc::unavailable, kWouldOvertake, who);
+  }
+  handle(to, std::move(request));
+}
+
+// -- answers of other nodes
+
+void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
+  const auto at = forwarded_.find(reply.token);
+  if (at == forwarded_.end() || at->second.sent_to != from) return;
+  auto responses = decode_responses(reply.response, kForwardedFrameBytesMax);
+  if (!responses || responses->size() != 1) return;
+  Job job = std::move(at->second);
+  forwarded_.erase(at);
+  const PartitionId partition = job.partition;
+  Response& response = responses->front();
+  ForwardWindow& window = windows_.at(partition);
+  if (is_sent_back(response)) {
+    const bool first = window.note_returned(reply.token);
+    known_.note_named(partition, response.coordinator, first);
+    if (window.is_overtaken(job)) response = read_again();
+  } else {
+    known_.note_served(partition, from);
+    if (response.outcome != Outcome::rejected) window.note_written(job);
+  }
+  heard(std::move(job), std::move(response));
+  note_answered(partition, reply.token);
+  release_held();
+}
+
+void Router::heard(Job&& job, Response&& response) {
+  if (job.named && node_.now.monotonic < job.deadline && ask_again(job, response)) return;
+  if (response.outcome == Outcome::rejected && response.code == Errc::unavailable &&
+      node_.now.monotonic < job.deadline)
+    return park_or_hold(std::move(job));  // certainly nothing happened
+  if (job.unsure && response.outcome == Outcome::rejected && !tells_that_it_never_ran(response.code))
+    return unsure_.answer_unknown(job);  // the answer speaks of this attempt only
+  if (runs_script(job.request.op) && is_unknown_operation(response)) {
+    response.code = Errc::unavailable;
+    response.message =
+        "the key's coordinator runs a version without scripts: upgrade " + node_.name_of(job.sent_to);
+  }
+  work_.out.reply(job.to, std::move(response));
+  if (job.unsure) unsure_.note_decided(job);
+}
+
+// True: this was no final answer, and the increment goes again or waits for that.
+bool Router::ask_again(Job& job, const Response& response) {
+  known_.note_term(job.partition, response);
+  if (response.outcome == Outcome::done) return false;
+  if (response.outcome == Outcome::unknown || (job.unsure && may_pass(response.code))) {
+    known_.note_named(job.partition, response.coordinator, false);
+    unsure_.wait(std::move(job));
+    return true;
+  }
+  // A first attempt under another epoch than the coordinator's: nothing happened.
+  if (response.code != Errc::behind || response.behind || job.unsure) return false;
+  job.request.id.reset();
+  job.named = false;
+  if (!std::exchange(job.renamed, true)) windows_[job.partition].note_awaited(node_.now.monotonic);
+  park_or_hold(std::move(job));
+  return true;
+}
+
+void Router::note_answered(PartitionId partition, uint64_t token) {
+  const ForwardWindow::Answered answered = windows_.at(partition).note_answered(token);
+  reject_overtaken(partition, answered.written);
+  if (!answered.may_go_on) return;
+  take_returned();
+  unsure_.retry(partition, [this](Job& job) { return place(job); });
+  release_held();
+  parked_.retry(partition, [this](Job& job) { return place_again(job); });
+}
+
+void Router::release_held() {
+  take_returned();
+  if (unsure_.any_decided()) unsure_.release([this](Job&& job) { place_or_park(std::move(job)); });
+}
+
+Response Router::read_again() const {
+  Response response;
+  response.outcome = Outcome::rejected;
+  response.code = Errc::timeout;
+  response.message =
+      "the coordinator changed, and a write that was sent after this read may have happened: read again";
+  response.node = node_.self;
+  return response;
+}
+
+// Rejects returned reads that would show now what their connection wrote after them.
+void Router::reject_overtaken(PartitionId partition, const std::map<ConnectionKey, uint64_t>& written) {
+  if (written.empty()) return;
+  const auto is_overtaken = [&](const Job& job) {
+    if (!is_read(job.request.op)) return false;
+    const auto by = written.find(connection_key(job));
+    return by != written.end() && job.to.turn < by->second;
+  };
+  for (const Job& job : parked_.take_if(partition, is_overtaken)) work_.out.reply(job.to, read_again());
+  for (const auto& [where, turn] : written)
+    for (const Job& job : unsure_.take_if(where, is_overtaken)) work_.out.reply(job.to, read_again());
+}
+
+void Router::on_peer_down(NodeNumber node) {
+  known_.note_down(node);
+  on_connection_lost(node);
+}
+
+void Router::on_connection_lost(NodeNumber node) {
+  give_up([node](const Job& job) { return job.sent_to == node; },
+          "the connection to node " + node_.name_of(node) +
+              " was lost while the write was in flight; it may have happened");
+}
+
+void Router::give_up(const std::function<bool(const Job&)>& which, const std::string& why) {
+  std::vector<std::pair<uint64_t, Job>> jobs;  // with their tokens
+  for (auto at = forwarded_.begin(); at != forwarded_.end();) {
+    const auto one = at++;
+    if (!which(one->second)) continue;
+    jobs.emplace_back(one->first, std::move(one->second));
+    forwarded_.erase(one);
+  }
+  for (const auto& [token, job] : jobs)
+    windows_.at(job.partition).give_up();  // before any of them goes again
+  for (auto& [token, job] : jobs) {
+    const PartitionId partition = job.partition;
+    ForwardWindow& window = windows_.at(partition);
+    window.note_written(job);
+    if (window.is_overtaken(job)) {
+      work_.out.reply(job.to, read_again());
+    } else if (is_read(job.request.op)) {
+      park_or_hold(std::move(job));
+    } else if (job.named) {
+      unsure_.wait(std::move(job));
+    } else {
+      Response response;
+      response.outcome = Outcome::unknown;
+      response.code = Errc::unavailable;
+      response.message = why;
+      response.node = node_.self;
+      work_.out.reply(job.to, std::move(response));
+    }
+    note_answered(partition, token);
+  }
+}
+
+// -- time
+
+// There may be room for some only. Those that have waited longest get it, whatever their partition.
+void Router::retry_parked() {
+  reads_wait_ = false;
+  take_returned();
+  unsure_.retry([this](Job& job) { return place(job); });
+  release_held();
+  parked_.retry([this](Job& job) { return place_again(job); });
+}
+
+void Router::tick() {
+  unsure_.expire();
+  retry_parked();
+  parked_.expire();
+  expire_forwarded();
+  release_held();
+}
+
+void Router::expire_forwarded() {
+  const Instant now = node_.now.monotonic;
+  std::set<PartitionId> stuck;
+  for (const auto& [partition, window] : windows_)
+    if (window.is_stuck(now)) stuck.insert(partition);
+  if (!stuck.empty())
+    give_up(
+        [&stuck](const Job& job) { return stuck.contains(job.partition); },
+        "the node that was to coordinate the key does not answer, and another one takes over; the write may "
+        "have happened");
+  std::vector<std::pair<PartitionId, uint64_t>> answered;
+  for (auto at = forwarded_.begin(); at != forwarded_.end();) {
+    // The coordinator answers at its own deadline; this one is for answers that were lost.
+    if (now < at->second.deadline + Duration::millis(200)) {
+      ++at;
+      continue;
+    }
+    const Job& job = at->second;
+    Response response;
+    response.outcome = is_read(job.request.op) ? Outcome::rejected : Outcome::unknown;
+    response.code = Errc::timeout;
+    response.message = "the coordinator did not reply before the timeout";
+    response.node = node_.self;
+    windows_.at(job.partition).note_written(job);
+    work_.out.reply(job.to, std::move(response));
+    if (job.unsure) unsure_.note_decided(job);
+    answered.emplace_back(job.partition, at->first);
+    at = forwarded_.erase(at);
+  }
+  for (const auto& [partition, token] : answered) note_answered(partition, token);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,99 @@
+#pragma once
+// Routes client requests to the coordinator of their partition: here, or at one other node (one hop, never
+// two). A request that certainly had no effect may be tried again until its deadline; one that may have had
+// is unknown. An increment whose client has not named it is named here before it leaves (rule 14), and so can
+// be asked about again.
+
+#include <functional>
+#include <map>
+
+#include "region/core/coordinator/coordinator.h"
+#include "region/core/replica/partition.h"
+#include "region/core/routing/forward_window.h"
+#include "region/core/routing/known_coordinators.h"
+#include "region/core/routing/parked_requests.h"
+#include "region/core/routing/seen_tokens.h"
+#include "region/core/routing/unsure_increments.h"
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+class Router {
+ public:
+  // Parked, forwarded, undecided, and waiting at coordinators; beyond it: BUSY.
+  static constexpr size_t kInWorkMax = 65'536;
+
+  using FindPartition = KnownCoordinators::FindPartition;
+  using FindCoordinator = std::function<Coordinator*(PartitionId)>;
+
+  Router(const NodeState& node, Work& work, FindPartition partition, FindCoordinator coordinator)
+      : node_(node),
+        work_(work),
+        partition_(std::move(partition)),
+        coordinator_(std::move(coordinator)),
+        known_(node, work, partition_),
+        parked_(node, work),
+        unsure_(node, work),
+        next_token_(work.prng.next() >> 1) {}
+
+  // A keyed request of a client, or one that another node forwarded.
+  void handle(const ReplyTo& to, Request&& request);
+  // `process`: the random part of the process that sent it.
+  void on_forward(NodeNumber from, uint32_t process, const Forward& forward);
+  void on_forward_reply(NodeNumber from, const ForwardReply& reply);
+  // Takes what coordinators here have handed back (Effects::give_back): requests that had not begun when
+  // their coordinator was deposed, or for which room went away.
+  void take_returned();
+  void on_peer_down(NodeNumber node);
+  // Requests that were on their way there may never arrive.
+  void on_connection_lost(NodeNumber node);
+  // A partition of this node has a coordinator now, or a peer came up: parked requests may go on.
+  void retry_parked();
+  void tick();
+  // Whether reads were parked for large answers that have left by now.
+  bool may_read_on() const {
+    return reads_wait_ && !work_.answers.are_many(node_.now.monotonic, work_.out.bytes());
+  }
+
+  size_t in_work() const { return parked_.size() + forwarded_.size() + unsure_.size() + work_.load.waiting; }
+
+ private:
+  bool is_refused(const ReplyTo& to, const Request& request) const;
+  bool is_without_deadlines(const ReplyTo& to, Request& request) const;
+  void answer_locally(const Job& job);
+
+  // -- on the way to the coordinator
+  void place_or_park(Job&& job);
+  void park_or_hold(Job&& job);
+  Placed place(Job& job);
+  Placed place_here(Job& job, Coordinator& coordinator);
+  Placed place_again(Job& job);
+  Placed forward(Job& job, NodeNumber to);
+  void release_held();
+
+  // -- answers of other nodes
+  void heard(Job&& job, Response&& response);
+  bool ask_again(Job& job, const Response& response);
+  void note_answered(PartitionId partition, uint64_t token);
+  void reject_overtaken(PartitionId partition, const std::map<ConnectionKey, uint64_t>& written);
+  Response read_again() const;
+  // Stops waiting for answers to the requests for which `which` holds.
+  void give_up(const std::function<bool(const Job&)>& which, const std::string& why);
+  void expire_forwarded();
+
+  const NodeState& node_;
+  Work& work_;
+  FindPartition partition_;
+  FindCoordinator coordinator_;
+  KnownCoordinators known_;
+  ParkedRequests parked_;
+  UnsureIncrements unsure_;
+  std::map<PartitionId, ForwardWindow> windows_;
+  std::map<uint64_t, Job> forwarded_;      // by token
+  std::map<NodeNumber, SeenTokens> seen_;  // of each node that forwards
+  bool reads_wait_ = false;                // for large answers
+  uint64_t turns_ = 0;
+  uint64_t next_token_;  // begins anywhere: an answer to an earlier process of this node finds nothing
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,71 @@
+#include "region/core/routing/script_lookups.h"
+
+#include <algorithm>
+
+#include "region/core/routing/job.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kDigestLetters = 40;
+constexpr size_t kTextBytesMax = 1u << 20;  // of one answer
+}  // namespace
+
+void ScriptLookups::begin(const ReplyTo& to, const Request& request) {
+  if (open_.size() >= kOpenMax)
+    return reject(node_, work_, to, Errc::busy, "too many scripts are being looked for; try again soon");
+  AskScripts asked{++last_token_, {}};
+  const bool forgets = request.op == Op::forget_scripts;
+  if (forgets) node_.host.scripts->forget_all();
+  for (const Bytes& digest : request.args)
+    if (!forgets && digest.size() == kDigestLetters && asked.digests.size() < kDigestsMax)
+      asked.digests.push_back(digest);
+  const auto lookup =
+      open_.emplace(asked.token, Lookup{to, node_.now.monotonic + kPatience, asked.digests, {}}).first;
+  ++work_.load.waiting;
+  for (const auto& [number, peer] : node_.peers.all()) {
+    if (!peer.local || !peer.up || peer.forms < kFormsDifferences || (!forgets && asked.digests.empty()))
+      continue;
+    work_.out.send(number, asked);
+    lookup->second.awaited.insert(number);
+  }
+  if (lookup->second.awaited.empty()) end(lookup);
+}
+
+void ScriptLookups::on_asked(NodeNumber from, const AskScripts& asked) {
+  if (node_.region_of(from) != node_.region) return;
+  if (asked.digests.empty()) node_.host.scripts->forget_all();
+  Scripts answer{asked.token, {}};
+  size_t bytes = 0;
+  for (const Bytes& digest : asked.digests) {
+    const Bytes* text = node_.host.scripts->find(digest);
+    if (text == nullptr || bytes >= kTextBytesMax) continue;
+    bytes += text->size();
+    answer.texts.emplace_back(digest, *text);
+  }
+  work_.out.send(from, answer);
+}
+
+void ScriptLookups::on_answer(NodeNumber from, const Scripts& answer) {
+  const auto lookup = open_.find(answer.token);
+  if (lookup == open_.end() || lookup->second.awaited.erase(from) == 0) return;
+  std::vector<Bytes>& missing = lookup->second.digests;
+  for (const auto& [digest, text] : answer.texts)
+    if (text.size() <= kScriptBytesMax && std::erase(missing, digest) > 0)
+      node_.host.scripts->add(digest, text);
+  if (lookup->second.awaited.empty() || (missing.empty() && !answer.texts.empty())) end(lookup);
+}
+
+void ScriptLookups::tick() {
+  while (!open_.empty() && open_.begin()->second.until <= node_.now.monotonic) end(open_.begin());
+}
+
+void ScriptLookups::end(Open::iterator lookup) {
+  Response response;
+  response.node = node_.self;
+  work_.out.reply(lookup->second.to, std::move(response));
+  --work_.load.waiting;
+  open_.erase(lookup);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,136 @@
+#include "region/core/routing/unsure_increments.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "crdt/base/ensure.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr int64_t kAgainFirstMs = 20, kAgainMostMs = 500;
+}  // namespace
+
+bool UnsureIncrements::holds_back(const Job& job) const {
+  return !undecided_.empty() && !job.unsure && is_ordered(job) && undecided_.contains(connection_key(job));
+}
+
+void UnsureIncrements::hold(Job&& job) {
+  ensure(holds_back(job), "a request waits behind an undecided increment");
+  if (!admit_waiting(node_, work_, job)) return;
+  ++behind_count_;
+  const uint64_t turn = job.to.turn;
+  undecided_.at(connection_key(job)).behind.emplace(turn, std::move(job));
+}
+
+void UnsureIncrements::wait(Job&& job) {
+  if (!std::exchange(job.unsure, true)) ++undecided_[connection_key(job)].count;
+  ++job.request.attempt;
+  const int64_t pause_ms = std::min(kAgainFirstMs << std::min<uint32_t>(job.tries++, 10), kAgainMostMs);
+  job.again = node_.now.monotonic + Duration::millis(pause_ms);
+  ++waiting_count_;
+  auto& jobs = waiting_[job.partition];
+  const uint64_t turn = job.to.turn;
+  jobs.emplace(turn, std::move(job));
+}
+
+void UnsureIncrements::note_decided(const Job& job) {
+  ensure(job.unsure, "only an undecided increment can be decided");
+  ConnectionKey where = connection_key(job);
+  if (--undecided_.at(where).count == 0) decided_.push_back(std::move(where));
+}
+
+void UnsureIncrements::answer_unknown(const Job& job) {
+  Response response;
+  response.outcome = Outcome::unknown;
+  response.code = Errc::unavailable;
+  response.message =
+      "the node that was processing the increment went down, and until all replicas are back nobody can tell "
+      "whether it was counted";
+  response.node = node_.self;
+  work_.out.reply(job.to, std::move(response));
+  note_decided(job);
+}
+
+void UnsureIncrements::retry(const Place& place) {
+  std::vector<PartitionId> partitions;
+  for (const auto& [partition, jobs] : waiting_) partitions.push_back(partition);
+  for (const PartitionId partition : partitions) retry(partition, place);
+}
+
+void UnsureIncrements::retry(PartitionId partition, const Place& place) {
+  const auto of = waiting_.find(partition);
+  if (of == waiting_.end()) return;
+  const Instant now = node_.now.monotonic;
+  std::set<ConnectionKey> still;  // nor does one of them overtake another
+  for (auto at = of->second.begin(); at != of->second.end();) {
+    const auto one = at++;
+    ConnectionKey where = connection_key(one->second);
+    if (!still.contains(where) && now >= one->second.again) {
+      auto taken = of->second.extract(one);
+      const uint64_t turn = taken.key();
+      --waiting_count_;
+      if (place(taken.mapped()) != Placed::yes) {
+        ++waiting_count_;
+        of->second.insert(std::move(taken));
+      } else if (!of->second.contains(turn)) {  // else it was handed back at once
+        continue;
+      }
+    }
+    if (!where.first.empty()) still.insert(std::move(where));
+  }
+}
+
+void UnsureIncrements::release(const std::function<void(Job&&)>& go_on) {
+  for (const ConnectionKey& where : std::exchange(decided_, {})) {
+    const auto of = undecided_.find(where);
+    if (of == undecided_.end() || of->second.count != 0) continue;
+    std::map<uint64_t, Job> jobs = std::move(of->second.behind);
+    undecided_.erase(of);
+    behind_count_ -= jobs.size();
+    for (auto& [turn, job] : jobs) {
+      forget_waiting(work_, job);
+      go_on(std::move(job));
+    }
+  }
+}
+
+std::vector<Job> UnsureIncrements::take_if(const ConnectionKey& where,
+                                           const std::function<bool(const Job&)>& which) {
+  std::vector<Job> out;
+  const auto of = undecided_.find(where);
+  if (of == undecided_.end()) return out;
+  behind_count_ -= std::erase_if(of->second.behind, [&](auto& behind) {
+    if (!which(behind.second)) return false;
+    forget_waiting(work_, behind.second);
+    out.push_back(std::move(behind.second));
+    return true;
+  });
+  return out;
+}
+
+// Drops the lists of partitions that have none left, too.
+void UnsureIncrements::expire() {
+  const Instant now = node_.now.monotonic;
+  for (auto of = waiting_.begin(); of != waiting_.end();) {
+    waiting_count_ -= std::erase_if(of->second, [&](const auto& unsure) {
+      if (now < unsure.second.deadline) return false;
+      answer_unknown(unsure.second);
+      return true;
+    });
+    of = of->second.empty() ? waiting_.erase(of) : std::next(of);
+  }
+  for (auto& [where, undecided] : undecided_)
+    behind_count_ -= std::erase_if(undecided.behind, [&](const auto& behind) {
+      const Job& job = behind.second;
+      if (now < job.deadline) return false;
+      reject(node_, work_, job.to, Errc::unavailable,
+             "an earlier increment of this key is undecided, because its coordinator went down: too few of "
+             "the key's replicas are up");
+      forget_waiting(work_, job);
+      return true;
+    });
+}
+
+}  // namespace atolldb::region

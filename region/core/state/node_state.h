@@ -1,0 +1,220 @@
+#pragma once
+// What the protocols of one node go by: who it is, the time of the present event, its cluster and its rows.
+// Owned by Node. The machines of region/core read it; what one of them may change is given to it by name.
+
+#include <functional>
+#include <map>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/ids.h"
+#include "crdt/base/log.h"
+#include "crdt/base/time.h"
+#include "region/core/cluster/configurations.h"
+#include "region/core/cluster/peers.h"
+#include "region/core/cluster/rings.h"
+#include "region/core/formats/record.h"
+#include "region/core/state/clear_steps.h"
+#include "region/core/state/journal.h"
+#include "region/core/state/old_baselines.h"
+#include "region/core/state/store_rows.h"
+#include "region/core/state/work.h"
+#include "region/request/known_scripts.h"
+#include "region/request/request_script.h"
+#include "storage/interface/store.h"
+#include "topology/revision.h"
+
+namespace atolldb::region {
+
+// Persistent: written into the log.
+enum class Standing : uint8_t {
+  unsure = 0,  // nobody has agreed yet that this disk is the latest (rule 15)
+  vote = 1,
+  lost = 2,  // it is not: no vote until complete exchanges have brought back what was acknowledged (rule 16)
+};
+
+inline const char* to_string(Standing standing) {
+  switch (standing) {
+    case Standing::unsure:
+      return "unsure";
+    case Standing::vote:
+      return "vote";
+    case Standing::lost:
+      return "lost";
+  }
+  return "?";
+}
+
+using LeafName = std::pair<PartitionId, uint32_t>;
+
+// As Memory has settled it (rules 15 and 16).
+struct OwnStart {
+  uint32_t start = 0, random = 0;
+  Standing standing = Standing::unsure;
+  bool joining = true;  // this process has not settled on its start yet
+  // This node's start, standing and placement as its log has them.
+  struct Logged {
+    uint32_t start = 0;
+    Standing standing = Standing::unsure;
+    topology::RegionPlacements placement;  // that its data belongs to; empty: the log does not say
+  };
+  Logged logged;
+};
+
+// Of stored data (forms.h). Versions finds out what all nodes read.
+struct AgreedForms {
+  uint32_t agreed = 0, logged = 0;  // what the cluster has agreed to write; what the log says of it
+  // Nodes that keep new forms from being written: until they are agreed on all that have not said that they
+  // read them, and then those that have gone back to an older version and are up.
+  std::vector<NodeNumber> awaited;
+  // The agreed form that Host::refuse_older has made final; 0 until the cluster agrees on kFormsFinalFrom.
+  uint32_t required = 0;
+  uint32_t lowest_up = kForms;  // the newest form that all peers which are up can read
+};
+
+// The process around the node, as it says itself.
+struct Host {
+  size_t walked_max = kWalkedMax;
+  // It comes to a cluster that runs already: until a file is applied that has it, it begins nothing.
+  bool awaits_file = false;
+  // Makes a topology file durable; Errc::full: it is to be told again.
+  std::function<Status(const topology::Revision&)> keep_file = [](const topology::Revision&) { return ok(); };
+  // Makes programs that do not read this form refuse the node's data directory.
+  std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
+  // Says what is wrong with the node's TLS certificate; empty if nothing is.
+  std::function<std::string()> certificate_fault = [] { return std::string(); };
+  std::shared_ptr<Interpreter> interpreter;  // nullptr: scripts are refused
+  std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
+  // The process warns its clients when the node is not needed any more, and begins the drain by itself.
+  bool gives_notice = false;
+  std::string token_key;         // the fingerprint of the token secret; empty: there is none
+  bool stopping = false;         // it has been told to, and serves for a moment yet
+  std::string access;            // digest of the file of users; empty: there is none
+  std::string access_fault;      // why the file that is there now is not used
+  bool admits_everybody = true;  // to everything
+};
+
+// The rows of all partitions, and what is known of them.
+struct HeldRows {
+  HeldRows(storage::Store& store, uint32_t& forms)
+      : deadlines(store), rows(store, deadlines, old_baselines, damaged, forms) {}
+
+  // With a damaged row, and not reset yet: reads are refused (docs/internals/hazards.md, 30 and 38).
+  std::set<PartitionId> damaged;
+  DeadlineIndex deadlines;
+  OldBaselines old_baselines;
+  StoreRows rows;
+  // Leaves of the hash tree where rows are missing (scrub.h), how often others were asked for them, and when
+  // the next one is.
+  struct Missing {
+    uint32_t asks = 0;
+    Instant next{INT64_MIN};
+  };
+  std::map<LeafName, Missing> missing;
+  // Partitions that hold other rows here than at another node, with the same clock (comparisons.h).
+  std::set<std::pair<PartitionId, NodeNumber>> differing;
+  // Partitions that lack updates which the other node has and nobody is sending (clock_gaps.h).
+  std::set<std::pair<PartitionId, NodeNumber>> lacking;
+};
+
+struct NodeState {
+  NodeState(const topology::Revision& revision_in, NodeNumber self_in, uint64_t seed,
+            storage::Store& store_in, EventLog& log_in, const ClearSteps& clears_in, Bytes version)
+      : revision(revision_in),
+        topology(revision_in.with_leaving()),
+        self(self_in),
+        region(topology.find(self_in)->region),
+        started_as(*topology.find(self_in)),
+        clears(clears_in),
+        rings(revision_in, region),
+        configurations(revision_in.file, rings.all(), std::move(version)),
+        log(log_in),
+        peers(topology, self_in),
+        work(seed),
+        store(store_in),
+        journal(store_in, work.fatal),
+        held(store_in, forms.agreed) {
+    note_regions();
+  }
+  // Another file counts from now on; whoever has drawn anything from the last one looks again.
+  void adopt(const topology::Revision& next) {
+    const bool was_to_leave = revision.file.find(self) == nullptr;
+    revision = next;
+    if (next.has_left(self)) return;  // the rings and peers of before stay, for what is in work
+    if (was_to_leave && next.file.find(self) != nullptr) leaving = unneeded = false;
+    topology = next.with_leaving();
+    rings = Rings(next, region);
+    configurations.adopt(next.file, rings.all());
+    peers.adopt(topology, self);
+    note_regions();
+  }
+
+  topology::Revision revision;
+  topology::Topology topology;  // of the file, with the nodes that partitions are about to leave
+  const NodeNumber self;
+  const RegionId region;
+  const topology::Node started_as;  // where it listens, whatever the file says since
+  const ClearSteps clears;
+  Rings rings;
+  Configurations configurations;
+  EventLog& log;
+
+  Now now;  // of the event that is being handled
+  Instant joined_at{INT64_MIN};
+  bool unneeded = false;  // the topology file does not have this node, and no partition counts it
+  bool leaving = false;
+  bool full = false;  // has had no room for writes for some seconds
+
+  Host host;
+  Peers peers;
+  OwnStart own;
+  AgreedForms forms;
+  Work work;
+  const storage::Store& store;
+  Journal journal;
+  HeldRows held;
+
+  Actor actor() const { return {self, own.start, own.random}; }
+  // What this node tells others of itself.
+  Configuration configuration() const {
+    Configuration mine = configurations.own();
+    mine.common = forms.agreed;
+    return mine;
+  }
+  bool exchanges_differences() const { return forms.required >= kFormsDifferences; }
+  // Whether no program that cannot read `form` takes part or could come back with its data. `form` is at
+  // least kFormsFinalFrom.
+  bool may_write(uint32_t form) const { return forms.required >= form && forms.lowest_up >= form; }
+  bool all_are_recent() const { return may_write(kFormsDifferences); }
+  // The form of dot sets that all who are up can read.
+  crdt::DotForm dot_form() const { return all_are_recent() ? crdt::DotForm::packed : crdt::DotForm::plain; }
+  // Whom to ask for a partition of this region.
+  std::span<const NodeNumber> replicas(PartitionId partition) const {
+    return rings.replicas(region, partition);
+  }
+  const topology::Region& home() const { return topology.region(region); }
+  RegionId region_of(NodeNumber node) const {
+    return raw(node) < regions_.size() ? regions_[raw(node)] : kNowhere;
+  }
+  std::string name_of(NodeNumber node) const {
+    const topology::Node* found = topology.find(node);
+    return found ? found->name : std::to_string(raw(node));
+  }
+  void note(LogLevel level, const std::string& line) const { log.write(level, line); }
+
+ private:
+  void note_regions() {
+    const auto note = [this](NodeNumber node, RegionId where) {
+      if (regions_.size() <= raw(node)) regions_.resize(size_t{raw(node)} + 1, kNowhere);
+      regions_[raw(node)] = where;
+    };
+    for (const topology::Node& node : topology.nodes) note(node.number, node.region);
+    for (const auto& [node, where] : revision.left) note(node, where);
+  }
+  static constexpr RegionId kNowhere{0xffff};
+  std::vector<RegionId> regions_;  // by node number: asked for every actor of a clock
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,56 @@
+#include "region/core/state/old_baselines.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/rows/row_key.h"
+
+namespace atolldb::region {
+
+void OldBaselines::note(BytesView row_key, uint64_t which) {
+  if (size_ == kMax) return;
+  ++size_;
+  OfPartition& there = partitions_[crdt::partition_of(row_key)];
+  (canary(Canary::baseline_dropped_early) ? there.free : there.noted).push_back({Bytes(row_key), which});
+}
+
+std::vector<PartitionId> OldBaselines::partitions() const {
+  std::vector<PartitionId> out;
+  for (const auto& [partition, there] : partitions_) out.push_back(partition);
+  return out;
+}
+
+void OldBaselines::gather(PartitionId partition, const crdt::DotSet& clock) {
+  const auto at = partitions_.find(partition);
+  if (at == partitions_.end() || !at->second.gathered.empty() || at->second.noted.empty()) return;
+  at->second.gathered = std::exchange(at->second.noted, {});
+  at->second.seen = clock;
+}
+
+bool OldBaselines::note_horizon(PartitionId partition, const crdt::DotSet& seen, const crdt::DotSet& issued,
+                                const crdt::DotSet& clock) {
+  if (!clock.covers(issued) && !canary(Canary::horizon_not_awaited)) return false;
+  const auto at = partitions_.find(partition);
+  if (at == partitions_.end() || !seen.covers(at->second.seen) || canary(Canary::baselines_stay)) return true;
+  auto& [noted, gathered, free, deleted_by] = at->second;
+  std::ranges::move(gathered, std::back_inserter(free));
+  gathered.clear();
+  deleted_by = {};
+  return true;
+}
+
+std::vector<OldBaselines::One> OldBaselines::take(PartitionId partition, size_t rows_max) {
+  const auto at = partitions_.find(partition);
+  if (at == partitions_.end()) return {};
+  auto& [noted, gathered, free, deleted_by] = at->second;
+  const auto first = free.end() - static_cast<ptrdiff_t>(std::min(rows_max, free.size()));
+  std::vector<One> out(std::make_move_iterator(first), std::make_move_iterator(free.end()));
+  free.erase(first, free.end());
+  size_ -= out.size();
+  if (noted.empty() && gathered.empty() && free.empty()) partitions_.erase(at);
+  return out;
+}
+
+}  // namespace atolldb::region

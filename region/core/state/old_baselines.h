@@ -1,0 +1,46 @@
+#pragma once
+// Baselines of deleted totals, until nobody can need them (rule 13 of docs/internals/data-model.md). Horizons
+// says when. Scrub finds those that are not noted here: there was no room, or the process is younger.
+
+#include <map>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/ids.h"
+#include "crdt/causality/dot_set.h"
+
+namespace atolldb::region {
+
+class OldBaselines {
+ public:
+  static constexpr size_t kMax = 200'000;  // rows, of all partitions
+
+  struct One {
+    Bytes row_key;
+    uint64_t which = 0;  // see crdt::old_baselines()
+  };
+
+  void note(BytesView row_key, uint64_t which);
+  size_t size() const { return size_; }
+  std::vector<PartitionId> partitions() const;
+
+  // All that is noted there has been deleted by updates of this clock. Does nothing while earlier ones wait.
+  void gather(PartitionId partition, const crdt::DotSet& clock);
+  // Whatever is issued from now on and `issued` lacks has seen all of `seen`. False: this replica's clock
+  // lacks some of what was issued, and nothing may go.
+  bool note_horizon(PartitionId partition, const crdt::DotSet& seen, const crdt::DotSet& issued,
+                    const crdt::DotSet& clock);
+  // The next ones that may go.
+  std::vector<One> take(PartitionId partition, size_t rows_max);
+
+ private:
+  struct OfPartition {
+    std::vector<One> noted, gathered, free;
+    crdt::DotSet seen;  // what had deleted those that were gathered
+  };
+
+  std::map<PartitionId, OfPartition> partitions_;
+  size_t size_ = 0;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,87 @@
+#include "region/core/state/outgoing.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "region/request/request_codec.h"
+
+namespace atolldb::region {
+
+Bytes& Outgoing::frame_for(NodeNumber to) {
+  if (raw(to) >= frames_.size()) frames_.resize(size_t{raw(to)} + 1);
+  Frames& frames = frames_[raw(to)];
+  if (!std::exchange(frames.any, true)) to_.push_back(to);
+  if (frames.last.size() < kPeerFrameTargetBytes) return frames.last;
+  full_frame_bytes_ += frames.last.size();
+  frames.full.push_back(std::exchange(frames.last, {}));
+  return frames.last;
+}
+
+void Outgoing::ack_when(storage::LogPosition after, NodeNumber to, PartitionId partition, const Epoch& epoch,
+                        crdt::DotSet&& dots, crdt::DotSet&& judged) {
+  if (canary(Canary::acknowledge_before_sync)) after = {};
+  acks_.push_back({after, to, partition, epoch, std::move(dots), std::move(judged)});
+}
+
+void Outgoing::open_gates(storage::LogPosition durable) {
+  std::map<std::pair<NodeNumber, PartitionId>, Ack> ripe;
+  while (!acks_.empty() && acks_.front().after <= durable) {
+    PendingAck& pending = acks_.front();
+    Ack& ack = ripe[{pending.to, pending.partition}];
+    if (ack.epoch != pending.epoch) ack = {pending.partition, pending.epoch, {}, {}};
+    if (!pending.judged.empty()) ack.judged.join(pending.judged);
+    if (ack.dots.empty())
+      ack.dots = std::move(pending.dots);
+    else
+      ack.dots.join(pending.dots);
+    acks_.pop_front();
+  }
+  while (!gates_.empty() && gates_.front().after <= durable) {
+    Gate gate = std::move(gates_.front());
+    gates_.pop_front();
+    if (gate.action)
+      gate.action();
+    else
+      send_encoded(gate.to, gate.message);
+  }
+  for (const auto& [where, ack] : ripe) send(where.first, ack);
+}
+
+void Outgoing::reply(const ReplyTo& to, Response&& response) {
+  response.correlation = to.correlation;
+  if (to.unsure && response.outcome == Outcome::rejected) response.outcome = Outcome::unknown;
+  if (to.token == 0) {
+    reply_bytes_ += response.value.size();
+    for (const Bytes& value : response.values) reply_bytes_ += value.size();
+    replies_.push_back({to.client, std::move(response)});
+    return;
+  }
+  if (to.in_order && is_sent_back(response)) refused_forwards_.note(to);
+  const Response* const one[] = {&response};
+  const Bytes bytes = encode_responses(one);
+  send(to.via, ForwardReply{to.token, bytes});
+}
+
+void Outgoing::take_frames(const FrameHeader& header, std::vector<std::pair<NodeNumber, Bytes>>& out) {
+  const Bytes head = encode_header(header);
+  const auto add = [&](NodeNumber to, BytesView messages) {
+    Bytes& frame = out.emplace_back(to, Bytes()).second;
+    frame.reserve(head.size() + messages.size());
+    frame.append(head).append(messages);
+  };
+  std::ranges::sort(to_);
+  for (const NodeNumber to : to_) {
+    Frames& frames = frames_[raw(to)];
+    for (const Bytes& full : frames.full) add(to, full);
+    add(to, frames.last);
+    frames.full.clear();
+    frames.last.clear();
+    if (frames.last.capacity() > kKeptMax) frames.last = {};
+    frames.any = false;
+  }
+  to_.clear();
+  full_frame_bytes_ = 0;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,108 @@
+#pragma once
+// What leaves the node: frames for peers and responses for clients, gathered while events are handled and
+// taken at the end. What must not be said before it is durable is put behind a log position and joins when
+// the log is synced up to there; the rule stands in this one place.
+
+#include <deque>
+#include <functional>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/ids.h"
+#include "crdt/causality/dot_set.h"
+#include "region/core/formats/message.h"
+#include "region/core/state/refused_forwards.h"
+#include "region/core/state/reply_to.h"
+#include "region/request/request.h"
+#include "storage/interface/store.h"
+
+namespace atolldb::region {
+
+class Outgoing {
+ public:
+  // At once.
+  template <typename Message>
+  void send(NodeNumber to, const Message& message) {
+    encode(message, frame_for(to));
+  }
+  // A sign of life: a frame goes out, if only its header.
+  void beat(NodeNumber to) { frame_for(to); }
+  void send_encoded(NodeNumber to, BytesView message) { frame_for(to).append(message); }
+
+  // Once the log is synced up to `after`.
+  template <typename Message>
+  void send_when(storage::LogPosition after, NodeNumber to, const Message& message) {
+    Bytes bytes;
+    encode(message, bytes);
+    gates_.push_back({after, to, std::move(bytes), {}});
+  }
+  // Acknowledgements for one coordinator that become durable together leave as one.
+  void ack_when(storage::LogPosition after, NodeNumber to, PartitionId partition, const Epoch& epoch,
+                crdt::DotSet&& dots, crdt::DotSet&& judged = {});
+  void run_when(storage::LogPosition after, std::function<void()>&& action) {
+    gates_.push_back({after, {}, {}, std::move(action)});
+  }
+  // The log is synced up to `durable`.
+  void open_gates(storage::LogPosition durable);
+
+  void reply(const ReplyTo& to, Response&& response);
+  const RefusedForwards& refused_forwards() const { return refused_forwards_; }
+
+  // This node's votes do not count any more: what was about to be said is not.
+  void drop_votes() {
+    acks_.clear();
+    std::erase_if(gates_, [](const Gate& gate) { return !gate.action; });
+  }
+
+  bool gates_empty() const { return gates_.empty() && acks_.empty(); }
+
+  struct Reply {
+    Bytes client;
+    Response response;
+  };
+  std::vector<Reply>& replies() { return replies_; }
+  void clear_replies() {
+    replies_.clear();
+    reply_bytes_ = 0;
+  }
+  bool has_frames() const { return !to_.empty(); }
+  // What the values in replies and the full frames take that wait to be taken.
+  size_t bytes() const { return reply_bytes_ + full_frame_bytes_; }
+  // Full and last frames, in order.
+  void take_frames(const FrameHeader& header, std::vector<std::pair<NodeNumber, Bytes>>& out);
+  bool has_frames_for(NodeNumber node) const { return raw(node) < frames_.size() && frames_[raw(node)].any; }
+
+ private:
+  struct Gate {
+    storage::LogPosition after;
+    NodeNumber to{};
+    Bytes message;
+    std::function<void()> action;
+  };
+  struct PendingAck {
+    storage::LogPosition after;
+    NodeNumber to{};
+    PartitionId partition{};
+    Epoch epoch;
+    crdt::DotSet dots, judged;
+  };
+  static constexpr size_t kKeptMax = 64u << 10;  // of what a frame's messages took, for the next ones
+  struct Frames {                                // their messages, encoded
+    bool any = false;
+    std::vector<Bytes> full;
+    Bytes last;
+  };
+  Bytes& frame_for(NodeNumber to);
+
+  std::vector<Frames> frames_;   // by node number; kept for their capacity
+  std::vector<NodeNumber> to_;   // those that have any
+  std::deque<Gate> gates_;       // in order of position: every gate is put behind the log's end of its time
+  std::deque<PendingAck> acks_;  // likewise
+  std::vector<Reply> replies_;
+  size_t reply_bytes_ = 0, full_frame_bytes_ = 0;
+  RefusedForwards refused_forwards_;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,78 @@
+#include "region/core/state/store_rows.h"
+
+#include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
+#include "crdt/rows/row_key.h"
+
+namespace atolldb::region {
+
+void StoreRows::met_damage(BytesView row_key) {
+  if (!canary(Canary::damaged_row_absent)) damaged_.insert(crdt::partition_of(row_key));
+}
+
+bool StoreRows::get(BytesView row_key, Bytes& row) {
+  if (!pending_.empty()) {
+    if (auto at = pending_.find(row_key); at != pending_.end()) {
+      if (at->second.value) row = *at->second.value;
+      return at->second.value.has_value();
+    }
+  }
+  const storage::Found found = store_.get(row_key, row);
+  if (found == storage::Found::damaged) met_damage(row_key);
+  return found == storage::Found::yes;
+}
+
+void StoreRows::put(BytesView row_key, Bytes&& row, bool is_new) {
+  if (forms_ < kFormsOfNewRows)
+    if (const auto parts = crdt::parse_row_key(row_key); parts && parts->key.database() != 0)
+      forms_ = kFormsOfNewRows;
+  auto at = pending_.lower_bound(row_key);
+  if (at != pending_.end() && at->first == row_key)
+    at->second.value = std::move(row);
+  else
+    pending_.emplace_hint(at, Bytes(row_key), crdt::RowChange{std::move(row), is_new});
+}
+
+void StoreRows::erase(BytesView row_key) {
+  auto at = pending_.lower_bound(row_key);
+  if (at == pending_.end() || at->first != row_key)
+    pending_.emplace_hint(at, Bytes(row_key), crdt::RowChange{});
+  else if (at->second.is_new)
+    pending_.erase(at);
+  else
+    at->second.value = std::nullopt;
+}
+
+void StoreRows::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) {
+  if (pending_.empty()) {
+    if (!store_.walk(from, to, visit)) met_damage(from);
+    return;
+  }
+  crdt::walk_changed(pending_, from, to, visit, [&](const auto& stored) {
+    if (!store_.walk(from, to, stored)) met_damage(from);
+  });
+}
+
+void StoreRows::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit,
+                     storage::Steps& steps) {
+  ensure(pending_.empty(), "a bounded walk sees what is committed");
+  storage::Steps unbounded{SIZE_MAX, {}};
+  if (!store_.walk(from, to, visit, canary(Canary::steps_ignored) ? &unbounded : &steps)) met_damage(from);
+}
+
+void StoreRows::write(crdt::Replica::PlainRow&& row, bool named, storage::Batch& batch) {
+  ensure(pending_.empty(), "a row that is written alone has nothing before it");
+  if (named) forms_ = std::max(forms_, kFormsOfNewRows);
+  batch.rows.push_back({std::move(row.key), std::move(row.row), false});
+}
+
+void StoreRows::drain(storage::Batch& batch) {
+  deadlines_.drain(batch);
+  while (!pending_.empty()) {
+    auto node = pending_.extract(pending_.begin());
+    crdt::RowChange& change = node.mapped();
+    batch.rows.push_back({std::move(node.key()), std::move(change.value), change.is_new});
+  }
+}
+
+}  // namespace atolldb::region

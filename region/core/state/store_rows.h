@@ -1,0 +1,64 @@
+#pragma once
+// The rows of the data types over the store: what one update changes is gathered here and committed as one
+// batch together with its log record; until then reads see it.
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <set>
+
+#include "crdt/base/ids.h"
+#include "crdt/replica/indexed_rows.h"
+#include "crdt/replica/replica.h"
+#include "crdt/rows/changed_rows.h"
+#include "region/core/formats/forms.h"
+#include "region/core/state/deadline_index.h"
+#include "region/core/state/old_baselines.h"
+#include "storage/interface/store.h"
+
+namespace atolldb::region {
+
+class StoreRows final : public crdt::IndexedRows {
+ public:
+  // `damaged`: where the partitions of damaged rows that are met go. `forms`: what the cluster has agreed to
+  // write; a row of a new form says so, too.
+  StoreRows(storage::Store& store, DeadlineIndex& deadlines, OldBaselines& old_baselines,
+            std::set<PartitionId>& damaged, uint32_t& forms)
+      : store_(store),
+        deadlines_(deadlines),
+        old_baselines_(old_baselines),
+        damaged_(damaged),
+        forms_(forms) {}
+
+  bool get(BytesView row_key, Bytes& row) override;
+  void put(BytesView row_key, Bytes&& row, bool is_new) override;
+  void erase(BytesView row_key) override;
+  void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) override;
+  // The same, with so many steps. Requires: nothing was changed since the last drain().
+  void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit,
+            storage::Steps& steps);
+
+  // Writes one row with `batch`. Requires: nothing waits for drain().
+  void write(crdt::Replica::PlainRow&& row, bool named, storage::Batch& batch);
+
+  void note_deadline(BytesView prefix, uint64_t at_ms) override {
+    deadlines_.note(prefix, at_ms);
+    forms_ = std::max(forms_, kFormsOfNewRows);
+  }
+  void note_old_baselines(BytesView row_key, uint64_t which) override { old_baselines_.note(row_key, which); }
+
+  // Moves what was gathered into the batch.
+  void drain(storage::Batch& batch);
+
+ private:
+  void met_damage(BytesView row_key);
+
+  storage::Store& store_;
+  DeadlineIndex& deadlines_;
+  OldBaselines& old_baselines_;
+  crdt::ChangedRows pending_;
+  std::set<PartitionId>& damaged_;
+  uint32_t& forms_;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,26 @@
+#include "region/core/state/value_share.h"
+
+#include <algorithm>
+#include <string>
+
+namespace atolldb::region {
+
+size_t value_share(const NodeState& node) {
+  return std::min(crdt::kSiblingsBytesMax, crdt::kRowValuesBytesMax / node.topology.regions.size());
+}
+
+Status check_value_share(const NodeState& node, const crdt::Replica& data, const crdt::Delta& delta) {
+  const size_t share = value_share(node);
+  if (share == crdt::kSiblingsBytesMax) return ok();  // the data types enforce this bound
+  const size_t held = data.largest_register(delta);
+  if (held <= share) return ok();
+  const std::string bytes = std::to_string(held), limit = std::to_string(share),
+                    regions = std::to_string(node.topology.regions.size());
+  node.note(LogLevel::warn, "a value exceeds the region's share of a key bytes=" + bytes +
+                                " at_most=" + limit + " regions=" + regions);
+  return {Errc::too_large, "the write leaves " + bytes + " bytes in one key or field; with " + regions +
+                               " regions, which may all write it concurrently, at most " + limit +
+                               " are allowed: split the value"};
+}
+
+}  // namespace atolldb::region

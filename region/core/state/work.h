@@ -1,0 +1,61 @@
+#pragma once
+// What the handling of events brings about in a node, beside what its log takes, and what is under way there.
+// All parts of the protocol add to it, and decide nothing by what others have added.
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "crdt/base/prng.h"
+#include "crdt/causality/hlc.h"
+#include "region/core/state/conflict_counts.h"
+#include "region/core/state/effects.h"
+#include "region/core/state/large_answers.h"
+#include "region/core/state/outgoing.h"
+#include "region/core/state/script_turns.h"
+#include "region/core/state/session_stamps.h"
+#include "region/core/state/watches.h"
+
+namespace atolldb::region {
+
+struct Work {
+  explicit Work(uint64_t seed) : prng(seed) {}
+
+  // In all partitions of the node. Each count has a bound where it grows.
+  struct Load {
+    uint64_t waiting = 0;       // requests that wait at coordinators of this node
+    uint64_t unsettled = 0;     // updates whose keys are known
+    size_t arriving_bytes = 0;  // other regions' updates that are not settled here (arrivals.h)
+    size_t behind_bytes = 0;    // requests that wait for other regions
+    size_t blocked_bytes = 0;   // requests that wait behind others of their key
+    size_t parked_bytes = 0;    // requests that wait for their coordinator, or behind undecided increments
+    uint64_t ids = 0;           // request ids that are kept
+  };
+  // Since the process began, for status and metrics.
+  struct Counted {
+    uint64_t expired = 0;            // keys that this node has removed, wholly or in part
+    uint64_t superseded = 0;         // conditional writes whose condition no longer held
+    uint64_t slowed = 0;             // writes that waited for room in the memtables
+    uint64_t conflicts_dropped = 0;  // the oldest records of full conflict journals
+    ConflictCounts conflicts;        // in partitions that this node coordinated then
+    uint64_t leaves_mended = 0;      // leaves of the hash tree that lacked rows
+    uint64_t differences = 0;        // lasting differences from other replicas (comparisons.h)
+    uint64_t rows_checked = 0;       // by the scrub (scrub.h)
+    uint64_t partitions_lost = 0;    // partitions that began again after a damaged row
+    uint64_t bytes_taught = 0;       // of rows, to replicas that were to come
+  };
+
+  Outgoing out;     // to other nodes and to clients
+  Effects effects;  // for others in this node
+  Load load;
+  Counted counted;
+  LargeAnswers answers;
+  ScriptTurns scripts;
+  Watches watches;
+  SessionStamps sessions;
+  crdt::HybridClock hlc;
+  Prng prng;
+  std::optional<std::string> fatal;  // the node must stop
+};
+
+}  // namespace atolldb::region

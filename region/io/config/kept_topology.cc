@@ -1,0 +1,152 @@
+#include "region/io/config/kept_topology.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/encoding/digest.h"
+#include "region/request/versioned.h"
+#include "storage/files/directory.h"
+#include "storage/files/posix_files.h"
+#include "topology/region_placement.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr uint8_t kKeptVersion = 1;
+constexpr size_t kHashBytes = 8;
+constexpr size_t kFollowedMax = 1'000;
+constexpr off_t kRoomBytes = 256 << 10;
+
+std::string path_of(const std::string& data_directory) { return data_directory + "/topology"; }
+std::string path_of_vote(const std::string& data_directory) { return data_directory + "/topology.vote"; }
+std::string room_of(const std::string& data_directory) { return data_directory + "/.topology.room"; }
+
+uint64_t checksum(BytesView bytes) { return crdt::hash_of("topology", bytes).low; }
+}  // namespace
+
+template <typename Io>
+void fields(Io& io, KeptTopology& kept) {
+  io(kept.revision, kept.followed);
+}
+
+void note_followed(KeptTopology& kept, uint64_t file_hash) {
+  std::erase(kept.followed, file_hash);
+  kept.followed.push_back(file_hash);
+  if (kept.followed.size() > kFollowedMax) kept.followed.erase(kept.followed.begin());
+}
+
+namespace {
+// Replaces the file atomically: after a power cut it has either its old or its new content.
+Status write_whole(const std::string& data_directory, const std::string& path, BytesView body) {
+  Bytes bytes;
+  append_big_endian(bytes, checksum(body), kHashBytes);
+  bytes += body;
+  const std::string fresh = path + ".new";
+  auto file = storage::PosixFile::open(fresh, O_WRONLY | O_CREAT | O_TRUNC);
+  if (!file) return file.error();
+  if (Status written = (*file)->write_at(bytes, 0); !written) return written;
+  if (Status synced = (*file)->sync_all(); !synced) return synced;
+  if (::rename(fresh.c_str(), path.c_str()) != 0) return storage::system_error("rename " + fresh, errno);
+  return storage::PosixFiles().sync_directory(data_directory);
+}
+
+// Nothing: there is no such file.
+Result<std::optional<Bytes>> read_whole(const std::string& path, const char* remedy) {
+  if (::access(path.c_str(), F_OK) != 0) return std::optional<Bytes>();
+  auto file = storage::PosixFile::open(path, O_RDONLY);
+  if (!file) return file.error();
+  const auto size = (*file)->size();
+  if (!size) return size.error();
+  Bytes bytes(*size, '\0');
+  if (const auto got = (*file)->read_at(bytes.data(), bytes.size(), 0); !got) return got.error();
+  const BytesView body = BytesView(bytes).substr(std::min(kHashBytes, bytes.size()));
+  if (bytes.size() < kHashBytes || read_big_endian(BytesView(bytes).substr(0, kHashBytes)) != checksum(body))
+    return {Errc::corrupt, path + " does not verify: " + remedy};
+  return std::optional(Bytes(body));
+}
+
+Status write_topology(const std::string& data_directory, const KeptTopology& kept) {
+  // Version 0.1 would not know the epochs that follow.
+  if (Status raised = storage::raise_directory_format(data_directory, 2); !raised) return raised;
+  return write_whole(data_directory, path_of(data_directory), encode_versioned(kKeptVersion, kept));
+}
+}  // namespace
+
+void hold_room_for_topology(const std::string& data_directory) {
+  const auto file = storage::PosixFile::open(room_of(data_directory), O_WRONLY | O_CREAT);
+  if (file) (void)::posix_fallocate((*file)->fd(), 0, kRoomBytes);
+}
+
+namespace {
+template <typename Write>
+Status write_from_room(const std::string& data_directory, const Write& write) {
+  Status written = write();
+  if (!written && written.error().code == Errc::full && ::unlink(room_of(data_directory).c_str()) == 0)
+    written = write();
+  hold_room_for_topology(data_directory);
+  return written;
+}
+}  // namespace
+
+Status keep_topology(const std::string& data_directory, const KeptTopology& kept) {
+  return write_from_room(data_directory, [&] { return write_topology(data_directory, kept); });
+}
+
+Result<std::optional<KeptTopology>> kept_topology(const std::string& data_directory) {
+  const std::string path = path_of(data_directory);
+  const auto body =
+      read_whole(path, "remove it, and the other nodes tell this one which topology file counts");
+  if (!body) return body.error();
+  if (!*body) return std::optional<KeptTopology>();
+  auto kept = decode_versioned<KeptTopology>(kKeptVersion, **body, path);
+  if (!kept) return kept.error();
+  return std::optional(std::move(*kept));
+}
+
+Status keep_vote(const std::string& data_directory, const FileVote& vote) {
+  return write_from_room(data_directory, [&] {
+    return write_whole(data_directory, path_of_vote(data_directory), encode_vote(vote));
+  });
+}
+
+Result<FileVote> kept_vote(const std::string& data_directory) {
+  const std::string path = path_of_vote(data_directory);
+  const auto body = read_whole(path,
+                               "remove it, while nobody applies a topology file; the node forgets by it what "
+                               "it has agreed to");
+  if (!body) return body.error();
+  return *body ? decode_vote(**body) : FileVote();
+}
+
+Result<topology::Revision> choose_revision(const std::optional<KeptTopology>& kept, topology::Topology file,
+                                           const std::string& path) {
+  if (!kept || kept->revision.file.digest != file.digest) return topology::Revision(std::move(file));
+  const uint64_t hash = file.file_hash();
+  topology::Revision revision = kept->revision;
+  if (std::ranges::count(kept->followed, hash) > 0) return revision;
+  const std::string moved =
+      topology::difference(topology::placements_of(file), topology::placements_of(revision.file));
+  // Regions come and go with restarts.
+  if (revision.moves() && file.regions.size() != revision.file.regions.size())
+    return {Errc::refused,
+            path +
+                " has other regions, and the last change is still moving partitions: start this node with "
+                "the file that it had, and wait for the end of `atoll topology apply`"};
+  if (!moved.empty())
+    return {Errc::refused,
+            path +
+                " was changed by hand, and its partitions lie elsewhere than in the file that the "
+                "cluster has agreed on (number " +
+                std::to_string(revision.number) + "): " + moved +
+                ". Nothing was changed: `atoll topology apply " + path +
+                "` changes it for all nodes; or start this node with the file that it had"};
+  revision.file = std::move(file);
+  return revision;
+}
+
+}  // namespace atolldb::region

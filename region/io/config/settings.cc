@@ -1,0 +1,142 @@
+#include "region/io/config/settings.h"
+
+#include <arpa/inet.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <memory>
+
+#include "storage/files/posix_files.h"
+#include "topology/section.h"
+
+namespace atolldb::region {
+namespace {
+
+using topology::Section;
+
+constexpr size_t kFileBytesMax = 1u << 20;
+
+bool is_ip_address(const std::string& text) {
+  in6_addr address{};
+  return inet_pton(AF_INET, text.c_str(), &address) == 1 || inet_pton(AF_INET6, text.c_str(), &address) == 1;
+}
+
+bool is_every_address(const std::string& text) { return text == "0.0.0.0" || text == "::"; }
+
+std::vector<std::string> ip_addresses(const Section& section, std::string_view key) {
+  constexpr std::string_view kForm =
+      "an IPv4 or IPv6 address of this machine without a port, or several in brackets";
+  std::vector<std::string> addresses = section.texts(key, kForm);
+  if (!std::ranges::all_of(addresses, is_ip_address)) section.fail_value(key, kForm);
+  if (addresses.size() > 1 && std::ranges::any_of(addresses, is_every_address))
+    section.fail_value(key, "\"0.0.0.0\" (every IPv4 address) or \"::\" (every address) alone");
+  return addresses;
+}
+
+Settings::Listen read_listen(const Section& section) {
+  section.allow({"resp", "http", "client", "peer", "ring"});
+  return {ip_addresses(section, "resp"), ip_addresses(section, "http"), ip_addresses(section, "client"),
+          ip_addresses(section, "peer"), ip_addresses(section, "ring")};
+}
+
+bool is_host_name(const std::string& text) {
+  return !text.empty() && text.find_first_of(":/ ") == std::string::npos;
+}
+
+// "https://app.example.com", as browsers write it: nothing behind the host but a port.
+bool is_origin(const std::string& text) {
+  const size_t host = text.find("://");
+  return host != std::string::npos && host > 0 && text.size() > host + 3 &&
+         text.find_first_of("/ ", host + 3) == std::string::npos;
+}
+
+Settings::Http read_http(const Section& section) {
+  constexpr std::string_view kHosts = "host names without a port, or \"*\" for any";
+  constexpr std::string_view kOrigins = "sites like \"https://app.example.com\", without a slash at the end";
+  section.allow({"idle_s", "hosts", "origins"});
+  Settings::Http http{section.number("idle_s", {1, 86'400}), section.texts("hosts", kHosts),
+                      section.texts("origins", kOrigins)};
+  if (!std::ranges::all_of(http.hosts, is_host_name)) section.fail_value("hosts", kHosts);
+  if (!std::ranges::all_of(http.origins, is_origin)) section.fail_value("origins", kOrigins);
+  return http;
+}
+
+std::string read_access(const Section& section) {
+  constexpr std::string_view kFile = "the path of the users file, such as \"/etc/atoll/access.toml\"";
+  section.allow({"file"});
+  std::string file = section.required_text("file", kFile);
+  if (file.empty()) section.fail_value("file", kFile);
+  return file;
+}
+
+Settings::Tls read_tls(const Section& section) {
+  constexpr std::string_view kCertificate =
+      "the path of a certificate in PEM, such as \"/etc/atoll/tls.pem\"";
+  constexpr std::string_view kKey =
+      "the path of the certificate's private key, such as \"/etc/atoll/tls.key\"";
+  section.allow({"certificate", "key", "min_version"});
+  Settings::Tls tls{section.required_text("certificate", kCertificate), section.required_text("key", kKey)};
+  if (tls.certificate.empty()) section.fail_value("certificate", kCertificate);
+  if (tls.key.empty()) section.fail_value("key", kKey);
+  if (section.find("min_version") == nullptr) return tls;
+  constexpr std::string_view kVersion = "\"1.3\", or \"1.2\" for older clients";
+  const std::string version = section.required_text("min_version", kVersion);
+  if (version != "1.2" && version != "1.3") section.fail_value("min_version", kVersion);
+  tls.oldest = version == "1.2" ? TlsVersion::v1_2 : TlsVersion::v1_3;
+  return tls;
+}
+
+// The longest script has to end before other nodes take this one for dead.
+uint64_t read_scripts(const Section& section) {
+  section.allow({"steps_max"});
+  return section.number("steps_max", {10'000, 100'000'000}).value_or(kScriptStepsDefault);
+}
+
+// Each section has a function of its own.
+Settings read_document(const Section& document) {
+  Settings settings;
+  document.allow({"listen", "http", "access", "tls", "scripts"});
+  if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
+  if (const auto section = document.section("http")) settings.http = read_http(*section);
+  if (const auto section = document.section("access")) settings.access_file = read_access(*section);
+  if (const auto section = document.section("tls")) settings.tls = read_tls(*section);
+  if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
+  return settings;
+}
+
+}  // namespace
+
+Result<Settings> parse_settings(std::string_view toml, std::string_view file_name) {
+  const auto document = topology::read_document(toml, file_name);
+  if (!document) return document.error();
+  try {
+    return read_document(Section(file_name, *document, "the node's settings"));
+  } catch (const topology::Invalid& invalid) {
+    return invalid.error;
+  }
+}
+
+Result<Settings> read_settings(const std::string& path) {
+  const auto unreadable = [&] {
+    return Error{Errc::io, path + ": the node's settings cannot be read: " + storage::reason_of(errno)};
+  };
+  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rb"), std::fclose);
+  if (file == nullptr) return unreadable();
+  std::string text(kFileBytesMax + 1, '\0');
+  text.resize(std::fread(text.data(), 1, text.size(), file.get()));
+  if (std::ferror(file.get()) != 0) return unreadable();
+  if (text.size() > kFileBytesMax)
+    return topology::error_at(path, {}, "more than " + std::to_string(kFileBytesMax) + " bytes",
+                              "a file of settings");
+  return parse_settings(text, path);
+}
+
+ListenAddresses listen_addresses(const std::vector<std::string>& set, const topology::Address& usual) {
+  if (set.empty()) return {usual};
+  ListenAddresses out;
+  for (const std::string& host : set) out.push_back({host, usual.port});
+  return out;
+}
+
+}  // namespace atolldb::region

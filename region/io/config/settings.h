@@ -1,0 +1,53 @@
+#pragma once
+// The settings that only this node needs, from the file that --config names. What all nodes and clients have
+// to agree on stands in the topology; nothing that has a flag stands here, so that no two places contradict
+// each other.
+//
+// A new setting is a field here with its default, a key in settings.cc, a row in docs/install.md and a
+// line in docs/examples/atolld.toml, which a test reads.
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "crdt/base/result.h"
+#include "region/io/security/certificate.h"
+#include "region/request/request_script.h"
+#include "topology/topology.h"
+
+namespace atolldb::region {
+
+// The addresses that one of the node's ports listens on.
+using ListenAddresses = std::vector<topology::Address>;
+
+struct Settings {
+  // IPv4 and IPv6 addresses. Empty: the address that the topology gives the node.
+  struct Listen {
+    std::vector<std::string> resp, http, client, peer, ring;
+  } listen;
+  struct Http {
+    std::optional<uint64_t> idle_s;
+    // Names of the node that clients may use, "*" for any; none: see sites_of() in daemon.cc.
+    std::vector<std::string> hosts;
+    std::vector<std::string> origins;  // other sites whose pages may write
+  } http;
+  std::string access_file;  // of users; empty: everybody may do everything
+  // Of the ports for Redis and HTTP clients; empty: they take no encrypted connections.
+  struct Tls {
+    std::string certificate, key;
+    TlsVersion oldest = TlsVersion::v1_3;
+  } tls;
+  uint64_t script_steps_max = kScriptStepsDefault;
+};
+
+// Errc::invalid: "FILE:LINE:COLUMN: found ..., expected ...".
+Result<Settings> parse_settings(std::string_view toml, std::string_view file_name);
+// Errc::io: the file cannot be read.
+Result<Settings> read_settings(const std::string& path);
+
+// The topology's address, or the port of it at the addresses that are set.
+ListenAddresses listen_addresses(const std::vector<std::string>& set, const topology::Address& usual);
+
+}  // namespace atolldb::region

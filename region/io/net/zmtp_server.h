@@ -1,0 +1,157 @@
+#pragma once
+// The sockets of a port for C++ clients. To its clients it is a ZeroMQ ROUTER, but it does not use libzmq's,
+// which cannot be bounded (G9): libzmq keeps any number of half-sent frames and of message parts, and aborts
+// the process on a heartbeat that it finds behind a full queue of a broken connection.
+//
+// A frame is charged to the input budget from its header on, until the loop takes it. A frame for which there
+// is no room is not read, so TCP holds its client back. A client that holds room and does not finish its
+// frame is disconnected.
+//
+// A thread of its own reads, writes, encrypts and shakes hands, so none of that waits for the protocol loop.
+// The public methods are the loop's.
+
+#include <atomic>
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "crdt/base/log.h"
+#include "crdt/base/time.h"
+#include "region/io/net/listener.h"
+#include "region/io/net/zmtp_session.h"
+#include "wan/io/counted_message.h"
+#include "wan/io/log_limit.h"
+
+namespace atolldb::region {
+
+struct ZmtpLimits {
+  size_t connections_max = 10'000;
+  size_t descriptors_max = SIZE_MAX;  // With so many open in the process, only the first few clients get in.
+  size_t input_bytes_max = 256u << 20;
+  Duration handshake_max = Duration::seconds(3);
+  Duration half_sent_max = Duration::seconds(30);  // of silence within a frame
+  // The same while other frames wait for room. A frame also has to keep up a minimum rate then.
+  Duration half_sent_pressed_max = Duration::seconds(2);
+};
+
+class ZmtpServer {
+ public:
+  // One connection whose handshake is complete.
+  struct Peer {
+    uint64_t id = 0;  // never reused
+    ZmtpSession::Client client;
+    std::atomic<bool> gone{false};
+  };
+  struct Message {
+    std::shared_ptr<const Peer> from;
+    std::optional<Bytes> bytes;  // nothing: the message had several parts
+  };
+
+  // `node`: its name, for the log, which outlives the server. Without `security` clients are not
+  // authenticated.
+  ZmtpServer(Listener listener, std::optional<ZmtpSecurity> security, const ZmtpLimits& limits,
+             std::string node, EventLog& log);
+  ZmtpServer(const ZmtpServer&) = delete;
+  ZmtpServer& operator=(const ZmtpServer&) = delete;
+  ~ZmtpServer();
+
+  // Readable while messages wait.
+  int fd() const { return arrived_fd_; }
+  std::optional<Message> take();
+  // Queues a message, which counts in `waiting` until the kernel has it. False: the connection has ended.
+  bool send(const Peer& to, Bytes&& message, const std::shared_ptr<wan::ByteGauge>& waiting);
+  // Lets the queued messages leave.
+  void flush() const;
+  // The destructor gives queued messages so long to leave.
+  void set_linger(Duration linger) { linger_ = linger; }
+  // What half-sent frames, and messages that the loop has not taken, are charged.
+  size_t input_bytes() const { return input_->load(); }
+
+ private:
+  // Counts bytes in a gauge for as long as it lives.
+  class Charge {
+   public:
+    Charge() = default;
+    Charge(std::shared_ptr<wan::ByteGauge> gauge, size_t bytes) : gauge_(std::move(gauge)), bytes_(bytes) {
+      gauge_->add(bytes);
+    }
+    Charge(Charge&& other) noexcept = default;
+    Charge& operator=(Charge other) noexcept {
+      std::swap(gauge_, other.gauge_);
+      std::swap(bytes_, other.bytes_);
+      return *this;
+    }
+    ~Charge() {
+      if (gauge_) gauge_->subtract(bytes_);
+    }
+    size_t bytes() const { return gauge_ ? bytes_ : 0; }
+
+   private:
+    std::shared_ptr<wan::ByteGauge> gauge_;
+    size_t bytes_ = 0;
+  };
+  struct Incoming {
+    Message message;
+    Charge charge;
+  };
+  struct Outgoing {
+    uint64_t to = 0;
+    Bytes bytes;
+    Charge charge;
+  };
+  struct Connection;
+
+  void run();
+  bool turn();
+  void watch(int fd, uint64_t id, int operation, uint32_t events) const;
+  void watch(Connection& connection) const;
+  void accept();
+  void read(Connection& connection);
+  void consume(Connection& connection, BytesView input);
+  bool admit(Connection& connection);
+  void answer_heartbeat(Connection& connection);
+  void resume();
+  void hand_over();
+  void take_outgoing();
+  void write(Connection& connection);
+  void expire();
+  void expire(Connection& connection, bool pressed);
+  void end(Connection& connection, const std::string& why);
+  void log(LogLevel level, wan::LogLimit& limit, const std::string& phrase, const std::string& fields);
+  void part();
+
+  const std::optional<ZmtpSecurity> security_;
+  const ZmtpLimits limits_;
+  const std::string node_;
+  EventLog& log_;
+  const int epoll_, wake_fd_, arrived_fd_;
+  const std::shared_ptr<wan::ByteGauge> input_ = std::make_shared<wan::ByteGauge>();
+  Duration linger_;  // the loop's own
+  std::atomic<bool> some_paused_{false};
+
+  std::mutex mutex_;
+  std::deque<Incoming> inbox_;      // guarded by mutex_
+  std::vector<Outgoing> outbox_;    // guarded by mutex_
+  std::optional<Instant> stop_by_;  // guarded by mutex_
+
+  // The thread's own.
+  Listener listener_;
+  bool accepting_ = true;
+  std::map<uint64_t, std::unique_ptr<Connection>> connections_;
+  std::vector<uint64_t> paused_, ended_;  // connections that wait for room, in order; those to be removed
+  std::vector<Incoming> arrived_;         // in this turn
+  uint64_t last_id_;
+  Instant now_, next_expiry_;
+  std::optional<Instant> ends_;
+  Bytes scratch_;
+  wan::LogLimit refused_log_, ended_log_, full_log_, heartbeat_log_;
+  std::thread thread_;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,58 @@
+#include "region/io/os/large_pages.h"
+
+#if __has_include(<jemalloc/jemalloc.h>)
+
+#include <jemalloc/jemalloc.h>
+#include <sys/mman.h>
+
+#include <cstdint>
+#include <cstdlib>
+#include <string>
+
+// The daemon alone is linked with it, and not under a sanitizer.
+#pragma weak mallctl
+
+namespace atolldb::region {
+namespace {
+
+constexpr size_t kProbeBytes = 16u << 20;  // above any threshold; never touched
+
+extent_hooks_t* usual;
+
+void* map_large(extent_hooks_t*, void* at, size_t size, size_t alignment, bool* zeroed, bool* committed,
+                unsigned arena) {
+  void* const memory = usual->alloc(usual, at, size, alignment, zeroed, committed, arena);
+  if (memory != nullptr) madvise(memory, size, MADV_HUGEPAGE);
+  return memory;
+}
+
+}  // namespace
+
+// jemalloc has an arena of its own for what is large, and makes it when it is first needed.
+void use_large_pages() {
+  if (mallctl == nullptr) return;
+  void* probe = std::malloc(kProbeBytes);
+  if (probe == nullptr) return;
+  // The arena keeps this address space for what comes.
+  madvise(reinterpret_cast<void*>(reinterpret_cast<uintptr_t>(probe) & ~uintptr_t{4095}), kProbeBytes,
+          MADV_HUGEPAGE);
+  unsigned arena = 0;
+  size_t size = sizeof arena;
+  const bool found = mallctl("arenas.lookup", &arena, &size, &probe, sizeof probe) == 0;
+  std::free(probe);
+  const std::string name = "arena." + std::to_string(arena) + ".extent_hooks";
+  size = sizeof usual;
+  if (!found || mallctl(name.c_str(), &usual, &size, nullptr, 0) != 0) return;
+  static extent_hooks_t hooks = *usual;
+  hooks.alloc = map_large;
+  extent_hooks_t* now = &hooks;
+  mallctl(name.c_str(), nullptr, nullptr, &now, sizeof now);
+}
+
+}  // namespace atolldb::region
+
+#else
+
+void atolldb::region::use_large_pages() {}
+
+#endif

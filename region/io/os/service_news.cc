@@ -1,0 +1,81 @@
+#include "region/io/os/service_news.h"
+
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include <cstdlib>
+#include <cstring>
+#include <nlohmann/json.hpp>
+
+namespace atolldb::region {
+namespace {
+
+constexpr int kWaitsSeen = 3;  // by then it is not the moment in which every node takes over
+constexpr Duration kLookForService = Duration::seconds(1), kLookAgainAtService = Duration::seconds(10);
+constexpr Duration kStopAfterNotice = Duration::seconds(30);  // as TimeoutStopSec of the unit
+
+// One line that says what the node does. `known`: it serves, or it is known what it waits for.
+std::string state_of_service(const std::string& status, bool& serves, bool& known) {
+  const auto report = nlohmann::json::parse(status, nullptr, false);
+  if (!report.is_object()) return "";
+  serves = report.value("ready", false);
+  known = serves;
+  if (serves) return "serves";
+  if (const auto joining = report.find("why_joining"); joining != report.end() && joining->is_string()) {
+    known = !joining->get<std::string>().empty();
+    if (known) return "waits: " + joining->get<std::string>();
+  }
+  const auto why = report.value("why_unserved", nlohmann::json::object());
+  if (why.empty()) return "starting";
+  known = true;
+  return "waits: partition " + why.items().begin().key() +
+         " is not served: " + why.begin()->get<std::string>();
+}
+
+}  // namespace
+
+ServiceNews::ServiceNews(const node::Engine& engine, Duration notice) : engine_(engine), notice_(notice) {
+  const char* name = std::getenv("NOTIFY_SOCKET");
+  sockaddr_un address{};
+  address.sun_family = AF_UNIX;
+  if (name == nullptr || (name[0] != '/' && name[0] != '@') || std::strlen(name) >= sizeof address.sun_path)
+    return;
+  std::memcpy(address.sun_path, name, std::strlen(name));
+  if (name[0] == '@') address.sun_path[0] = '\0';  // no file has this name
+  const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + std::strlen(name));
+  socket_ = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  if (socket_ < 0 || ::connect(socket_, reinterpret_cast<const sockaddr*>(&address), size) == 0) return;
+  ::close(socket_);
+  socket_ = -1;
+}
+
+ServiceNews::~ServiceNews() {
+  if (socket_ >= 0) ::close(socket_);
+}
+
+void ServiceNews::tell(const std::string& news) const {
+  static_cast<void>(::send(socket_, news.data(), news.size(), MSG_NOSIGNAL));
+}
+
+void ServiceNews::tick(Instant now) {
+  if (socket_ < 0 || stopping_ || now < next_look_) return;
+  bool serves = false, known = false;
+  const std::string state = state_of_service(engine_.status(), serves, known);
+  next_look_ = now + (serves ? kLookAgainAtService : kLookForService);
+  if (state != told_) tell("STATUS=" + state);
+  told_ = state;
+  waits_ = serves || !known ? 0 : waits_ + 1;
+  const bool started = serves || waits_ >= kWaitsSeen;
+  if (started && !started_) tell("READY=1");
+  started_ |= started;
+}
+
+void ServiceNews::tell_stopping() {
+  stopping_ = true;
+  if (socket_ < 0) return;
+  const int64_t needed_us = (notice_ + kStopAfterNotice).as_millis() * 1000;
+  tell("STOPPING=1\nSTATUS=stopping\nEXTEND_TIMEOUT_USEC=" + std::to_string(needed_us));
+}
+
+}  // namespace atolldb::region

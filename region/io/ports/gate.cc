@@ -1,0 +1,81 @@
+#include "region/io/ports/gate.h"
+
+#include "region/http/names.h"
+#include "region/io/log/log_line.h"
+#include "region/io/net/client_socket.h"
+#include "region/io/ports/http_server.h"
+#include "region/io/ports/resp_server.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr Duration kAddressStaysFor = Duration::seconds(10);  // an address may move to another machine
+}  // namespace
+
+// Only the port for C++ clients without keys says where they come from.
+Status Gate::may_come(Instant now, const ClientServer::Accepted& accepted) {
+  const std::string& from = accepted.from;
+  if (from.empty() || access_->takes_far_plain() || (from == near_ && now < near_until_)) return ok();
+  if (!is_this_machine(from))
+    return {Errc::forbidden, "this node accepts unencrypted connections from its own machine only"};
+  near_ = from;
+  near_until_ = now + kAddressStaysFor;
+  return ok();
+}
+
+// What a C++ client can do about a refusal.
+Error Gate::with_remedy(const ClientServer::Accepted& accepted, const Error& error) const {
+  if (accepted.who == Who{} && !accepted.from.empty())
+    return {error.code, error.message +
+                            " (authenticate with the key of a user: `key_file` of the library's options, "
+                            "--key FILE of atoll; clients with keys connect to port " +
+                            std::to_string(topology::keyed_client(node_.client).port) + ")"};
+  const bool keyed =
+      accepted.from.empty() && !RespServer::is_own(accepted.client) && !HttpServer::is_own(accepted.client);
+  if (keyed && accepted.who != kOtherNode && !access_->knows(accepted.who))
+    return {error.code, "the key of this client belongs to no user any more"};
+  return error;
+}
+
+std::string Gate::about(const ClientServer::Accepted& accepted, Op op) const {
+  const char* door = RespServer::is_own(accepted.client)   ? "resp"
+                     : HttpServer::is_own(accepted.client) ? "http"
+                                                           : "client";
+  const User* user = access_->user_of(accepted.who);
+  return " node=" + node_.name + " door=" + door + log_field("user", user != nullptr ? user->name : "") +
+         " operation=" + http::name_of(op);
+}
+
+Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted&& accepted) {
+  const Op op = accepted.request.op;
+  const bool operates = !access_->is_open() && need_of(accepted.request) == Need::operate;
+  const Status comes = may_come(now, accepted);
+  auto admitted =
+      comes ? access_->admit(accepted.who, std::move(accepted.request)) : Result<Admitted>(comes.error());
+  if (!admitted) {
+    admitted = with_remedy(accepted, admitted.error());
+    if (const auto held_back = refused_log_.allow(now))
+      log_.write(LogLevel::warn,
+                 "request refused" + about(accepted, op) + " held_back=" + std::to_string(*held_back));
+  } else if (operates) {
+    log_.write(LogLevel::info, "an operator changes the cluster" + about(accepted, op));
+  }
+  if (admitted && !access_->is_open() && (op == Op::keys || op == Op::conflicts))
+    lists_[accepted.client.route] = {accepted.who, op};
+  return admitted;
+}
+
+void Gate::answered(const node::ClientId& to, Response& response) {
+  if (lists_.empty()) return;
+  const auto asked = lists_.find(to.route);
+  if (asked == lists_.end()) return;
+  access_->hide(asked->second.who, asked->second.op, response);
+  // The Redis port paces its walks by these counts of what was passed, and does not show them to its client.
+  if (!RespServer::is_own(to) && !access_->may(asked->second.who, Need::all_read)) {
+    response.hidden = 0;
+    if (asked->second.op == Op::keys) response.number = 0;
+  }
+  lists_.erase(asked);
+}
+
+}  // namespace atolldb::region

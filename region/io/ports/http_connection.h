@@ -1,0 +1,53 @@
+#pragma once
+// One connection of the HTTP port; of http_server.cc and http_connections.cc alone.
+
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "crdt/base/time.h"
+#include "region/http/request_reader.h"
+#include "region/io/ports/http_server.h"
+#include "region/io/security/tls_stream.h"
+
+namespace atolldb::region {
+
+inline bool would_block() { return errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR; }
+
+struct HttpServer::Connection {
+  enum class State : uint8_t {
+    read,    // waits for a request, or is in it
+    work,    // a worker's, or on its way to one
+    flush,   // has something to write
+    late,    // waits with its answer: the password was wrong
+    linger,  // has written its last, and listens for the other end's
+    gone,
+  };
+
+  Connection(int f, const HttpLimits& limits) : fd(f), reader(limits.head_bytes_max, limits.body_bytes_max) {}
+  ~Connection() { ::close(fd); }
+  Connection(const Connection&) = delete;
+  Connection& operator=(const Connection&) = delete;
+
+  const int fd;
+  State state = State::read;
+  http::RequestReader reader;
+  http::Call call;  // in work
+  Bytes output;
+  size_t written = 0;              // of `output`
+  size_t output_bytes = 0;         // of the answer, as counted in the sum of all
+  size_t body_bytes = 0;           // of the request, as counted in the sum of all
+  bool known = false;              // somebody has signed in
+  bool far = false;                // comes from another machine
+  bool answered = false;           // it has had an answer
+  bool begun_once = false;         // its first byte has come
+  std::unique_ptr<TlsStream> tls;  // none: unencrypted
+  ClientCertificate certificate;
+  std::string from;    // "HOST:PORT"
+  Instant late_until;  // the answer leaves then; 0: at once
+  bool close = false;  // once `output` is written
+  Instant begun;       // the request's first byte, or the state
+  Instant heard;       // the last progress
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,350 @@
+#include "region/io/ports/http_server.h"
+
+#include <poll.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <ctime>
+
+#include "crdt/base/base64.h"
+#include "crdt/base/edited_line.h"
+#include "crdt/base/errc_name.h"
+#include "region/http/exchange.h"
+#include "region/io/net/client_socket.h"
+#include "region/io/os/clock.h"
+#include "region/io/ports/http_connection.h"
+#include "region/io/security/access_rules.h"
+
+namespace atolldb::region {
+namespace {
+
+constexpr size_t kSmallAnswer = 64u << 10;  // told whatever waits already
+constexpr Duration kLateBy = Duration::seconds(1);
+constexpr Duration kGrace =
+    Duration::seconds(1);  // the node answers at the deadline; this is for what is late
+
+void signal_fd(int fd) {
+  const uint64_t one = 1;
+  while (::write(fd, &one, sizeof one) < 0 && errno == EINTR) continue;
+}
+
+void drain_fd(int fd) {
+  uint64_t count = 0;
+  while (::read(fd, &count, sizeof count) < 0 && errno == EINTR) continue;
+}
+
+Response failed(Outcome outcome, Errc code, const char* message) {
+  Response response;
+  response.outcome = outcome;
+  response.code = code;
+  response.message = message;
+  return response;
+}
+
+http::Answer unread() {
+  return http::failure(
+      failed(Outcome::rejected, Errc::busy, "this node's buffer for unread responses is full"));
+}
+
+// Nothing: a wrong name or password, or none that is understood.
+std::optional<Who> who_calls(const Access& access, const http::Call& call,
+                             const ClientCertificate& certificate) {
+  constexpr BytesView kBasic = "Basic ";
+  // A proxy's certificate does not count beside the password of whoever it speaks for.
+  if (!call.authorization)
+    return access.who_has(kCertificateSecret, certificate.digest_at(std::time(nullptr))).value_or(Who{});
+  const BytesView found = *call.authorization;
+  const bool basic =
+      found.size() > kBasic.size() && strncasecmp(found.data(), kBasic.data(), kBasic.size()) == 0;
+  const auto text = basic ? base64_decoded(without_blanks(found.substr(kBasic.size()))) : std::nullopt;
+  const size_t colon = text ? text->find(':') : Bytes::npos;
+  if (colon == Bytes::npos) return std::nullopt;
+  return access.sign_in(BytesView(*text).substr(0, colon),
+                        password_secret(BytesView(*text).substr(colon + 1)));
+}
+
+}  // namespace
+
+struct HttpServer::Ticket {
+  Response response;
+  http::Figures* figures = nullptr;
+  bool done = false;
+  std::condition_variable answered;
+};
+
+Result<std::unique_ptr<HttpServer>> HttpServer::open(const ListenAddresses& addresses,
+                                                     const std::string& node, const HttpLimits& limits,
+                                                     EventLog& log, const topology::Topology& topology,
+                                                     http::Sites sites, std::shared_ptr<const Access> access,
+                                                     TlsFiles* tls) {
+  std::unique_ptr<HttpServer> server(new HttpServer(node, limits, log, topology, std::move(sites)));
+  auto listener = Listener::open(addresses, "HTTP");
+  if (!listener) return listener.error();
+  server->listener_ = std::move(*listener);
+  server->access_ = std::move(access);
+  if (tls != nullptr) {
+    server->handshakes_ = std::make_unique<Handshakes>(*tls, TlsDoor::http, node, log);
+    server->handshakes_->ask_for_certificates(server->access_->knows_certificates());
+  }
+  server->start();
+  return server;
+}
+
+HttpServer::HttpServer(const std::string& node, const HttpLimits& limits, EventLog& log,
+                       const topology::Topology& topology, http::Sites&& sites)
+    : node_(node),
+      sites_(std::move(sites)),
+      limits_(limits),
+      log_(log),
+      topology_(std::make_shared<topology::Topology>(topology)) {
+  wake_fd_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+  asked_fd_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+  ensure(wake_fd_ >= 0 && asked_fd_ >= 0, "event descriptors can be made");
+}
+
+void HttpServer::adopt(const topology::Topology& topology) {
+  auto next = std::make_shared<topology::Topology>(topology);
+  const std::lock_guard lock(mutex_);
+  topology_ = std::move(next);
+}
+
+std::shared_ptr<const Access> HttpServer::access() const {
+  const std::lock_guard lock(mutex_);
+  return access_;
+}
+
+void HttpServer::set_access(std::shared_ptr<const Access> access) {
+  if (handshakes_) handshakes_->ask_for_certificates(access->knows_certificates());
+  const std::lock_guard lock(mutex_);
+  access_ = std::move(access);
+}
+
+std::shared_ptr<const topology::Topology> HttpServer::topology() const {
+  const std::lock_guard lock(mutex_);
+  return topology_;
+}
+
+HttpServer::~HttpServer() {
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+    for (auto& [number, ticket] : tickets_) {
+      ticket->response = failed(Outcome::unknown, Errc::unavailable, "this node has stopped");
+      ticket->done = true;
+      ticket->answered.notify_one();
+    }
+    tickets_.clear();
+  }
+  keys_.work.notify_all();
+  node_calls_.work.notify_all();
+  for (std::thread& worker : workers_) worker.join();
+  {
+    const std::lock_guard lock(mutex_);
+    closing_ = true;
+  }
+  if (connections_thread_.joinable()) {
+    wake();
+    connections_thread_.join();
+  }
+  for (const int fd : {wake_fd_, asked_fd_})
+    if (fd >= 0) ::close(fd);
+}
+
+void HttpServer::start() {
+  connections_thread_ = std::thread([this] { look_after(); });
+  for (size_t i = 0; i < limits_.workers; ++i) workers_.emplace_back([this] { work(keys_); });
+  for (size_t i = 0; i < limits_.node_workers; ++i) workers_.emplace_back([this] { work(node_calls_); });
+}
+
+void HttpServer::wake() { signal_fd(wake_fd_); }
+
+void HttpServer::begin_drain() {
+  draining_ = true;
+  wake();
+}
+
+void HttpServer::set_parting(bool parting) {
+  parting_ = parting;
+  wake();
+}
+
+http::DoorFigures HttpServer::door_figures() const { return {count_, opened_, refused_}; }
+
+// -- the protocol loop
+
+void HttpServer::take_requests(std::vector<ClientServer::Accepted>& requests) {
+  drain_fd(asked_fd_);
+  const std::lock_guard lock(mutex_);
+  std::move(asked_.begin(), asked_.end(), std::back_inserter(requests));
+  asked_.clear();
+}
+
+void HttpServer::reply(const node::ClientId& to, Response&& response) {
+  uint64_t number = 0;
+  if (!is_own(to)) return;
+  memcpy(&number, to.route.data() + 1, sizeof number);
+  const std::lock_guard lock(mutex_);
+  const auto at = tickets_.find(number);
+  if (at == tickets_.end()) return;  // its time was up
+  Ticket& ticket = *at->second;
+  if (ticket.figures != nullptr && figures_) *ticket.figures = figures_();
+  ticket.response = std::move(response);
+  ticket.done = true;
+  tickets_.erase(at);
+  ticket.answered.notify_one();  // under the lock: it goes when its worker wakes
+}
+
+// -- a worker
+
+// As many wait here as there are workers, at most.
+Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
+  const bool read = reads_key(request.op) || request.op == Op::status;
+  if (request.deadline_ms == 0) request.deadline_ms = default_deadline_ms(request);
+  const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(request.deadline_ms) +
+                     std::chrono::nanoseconds(kGrace.ns);
+  Ticket ticket;
+  ticket.figures = figures;
+  std::unique_lock lock(mutex_);
+  if (stopping_)
+    return failed(Outcome::rejected, Errc::unavailable, "this node is stopping; use another one");
+  const uint64_t number = ++last_ticket_;
+  Bytes name(kNameBytes, kDoor);
+  memcpy(name.data() + 1, &number, sizeof number);
+  tickets_.emplace(number, &ticket);
+  asked_.push_back({{name}, std::move(request), who});
+  signal_fd(asked_fd_);
+  if (ticket.answered.wait_until(lock, until, [&] { return ticket.done; })) return std::move(ticket.response);
+  tickets_.erase(number);
+  const auto queued = std::find_if(asked_.begin(), asked_.end(),
+                                   [&](const auto& accepted) { return accepted.client.route == name; });
+  const bool not_begun = queued != asked_.end();
+  if (not_begun) asked_.erase(queued);
+  return failed(read || not_begun ? Outcome::rejected : Outcome::unknown, Errc::timeout,
+                "the node did not reply before the timeout");
+}
+
+std::string HttpServer::metrics() {
+  const auto figures = std::make_unique<http::Figures>();
+  Request request;
+  request.op = Op::status;
+  const Response response = ask(std::move(request), kNodeItself, figures.get());
+  if (response.outcome != Outcome::done) return {};
+  return http::metrics_text(*figures, response.value);
+}
+
+void HttpServer::work(Queue& queue) {
+  pthread_setname_np(pthread_self(), "http worker");
+  std::unique_lock lock(mutex_);
+  while (true) {
+    queue.work.wait(lock, [&] { return stopping_ || !queue.waiting.empty(); });
+    if (stopping_) return;
+    Connection& connection = *queue.waiting.front();
+    queue.waiting.pop_front();
+    lock.unlock();
+    carry_out(connection);
+    lock.lock();
+    returned_.push_back(&connection);
+    wake();
+  }
+}
+
+void HttpServer::carry_out(Connection& connection) {
+  http::Answer answer = this->answer(connection);
+  sites_.share(connection.call, answer);
+  connection.answered = true;
+  connection.close = draining_ || parting_ || !connection.call.keep_alive;
+  connection.output = http::answer_bytes(answer, connection.call, connection.close, system_now().wall_ms);
+}
+
+// A wrong password is answered a second later. With a header that says who calls, nothing else counts.
+HttpServer::Caller HttpServer::sign_in(Connection& connection, const Access& access) {
+  if (access.is_open()) return {};
+  if (connection.far && !connection.tls && !access.takes_far_plain())
+    return {{},
+            http::failure(403, name_of(Errc::forbidden),
+                          "unencrypted connections are taken from the node's own machine only")};
+  if (const auto who = who_calls(access, connection.call, connection.certificate)) {
+    connection.known |= access.knows(*who);
+    return {*who, std::nullopt};
+  }
+  connection.late_until = system_now().monotonic + kLateBy;
+  const std::lock_guard lock(mutex_);
+  if (const auto held_back = wrong_log_.allow(system_now().monotonic))
+    log_.write(LogLevel::warn, "wrong name or password node=" + node_ + " door=http client=" +
+                                   peer_address(connection.fd) + " held_back=" + std::to_string(*held_back));
+  return {{}, http::unauthorized("found a wrong name or password")};
+}
+
+// Before the user `default` can go, somebody has to find those who still need it.
+void HttpServer::note_unknown(const Connection& connection) {
+  const std::lock_guard lock(mutex_);
+  if (const auto held_back = unknown_log_.allow(system_now().monotonic))
+    log_.write(LogLevel::info, "a client does not sign in node=" + node_ + " door=http client=" +
+                                   peer_address(connection.fd) + " held_back=" + std::to_string(*held_back));
+}
+
+// Whoever may ask for nothing shall not fill the memory for bodies either.
+bool HttpServer::may_send_much(const Connection& connection) const {
+  constexpr size_t kLittle = 64u << 10;
+  const http::Call* call = connection.reader.begun();
+  if (connection.body_bytes <= kLittle || call == nullptr) return true;
+  const std::shared_ptr<const Access> access = this->access();
+  const auto who = who_calls(*access, *call, connection.certificate);
+  return access->is_open() || (who && access->knows(*who));
+}
+
+// Refuses a large request before its body is read, with the answer that a small request would get.
+void HttpServer::refuse_unknown(Connection& connection) {
+  connection.call = *connection.reader.begun();
+  connection.late_until = {};
+  http::Answer refusal = sign_in(connection, *access()).refusal.value_or(http::unauthorized());
+  sites_.share(connection.call, refusal);
+  refuse(connection, refusal, connection.late_until);
+}
+
+http::Answer HttpServer::answer(Connection& connection) {
+  if (auto refused = sites_.refuse(connection.call)) return std::move(*refused);
+  const std::shared_ptr<const Access> access = this->access();
+  Caller caller = sign_in(connection, *access);
+  if (caller.refusal) return std::move(*caller.refusal);
+  if (output_bytes_ > limits_.output_bytes_all_max) return unread();
+  const auto note_default = [&] {
+    if (!access->is_open() && caller.who == Who{}) note_unknown(connection);
+  };
+  const http::Door door{[&](Request&& request) {
+                          note_default();
+                          return ask(std::move(request), caller.who, nullptr);
+                        },
+                        [&] {
+                          note_default();
+                          return metrics();
+                        },
+                        [this](RegionId id) { return topology()->region(id).name; },
+                        [this](NodeNumber node) { return topology()->region_of(node); },
+                        [&](Need need, KeyView key) { return access->may(caller.who, need, key); },
+                        [this] {
+                          Request request;
+                          request.op = Op::status;
+                          return ask(std::move(request), kNodeItself, nullptr);
+                        },
+                        [this](const std::function<void(http::ListedConflicts&)>& use) {
+                          const std::lock_guard lock(listed_mutex_);
+                          use(listed_);
+                        }};
+  http::Answer answer = http::answer(connection.call, door);
+  const size_t size = answer.body.size();
+  if (output_bytes_.fetch_add(size) + size > limits_.output_bytes_all_max && size > kSmallAnswer) {
+    output_bytes_ -= size;
+    ++refused_;
+    return unread();
+  }
+  connection.output_bytes = size;
+  return answer;
+}
+
+}  // namespace atolldb::region

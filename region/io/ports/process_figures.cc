@@ -1,0 +1,57 @@
+#include "region/io/ports/process_figures.h"
+
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+
+#include "region/io/ports/resp_server.h"
+
+namespace atolldb::region {
+namespace {
+
+uint64_t resident_bytes() {
+  std::FILE* file = std::fopen("/proc/self/statm", "r");
+  if (file == nullptr) return 0;
+  unsigned long size = 0, resident = 0;
+  const int read = std::fscanf(file, "%lu %lu", &size, &resident);
+  std::fclose(file);
+  return read == 2 ? resident * static_cast<uint64_t>(sysconf(_SC_PAGESIZE)) : 0;
+}
+
+double seconds_of(const timeval& time) {
+  return static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_usec) / 1e6;
+}
+
+}  // namespace
+
+void add_process_figures(resp::NodeFigures& figures) {
+  rusage usage{};
+  getrusage(RUSAGE_SELF, &usage);
+  figures.resident_bytes = resident_bytes();
+  figures.resident_peak_bytes =
+      std::max(figures.resident_bytes, static_cast<uint64_t>(usage.ru_maxrss) << 10);
+  figures.system_bytes =
+      static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+  figures.cpu_user_seconds = seconds_of(usage.ru_utime);
+  figures.cpu_system_seconds = seconds_of(usage.ru_stime);
+}
+
+resp::NodeFigures RespServer::figures() const {
+  resp::NodeFigures out;
+  out.uptime_seconds = static_cast<uint64_t>((now_ - started_).as_millis() / 1000);
+  out.clients = count_;
+  out.clients_max = limits_.connections_max;
+  out.connections = connections_;
+  out.refused_connections = refused_;
+  out.commands = commands_;
+  out.commands_a_second = commands_a_second_;
+  out.idle_seconds_max = static_cast<uint64_t>(limits_.idle_max.as_millis() / 1000);
+  out.input_bytes = input_total_;
+  out.output_bytes = output_total_;
+  add_process_figures(out);
+  return out;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,129 @@
+// How the connections of Redis clients end. A client that is gone hears no replies, but the commands that it
+// has sent whole are carried out, as in Redis, and a transaction that has begun is finished.
+
+#include <sys/socket.h>
+
+#include <algorithm>
+
+#include "region/io/log/log_line.h"
+#include "region/io/net/client_socket.h"
+#include "region/io/ports/resp_peer.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr Duration kTlsRestsAfter = Duration::seconds(1);
+// A stopping node waits for transactions, and so for this long for a client that holds one up by not reading.
+constexpr Duration kUnreadWhileStopping = Duration::seconds(2);
+
+std::string seconds_of(Duration duration) { return std::to_string(duration.as_millis() / 1000); }
+}  // namespace
+
+// Whoever has said all may wait for the answers, as `printf ... | nc` does.
+void RespServer::end_reading(Peer& peer, ssize_t result) {
+  if (result != 0 || peer.left || peer.is_deaf) return close(peer);
+  peer.has_ended = true;
+  if (!watch(peer)) return close(peer);
+  peer.connection.end_input();
+  took(peer);
+}
+
+// The client cannot be written to. The system may still hold commands that it has sent, so reading goes on.
+void RespServer::drop_output(Peer& peer) {
+  peer.is_deaf = true;
+  peer.connection.take_output();
+  peer.writing.clear();
+  peer.written = peer.unwritten = 0;
+  peer.waiting_to_write = false;
+  peer.connection.set_unwritten(0, false, asked_);
+  took(peer);
+  if (peer.connection.finished() || (peer.is_open() && (peer.has_ended || !watch(peer)))) close(peer);
+}
+
+// Closed with input that was not read, the connection would be reset, and answers that the client has not
+// read yet be lost: it is told that this was all, and what it still sends is thrown away.
+void RespServer::leave(Peer& peer) {
+  if (peer.left) return;
+  peer.left = now_;
+  if (peer.tls) say_end(peer);
+  if (peer.has_ended || ::shutdown(peer.fd, SHUT_WR) != 0) close(peer);
+}
+
+// Answers what is in work and then why nothing more will be; what the client still sends is thrown away.
+void RespServer::end(Peer& peer, const std::string& why) {
+  if (const auto held_back = ended_log_.allow(now_))
+    log_.write(LogLevel::warn, "client connection ended node=" + node_.name + " door=resp client=" +
+                                   peer.connection.session().endpoint.peer + log_field("reason", why) +
+                                   " unread_bytes=" + std::to_string(peer.output_bytes) +
+                                   " held_back=" + std::to_string(*held_back));
+  peer.wrote = now_;
+  peer.connection.end("ERR " + why);
+  took(peer);
+}
+
+// Closes the socket. The peer stays, without one, until its connection has finished.
+void RespServer::close(Peer& peer) {
+  if (peer.is_open()) {
+    ::close(std::exchange(peer.fd, -1));
+    --count_;
+    ++closed_count_;
+    peer.watched = 0;
+    peer.has_ended = peer.is_deaf = true;
+    peer.waiting_to_write = false;
+    peer.connection.end_input();
+    if (!node_.access->knows(peer.connection.session().who)) peer.connection.stop();
+  }
+  if (!peer.connection.finished()) return queue(peer);
+  input_bytes_ -= peer.input_bytes;
+  output_bytes_ -= peer.output_bytes;
+  node_.room->set_unread(output_bytes_);
+  --closed_count_;
+  const uint32_t number = peer.name.number;
+  peers_[number].reset();
+  free_.push_back(number);
+}
+
+void RespServer::look_after(Peer& peer) {
+  if (peer.tls && now_ - peer.heard > kTlsRestsAfter) peer.tls->rest();
+  if (!is_welcome(peer)) {  // without a word, as Redis does: libraries would misread it
+    peer.connection.stop();
+    return took(peer);
+  }
+  const bool holds_up_stop = draining_ && peer.connection.is_half_done() && peer.unwritten > 0;
+  if (holds_up_stop && now_ - peer.wrote > kUnreadWhileStopping) return close(peer);
+  if (peer.left) {
+    if (now_ - *peer.left > limits_.leave_max) close(peer);
+  } else if (peer.unwritten > 0) {
+    if (now_ - peer.wrote > limits_.unread_max) peer.wrote = std::max(peer.wrote, last_transmission(peer.fd));
+    if (now_ - peer.wrote <= limits_.unread_max) return;
+    // Once it has been told, it may still be sending what it has.
+    if (peer.connection.closing() && now_ - peer.heard <= limits_.unread_max) return;
+    if (peer.connection.closing()) return close(peer);
+    end(peer,
+        "the client did not read its answers for " + seconds_of(limits_.unread_max) +
+            " s: commands behind them were not carried out; read while you write, or send fewer at once");
+  } else if (!peer.connection.has_output() && peer.connection.is_half_sent()) {
+    if (now_ - peer.heard <= limits_.half_sent_max) return;
+    if (peer.paused && peer.readable_bytes() > 0) return;  // not its fault
+    end(peer, "the rest of a command did not come for " + seconds_of(limits_.half_sent_max) + " s");
+  } else if (!peer.connection.has_output() && peer.connection.idle() &&
+             now_ - peer.heard > limits_.idle_max) {
+    leave(peer);
+  }
+}
+
+void RespServer::begin_drain() {
+  draining_ = true;
+  for (const auto& peer : peers_) {
+    if (!peer || peer->connection.closing()) continue;
+    peer->connection.stop();
+    took(*peer);
+  }
+}
+
+bool RespServer::is_finishing() const {
+  const auto is_half_done = [](const auto& peer) { return peer && peer->connection.is_half_done(); };
+  return has_requests() || std::ranges::any_of(peers_, is_half_done);
+}
+
+}  // namespace atolldb::region

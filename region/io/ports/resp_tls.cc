@@ -1,0 +1,92 @@
+// Encrypted connections of Redis clients: they come to the port that takes the others, and are told by their
+// first byte.
+
+#include <fcntl.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+
+#include <array>
+#include <ctime>
+
+#include "region/io/net/client_socket.h"
+#include "region/io/ports/resp_peer.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr BytesView kFarAway =
+    "-DENIED unencrypted connections are taken from the node's own machine only\r\n";
+}  // namespace
+
+void RespServer::encrypt(TlsFiles& files) {
+  handshakes_ = std::make_unique<Handshakes>(files, TlsDoor::resp, node_.name, log_);
+  handshakes_->ask_for_certificates(node_.access->knows_certificates());
+  epoll_event event{};
+  event.events = EPOLLIN;
+  event.data.u64 = kHandshakes;
+  ensure(epoll_ctl(epoll_, EPOLL_CTL_ADD, handshakes_->fd(), &event) == 0, "a descriptor can be watched");
+}
+
+// False: the connection is not one of unencrypted commands, or may not be, and has gone from here.
+bool RespServer::begins_plain(Peer& peer, BytesView first) {
+  const resp::Endpoint& endpoint = peer.connection.session().endpoint;
+  if (handshakes_ && first.front() == kHandshakeByte) {
+    // The set of descriptors would go on telling of a copy.
+    epoll_ctl(epoll_, EPOLL_CTL_DEL, peer.fd, nullptr);
+    const int fd = ::fcntl(peer.fd, F_DUPFD_CLOEXEC, 0);
+    if (fd >= 0) handshakes_->begin(fd, endpoint.peer, first);
+  } else if (may_come(endpoint)) {
+    return true;
+  } else {
+    static_cast<void>(::send(peer.fd, kFarAway.data(), kFarAway.size(), MSG_DONTWAIT | MSG_NOSIGNAL));
+    let_answers_arrive({peer.fd}, Duration{});
+  }
+  close(peer);
+  return false;
+}
+
+void RespServer::take_agreed() {
+  for (Handshakes::Agreed& one : handshakes_->take()) {
+    Peer* peer = welcome(one.fd, one.from, std::move(one.stream));
+    if (peer == nullptr) continue;
+    if (const auto who =
+            node_.access->who_has(kCertificateSecret, one.certificate.digest_at(std::time(nullptr)))) {
+      peer->connection.sign_in(*who);
+      peer->certificate = std::move(one.certificate);
+      peer->certified = *who;
+    }
+    if (one.first.empty()) continue;
+    peer->connection.receive(one.first, asked_);
+    took(*peer);
+  }
+}
+
+// Nothing tells of plain text that lies in the stream: all of it is taken.
+void RespServer::take_encrypted(Peer& peer, BytesView bytes) {
+  peer.tls->receive(bytes);
+  std::array<char, TlsStream::kReadMax> plain;
+  for (size_t size = 1; size > 0 && peer.tls->may_have_more();) {
+    size = peer.tls->read(plain.data(), plain.size());
+    if (size > 0) peer.connection.receive({plain.data(), size}, asked_);
+  }
+  if (!peer.tls->output().empty()) {  // as when the client has changed its keys
+    peer.unwritten += peer.tls->output().size();
+    peer.writing.push_back(std::exchange(peer.tls->output(), {}));
+    queue(peer);
+  }
+  if (peer.tls->has_ended() || peer.tls->has_failed()) peer.connection.end_input();
+}
+
+Bytes RespServer::encrypted(Peer& peer, BytesView plain) {
+  peer.tls->write(plain);
+  return std::exchange(peer.tls->output(), {});
+}
+
+// There is room for these few bytes: all else has left.
+void RespServer::say_end(Peer& peer) {
+  peer.tls->end();
+  const Bytes& last = peer.tls->output();
+  static_cast<void>(::send(peer.fd, last.data(), last.size(), MSG_DONTWAIT | MSG_NOSIGNAL));
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,105 @@
+// What the door for Redis clients asks of the file of users.
+
+#include <ctime>
+
+#include "region/io/log/log_line.h"
+#include "region/io/net/client_socket.h"
+#include "region/io/ports/resp_peer.h"
+#include "region/io/security/access_rules.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr Duration kSignIn = Duration::seconds(10);
+}  // namespace
+
+void RespServer::set_access(std::shared_ptr<const Access> access) {
+  node_.access = std::move(access);
+  if (handshakes_) handshakes_->ask_for_certificates(node_.access->knows_certificates());
+}
+
+// Handshakes count as connections. At the limit, a new connection takes the place of one whose client has
+// left, then of the oldest one that has not authenticated, then of the oldest handshake.
+bool RespServer::make_room() {
+  const auto is_at_limit = [this] {
+    return count_ + (handshakes_ ? handshakes_->count() : 0) >= limits_.connections_max;
+  };
+  if (closed_count_ >= limits_.connections_max) return false;
+  if (!is_at_limit()) return true;
+  Peer* oldest = nullptr;
+  for (const auto& peer : peers_) {
+    if (!peer || !peer->is_open()) continue;
+    // A client that waits for answers with its sending side closed cannot be told from one that has gone.
+    if (peer->has_ended || peer->left) return close(*peer), true;
+    const resp::Session& session = peer->connection.session();
+    if (!node_.access->knows(session.who) &&
+        (oldest == nullptr || session.since < oldest->connection.session().since))
+      oldest = peer.get();
+  }
+  if (oldest != nullptr) return close(*oldest), true;
+  return handshakes_ && handshakes_->end_oldest();
+}
+
+// As the file of users allows it.
+bool RespServer::may_come(const resp::Endpoint& endpoint) const {
+  return endpoint.encrypted || node_.access->takes_far_plain() || is_local(endpoint.peer, endpoint.local);
+}
+
+// Of a connection that is open already. Empty: it may stay.
+std::string RespServer::why_unwelcome(const Peer& peer) const {
+  const resp::Session& session = peer.connection.session();
+  if (peer.begun && !may_come(session.endpoint))
+    return "unencrypted connections are taken from the node's own machine only";
+  if (session.who == peer.certified && peer.certificate.has_expired(std::time(nullptr)))
+    return "the certificate that this connection authenticated with has expired";
+  if (node_.access->knows(session.who)) return "";
+  if (session.who.number != 0)
+    return "the credential that authenticated this connection was removed or has expired";
+  return now_ - session.since > kSignIn ? "the client did not authenticate within 10 s" : "";
+}
+
+// Asked once a second, for the log has to say who goes and who still needs the user `default`.
+bool RespServer::is_welcome(const Peer& peer) {
+  const resp::Session& session = peer.connection.session();
+  if (node_.access->is_open() || session.closing) return true;
+  const std::string why = why_unwelcome(peer);
+  if (why.empty()) {
+    note_unknown(session);
+    return true;
+  }
+  if (const auto held_back = ended_log_.allow(now_))
+    log_.write(LogLevel::warn, "client dismissed node=" + node_.name +
+                                   " door=resp client=" + session.endpoint.peer + log_field("reason", why) +
+                                   " held_back=" + std::to_string(*held_back));
+  return false;
+}
+
+// Before the user `default` can go, somebody has to find those who still need it.
+void RespServer::note_unknown(const resp::Session& session) {
+  if (!session.is_default || session.who != Who{}) return;
+  if (const auto held_back = unknown_log_.allow(now_))
+    log_.write(LogLevel::info, "a client does not sign in node=" + node_.name + " door=resp client=" +
+                                   session.endpoint.peer + " held_back=" + std::to_string(*held_back));
+}
+
+void RespServer::note_refused(const resp::Session& session, const char* command) {
+  const auto held_back = forbidden_log_.allow(now_);
+  if (!held_back) return;
+  const User* user = node_.access->user_of(session.who);
+  log_.write(LogLevel::warn, "command refused node=" + node_.name + " door=resp" +
+                                 log_field("user", user != nullptr ? user->name : "") +
+                                 " command=" + command + " client=" + session.endpoint.peer +
+                                 " held_back=" + std::to_string(*held_back));
+}
+
+// Neither the name nor the password: people type one where the other belongs.
+std::optional<Who> RespServer::sign_in(const resp::Session& session, BytesView user, BytesView password) {
+  const auto who = node_.access->sign_in(user, password_secret(password));
+  if (who) return who;
+  if (const auto held_back = wrong_log_.allow(now_))
+    log_.write(LogLevel::warn, "wrong name or password node=" + node_.name + " door=resp client=" +
+                                   session.endpoint.peer + " held_back=" + std::to_string(*held_back));
+  return std::nullopt;
+}
+
+}  // namespace atolldb::region

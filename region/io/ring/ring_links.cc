@@ -1,0 +1,493 @@
+#include "region/io/ring/ring_links.h"
+
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/ensure.h"
+#include "region/io/net/client_socket.h"
+#include "region/io/os/clock.h"
+#include "topology/tcp_progress.h"
+#include "wan/io/frame.h"
+
+namespace atolldb::region {
+namespace {
+
+constexpr size_t kLengthBytes = 4;
+constexpr size_t kHeadBytes = kLengthBytes + wan::kFrameHeadBytes;
+constexpr size_t kReadAtOnceBytes = 256u << 10;  // at once
+constexpr size_t kReadTurnBytes =
+    8u << 20;  // of one connection in one turn: turns with large values are long
+constexpr size_t kSmallFrameBytes = 16u << 10;  // head and body in one record of TLS
+constexpr size_t kQueueBytesMax = 192u << 20;   // waiting for one peer
+constexpr size_t kKeptBytes = 1u << 20;         // of a queue's memory once it is empty
+constexpr size_t kTurnBytesMax = 4u << 20;      // handed out by one receive(), give or take one frame
+constexpr size_t kHandshakesMax = 64;           // under way, of those who have connected
+constexpr size_t kConnectionsMax = 4;  // from one node: a clone has one, and so has what broke unnoticed
+constexpr Duration kPatience = Duration::seconds(3);  // from the first try to the end of the handshake
+constexpr Duration kPause = Duration::millis(50), kPauseMax = Duration::seconds(1);
+constexpr Duration kAcceptAgain = Duration::millis(100);
+
+}  // namespace
+
+struct RingLinks::Connection {
+  Connection(int f, const RingKeys& keys, std::string from)
+      : fd(f), session(keys), address(std::move(from)) {}
+  Connection(int f, const RingKeys& keys, Link& l, NodeNumber to) : fd(f), session(keys, to), link(&l) {}
+  ~Connection() {
+    if (fd >= 0) close(fd);
+  }
+
+  size_t unsent() { return session.output().size() - sent; }
+
+  int fd;  // -1: it has ended
+  RingSession session;
+  Link* link = nullptr;               // null: the other node has connected
+  std::string address;                // of those
+  Instant gives_up;                   // of those, too: unless it is open by then
+  size_t sent = 0;                    // of the session's output
+  uint64_t written = 0, counted = 0;  // bytes given to the socket; bytes that the backlog knows of
+  wan::SendBacklog backlog;
+  uint32_t watched = 0;
+  bool connected = false;
+  // The frame that is arriving: its head, then its body.
+  std::array<char, kHeadBytes> head;
+  Bytes body;
+  size_t got = 0;
+  bool headed = false;
+};
+
+struct RingLinks::Link {
+  topology::Node node;
+  std::unique_ptr<Connection> connection;
+  bool up = false, finding = false;
+  Instant due{INT64_MIN};  // unless it is up: the next try, or when this one is given up
+  Duration pause = kPause;
+  wan::LogLimit oversized_log, invalid_log;
+  wan::LogLimit rejected_log{Duration::seconds(10)};  // while it lasts, every try fails
+};
+
+Result<std::unique_ptr<RingLinks>> RingLinks::open(const topology::Topology& topology,
+                                                   const topology::Node& self, const std::string& secret_key,
+                                                   EventLog& log, const ListenAddresses& addresses) {
+  std::unique_ptr<RingLinks> links(new RingLinks(topology, self, secret_key, log));
+  for (const auto& [number, link] : links->links_)
+    if (links->keys_.find(number) == nullptr)
+      return {Errc::invalid,
+              "nothing can be agreed on with the topology's public key of node " + link.node.name};
+  auto listener = Listener::open(addresses.empty() ? ListenAddresses{self.ring} : addresses, "ring");
+  if (!listener) return listener.error();
+  links->listener_ = std::move(*listener);
+  links->watch_listener();
+  return links;
+}
+
+RingLinks::RingLinks(const topology::Topology& topology, const topology::Node& self,
+                     const std::string& secret_key, EventLog& log)
+    : keys_(topology, self, secret_key),
+      log_(log),
+      who_(" region=" + topology.region(self.region).name + " node=" + self.name),
+      epoll_(epoll_create1(EPOLL_CLOEXEC)),
+      input_(std::make_unique_for_overwrite<char[]>(kReadAtOnceBytes)) {
+  ensure(epoll_ >= 0, "the system has a descriptor for an epoll set");
+  epoll_event event{};
+  event.events = EPOLLIN;
+  event.data.ptr = &resolver_;
+  ensure(epoll_ctl(epoll_, EPOLL_CTL_ADD, resolver_.fd(), &event) == 0, "an epoll set takes a descriptor");
+  for (const topology::Node& node : topology.nodes)
+    if (node.region == self.region && node.number != self.number) links_[node.number].node = node;
+}
+
+RingLinks::~RingLinks() { close(epoll_); }
+
+void RingLinks::adopt(const topology::Topology& topology, const topology::Node& self,
+                      const std::string& secret_key) {
+  keys_.adopt(topology, self, secret_key);
+  const auto is_other = [&](const topology::Node& node) {
+    return node.region == self.region && node.number != self.number;
+  };
+  for (auto& [number, link] : links_) {
+    const topology::Node* node = topology.find(number);
+    // One with another address serves at the old one until it is started anew.
+    const bool stays = node != nullptr && is_other(*node) && node->public_key == link.node.public_key &&
+                       (link.up || node->ring.text() == link.node.ring.text());
+    if (!stays && link.connection) end(*link.connection, "the topology has changed");
+  }
+  for (size_t i = incoming_.size(); i-- > 0;) {
+    const RingSession& session = incoming_[i]->session;
+    const topology::Node* node = session.is_open() ? topology.find(session.peer()) : nullptr;
+    const auto link = links_.find(session.peer());
+    const bool changed =
+        node == nullptr || (link != links_.end() && node->public_key != link->second.node.public_key);
+    if (session.is_open() && changed) end(*incoming_[i], "the topology has changed");
+  }
+  std::erase_if(links_, [&](const auto& one) {
+    const topology::Node* node = topology.find(one.first);
+    return node == nullptr || !is_other(*node);
+  });
+  for (const topology::Node& node : topology.nodes) {
+    if (!is_other(node)) continue;
+    Link& link = links_[node.number];
+    link.node = node;
+    if (!link.up) link.due = Instant{INT64_MIN};
+  }
+  next_deadline_ = Instant{INT64_MIN};
+}
+
+void RingLinks::watch_listener() {
+  epoll_event event{};
+  event.events = EPOLLIN;  // without a connection
+  ensure(epoll_ctl(epoll_, EPOLL_CTL_ADD, listener_.fd(), &event) == 0, "an epoll set takes a descriptor");
+  accepting_ = true;
+}
+
+void RingLinks::log(LogLevel level, const std::string& phrase, const std::string& fields) {
+  log_.write(level, phrase + who_ + " " + fields);
+}
+
+bool RingLinks::has(NodeNumber peer) const { return links_.contains(peer); }
+
+bool RingLinks::receive(Instant now, size_t frames_max, std::vector<Received>& frames,
+                        std::vector<LinkChange>& changes) {
+  now_ = now;
+  if (arrived_.empty()) {  // or the connections wait, and TCP holds the other nodes back
+    std::array<epoll_event, 64> events;
+    const int count = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), 0);
+    for (int i = 0; i < count; ++i) {
+      void* const of = events[static_cast<size_t>(i)].data.ptr;
+      auto* const connection = static_cast<Connection*>(of);
+      if (of == &resolver_)
+        take_addresses();
+      else if (connection == nullptr)
+        accept();
+      else if (connection->fd >= 0)
+        handle(*connection, events[static_cast<size_t>(i)].events);
+    }
+    tick(now);  // behind what has come: this node may have been too busy to look
+    ended_.clear();
+  }
+  size_t bytes = 0;
+  for (size_t i = 0; i < frames_max && bytes < kTurnBytesMax && !arrived_.empty(); ++i) {
+    bytes += arrived_.front().frame.size();
+    frames.push_back(std::move(arrived_.front()));
+    arrived_.pop_front();
+  }
+  if (!arrived_.empty()) return true;
+  changes.insert(changes.end(), changes_.begin(), changes_.end());
+  changes_.clear();
+  return false;
+}
+
+void RingLinks::tick(Instant now) {
+  if (now < next_deadline_) return;
+  next_deadline_ = Instant::never();
+  if (!accepting_ && accept_again_ <= now) watch_listener();
+  if (!accepting_) due(accept_again_);
+  for (auto& [number, link] : links_) {
+    if (link.up || link.finding) continue;
+    if (link.due <= now && link.connection)
+      end(*link.connection, "no answer");
+    else if (link.due <= now)
+      find_address(link);
+    if (!link.up && !link.finding) due(link.due);
+  }
+  for (size_t i = incoming_.size(); i-- > 0;) {
+    Connection& connection = *incoming_[i];
+    if (connection.session.is_open()) continue;
+    if (connection.gives_up <= now)
+      end(connection, "it did not say who it is");
+    else
+      due(connection.gives_up);
+  }
+}
+
+void RingLinks::find_address(Link& link) {
+  const auto address = resolver_.find(raw(link.node.number), link.node.ring);
+  link.finding = !address;
+  if (address) connect(link, *address);
+}
+
+void RingLinks::take_addresses() {
+  for (const topology::FoundAddress& found : resolver_.take()) {
+    const auto at = links_.find(NodeNumber{static_cast<uint16_t>(found.of)});
+    if (at == links_.end()) continue;  // its node has left
+    Link& link = at->second;
+    link.finding = false;
+    if (found.address)
+      connect(link, *found.address);
+    else
+      end_link(link, found.address.error().message, "peer address unknown");
+  }
+}
+
+void RingLinks::connect(Link& link, const sockaddr_storage& to) {
+  const int fd = socket(to.ss_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  if (fd < 0) return end_link(link, std::strerror(errno), "no connection to a peer");
+  link.connection = std::make_unique<Connection>(fd, keys_, link, link.node.number);
+  link.due = now_ + kPatience;
+  due(link.due);
+  if (::connect(fd, reinterpret_cast<const sockaddr*>(&to), sizeof to) != 0 && errno != EINPROGRESS)
+    return end(*link.connection, std::strerror(errno));
+  watch(*link.connection, EPOLLOUT);
+}
+
+void RingLinks::accept() {
+  std::string from;
+  const int fd = listener_.accept(from);
+  if (fd < 0 && (errno == EAGAIN || errno == EINTR || errno == ECONNABORTED)) return;
+  if (fd < 0) {  // no descriptor is left, say, and the listener would be readable all the time
+    accepting_ = false;
+    accept_again_ = now_ + kAcceptAgain;
+    epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd(), nullptr);
+    return due(accept_again_);
+  }
+  // Whoever has a key needs milliseconds: strangers that say nothing make room for others.
+  const auto is_shaking = [](const auto& one) { return !one->session.is_open(); };
+  if (static_cast<size_t>(std::ranges::count_if(incoming_, is_shaking)) >= kHandshakesMax)
+    end(**std::ranges::find_if(incoming_, is_shaking), "others came, and it had not said who it is");
+  set_ring_socket_options(fd);
+  incoming_.push_back(std::make_unique<Connection>(fd, keys_, from));
+  Connection& connection = *incoming_.back();
+  connection.connected = true;
+  connection.gives_up = now_ + kPatience;
+  due(connection.gives_up);
+  watch(connection, EPOLLIN);
+}
+
+void RingLinks::handle(Connection& connection, uint32_t events) {
+  if (!connection.connected) {
+    int error = 0;
+    socklen_t size = sizeof error;
+    getsockopt(connection.fd, SOL_SOCKET, SO_ERROR, &error, &size);
+    if (error != 0) return end(connection, std::strerror(error));
+    connection.connected = true;
+    set_ring_socket_options(connection.fd);
+    return flush(connection);  // who has connected speaks first
+  }
+  if ((events & EPOLLOUT) != 0) flush(connection);
+  if ((events & ~uint32_t{EPOLLOUT}) != 0 && connection.fd >= 0) read(connection);
+}
+
+void RingLinks::read(Connection& connection) {
+  for (size_t taken = 0; taken < kReadTurnBytes && connection.fd >= 0; taken += kReadAtOnceBytes) {
+    const ssize_t size = recv(connection.fd, input_.get(), kReadAtOnceBytes, 0);
+    if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
+    if (size <= 0) return end(connection, size == 0 ? "the other node has closed it" : std::strerror(errno));
+    take(connection, {input_.get(), static_cast<size_t>(size)});
+    if (static_cast<size_t>(size) < kReadAtOnceBytes) return;  // that was all
+  }
+}
+
+void RingLinks::take(Connection& connection, BytesView bytes) {
+  RingSession& session = connection.session;
+  const bool was_open = session.is_open();
+  session.receive(bytes);
+  take_frames(connection);
+  if (!was_open && session.is_open()) opened(connection);
+  if (connection.fd >= 0) flush(connection);  // what a handshake has to say, the reason of a refusal too
+  if (connection.fd >= 0 && session.broken()) end(connection, session.problem());
+}
+
+void RingLinks::take_frames(Connection& connection) {
+  RingSession& session = connection.session;
+  while (true) {
+    char* const to = connection.headed ? connection.body.data() : connection.head.data();
+    const size_t size = connection.headed ? connection.body.size() : kHeadBytes;
+    if (connection.got < size) {
+      const size_t got = session.read(to + connection.got, size - connection.got);
+      if (got == 0) {
+        const bool known = !arriving_.empty() && arriving_.back() == session.peer();
+        if (connection.headed && connection.got > 0 && !known) arriving_.push_back(session.peer());
+        return;
+      }
+      connection.got += got;
+      continue;
+    }
+    connection.got = 0;
+    if (std::exchange(connection.headed, !connection.headed)) {
+      deliver(connection);
+      continue;
+    }
+    const uint64_t length = read_big_endian({connection.head.data(), kLengthBytes});
+    if (length < wan::kFrameHeadBytes || length - wan::kFrameHeadBytes > wan::kPeerFrameBytesMax)
+      return session.give_up("a frame of " + std::to_string(length) + " bytes");
+    connection.body.resize(length - wan::kFrameHeadBytes);
+  }
+}
+
+void RingLinks::deliver(Connection& connection) {
+  const NodeNumber from = connection.session.peer();
+  Bytes body = std::exchange(connection.body, {});
+  const auto head = wan::read_head({connection.head.data() + kLengthBytes, wan::kFrameHeadBytes});
+  if (*head == wan::FrameHead{}) {
+    ++stats_.frames_received;
+    stats_.bytes_received += body.size();
+    arrived_.push_back({from, std::move(body)});
+    return;
+  }
+  ++stats_.invalid;
+  const auto at = links_.find(from);
+  if (at == links_.end()) return;
+  Link& link = at->second;
+  if (const auto held_back = link.invalid_log.allow(now_))
+    log(LogLevel::error, "peer frame refused",
+        "peer=" + link.node.name + " problem=\"another protocol version\" found=" +
+            std::to_string(head->version) + "/" + std::to_string(head->kind) +
+            " expected=" + std::to_string(wan::kFrameVersion) + "/1 held_back=" + std::to_string(*held_back));
+}
+
+void RingLinks::opened(Connection& connection) {
+  if (Link* const link = connection.link) {
+    link->up = true;
+    link->pause = kPause;
+    log(LogLevel::info, "peer link up", "peer=" + link->node.name);
+    changes_.push_back({link->node.number, true});
+    return;
+  }
+  const auto same = [&](const auto& one) {
+    return one->session.is_open() && one->session.peer() == connection.session.peer();
+  };
+  if (static_cast<size_t>(std::ranges::count_if(incoming_, same)) > kConnectionsMax)
+    end(**std::ranges::find_if(incoming_, same), "its node has connected again");
+}
+
+void RingLinks::each_unsent(const std::function<void(NodeNumber, size_t)>& tell) const {
+  for (const auto& [number, link] : links_) tell(number, link.connection ? link.connection->unsent() : 0);
+}
+
+void RingLinks::look(Instant now, std::vector<wan::SlowSend>& sending) {
+  for (auto& [number, link] : links_) {
+    if (!link.up) continue;
+    Connection& connection = *link.connection;
+    const uint64_t handed = connection.written + connection.unsent();
+    connection.backlog.add(handed - std::exchange(connection.counted, handed));
+    if (!connection.backlog.is_worth_a_look()) continue;
+    const auto progress = topology::tcp_progress(connection.fd);
+    const auto waited = progress ? connection.backlog.look(now, progress->acknowledged_bytes) : std::nullopt;
+    if (waited) sending.push_back({number, *waited});
+  }
+}
+
+bool RingLinks::send(NodeNumber to, BytesView frame) {
+  const auto found = links_.find(to);
+  Link* const link = found == links_.end() ? nullptr : &found->second;
+  const bool fits = frame.size() <= wan::kPeerFrameBytesMax;
+  if (link != nullptr && !fits)
+    if (const auto held_back = link->oversized_log.allow(now_))
+      log(LogLevel::error, "a frame is too large to be sent",
+          "to=" + link->node.name + " bytes=" + std::to_string(frame.size()) + " at_most=" +
+              std::to_string(wan::kPeerFrameBytesMax) + " held_back=" + std::to_string(*held_back));
+  if (link == nullptr || !link->up || !fits || link->connection->unsent() + frame.size() > kQueueBytesMax) {
+    ++stats_.dropped;
+    return false;
+  }
+  Connection& connection = *link->connection;
+  scratch_.clear();
+  append_big_endian(scratch_, wan::kFrameHeadBytes + frame.size(), kLengthBytes);
+  scratch_ += {static_cast<char>(wan::kFrameVersion), static_cast<char>(wan::FrameKind::node)};
+  const bool small = frame.size() + kHeadBytes <= kSmallFrameBytes;
+  if (small) scratch_ += frame;
+  connection.session.write(scratch_);
+  if (!small) connection.session.write(frame);
+  if (connection.session.broken())
+    end(connection, connection.session.problem());
+  else if (connection.watched == EPOLLIN)
+    flush(connection);
+  ended_.clear();
+  if (!link->up) {
+    due(now_);  // the change is to be told
+    ++stats_.dropped;
+    return false;
+  }
+  ++stats_.frames_sent;
+  stats_.bytes_sent += frame.size();
+  return true;
+}
+
+void RingLinks::renew(NodeNumber peer) {
+  const auto found = links_.find(peer);
+  if (found != links_.end() && found->second.up) end(*found->second.connection, "it carries nothing");
+}
+
+// Sends what there is, and watches for room where there is none.
+void RingLinks::flush(Connection& connection) {
+  Bytes& output = connection.session.output();
+  size_t& sent = connection.sent;
+  while (sent < output.size()) {
+    const ssize_t size = ::send(connection.fd, output.data() + sent, output.size() - sent, MSG_NOSIGNAL);
+    if (size >= 0) {
+      sent += static_cast<size_t>(size);
+      connection.written += static_cast<uint64_t>(size);
+    } else if (errno == EAGAIN) {
+      if (sent >= output.size() / 2) output.erase(0, std::exchange(sent, 0));
+      return watch(connection, EPOLLIN | EPOLLOUT);
+    } else if (errno != EINTR) {
+      return end(connection, std::strerror(errno));
+    }
+  }
+  output.clear();
+  sent = 0;
+  if (output.capacity() > kKeptBytes) output.shrink_to_fit();
+  watch(connection, EPOLLIN);
+}
+
+void RingLinks::watch(Connection& connection, uint32_t events) {
+  if (connection.watched == events) return;
+  epoll_event event{};
+  event.events = events;
+  event.data.ptr = &connection;
+  const int how = connection.watched == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
+  ensure(epoll_ctl(epoll_, how, connection.fd, &event) == 0, "an epoll set takes a descriptor");
+  connection.watched = events;
+}
+
+// The connection stays in ended_ for whoever has it in their hands.
+void RingLinks::end(Connection& connection, const std::string& why) {
+  if (connection.link == nullptr) {
+    if (!connection.session.is_open() || connection.session.broken()) refuse(connection.address, why);
+    const auto place =
+        std::ranges::find_if(incoming_, [&](const auto& one) { return one.get() == &connection; });
+    ended_.push_back(std::move(*place));
+    incoming_.erase(place);
+  } else {
+    ended_.push_back(std::move(connection.link->connection));
+    if (connection.session.is_unknown_there())
+      changes_.push_back({connection.link->node.number, false, true});
+    // Who is away, or has not started yet, is no news.
+    end_link(*connection.link, why, connection.session.broken() ? "peer handshake failed" : nullptr);
+  }
+  close(std::exchange(connection.fd, -1));
+}
+
+// `problem`: what the log says where there was no link yet; null: nothing.
+void RingLinks::end_link(Link& link, const std::string& why, const char* problem) {
+  link.due = now_ + link.pause;
+  link.pause = std::min(link.pause + link.pause, kPauseMax);
+  due(link.due);
+  if (std::exchange(link.up, false)) {
+    log(LogLevel::info, "peer link down", "peer=" + link.node.name + " reason=\"" + why + "\"");
+    changes_.push_back({link.node.number, false});
+    return;
+  }
+  if (problem == nullptr) return;
+  if (const auto held_back = link.rejected_log.allow(now_))
+    log(LogLevel::warn, problem,
+        "peer=" + link.node.name + " address=" + link.node.ring.endpoint() + " reason=\"" + why +
+            "\" held_back=" + std::to_string(*held_back));
+}
+
+void RingLinks::refuse(const std::string& address, const std::string& why) {
+  ++stats_.refused;
+  if (const auto held_back = refused_log_.allow(now_))
+    log(LogLevel::warn, "connection refused",
+        "address=" + address + " reason=\"" + why + "\" held_back=" + std::to_string(*held_back));
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,188 @@
+#include "region/io/security/access_rules.h"
+
+#include <openssl/evp.h>
+
+#include <algorithm>
+#include <array>
+#include <ctime>
+#include <map>
+#include <optional>
+#include <set>
+
+#include "topology/names.h"
+#include "topology/section.h"
+
+namespace atolldb::region {
+namespace {
+
+using topology::Section;
+
+constexpr size_t kShortDigest = 12, kUserNameMax = 128;
+constexpr std::string_view kPassword = "password:", kUntil = " until ";
+constexpr const char* kUtcFormat = "%Y-%m-%dT%H:%M:%SZ";
+
+// Accepts only what utc_text() writes, so that 31 February is an error.
+std::optional<int64_t> parse_utc(const std::string& text) {
+  std::tm parts{};
+  if (::strptime(text.c_str(), kUtcFormat, &parts) == nullptr) return std::nullopt;
+  const int64_t seconds = ::timegm(&parts);
+  return utc_text(seconds) == text ? std::optional(seconds) : std::nullopt;
+}
+
+bool is_sha256(std::string_view text) {
+  return text.size() == 64 && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+}
+
+bool is_secret(const std::string& text) {
+  if (text == kNoSecret) return true;
+  if (const std::string_view key = without_expiry(text); key.size() < text.size())
+    return is_sha256(key.substr(kCertificateSecret.size())) && expiry_of(text) != INT64_MAX;
+  if (text.starts_with(kCurveSecret))
+    return topology::is_public_key(std::string_view(text).substr(kCurveSecret.size()));
+  for (const std::string_view kind : {kPassword, kCertificateSecret})
+    if (text.starts_with(kind)) return is_sha256(std::string_view(text).substr(kind.size()));
+  return false;
+}
+
+// [] is what a person leaves who takes the last right away.
+std::vector<std::string> read_rights(const Section& section, std::string_view key, std::string_view form) {
+  const topology::Value* found = section.find(key);
+  if (found != nullptr && found->kind == topology::Value::Kind::array && found->items.empty()) return {};
+  return section.texts(key, form);
+}
+
+std::vector<KeyPattern> read_patterns(const Section& section, std::string_view key) {
+  constexpr std::string_view kForm =
+      "keys, or key prefixes followed by a star: \"shop:*\"; a star is allowed only at the end";
+  std::vector<KeyPattern> out;
+  for (std::string& text : read_rights(section, key, kForm)) {
+    const bool open = text.ends_with('*');
+    if (open) text.pop_back();
+    if (text.size() > kKeyBytesMax || text.find('*') != std::string::npos) section.fail_value(key, kForm);
+    out.push_back({std::move(text), open});
+  }
+  return out;
+}
+
+// Not by fail_value(): it repeats what it has found.
+void read_secrets(const Section& section, User& user) {
+  constexpr std::string_view kForm =
+      "\"password:\" or \"certificate:\" and 64 lower-case hexadecimal digits, or \"curve:\" and a public "
+      "key of 40 "
+      "characters; a certificate may end in \" until 2027-01-31T12:00:00Z\"; `atoll access add` writes them";
+  const topology::Value* found = section.find("secrets");
+  if (found == nullptr) return;
+  if (found->kind != topology::Value::Kind::array)
+    section.fail(found->place, "secrets that are no list", "secrets = [...]");
+  for (const topology::Value& item : found->items) {
+    if (item.kind != topology::Value::Kind::text || !is_secret(item.text))
+      section.fail(item.place, "a secret of another form", kForm);
+    if (item.text == kNoSecret && user.name != kDefaultUser)
+      section.fail(item.place, "the secret \"none\"",
+                   "it with the user \"default\" only, which stands for all unauthenticated clients");
+    user.secrets.push_back(item.text);
+  }
+}
+
+User read_user(Section section) {
+  section.allow({"name", "write", "read", "may", "secrets"});
+  User user;
+  constexpr std::string_view kName = "a name without blanks and colons, of at most 128 characters";
+  user.name = section.required_text("name", kName);
+  if (!is_user_name(user.name)) section.fail_value("name", kName);
+  section.rename("[[user]] \"" + user.name + "\"");
+  user.write = read_patterns(section, "write");
+  user.read = read_patterns(section, "read");
+  constexpr std::string_view kMay = "\"status\", \"operate\" or both";
+  for (const std::string& right : read_rights(section, "may", kMay)) {
+    if (right != "status" && right != "operate") section.fail_value("may", kMay);
+    (right == "status" ? user.status : user.operate) = true;
+  }
+  read_secrets(section, user);
+  return user;
+}
+
+AccessRules read_rules(const Section& document) {
+  document.allow({"plain", "user"});
+  constexpr std::string_view kPlain =
+      "\"any\", or \"local\" where connections without encryption are to come from this machine only";
+  const std::string plain = document.required_text("plain", kPlain);
+  if (plain != "any" && plain != "local") document.fail_value("plain", kPlain);
+  AccessRules out;
+  out.far_plain = plain == "any";
+  std::set<std::string> names;
+  std::map<std::string, std::string> owners;  // of public keys
+  for (const Section& section : document.tables("user")) {
+    out.users.push_back(read_user(section));
+    const User& user = out.users.back();
+    if (!names.insert(user.name).second)
+      section.fail(section.at("name"), "a second user \"" + user.name + "\"", "each name once");
+    for (const std::string& secret : user.secrets)
+      if ((secret.starts_with(kCurveSecret) || secret.starts_with(kCertificateSecret)) &&
+          owners.try_emplace(std::string(without_expiry(secret)), user.name).first->second != user.name)
+        section.fail(section.at("secrets"), "a key that another user has, too", "each key once");
+  }
+  if (out.users.empty())
+    document.fail(document.at(), "no user",
+                  "a [[user]] at least; without [access] everybody may do everything");
+  return out;
+}
+
+}  // namespace
+
+Result<AccessRules> parse_access(std::string_view toml, std::string_view file_name) {
+  const auto document = topology::read_document(toml, file_name);
+  if (!document) return document.error();
+  try {
+    return read_rules(Section(file_name, *document, "the file of users"));
+  } catch (const topology::Invalid& invalid) {
+    return invalid.error;
+  }
+}
+
+std::string certificate_secret(BytesView public_key_der, int64_t ends_s) {
+  return std::string(kCertificateSecret) + sha256_of(public_key_der) + std::string(kUntil) + utc_text(ends_s);
+}
+
+std::string_view without_expiry(std::string_view secret) {
+  return secret.starts_with(kCertificateSecret) ? secret.substr(0, secret.find(kUntil)) : secret;
+}
+
+int64_t expiry_of(std::string_view secret) {
+  const size_t size = without_expiry(secret).size();
+  if (size == secret.size()) return INT64_MAX;
+  return parse_utc(std::string(secret.substr(size + kUntil.size()))).value_or(INT64_MAX);
+}
+
+std::string utc_text(int64_t seconds) {
+  const std::time_t time = seconds;
+  std::tm parts{};
+  std::array<char, 32> text{};
+  if (::gmtime_r(&time, &parts) == nullptr) return "";
+  return {text.data(), std::strftime(text.data(), text.size(), kUtcFormat, &parts)};
+}
+
+std::string sha256_of(BytesView text) {
+  std::array<unsigned char, EVP_MAX_MD_SIZE> hash{};
+  unsigned int size = 0;
+  ensure(EVP_Digest(text.data(), text.size(), hash.data(), &size, EVP_sha256(), nullptr) == 1,
+         "OpenSSL has SHA-256");
+  constexpr const char* kDigits = "0123456789abcdef";
+  std::string out;
+  for (unsigned int i = 0; i < size; ++i) {
+    out.push_back(kDigits[hash[i] >> 4]);
+    out.push_back(kDigits[hash[i] & 15]);
+  }
+  return out;
+}
+
+std::string password_secret(BytesView password) { return std::string(kPassword) + sha256_of(password); }
+std::string access_digest(BytesView file) { return sha256_of(file).substr(0, kShortDigest); }
+
+bool is_user_name(std::string_view name) {
+  return !name.empty() && name.size() <= kUserNameMax && std::ranges::none_of(name, [](char c) {
+    return static_cast<uint8_t>(c) <= ' ' || c == '\x7f' || c == ':';
+  });
+}
+
+}  // namespace atolldb::region

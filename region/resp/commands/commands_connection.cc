@@ -1,0 +1,134 @@
+// The connection itself.
+
+#include "region/resp/dispatch/commands.h"
+
+namespace atolldb::resp {
+namespace {
+
+void ping(Call& call) {
+  if (call.words.size() > 2) return call.reply.error("ERR wrong number of arguments for 'ping' command");
+  if (call.words.size() == 2) return call.reply.bulk(call.words[1]);
+  call.reply.simple("PONG");
+}
+
+void echo(Call& call) { call.reply.bulk(call.words[1]); }
+
+void quit(Call& call) {
+  call.reply.ok();
+  call.session.closing = true;
+}
+
+void reset(Call& call) {
+  call.session.protocol = Protocol::resp2;
+  call.session.who = call.session.shown;
+  call.session.queued.reset();
+  call.session.watched = {};
+  call.session.name.clear();
+  call.session.r = call.session.w = call.session.database = 0;
+  call.session.seen.clear();
+  call.session.continued = false;
+  call.session.on_behind = region::OnBehind::wait;
+  call.reply.simple("RESET");
+}
+
+void select(Call& call) {
+  const auto number = parse_number(call.words[1]);
+  if (!number) return call.reply.error(kNotANumber);
+  if (*number < 0 || *number >= kDatabases) return call.reply.error("ERR DB index is out of range");
+  call.session.database = static_cast<uint8_t>(*number);
+  call.reply.ok();
+}
+
+constexpr const char* kNoPassword =
+    "ERR AUTH <password> called without any password configured for the default user. Are you sure your "
+    "configuration is correct?";
+
+constexpr const char* kWrongPassword = "WRONGPASS invalid username-password pair or user is disabled.";
+
+constexpr const char* kHelloFirst =
+    "NOAUTH HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH "
+    "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the "
+    "same time";
+
+// Where there are no users, there is one, "default", who needs no password.
+bool sign_in(Call& call, BytesView user, BytesView password) {
+  if (call.node.access->is_open()) {
+    if (user != region::kDefaultUser) call.reply.error(kWrongPassword);
+    return user == region::kDefaultUser;
+  }
+  const auto who = call.node.sign_in(call.session, user, password);
+  call.refused = !who;
+  if (who) call.session.who = *who;
+  return who.has_value();
+}
+
+void auth(Call& call) {
+  if (call.words.size() > 3) return call.reply.error(kSyntax);
+  if (call.words.size() == 2 && call.node.access->is_open()) return call.reply.error(kNoPassword);
+  const BytesView user = call.words.size() == 2 ? BytesView(region::kDefaultUser) : call.words[1];
+  if (sign_in(call, user, call.words.back())) call.reply.ok();
+}
+
+void hello(Call& call) {
+  Protocol protocol = call.session.protocol;
+  std::optional<BytesView> name;
+  std::optional<std::pair<BytesView, BytesView>> user;
+  for (size_t i = 1; i < call.words.size(); ++i) {
+    if (i == 1) {
+      const auto version = parse_number(call.words[1]);
+      if (!version) return call.reply.error("ERR Protocol version is not an integer or out of range");
+      if (*version != 2 && *version != 3) return call.reply.error("NOPROTO unsupported protocol version");
+      protocol = *version == 3 ? Protocol::resp3 : Protocol::resp2;
+    } else if (equals(call.words[i], "auth") && i + 2 < call.words.size()) {
+      user = {call.words[i + 1], call.words[i + 2]};
+      i += 2;
+    } else if (equals(call.words[i], "setname") && i + 1 < call.words.size()) {
+      name = call.words[++i];
+      if (!is_client_name(*name)) return call.reply.error(kBadClientName);
+    } else {
+      return call.reply.error("ERR Syntax error in HELLO option '" + std::string(call.words[i]) + "'");
+    }
+  }
+  if (user && !sign_in(call, user->first, user->second)) return;
+  if (!call.node.access->knows(call.session.who)) return call.reply.error(kHelloFirst);
+  if (name) call.session.name = *name;
+  call.session.protocol = protocol;
+  call.reply.set_protocol(protocol);
+  call.reply.map(7);
+  const auto pair = [&](const char* key, BytesView value) {
+    call.reply.bulk(BytesView(key));
+    call.reply.bulk(value);
+  };
+  pair("server", "redis");
+  pair("version", kRedisVersion);
+  call.reply.bulk(BytesView("proto"));
+  call.reply.integer(static_cast<int64_t>(protocol));
+  call.reply.bulk(BytesView("id"));
+  call.reply.integer(static_cast<int64_t>(call.session.id));
+  pair("mode", "standalone");
+  pair("role", "master");
+  call.reply.bulk(BytesView("modules"));
+  call.reply.array(0);
+}
+
+constexpr uint32_t kFlags = Command::kConnection | Command::kFast;
+
+constexpr Command kConnectionCommands[] = {
+    {"auth", -2, kFlags | Command::kAnybody, 0, 0, 0, "connection",
+     "Authenticates the connection with a password.", auth, nullptr},
+    {"echo", 2, kFlags, 0, 0, 0, "connection", "Returns its argument.", echo, nullptr},
+    {"hello", -1, kFlags | Command::kAnybody, 0, 0, 0, "connection", "Chooses the version of the protocol.",
+     hello, nullptr},
+    {"ping", -1, kFlags, 0, 0, 0, "connection", "Answers PONG.", ping, nullptr},
+    {"quit", -1, kFlags | Command::kAtOnce | Command::kAnybody, 0, 0, 0, "connection",
+     "Closes the connection.", quit, nullptr},
+    {"reset", 1, kFlags | Command::kAtOnce | Command::kAnybody, 0, 0, 0, "connection",
+     "Puts the connection into the state of a new one.", reset, nullptr},
+    {"select", 2, kFlags, 0, 0, 0, "connection", "Switches to another database, 0 to 15.", select, nullptr},
+};
+
+}  // namespace
+
+std::span<const Command> connection_commands() { return kConnectionCommands; }
+
+}  // namespace atolldb::resp

@@ -1,0 +1,233 @@
+// Keys of any type.
+
+#include <algorithm>
+
+#include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/key_walk.h"
+#include "region/resp/dispatch/scan.h"
+#include "region/resp/dispatch/subcommands.h"
+
+namespace atolldb::resp {
+namespace {
+
+using region::Op;
+using region::Request;
+using region::Response;
+
+// As Redis calls them.
+BytesView redis_type(BytesView type) { return type == "map" ? BytesView("hash") : type; }
+
+std::vector<Request> one_each(Op op, const Words<Bytes>& words) {
+  std::vector<Request> requests;
+  for (size_t i = 1; i < words.size(); ++i) requests.push_back(request_of(op, words[i]));
+  return requests;
+}
+
+Routine del(Conversation& c, const Node&) {
+  const std::vector<Response> done = co_await c.ask_all(one_each(Op::del, c.words));
+  if (c.any_write_failed(done)) co_return;
+  int64_t deleted = 0;
+  for (const Response& one : done) deleted += one.number;
+  c.reply.integer(deleted);
+}
+
+Routine exists(Conversation& c, const Node&) {
+  const std::vector<Response> found = co_await c.ask_all(one_each(Op::type, c.words));
+  if (c.any_failed(found)) co_return;
+  c.reply.integer(std::count_if(found.begin(), found.end(), [](const Response& one) { return one.found; }));
+}
+
+void type(Call& call) {
+  call.ask(request_of(Op::type, call.words[1]), [](Writer& reply, Response&& response, int64_t) {
+    reply.simple(response.found ? redis_type(response.value) : BytesView("none"));
+  });
+}
+
+// Keys that one SCAN shows at most, whatever its COUNT; keys and partitions that it looks at where few are to
+// be shown.
+constexpr size_t kScanShownMax = 10'000, kScanLooksMin = 1000, kScanPartitionsMax = 1024;
+
+Routine scan(Conversation& c, const Node& node) {
+  const auto options = scan_options(c, 1, true);
+  if (!options) co_return;
+  const auto wanted = std::min<size_t>(options->count, kScanShownMax);
+  std::vector<Bytes> shown;
+  KeyWalk walk(options->cursor & kKeyCursorMax, node.partitions, true);
+  do {
+    std::vector<Response> pages = co_await c.ask_all(walk.ask(wanted - shown.size()));
+    if (c.any_failed(pages)) co_return;
+    std::vector<Bytes> keys = walk.take(std::move(pages));
+    for (size_t i = 0; i + 1 < keys.size(); i += 2)
+      if (options->takes(keys[i]) && (!options->type || *options->type == redis_type(keys[i + 1])))
+        shown.push_back(std::move(keys[i]));
+  } while (walk.cursor() != 0 && shown.size() < wanted && walk.found() < std::max(wanted, kScanLooksMin) &&
+           walk.asked() < kScanPartitionsMax);
+  c.reply.array(2);
+  c.reply.bulk(std::to_string(walk.cursor()));
+  c.reply.array(shown.size());
+  for (Bytes& key : shown) c.reply.bulk(std::move(key));
+}
+
+constexpr size_t kKeysBytesMax = 64u << 20;
+
+Routine keys(Conversation& c, const Node& node) {
+  std::vector<Bytes> shown;
+  size_t bytes = 0;
+  WholeWalk walk(node.partitions);
+  do {
+    std::vector<Response> pages = co_await c.ask_all(walk.ask());
+    if (c.any_failed(pages)) co_return;
+    std::vector<Bytes> found = walk.take(std::move(pages));
+    for (size_t i = 0; i + 1 < found.size(); i += 2) {
+      if (!matches(c.words[1], found[i])) continue;
+      bytes += sizeof(Bytes) + found[i].size();
+      c.keep(found[i].size(), 1);
+      shown.push_back(std::move(found[i]));
+    }
+    if (bytes <= kKeysBytesMax) continue;
+    c.reply.error("TOOLARGE the keys have more than " + std::to_string(kKeysBytesMax) +
+                  " bytes together; use SCAN");
+    co_return;
+  } while (!walk.ended());
+  c.reply.array(shown.size());
+  for (Bytes& key : shown) c.reply.bulk(std::move(key));
+}
+
+constexpr size_t kPickedAmong = 1000;
+
+// Among all keys of a small store; of a large one among neighbours from a random place on, so many that the
+// gaps between their hashes even out.
+Routine randomkey(Conversation& c, const Node& node) {
+  const uint64_t begin = c.random.next() >> 16;
+  std::vector<Bytes> names;
+  KeyWalk walk(begin, node.partitions, false);
+  for (bool round = false; names.size() < kPickedAmong;) {
+    std::vector<Response> pages = co_await c.ask_all(walk.ask(kPickedAmong - names.size()));
+    if (c.any_failed(pages)) co_return;
+    std::vector<Bytes> keys = walk.take(std::move(pages));
+    for (size_t i = 0; i + 1 < keys.size() && names.size() < kPickedAmong; i += 2)
+      names.push_back(std::move(keys[i]));
+    if (round && (walk.cursor() == 0 || walk.cursor() > begin)) break;
+    if (walk.cursor() != 0) continue;
+    walk = KeyWalk(0, node.partitions, true);
+    round = true;
+  }
+  // The last pages of the round may have what the first ones had.
+  std::sort(names.begin(), names.end());
+  names.erase(std::unique(names.begin(), names.end()), names.end());
+  if (names.empty())
+    c.reply.null();
+  else
+    c.reply.bulk(std::move(names[c.random.below(names.size())]));
+}
+
+Routine dbsize(Conversation& c, const Node& node) {
+  WholeWalk walk(node.partitions);
+  do {
+    std::vector<Response> pages = co_await c.ask_all(walk.ask());
+    if (c.any_failed(pages)) co_return;
+    walk.take(std::move(pages));
+  } while (!walk.ended());
+  c.reply.integer(static_cast<int64_t>(walk.found()));
+}
+
+bool is_flush(const Words<Bytes>& words) {
+  return words.size() == 1 || (words.size() == 2 && (equals(words[1], "sync") || equals(words[1], "async")));
+}
+
+std::vector<Request> in_database(std::vector<Request>&& requests, uint8_t database) {
+  for (Request& request : requests) request.key.move_to(database);
+  return std::move(requests);
+}
+
+// A delete of every key that is seen: updates that no replica here has seen survive. FLUSHALL goes on with
+// the databases that the walk through the first one has met.
+Routine flush(Conversation& c, const Node& node) {
+  if (!is_flush(c.words)) {
+    c.reply.error(kSyntax);
+    co_return;
+  }
+  const bool all = c.names_databases = equals(c.words.front(), "flushall");
+  WholeWalk first(node.partitions);
+  bool some_gone = false;
+  const uint8_t end = all ? kDatabases : 1;
+  for (uint8_t database = 0; database < end; ++database) {
+    if (database > 0 && !first.has_met(database)) continue;
+    WholeWalk others(node.partitions);
+    WholeWalk& walk = database == 0 ? first : others;
+    do {
+      std::vector<Response> pages = co_await c.ask_all(in_database(walk.ask(), database));
+      for (Response& page : pages) {
+        if (!some_gone || page.outcome != region::Outcome::rejected) continue;
+        page.outcome = region::Outcome::unknown;
+        page.message = "some keys are deleted, and then: " + page.message;
+      }
+      if (c.any_failed(pages)) co_return;
+      const std::vector<Bytes> keys = walk.take(std::move(pages));
+      std::vector<Request> deletes;
+      for (size_t i = 0; i + 1 < keys.size(); i += 2) deletes.push_back(request_of(Op::del, keys[i]));
+      const std::vector<Response> done = co_await c.ask_all(in_database(std::move(deletes), database));
+      if (c.any_write_failed(done, some_gone)) co_return;
+      some_gone = some_gone || !done.empty();
+    } while (!walk.ended());
+  }
+  c.reply.ok();
+}
+
+constexpr size_t kEmbeddedBytesMax = 44;  // as Redis calls short strings
+
+const char* string_encoding(BytesView value) {
+  if (parse_number(value)) return "int";
+  return value.size() <= kEmbeddedBytesMax ? "embstr" : "raw";
+}
+
+constexpr Subcommand kOfObject[] = {{"encoding", 3, "<key>", nullptr}};
+
+// ENCODING answers a Redis name for how a value of this type and size would lie in memory.
+Routine object(Conversation& c, const Node&) {
+  if (c.words.size() == 2) {
+    write_help(c.reply, *find_command(c.words[0]));
+    co_return;
+  }
+  const Response type = co_await c.ask(request_of(Op::type, c.words[2]));
+  if (c.failed(type)) co_return;
+  if (!type.found || type.value != "string") {
+    if (type.found)
+      c.reply.bulk(BytesView("hashtable"));
+    else
+      c.reply.null();
+    co_return;
+  }
+  const Response value = co_await c.ask(request_of(Op::get, c.words[2]));
+  if (!c.failed(value)) c.reply.bulk(BytesView(string_encoding(value.value)));
+}
+
+constexpr uint32_t kFlush = Command::kAllKeys | Command::kWrite | Command::kDangerous;
+
+constexpr Command kKeyCommands[] = {
+    {"dbsize", 1, Command::kReadOnly, 0, 0, 0, "server", "Counts the keys of the region, one by one.",
+     nullptr, dbsize},
+    {"del", -2, Command::kWrite | Command::kOneStep, 1, -1, 1, "generic", "Deletes keys.", nullptr, del},
+    {"exists", -2, Command::kRead | Command::kOneStep, 1, -1, 1, "generic",
+     "Returns how many of the keys exist.", nullptr, exists},
+    {"flushall", -1, kFlush, 0, 0, 0, "server",
+     "Deletes every key that the region has seen, of all databases.", nullptr, flush},
+    {"flushdb", -1, kFlush, 0, 0, 0, "server", "Deletes every key of the database that the region has seen.",
+     nullptr, flush},
+    {"keys", 2, Command::kReadOnly | Command::kDangerous, 0, 0, 0, "generic",
+     "Returns all keys that match a pattern.", nullptr, keys},
+    {"object", -2, Command::kReadOnly, 2, 2, 1, "generic", "Looks at a key: ENCODING.", nullptr, object,
+     kOfObject},
+    {"randomkey", 1, Command::kReadOnly, 0, 0, 0, "generic", "Returns a key at random.", nullptr, randomkey},
+    {"scan", -2, Command::kReadOnly, 0, 0, 0, "generic", "Iterates over all keys.", nullptr, scan},
+    {"touch", -2, Command::kRead | Command::kOneStep, 1, -1, 1, "generic",
+     "Returns how many of the keys exist.", nullptr, exists},
+    {"type", 2, Command::kRead, 1, 1, 1, "generic", "Returns the type of a key.", type, nullptr},
+    {"unlink", -2, Command::kWrite | Command::kOneStep, 1, -1, 1, "generic", "Deletes keys.", nullptr, del},
+};
+
+}  // namespace
+
+std::span<const Command> key_commands() { return kKeyCommands; }
+
+}  // namespace atolldb::resp

@@ -1,0 +1,180 @@
+// Scripts. The door knows their texts by their digests; a request carries the text to where the script runs.
+
+#include <algorithm>
+
+#include "region/request/request_script.h"
+#include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/subcommands.h"
+#include "region/resp/protocol/script_digest.h"
+
+namespace atolldb::resp {
+namespace {
+
+using region::Op;
+using region::Request;
+using region::Response;
+
+constexpr size_t kScriptArgumentBytesMax = 20u << 20;  // the largest value and some more fit a frame
+
+std::optional<std::string> too_long(BytesView text) {
+  if (text.size() <= region::kScriptBytesMax) return std::nullopt;
+  return kTooLarge + ("found a script of " + std::to_string(text.size())) + " bytes, expected at most " +
+         std::to_string(region::kScriptBytesMax);
+}
+
+// Requires: script_fault() has found none.
+Request script_request(const Conversation& c, BytesView text, bool read_only) {
+  const bool has_key = c.words[2] == "1";
+  Request request = request_of(!has_key    ? Op::script_alone
+                               : read_only ? Op::script_read
+                                           : Op::script,
+                               has_key ? BytesView(c.words[3]) : BytesView());
+  request.value = text;
+  const Words arguments = c.words.from(has_key ? 4 : 3);
+  request.args.assign(arguments.begin(), arguments.end());
+  request.amount = c.reply.three() ? region::kScriptResp3 : 0;
+  return request;
+}
+
+// An error counts in the statistics as any other does.
+void pass_on_reply(Conversation& c, Response&& ran) {
+  if (c.failed(ran)) return;
+  c.is_scripts_reply = true;
+  if (ran.value.starts_with('-') && ran.value.ends_with("\r\n"))
+    c.reply.error(BytesView(ran.value).substr(1, ran.value.size() - 3));
+  else
+    c.output.append(std::move(ran.value));
+}
+
+// The text is known from now on: clients send EVALSHA behind an EVAL without waiting for its reply.
+template <bool read_only>
+Routine eval(Conversation& c, const Node& node) {
+  const Bytes digest = script_digest(c.words[1]);
+  const bool is_new = node.scripts->find(digest) == nullptr;
+  node.scripts->add(digest, c.words[1]);
+  Response ran = co_await c.ask(script_request(c, c.words[1], read_only));
+  if (is_new && ran.outcome == region::Outcome::done && !ran.found) node.scripts->forget(digest);
+  pass_on_reply(c, std::move(ran));
+}
+
+Request lookup_of(const Node& node, const Words<Bytes>& digests) {
+  Request request = request_of(Op::find_scripts, {});
+  for (const Bytes& digest : digests)
+    if (Bytes name = lower(digest); node.scripts->find(name) == nullptr)
+      request.args.push_back(std::move(name));
+  return request;
+}
+
+template <bool read_only>
+Routine evalsha(Conversation& c, const Node& node) {
+  const Bytes digest = lower(c.words[1]);
+  const Bytes* text = node.scripts->find(digest);
+  if (text == nullptr) {
+    c.asks_again = true;
+    Request lookup = lookup_of(node, std::span(&digest, 1));
+    co_await c.ask(std::move(lookup));
+    text = node.scripts->find(digest);
+  }
+  if (text == nullptr)
+    c.reply.error("NOSCRIPT No matching script. Please use EVAL.");
+  else
+    pass_on_reply(c, co_await c.ask(script_request(c, *text, read_only)));
+}
+
+Routine load_script(Conversation& c, const Node& node) {
+  const Bytes& text = c.words[2];
+  if (const auto fault = too_long(text)) {
+    c.reply.error(*fault);
+    co_return;
+  }
+  const Bytes digest = script_digest(text);
+  Request check = request_of(Op::script_alone, {});
+  check.value = text;
+  check.amount = region::kScriptCheck;
+  Response checked = co_await c.ask(std::move(check));
+  if (!checked.found) {
+    pass_on_reply(c, std::move(checked));
+    co_return;
+  }
+  node.scripts->add(digest, text);
+  c.reply.bulk(BytesView(digest));
+}
+
+Routine scripts_exist(Conversation& c, const Node& node) {
+  const Words digests = c.words.from(2);
+  if (Request lookup = lookup_of(node, digests); !lookup.args.empty()) co_await c.ask(std::move(lookup));
+  c.reply.array(digests.size());
+  for (const Bytes& digest : digests) c.reply.integer(node.scripts->find(lower(digest)) != nullptr ? 1 : 0);
+}
+
+Routine forget_scripts(Conversation& c) {
+  if (c.words.size() > 3 ||
+      (c.words.size() == 3 && !equals(c.words[2], "sync") && !equals(c.words[2], "async"))) {
+    c.reply.error("ERR SCRIPT FLUSH only support SYNC|ASYNC option");
+    co_return;
+  }
+  const Response done = co_await c.ask(request_of(Op::forget_scripts, {}));
+  if (!c.failed(done)) c.reply.ok();
+}
+
+// A script ends by itself before the node reads another command.
+Routine kill_or_help(Conversation& c) {
+  if (equals(c.words[1], "kill"))
+    c.reply.error("NOTBUSY No scripts in execution right now.");
+  else
+    write_help(c.reply, *find_command(c.words[0]));
+  co_return;
+}
+
+Routine about_scripts(Conversation& c, const Node& node) {
+  if (equals(c.words[1], "load")) return load_script(c, node);
+  if (equals(c.words[1], "exists")) return scripts_exist(c, node);
+  return equals(c.words[1], "flush") ? forget_scripts(c) : kill_or_help(c);
+}
+
+constexpr Subcommand kOfScript[] = {{"exists", -3, "<sha1> ...", nullptr},
+                                    {"flush", -2, "[ASYNC|SYNC]", nullptr},
+                                    {"kill", 2, "", nullptr},
+                                    {"load", 3, "<script>", nullptr}};
+
+constexpr uint32_t kEval = Command::kScript | Command::kOneStep;
+
+constexpr Command kScriptCommands[] = {
+    {"eval", -3, kEval | Command::kWrite, 0, 0, 0, "scripting", "Runs a Lua script on one key.", nullptr,
+     eval<false>},
+    {"eval_ro", -3, kEval | Command::kReadOnly, 0, 0, 0, "scripting", "EVAL for a script that only reads.",
+     nullptr, eval<true>},
+    {"evalsha", -3, kEval | Command::kWrite, 0, 0, 0, "scripting", "Runs a known script, named by its SHA-1.",
+     nullptr, evalsha<false>},
+    {"evalsha_ro", -3, kEval | Command::kReadOnly, 0, 0, 0, "scripting",
+     "EVALSHA for a script that only reads.", nullptr, evalsha<true>},
+    {"script", -2, 0, 0, 0, 0, "scripting", "Manages the script cache: LOAD, EXISTS, FLUSH.", nullptr,
+     about_scripts, kOfScript},
+};
+
+}  // namespace
+
+std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words) {
+  const auto keys = parse_number(words[2]);
+  if (!keys) return kNotANumber;
+  if (*keys < 0) return "ERR Number of keys can't be negative";
+  if (static_cast<uint64_t>(*keys) > words.size() - 3)
+    return "ERR Number of keys can't be greater than number of args";
+  if (*keys > 1)
+    return "NOTOFFERED found a script with " + std::to_string(*keys) +
+           " keys, expected one or none, since each key may have another coordinator: keep what belongs "
+           "together in "
+           "the fields of one hash, run a script for each key, or use MULTI for writes in their order";
+  if (!BytesView(command.name).starts_with("evalsha"))
+    if (auto fault = too_long(words[1])) return fault;
+  size_t bytes = 0;
+  for (size_t i = 3; i < words.size(); ++i) bytes += words[i].size();
+  if (bytes <= kScriptArgumentBytesMax && words.size() <= region::kElementsMax) return std::nullopt;
+  return kTooLarge + ("found " + std::to_string(words.size() - 3)) + " arguments of " +
+         std::to_string(bytes) + " bytes, expected at most " + std::to_string(region::kElementsMax - 3) +
+         " of " + std::to_string(kScriptArgumentBytesMax >> 20) + " MiB together for a script";
+}
+
+std::span<const Command> script_commands() { return kScriptCommands; }
+
+}  // namespace atolldb::resp

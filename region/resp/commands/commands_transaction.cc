@@ -1,0 +1,123 @@
+// Transactions: WATCH collects tokens, MULTI queues what comes (transaction.h), and EXEC hands it to the
+// connection.
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/rights.h"
+
+namespace atolldb::resp {
+namespace {
+
+constexpr const char* kNoWatchYet =
+    "NOTOFFERED WATCH works once every node of all regions runs version 0.4 or later; 'atoll status' shows "
+    "the versions";
+
+void multi(Call& call) {
+  if (call.session.queued) return call.reply.error("ERR MULTI calls can not be nested");
+  call.session.queued = std::make_unique<Transaction>(*call.node.queued);
+  call.reply.ok();
+}
+
+// Rights may have changed since the commands were queued. They are checked here for the last time: a
+// transaction that has begun is finished.
+std::optional<std::string> why_not_executed(const Call& call) {
+  if (call.session.queued->is_refused()) return "EXECABORT Transaction discarded because of previous errors.";
+  if (call.node.access->is_open()) return std::nullopt;
+  for (const QueuedCommand& queued : call.session.queued->commands())
+    if (const auto fault =
+            why_forbidden(*call.node.access, call.session.who, *queued.command, queued.views()))
+      return "EXECABORT Transaction discarded because of: " + *fault;
+  return std::nullopt;
+}
+
+void drop_transaction(Session& session) {
+  session.queued.reset();
+  session.watched = {};
+}
+
+void exec(Call& call) {
+  if (!call.session.queued) return call.reply.error("ERR EXEC without MULTI");
+  const auto fault = why_not_executed(call);
+  call.executes = !fault && !call.session.watched.failed;
+  if (call.executes) return;
+  drop_transaction(call.session);
+  if (fault)
+    call.reply.error(*fault);
+  else
+    call.reply.null_array();
+}
+
+void discard(Call& call) {
+  if (!call.session.queued) return call.reply.error("ERR DISCARD without MULTI");
+  drop_transaction(call.session);
+  call.reply.ok();
+}
+
+// The coordinators are not told: they forget watches by themselves.
+void unwatch(Call& call) {
+  call.session.watched = {};
+  call.reply.ok();
+}
+
+// Enters the keys that are not watched yet, still without their tokens. Returns why they cannot be watched.
+std::optional<std::string> add_watches(Conversation& c, const Node& node, std::vector<Key>& added) {
+  constexpr size_t kWatchBytes = 192;  // beside its key
+  WatchedKeys& watched = *c.watched;
+  if (watched.tokens.empty()) watched.hold = Hold(*node.queued);
+  for (const Bytes& word : c.words.from(1)) {
+    Key key(word, c.database);
+    if (watched.tokens.contains(key)) continue;
+    if (watched.tokens.size() == WatchedKeys::kCountMax)
+      return kTooLarge + ("a connection may watch at most " + std::to_string(WatchedKeys::kCountMax)) +
+             " keys";
+    if (!watched.hold.grow(kWatchBytes + key.size()))
+      return "BUSY watched keys and queued commands fill this node's memory for them; try again soon";
+    watched.tokens.emplace(key, Bytes());
+    added.push_back(std::move(key));
+  }
+  return std::nullopt;
+}
+
+Routine watch(Conversation& c, const Node& node) {
+  if (c.watched == nullptr || !node.takes_transactions()) {
+    c.reply.error(c.watched == nullptr ? "ERR WATCH inside MULTI is not allowed" : kNoWatchYet);
+    co_return;
+  }
+  std::vector<Key> added;
+  if (const auto fault = add_watches(c, node, added)) {
+    c.watched->failed = true;
+    c.reply.error(*fault);
+    co_return;
+  }
+  std::vector<region::Request> requests;
+  requests.reserve(added.size());
+  for (const Key& key : added) requests.push_back(request_of(region::Op::watch, key.bytes()));
+  std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
+  for (size_t i = 0; i < added.size(); ++i) c.watched->tokens[added[i]] = std::move(responses[i].value);
+  const auto lacks_token = [&](const Key& key) { return c.watched->tokens[key].empty(); };
+  c.watched->failed = c.watched->failed || std::ranges::any_of(added, lacks_token);
+  if (!c.any_failed(responses)) c.reply.ok();
+}
+
+constexpr uint32_t kTransactionFlags = Command::kFast | Command::kAtOnce;
+
+constexpr Command kTransactionCommands[] = {
+    {"discard", 1, kTransactionFlags, 0, 0, 0, "transactions", "Drops what was queued since MULTI.", discard,
+     nullptr},
+    {"exec", 1, kTransactionFlags, 0, 0, 0, "transactions",
+     "Carries out what was queued since MULTI, each key's commands as one update.", exec, nullptr},
+    {"multi", 1, kTransactionFlags, 0, 0, 0, "transactions", "Queues the commands that follow, up to EXEC.",
+     multi, nullptr},
+    {"unwatch", 1, Command::kFast, 0, 0, 0, "transactions", "Forgets the watched keys.", unwatch, nullptr},
+    {"watch", -2, kTransactionFlags, 1, -1, 1, "transactions",
+     "Makes the next EXEC answer null if one of the keys changes.", nullptr, watch},
+};
+
+}  // namespace
+
+std::span<const Command> transaction_commands() { return kTransactionCommands; }
+
+}  // namespace atolldb::resp

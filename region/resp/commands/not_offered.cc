@@ -1,0 +1,77 @@
+// Commands of Redis that a node does not have, and why: who sends one is told more than that it is unknown.
+// docs/redis.md has the same table, and a test compares the two.
+
+#include "region/resp/dispatch/commands.h"
+
+namespace atolldb::resp {
+namespace {
+
+struct NotOffered {
+  BytesView names;  // with a blank behind each
+  const char* why;
+};
+
+constexpr NotOffered kNotOffered[] = {
+    {"incrbyfloat hincrbyfloat ",
+     "floating-point sums depend on the order of additions, so regions would not converge"},
+    {"rename renamenx copy sort sort_ro lcs move swapdb dump restore restore-asking migrate ",
+     "Atoll cannot copy, move or serialize a whole value atomically"},
+    {"bitcount bitfield bitfield_ro bitop bitpos getbit setbit ",
+     "concurrent bit changes in two regions would overwrite each other"},
+    {"blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange "
+     "lrem lset ltrim rpop rpoplpush rpush rpushx ",
+     "lists are not implemented"},
+    {"bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore "
+     "zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank "
+     "zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore "
+     "zrevrank zscan zscore zunion zunionstore ",
+     "sorted sets are not implemented"},
+    {"geoadd geodist geohash geopos georadius georadiusbymember georadiusbymember_ro georadius_ro geosearch "
+     "geosearchstore ",
+     "geospatial indexes need sorted sets, which are not implemented"},
+    {"pfadd pfcount pfmerge pfdebug pfselftest ", "HyperLogLog is not implemented"},
+    {"xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid "
+     "xtrim ",
+     "streams need one global order of entries, which independent regions cannot provide"},
+    {"subscribe unsubscribe psubscribe punsubscribe publish pubsub ssubscribe sunsubscribe spublish monitor ",
+     "pub/sub and MONITOR are not implemented, because a node failure would lose messages"},
+    {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
+    {"module debug lolwut ", "these commands are specific to redis-server"},
+    {"wait ",
+     "every acknowledged write is already on W replicas; use ATOLL.QUORUM for a larger quorum, or a session "
+     "to read the write in another region"},
+    {"bgrewriteaof bgsave save lastsave shutdown sync psync replconf replicaof slaveof role failover ",
+     "persistence, replication and failover are automatic; atoll status shows their state"},
+    {"asking cluster readonly readwrite ",
+     "every node serves every key, so connect in standalone mode instead of cluster mode"},
+    {"latency memory slowlog ", "latency and memory statistics are at /metrics on the HTTP port"},
+    // Subcommands of what is offered.
+    {"acl|cat acl|deluser acl|dryrun acl|genpass acl|getuser acl|list acl|load acl|log acl|save acl|setuser "
+     "acl|users ",
+     "users are defined in a file; manage them with the command atoll access"},
+    {"client|kill client|list ",
+     "a client cannot list or close other connections; INFO clients counts the connections"},
+    {"client|caching client|getredir client|tracking client|trackinginfo ",
+     "client-side caching is not implemented"},
+    {"client|pause client|unblock client|unpause ",
+     "Atoll has no blocking commands, and a failover does not need clients to pause"},
+    {"client|reply ", "replies cannot be turned off, because only the reply confirms a write"},
+    {"command|getkeysandflags ", "use COMMAND GETKEYS for the keys and COMMAND INFO for the flags"},
+    {"config|resetstat ", "statistics are reset only when the node restarts"},
+    {"config|rewrite config|set ", "change settings in the topology file or in the node's settings file"},
+    {"object|freq object|idletime object|refcount ",
+     "Atoll never evicts keys, so it keeps no access statistics"},
+    {"script|debug ", "a node cannot pause for a debugger; debug the script on a redis-server"},
+};
+
+}  // namespace
+
+const char* why_not_offered(BytesView name) {
+  const Bytes wanted = lower(name) + " ";
+  for (const NotOffered& row : kNotOffered)
+    for (size_t at = row.names.find(wanted); at != BytesView::npos; at = row.names.find(wanted, at + 1))
+      if (at == 0 || row.names[at - 1] == ' ') return row.why;
+  return nullptr;
+}
+
+}  // namespace atolldb::resp

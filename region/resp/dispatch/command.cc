@@ -1,0 +1,138 @@
+#include "region/resp/dispatch/command.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "region/request/request_own_keys.h"
+#include "region/resp/dispatch/commands.h"
+
+namespace atolldb::resp {
+namespace {
+
+char lower_letter(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c; }
+
+std::vector<Command> sorted_commands() {
+  std::vector<Command> out;
+  for (const std::span<const Command> group :
+       {connection_commands(), client_commands(), server_commands(), key_commands(), expiry_commands(),
+        string_commands(), set_commands(), hash_commands(), transaction_commands(), script_commands(),
+        atoll_commands(), acl_commands()})
+    out.insert(out.end(), group.begin(), group.end());
+  std::sort(out.begin(), out.end(),
+            [](const Command& a, const Command& b) { return BytesView(a.name) < b.name; });
+  for (size_t i = 0; i < out.size(); ++i) out[i].number = static_cast<uint16_t>(i);
+  return out;
+}
+
+std::vector<BytesView> command_names() {
+  std::vector<BytesView> out;
+  for (const Command& command : all_commands()) out.emplace_back(command.name);
+  return out;
+}
+
+}  // namespace
+
+std::span<const Command> all_commands() {
+  static const std::vector<Command> commands = sorted_commands();
+  return commands;
+}
+
+const Command* find_command(BytesView name) {
+  char text[32];
+  if (name.size() > sizeof text) return nullptr;
+  std::transform(name.begin(), name.end(), text, lower_letter);
+  const BytesView wanted(text, name.size());
+  static const std::vector<BytesView> names = command_names();  // with their lengths
+  const auto at = std::lower_bound(names.begin(), names.end(), wanted);
+  return at != names.end() && *at == wanted ? &all_commands()[static_cast<size_t>(at - names.begin())]
+                                            : nullptr;
+}
+
+std::string unknown_command(const std::vector<BytesView>& words) {
+  constexpr size_t kShown = 128;
+  const char* why = words.front().size() <= kShown ? why_not_offered(words.front()) : nullptr;
+  std::string out = std::string(why != nullptr ? "NOTOFFERED" : "ERR") + " unknown command '" +
+                    std::string(words.front().substr(0, kShown)) + "', with args beginning with: ";
+  for (size_t i = 1; i < words.size() && out.size() < 2 * kShown; ++i)
+    out += "'" + std::string(words[i].substr(0, kShown)) + "' ";
+  if (why != nullptr) out += std::string("(not offered: ") + why + ")";
+  return out;
+}
+
+std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words) {
+  const auto end = static_cast<int64_t>(words.size());
+  int64_t first = command.first_key, last = command.last_key < 0 ? end + command.last_key : command.last_key;
+  if ((command.flags & (Command::kCountedKeys | Command::kScript)) != 0) {
+    const size_t count_at = (command.flags & Command::kScript) != 0 ? 2 : 1;
+    first = static_cast<int64_t>(count_at) + 1;
+    last = first - 1 + std::clamp<int64_t>(parse_number(words[count_at]).value_or(0), 0, end);
+  }
+  std::vector<BytesView> keys;
+  for (int64_t i = first; first > 0 && i <= std::min(last, end - 1); i += std::max(1, command.key_step))
+    keys.push_back(words[static_cast<size_t>(i)]);
+  return keys;
+}
+
+std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
+                                     uint8_t database) {
+  if ((command.flags & Command::kScript) != 0) return script_fault(command, words);
+  if (command.first_key == 0 || command.last_key == command.first_key) return std::nullopt;
+  const auto count = static_cast<int>(words.size());
+  const int last = command.last_key < 0 ? count + command.last_key : std::min(command.last_key, count - 1);
+  for (int i = command.first_key; i <= last; i += std::max(1, command.key_step)) {
+    const BytesView key = words[static_cast<size_t>(i)];
+    if (key.size() > kKeyBytesMax)
+      return std::string(kTooLarge) + "a key has " + std::to_string(key.size()) + " bytes; at most " +
+             std::to_string(kKeyBytesMax) + " are allowed";
+    if (region::is_own(KeyView(key, database))) return std::string("NOPERM ") + region::kWhyOwn;
+  }
+  return std::nullopt;
+}
+
+std::string wrong_arity(const Command& command) {
+  return std::string("ERR wrong number of arguments for '") + command.name + "' command";
+}
+
+region::Request request_of(region::Op op, BytesView key) {
+  region::Request request;
+  request.op = op;
+  request.key = Key(key);
+  return request;
+}
+
+bool equals(BytesView word, const char* option) {
+  const BytesView wanted(option);
+  return word.size() == wanted.size() &&
+         std::equal(word.begin(), word.end(), wanted.begin(),
+                    [](char a, char b) { return lower_letter(a) == lower_letter(b); });
+}
+
+Bytes lower(BytesView word) {
+  Bytes out(word);
+  std::transform(out.begin(), out.end(), out.begin(), lower_letter);
+  return out;
+}
+
+std::optional<int64_t> parse_number(BytesView word) {
+  int64_t number = 0;
+  const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), number);
+  if (word.empty() || error != std::errc() || end != word.data() + word.size()) return std::nullopt;
+  const BytesView digits = word.front() == '-' ? word.substr(1) : word;
+  if (digits.front() == '0' && word.size() > 1) return std::nullopt;
+  return number;
+}
+
+bool is_client_name(BytesView name) {
+  return std::all_of(name.begin(), name.end(), [](char c) { return c >= '!' && c <= '~'; });
+}
+
+Bytes random_place(Prng& random) {
+  Bytes out;
+  for (int i = 0; i < 2; ++i) {
+    const uint64_t bits = random.next();
+    out.append(reinterpret_cast<const char*>(&bits), sizeof bits);
+  }
+  return out;
+}
+
+}  // namespace atolldb::resp

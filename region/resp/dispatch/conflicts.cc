@@ -1,0 +1,167 @@
+#include "region/resp/dispatch/conflicts.h"
+
+#include "crdt/base/base64.h"
+#include "region/request/request_conflict.h"
+#include "region/resp/dispatch/scan.h"
+
+namespace atolldb::resp {
+namespace {
+
+using region::ConflictEntry;
+using region::Op;
+using region::Request;
+using region::Response;
+
+constexpr const char* kUsage =
+    "ERR found an unknown argument, expected a cursor with MATCH pattern and COUNT n, or GET id, RESTORE id, "
+    "DROP id";
+constexpr size_t kCountDefault = 100;
+constexpr int kPagesMax = 256;  // that one call looks at: most keys are in no conflict
+
+void write(Writer& reply, const Node& node, const ConflictEntry& entry) {
+  const auto text = [&](const char* name, BytesView value) {
+    reply.bulk(BytesView(name));
+    reply.bulk(value);
+  };
+  reply.map(12);
+  text("id", entry.id);
+  reply.bulk(BytesView("database"));
+  reply.integer(entry.key.database());
+  text("key", entry.key.bytes());
+  text("state", entry.lost ? "lost" : "open");
+  text("type", kind_of(entry));
+  reply.bulk(BytesView("field"));
+  if (entry.in_field)
+    reply.bulk(BytesView(entry.field));
+  else
+    reply.null();
+  reply.bulk(BytesView("time_ms"));
+  reply.integer(static_cast<int64_t>(entry.wall_ms));
+  const std::set<std::string> regions = region::regions_of(entry, node.region_of);
+  reply.bulk(BytesView("regions"));
+  reply.array(regions.size());
+  for (const std::string& region : regions) reply.bulk(BytesView(region));
+  text("value", entry.value);
+  reply.bulk(BytesView("value_bytes"));
+  reply.integer(static_cast<int64_t>(entry.value_bytes));
+  text("shown", entry.shown);
+  reply.bulk(BytesView("shown_bytes"));
+  reply.integer(static_cast<int64_t>(entry.shown_bytes));
+}
+
+struct Wanted {
+  Bytes place;  // empty: the beginning
+  Bytes pattern = "*";
+  size_t count = kCountDefault;
+};
+
+// [cursor] [MATCH pattern] [COUNT n]. Nothing: the reply says what is wrong.
+std::optional<Wanted> wanted_of(Conversation& c) {
+  Wanted out;
+  const bool has_cursor = c.words.size() > 1 && !equals(c.words[1], "match") && !equals(c.words[1], "count");
+  if (has_cursor && c.words[1] != "0") {
+    auto place = base64_decoded(c.words[1]);
+    if (!place || place->empty()) return c.reply.error(kUsage), std::nullopt;
+    out.place = std::move(*place);
+  }
+  for (size_t i = has_cursor ? 2 : 1; i < c.words.size(); i += 2) {
+    const BytesView value = i + 1 < c.words.size() ? BytesView(c.words[i + 1]) : BytesView();
+    const int64_t count = parse_number(value).value_or(0);
+    if (!value.empty() && equals(c.words[i], "match"))
+      out.pattern = value;
+    else if (count > 0 && equals(c.words[i], "count"))
+      out.count = static_cast<size_t>(count);
+    else
+      return c.reply.error(kUsage), std::nullopt;
+  }
+  return out;
+}
+
+Routine list(Conversation& c, const Node& node) {
+  const auto wanted = wanted_of(c);
+  if (!wanted) co_return;
+  std::vector<ConflictEntry> found;
+  Bytes place = wanted->place;
+  size_t kept = 0;
+  for (int pages = 0; pages < kPagesMax && found.size() < wanted->count; ++pages) {
+    Request request = request_of(Op::conflicts, {});
+    if (!place.empty()) request.args = {place};
+    Response page = co_await c.ask(std::move(request));
+    if (c.failed(page)) co_return;
+    for (const Bytes& value : page.values) {
+      auto entry = region::decode_conflict(value);
+      if (!entry || !matches(wanted->pattern, entry->key.bytes())) continue;
+      kept += value.size();
+      found.push_back(std::move(*entry));
+    }
+    place = std::move(page.value);
+    if (place.empty()) break;
+    c.keep(kept, found.size());
+  }
+  c.reply.array(2);
+  c.reply.bulk(place.empty() ? Bytes("0") : Bytes(base64(place)));
+  c.reply.array(found.size());
+  for (const ConflictEntry& entry : found) write(c.reply, node, entry);
+}
+
+// GET, RESTORE or DROP of one id. The last two answer 1, or 0 where the conflict is gone.
+Routine one(Conversation& c, const Node& node) {
+  if (c.words.size() != 3) {
+    c.reply.error(kUsage);
+    co_return;
+  }
+  auto request = region::find_conflict(c.words[2]);
+  if (!request) {
+    c.reply.error("ERR " + request.error().message);
+    co_return;
+  }
+  std::vector<ConflictEntry> found;
+  while (true) {
+    Response page = co_await c.ask(Request(*request));
+    if (c.failed(page)) co_return;
+    for (const Bytes& value : page.values)
+      if (auto entry = region::decode_conflict(value)) found.push_back(std::move(*entry));
+    if (page.value.empty()) break;
+    request->args[0] = std::move(page.value);
+  }
+  if (found.size() > 1) {
+    c.reply.error("ERR several conflicts have this id prefix, expected a longer prefix");
+    co_return;
+  }
+  const bool read = equals(c.words[1], "get"), restore = equals(c.words[1], "restore");
+  if (found.empty()) {
+    if (read)
+      c.reply.null();
+    else
+      c.reply.integer(0);
+    co_return;
+  }
+  const ConflictEntry& entry = found.front();
+  if (!read && !restore && !entry.lost) {
+    c.reply.error(
+        "ERR the value is an open sibling, not a journal record: RESTORE it, or set the key over it");
+    co_return;
+  }
+  if (read) {
+    write(c.reply, node, entry);
+    co_return;
+  }
+  Request write = request_of(restore ? Op::restore : Op::drop_lost, {});
+  write.key = entry.key;
+  write.args = restore ? region::restore(entry, false).args : std::vector<Bytes>{entry.id};
+  const Response done = co_await c.ask(std::move(write));
+  if (c.failed(done)) co_return;
+  c.reply.integer(done.number);
+}
+
+}  // namespace
+
+Routine conflicts(Conversation& conversation, const Node& node) {
+  conversation.names_databases = true;  // they are listed of all
+  const auto& words = conversation.words;
+  const bool of_one = words.size() > 1 &&
+                      (equals(words[1], "get") || equals(words[1], "restore") || equals(words[1], "drop"));
+  return of_one ? one(conversation, node) : list(conversation, node);
+}
+
+}  // namespace atolldb::resp

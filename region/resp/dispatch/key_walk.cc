@@ -1,0 +1,107 @@
+#include "region/resp/dispatch/key_walk.h"
+
+#include <algorithm>
+#include <iterator>
+
+#include "crdt/base/int128.h"
+#include "region/resp/dispatch/command.h"
+#include "region/resp/dispatch/scan.h"
+
+namespace atolldb::resp {
+namespace {
+constexpr size_t kPartitionsAtOnce = 128;
+// Where all keys are wanted. Rows: passed by all that are asked together, expired keys included.
+constexpr size_t kKeysAtOnce = 4096, kRowsAtOnce = 32'768;
+constexpr int kCursorBits = 48;
+
+// What a node answers behind the last key of the partition before.
+uint64_t first_cursor(uint64_t partition, uint64_t partitions) {
+  return static_cast<uint64_t>(((Uint128{partition} << kCursorBits) + partitions - 1) / partitions);
+}
+
+uint64_t partition_at(uint64_t cursor, uint64_t partitions) {
+  return static_cast<uint64_t>((Uint128{cursor} * partitions) >> kCursorBits);
+}
+
+region::Request page_from(uint64_t cursor) {
+  region::Request request = request_of(region::Op::keys, {});
+  if (cursor != 0) request.args.push_back(key_place(cursor));
+  return request;
+}
+
+// Whether the page that ended there has left something of its partition.
+bool is_inside(uint64_t cursor, uint64_t partition, uint64_t partitions) {
+  return cursor != 0 && (partition + 1 == partitions || cursor < first_cursor(partition + 1, partitions));
+}
+
+void append(std::vector<Bytes>& keys, std::vector<Bytes>&& more) {
+  std::move(more.begin(), more.end(), std::back_inserter(keys));
+}
+}  // namespace
+
+KeyWalk::KeyWalk(uint64_t cursor, uint32_t partitions, bool goes_on)
+    : partitions_(std::max<uint32_t>(1, partitions)),
+      cursor_(cursor),
+      several_pages_(goes_on && cursor != first_cursor(partition_at(cursor, partitions_), partitions_)) {}
+
+std::vector<region::Request> KeyWalk::ask(size_t wanted) {
+  // Four times as many as before where those had nothing.
+  const size_t likely = found_ == 0 ? 1 + 3 * asked_ : (wanted * asked_ + found_ - 1) / found_;
+  const size_t count = several_pages_ ? 1 : std::clamp<size_t>(likely, 1, kPartitionsAtOnce);
+  std::vector<region::Request> requests;
+  cursors_.clear();
+  uint64_t partition = partition_at(cursor_, partitions_);
+  for (uint64_t cursor = cursor_; requests.size() < count; cursor = first_cursor(partition, partitions_)) {
+    cursors_.push_back(cursor);
+    requests.push_back(page_from(cursor));
+    if (++partition >= partitions_) break;
+  }
+  return requests;
+}
+
+std::vector<Bytes> KeyWalk::take(std::vector<region::Response>&& pages) {
+  std::vector<Bytes> keys;
+  for (size_t i = 0; i < pages.size() && cursor_ == cursors_[i]; ++i) {
+    ++asked_;
+    found_ += pages[i].hidden;  // a page ends with what others may see, too
+    cursor_ = key_cursor(pages[i].value);
+    if (is_inside(cursor_, partition_at(cursors_[i], partitions_), partitions_)) several_pages_ = true;
+    append(keys, std::move(pages[i].values));
+  }
+  found_ += keys.size() / 2;
+  return keys;
+}
+
+WholeWalk::WholeWalk(uint32_t partitions) : partitions_(std::max<uint32_t>(1, partitions)) {}
+
+std::vector<region::Request> WholeWalk::ask() {
+  size_t count = found_ == 0 ? 1 + 3 * pages_ : kKeysAtOnce * pages_ / found_;
+  if (passed_ > 0) count = std::min(count, kRowsAtOnce * pages_ / passed_);
+  count = std::clamp<size_t>(count, 1, kPartitionsAtOnce);
+  std::vector<region::Request> requests;
+  asked_.clear();
+  while (requests.size() < count && !ended()) {
+    const bool begun = !open_.empty();
+    const uint64_t cursor = begun ? open_.back() : first_cursor(next_, partitions_);
+    asked_.push_back(begun ? partition_at(cursor, partitions_) : next_++);
+    if (begun) open_.pop_back();
+    requests.push_back(page_from(cursor));
+  }
+  return requests;
+}
+
+std::vector<Bytes> WholeWalk::take(std::vector<region::Response>&& pages) {
+  std::vector<Bytes> keys;
+  for (size_t i = 0; i < pages.size(); ++i) {
+    const uint64_t cursor = key_cursor(pages[i].value);
+    if (is_inside(cursor, asked_[i], partitions_)) open_.push_back(cursor);
+    met_ |= pages[i].number;
+    passed_ += static_cast<size_t>(pages[i].number >> kDatabases);
+    append(keys, std::move(pages[i].values));
+  }
+  pages_ += pages.size();
+  found_ += keys.size() / 2;
+  return keys;
+}
+
+}  // namespace atolldb::resp

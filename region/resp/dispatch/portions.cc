@@ -1,0 +1,68 @@
+#include "region/resp/dispatch/portions.h"
+
+#include <algorithm>
+
+namespace atolldb::resp {
+namespace {
+
+using region::Op;
+using region::Outcome;
+using region::Request;
+using region::Response;
+
+struct Kind {
+  const char* name;
+  Op op;
+  size_t words_each;
+};
+constexpr Kind kKinds[] = {{"sadd", Op::sadd, 1},
+                           {"srem", Op::srem, 1},
+                           {"hset", Op::hset, 2},
+                           {"hmset", Op::hset, 2},
+                           {"hdel", Op::hdel, 1}};
+
+const Kind* kind_of(BytesView name) {
+  const auto kind = std::ranges::find_if(kKinds, [&](const Kind& k) { return equals(name, k.name); });
+  return kind == std::end(kKinds) ? nullptr : kind;
+}
+
+}  // namespace
+
+bool comes_in_portions(const std::vector<BytesView>& words) {
+  if (words.size() <= kElementsAtOnce + 2) return false;
+  const Kind* kind = kind_of(words.front());
+  return kind != nullptr && (words.size() - 2) % kind->words_each == 0 &&
+         (words.size() - 2) / kind->words_each > kElementsAtOnce;
+}
+
+Routine in_portions(Conversation& c, const Node&) {
+  const Op op = kind_of(c.words.front())->op;
+  const size_t words_each = kind_of(c.words.front())->words_each;
+  const size_t step = kElementsAtOnce * words_each;
+  for (size_t at = 2; at < c.words.size(); at += words_each)
+    if (const size_t size = c.words[at].size(); size > kElementBytesMax) {
+      c.reply.error(kTooLarge + std::string("a member or field has ") + std::to_string(size) +
+                    " bytes; at most " + std::to_string(kElementBytesMax) + " are allowed");
+      co_return;
+    }
+  int64_t count = 0;
+  for (size_t at = 2; at < c.words.size(); at += step) {
+    const auto first = c.words.from(at).begin();
+    Request portion = request_of(op, c.words[1]);
+    portion.args.assign(first, first + static_cast<ptrdiff_t>(std::min(step, c.words.size() - at)));
+    Response done = co_await c.ask(std::move(portion));
+    if (done.outcome != Outcome::done && at > 2) {
+      done.outcome = Outcome::unknown;  // of the command as a whole
+      done.message =
+          "the first " + std::to_string((at - 2) / words_each) + " are done, and then: " + done.message;
+    }
+    if (c.failed(done)) co_return;
+    count += done.number;
+  }
+  if (equals(c.words.front(), "hmset"))
+    c.reply.ok();
+  else
+    c.reply.integer(count);
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,16 @@
+#pragma once
+// Commands with very many members or fields of one key. A node works through a request in one turn, and
+// everybody else waits meanwhile: such a command becomes several requests, one after the other.
+
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+inline constexpr size_t kElementsAtOnce = 4096;  // some 30 ms of a turn
+
+// Whether the command is one of those, and has more than that.
+bool comes_in_portions(const std::vector<BytesView>& words);
+// Answers what all of them have come to. Where one fails, the answer says how much is done.
+Routine in_portions(Conversation& conversation, const Node& node);
+
+}  // namespace atolldb::resp

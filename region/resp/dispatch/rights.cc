@@ -1,0 +1,49 @@
+#include "region/resp/dispatch/rights.h"
+
+#include <algorithm>
+
+namespace atolldb::resp {
+namespace {
+
+using region::Need;
+
+constexpr const char* kNotSignedIn = "NOAUTH Authentication required.";
+constexpr const char* kNoKey =
+    "NOPERM this user has no permissions to access one of the keys used as arguments";
+
+// Load balancers ask without a password whether the node is ready, and are told nothing else.
+bool asks_if_ready(const Command& command, const std::vector<BytesView>& words) {
+  return BytesView(command.name) == "info" && words.size() == 2 && equals(words[1], "replication");
+}
+
+bool may_touch_keys(const region::Access& access, region::Who who, const Command& command,
+                    const std::vector<BytesView>& words) {
+  bool writes = (command.flags & Command::kWrite) != 0;
+  const auto may_touch = [&](BytesView key) {
+    const bool may = access.may(who, writes ? Need::write : Need::read, key);
+    writes = writes && (command.flags & Command::kStores) == 0;
+    return may;
+  };
+  // Most commands have one key, and need no list.
+  if (command.first_key == 1 && command.last_key == 1) return may_touch(words[1]);
+  return std::ranges::all_of(keys_of(command, words), may_touch);
+}
+
+}  // namespace
+
+bool is_for_anybody(const Command& command, const std::vector<BytesView>& words) {
+  return (command.flags & Command::kAnybody) != 0 || asks_if_ready(command, words);
+}
+
+std::optional<std::string> why_forbidden(const region::Access& access, region::Who who,
+                                         const Command& command, const std::vector<BytesView>& words) {
+  if (access.is_open() || is_for_anybody(command, words)) return std::nullopt;
+  if (!access.knows(who)) return kNotSignedIn;
+  const Need all = (command.flags & Command::kWrite) != 0 ? Need::all_write : Need::all_read;
+  if ((command.flags & Command::kAllKeys) != 0 && !access.may(who, all))
+    return std::string("NOPERM this user has no permissions to run the '") + command.name + "' command";
+  if (!may_touch_keys(access, who, command, words)) return kNoKey;
+  return std::nullopt;
+}
+
+}  // namespace atolldb::resp

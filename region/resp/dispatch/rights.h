@@ -1,0 +1,21 @@
+#pragma once
+// Which commands somebody may give. The node looks at each request of a command once more; here a command is
+// refused as a whole, before anything of it has happened.
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "region/request/request_access.h"
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+// Whether it may be given before a connection has signed in.
+bool is_for_anybody(const Command& command, const std::vector<BytesView>& words);
+
+// The error that answers the command. Nothing: it may begin. `words` are as many as the command takes.
+std::optional<std::string> why_forbidden(const region::Access& access, region::Who who,
+                                         const Command& command, const std::vector<BytesView>& words);
+
+}  // namespace atolldb::resp

@@ -1,0 +1,86 @@
+#include "region/resp/dispatch/scan.h"
+
+#include <charconv>
+
+#include "crdt/base/big_endian.h"
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+namespace {
+
+constexpr int kHashBitsLeftOut = 16;
+constexpr uint64_t kItemStep = 1u << 12, kItemCursorMax = UINT64_MAX / kItemStep + 1;
+
+Bytes big_endian(uint64_t number) {
+  Bytes out;
+  append_big_endian(out, number);
+  return out;
+}
+
+uint64_t number_of(BytesView bytes) {
+  uint64_t number = 0;
+  for (size_t i = 0; i < 8 && i < bytes.size(); ++i)
+    number = number << 8 | static_cast<unsigned char>(bytes[i]);
+  return number;
+}
+
+}  // namespace
+
+namespace {
+
+// As Redis reads them, with strtoul(): a sign is allowed, nothing at all is 0, and -1 is the highest.
+std::optional<uint64_t> parse_cursor(BytesView word) {
+  if (word.empty()) return 0;
+  const bool negative = word.front() == '-';
+  if (negative || word.front() == '+') word.remove_prefix(1);
+  uint64_t cursor = 0;
+  const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), cursor);
+  if (word.empty() || error != std::errc() || end != word.data() + word.size()) return std::nullopt;
+  return negative ? 0 - cursor : cursor;
+}
+
+}  // namespace
+
+std::optional<ScanOptions> scan_options(Conversation& c, size_t first, bool with_type) {
+  ScanOptions out;
+  if (const auto cursor = parse_cursor(c.words[first])) {
+    out.cursor = *cursor;
+  } else {
+    c.reply.error("ERR invalid cursor");
+    return std::nullopt;
+  }
+  for (size_t i = first + 1; i < c.words.size(); i += 2) {
+    const bool whole = i + 1 < c.words.size();
+    if (whole && equals(c.words[i], "match")) {
+      out.pattern = c.words[i + 1];
+    } else if (whole && with_type && equals(c.words[i], "type")) {
+      out.type = lower(c.words[i + 1]);
+    } else if (whole && equals(c.words[i], "count")) {
+      const auto count = parse_number(c.words[i + 1]);
+      if (!count || *count < 1) {
+        c.reply.error(count ? kSyntax : kNotANumber);
+        return std::nullopt;
+      }
+      out.count = static_cast<uint64_t>(*count);
+      out.page_items = *count;
+    } else {
+      c.reply.error(kSyntax);
+      return std::nullopt;
+    }
+  }
+  return out;
+}
+
+Bytes key_place(uint64_t cursor) { return big_endian(cursor << kHashBitsLeftOut); }
+uint64_t key_cursor(BytesView place) {
+  return place.empty() ? 0 : std::max<uint64_t>(1, number_of(place) >> kHashBitsLeftOut);
+}
+
+Bytes item_place(uint64_t cursor) {
+  if (cursor == 0) return {};
+  const bool whole = cursor > kItemCursorMax;  // of a node of an earlier version: 64 bits of the id
+  return big_endian(whole ? cursor - 1 : cursor * kItemStep - 1) + Bytes(8, '\xff');
+}
+uint64_t item_cursor(BytesView place) { return place.empty() ? 0 : number_of(place) / kItemStep + 1; }
+
+}  // namespace atolldb::resp

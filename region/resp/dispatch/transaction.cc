@@ -1,0 +1,32 @@
+#include "region/resp/dispatch/transaction.h"
+
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+namespace {
+constexpr size_t kCommandBytes = 64;  // beside its words
+}  // namespace
+
+std::string Transaction::queue(const Command& command, const std::vector<BytesView>& words) {
+  size_t bytes = kCommandBytes;
+  for (const BytesView word : words) bytes += sizeof(Bytes) + word.size();
+  if (refused_) return {};  // it will never be asked for
+  const bool too_large = hold_.bytes() + bytes > kBytesMax;
+  if (!too_large && hold_.grow(bytes)) {
+    commands_.push_back({&command, {words.begin(), words.end()}});
+    return {};
+  }
+  refuse();
+  return too_large ? kTooLarge + std::string("the commands between MULTI and EXEC have more than ") +
+                         std::to_string(kBytesMax >> 20) + " MiB together"
+                   : "BUSY commands between MULTI and EXEC fill this node's memory for them; try again soon";
+}
+
+void Transaction::refuse() {
+  refused_ = true;
+  commands_ = {};
+  hold_.shrink_to(0);
+}
+
+}  // namespace atolldb::resp

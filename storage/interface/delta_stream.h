@@ -1,0 +1,140 @@
+#pragma once
+// One destination's way through an outbox: a replica of the region, or another region. Acknowledgements are
+// clocks, so anything may be sent again, and a stream that stalls simply goes back to what its destination
+// has confirmed.
+
+#include <algorithm>
+#include <cstdint>
+#include <functional>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/time.h"
+#include "crdt/causality/dot_set.h"
+#include "storage/interface/outbox.h"
+
+namespace atolldb::storage {
+
+class DeltaStream {
+ public:
+  static constexpr uint64_t kWindowBytesLeast = 64u << 10;  // after a rewind: whoever is slow is not buried
+  static constexpr uint64_t kWindowBytes = 4u << 20;        // sent and not acknowledged
+  static constexpr uint64_t kWindowEntries = 4096;
+  static constexpr int64_t kPatienceFactorMax = 8;
+
+  // `concerns`: whether a dot is for this destination at all; empty = every dot is.
+  explicit DeltaStream(std::function<bool(const Dot&)> concerns = {}) : concerns_(std::move(concerns)) {}
+
+  const crdt::DotSet& acked() const { return acked_; }
+  bool caught_up(const Outbox& outbox) const { return next_ >= outbox.end(); }
+  uint64_t behind(const Outbox& outbox) const {
+    return outbox.end() - std::max(first_unacked_, outbox.begin());
+  }
+
+  // Sequence numbers of what leaves now, at most about `bytes_max`; they count as sent. An entry that may not
+  // leave yet stops what is behind it, so that an actor's deltas leave in counter order.
+  template <typename MayLeave>
+  void take(Instant now, const Outbox& outbox, size_t bytes_max, MayLeave&& may_leave,
+            std::vector<uint64_t>& out) {
+    start_at(outbox);
+    size_t bytes = 0;
+    Amount in_flight = this->in_flight(outbox);
+    if (!room(in_flight) && std::exchange(has_news_, false)) in_flight = count_in_flight(outbox);
+    for (; next_ < outbox.end() && bytes < bytes_max && room(in_flight); ++next_) {
+      const Outbox::Entry entry = outbox.at(next_);
+      if (needs_nothing(outbox, entry)) {
+        if (first_unacked_ == next_)
+          ++first_unacked_;
+        else
+          pass(entry);
+        continue;
+      }
+      if (was_received(entry)) {
+        pass(entry);
+        continue;
+      }
+      if (!may_leave(entry)) break;
+      if (out.empty() && sent_ <= first_unacked_) progress_ = now;  // nothing was under way
+      out.push_back(next_);
+      bytes += entry.bytes;
+      in_flight.add(entry);
+    }
+    sent_ = std::max(sent_, next_);
+    advance(outbox);
+  }
+  // The destination has these too.
+  void acknowledge(Instant now, const Outbox& outbox, const crdt::DotSet& dots);
+  // The destination has logged these, and can acknowledge them only after others behind them. They take no
+  // room in the window and are not sent again, until forget_received().
+  void note_received(Instant now, const crdt::DotSet& dots);
+  void forget_received() { received_.clear(); }
+  // What the destination said it had no longer counts (it lost its memory, or another epoch began).
+  void forget();
+  // The destination says that what was sent waits there: that is news of it, too.
+  void wait(Instant now) {
+    progress_ = now;
+    patience_factor_ = 1;
+  }
+  // And that too much does.
+  void slow_down() { window_bytes_ = std::max(kWindowBytesLeast, window_bytes_ / 2); }
+  // Sends again from what is confirmed: the destination says that it has dropped what came.
+  void go_back() {
+    next_ = sent_ = first_unacked_;
+    passed_ = {};
+    window_bytes_ = kWindowBytesLeast;
+  }
+  // The same because it was away.
+  void begin_again() {
+    go_back();
+    patience_factor_ = 1;
+  }
+  // The same because nothing is heard of it.
+  void rewind() {
+    go_back();
+    patience_factor_ = std::min<int64_t>(patience_factor_ * 2, kPatienceFactorMax);
+  }
+  // Something was sent, and nothing was heard of it for this long; longer after every rewind that brought no
+  // answer.
+  bool stalled(Instant now, const Outbox& outbox, Duration patience) const;
+
+ private:
+  struct Amount {
+    uint64_t entries = 0, bytes = 0;
+    void add(const Outbox::Entry& entry) {
+      ++entries;
+      bytes += entry.bytes;
+    }
+  };
+
+  // The entries that were sent and are not confirmed, or a few more.
+  Amount in_flight(const Outbox& outbox) const;
+  Amount count_in_flight(const Outbox& outbox);
+  // Between those that are in flight lies one that is confirmed.
+  void pass(const Outbox::Entry& entry);
+  void start_at(const Outbox& outbox);
+  void advance(const Outbox& outbox);
+  // A delta that was logged again leaves at its last place, behind the updates that it has to follow.
+  bool needs_nothing(const Outbox& outbox, const Outbox::Entry& entry) const {
+    return (concerns_ && !concerns_(entry.dot)) || acked_.contains(entry.dot) || !outbox.is_newest(entry);
+  }
+  bool was_received(const Outbox::Entry& entry) const {
+    return !received_.empty() && received_.contains(entry.dot);
+  }
+  bool room(const Amount& in_flight) const {
+    return in_flight.entries < kWindowEntries && in_flight.bytes < window_bytes_;
+  }
+
+  std::function<bool(const Dot&)> concerns_;
+  crdt::DotSet acked_, received_;
+  uint64_t first_unacked_ = 0;  // everything before it is confirmed, skipped or gone
+  uint64_t next_ = 0;           // to be sent next
+  uint64_t sent_ = 0;           // end of what was sent since the last rewind
+  Amount passed_;               // confirmed entries behind `passed_from_`, the first that is not
+  uint64_t passed_from_ = 0;
+  bool has_news_ = false;  // something was confirmed since they were counted
+  Instant progress_;
+  uint64_t window_bytes_ = kWindowBytesLeast;
+  int64_t patience_factor_ = 1;
+};
+
+}  // namespace atolldb::storage

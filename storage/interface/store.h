@@ -1,0 +1,194 @@
+#pragma once
+// The one door to a node's disk: commit a batch and hear when it is durable; read a row; walk a range; read
+// the log from a position. LoggedStore stands behind it: log, memtables and checkpoints, over files and LMDB
+// in the daemon (DiskStore), over a virtual disk in tests and the simulator (VirtualStore).
+//
+// Contract
+// - One thread, the protocol loop, calls everything here. Log writer and checkpointer are the store's own
+// threads; what
+//   they finish is collected by poll().
+// - A batch is visible to get() and walk() when commit() returns, and durable when poll() says so. What must
+// not be said
+//   before it is durable waits for that.
+// - Rows and meta entries are state; log records are history. After a crash the rows and meta are those of
+// the last
+//   checkpoint, and recover() hands out the log records that came after it, in order, for the caller to apply
+//   again.
+// - Row keys are compared as bytes. They begin with the partition, two bytes big-endian
+//   (crdt/rows/row_key.h).
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/result.h"
+
+namespace atolldb::storage {
+
+// A place in a node's log: bytes since the log's first byte. Never reused, never decreasing over restarts of
+// one disk.
+struct LogPosition {
+  uint64_t value = 0;
+  friend constexpr auto operator<=>(LogPosition, LogPosition) = default;
+};
+
+struct LogRange {
+  LogPosition begin, end;  // begin <= position < end
+  constexpr bool contains(LogPosition at) const { return begin <= at && at < end; }
+};
+
+// More than a frame between nodes: what came in one is logged in one record.
+inline constexpr size_t kRecordBytesMax = 144u << 20;
+inline constexpr size_t kRowKeyBytesMax = 509;  // LMDB's 511, less the chunk number
+
+struct Batch {
+  struct Change {
+    Bytes key;
+    std::optional<Bytes> value;  // nothing = erase
+    // The caller has just read that there is no such row. It leaves nothing behind when it is erased soon, so
+    // that walks need not pass what a queue has handled.
+    bool is_new = false;
+  };
+  struct Range {
+    Bytes from, to;  // from <= key < to
+  };
+  std::vector<Bytes> records;  // appended to the log in this order
+  std::vector<Change> rows;    // applied after the ranges, in this order
+  std::vector<Change> meta;    // small named entries beside the rows: request ids, journal cursors
+  std::vector<Range>
+      erased;  // all rows there vanish first, the damaged ones too; costs the same for any number
+  bool from_reserve = false;  // it makes room, or is needed to: taken on a full disk, too (Room::reserve)
+  bool empty() const { return records.empty() && rows.empty() && meta.empty() && erased.empty(); }
+};
+
+// How many entries a walk may pass. Those that are erased, or hidden by newer ones, take as long as others.
+struct Steps {
+  size_t left = 0;
+  Bytes stopped_at;  // the key at which the walk stopped for want of steps; empty: it did not
+};
+
+// What is taken now.
+enum class Room : unsigned char {
+  none,
+  reserve,  // the disk is full: what was kept back for it takes batches with from_reserve, for a while
+  plenty,
+};
+
+// What becomes of a record for which the disk has no space.
+enum class IfNoSpace : unsigned char {
+  refuse,  // its client is told, and other writes go on
+  wait,    // it will come again, so the disk counts as full until there is space for it
+};
+
+enum class Found : unsigned char {
+  no,
+  yes,
+  damaged,  // the bytes are there and their checksum is wrong; nothing of them is handed out
+};
+
+struct Events {
+  LogPosition durable;           // everything below is synced
+  bool checkpoint_done = false;  // since the last poll()
+  std::optional<Error>
+      failed;  // an fsync or checkpoint failed in a way that cannot be answered for: stop the node
+};
+
+struct Usage {
+  uint64_t log_bytes = 0;       // of kept segments
+  uint64_t memtable_bytes = 0;  // of all rows that are not in LMDB's tree yet
+  uint64_t map_bytes = 0;       // used in LMDB
+  uint64_t records = 0, syncs = 0,
+           checkpoints = 0;  // since start; records / syncs is the group commit's size
+  uint64_t passed = 0;       // entries that walks came by since start
+};
+
+class Store {
+ public:
+  using RowVisitor = std::function<bool(BytesView key, BytesView value)>;  // false ends the walk
+  using RecordVisitor = std::function<bool(LogPosition at, BytesView record)>;
+
+  virtual ~Store() = default;
+
+  // Called once, before anything but get_meta() and walk_meta(). `apply` is given the log records behind the
+  // last checkpoint in order, and may commit row and meta changes (batches without records) for each; `old`
+  // the kept records before it, which streams may still need, without those in `known`: the last checkpoint
+  // says what the caller needs of them, and segments that hold nothing else are not even read. All that is
+  // handed out has been synced again before recover() returns.
+  virtual Status recover(const RecordVisitor& old, const RecordVisitor& apply, LogRange known = {}) = 0;
+
+  // The positions at which the batch's records begin, one for each; a record is durable when Events::durable
+  // is above it. What begins with room() for it and commits several times before the next poll() is taken:
+  // the disk's state is looked at in poll(), and memtables may grow to twice their size. Errc::full: the disk
+  // is full, or the memtables are even so, and nothing was changed. Errc::too_large: a
+  // record over kRecordBytesMax. Errc::io: the log failed; the node must stop.
+  virtual Result<std::vector<LogPosition>> commit(Batch&& batch) = 0;
+
+  virtual Found get(BytesView row_key, Bytes& value) = 0;
+  // Rows with from <= key < to, in order, one state throughout; the visitor must not change the store. False
+  // when a damaged row was met (it is skipped and the walk goes on). `steps`: nullptr for as many as it
+  // takes.
+  virtual bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) = 0;
+  virtual Found get_meta(BytesView key, Bytes& value) = 0;
+  virtual bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) = 0;
+  bool walk(BytesView from, BytesView to, const RowVisitor& visit) { return walk(from, to, visit, nullptr); }
+  bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit) {
+    return walk_meta(from, to, visit, nullptr);
+  }
+
+  // After recover(): the log did not verify at a place that had been synced, or does not reach the
+  // checkpoint. What lies before the damage has been handed out, nothing behind it: the node counts as having
+  // lost its memory. True again after every restart until a checkpoint has covered the damage.
+  virtual bool log_damaged() const = 0;
+  // Rows with keys in these ranges may be missing, or older than meta says they are, for what a checkpoint
+  // had written of them does not verify. So it stays over restarts, until they are erased. What else lies
+  // there is damaged to those who read it.
+  virtual std::vector<Batch::Range> rows_damaged() const = 0;
+
+  // One record, synced or not. Errc::not_found: its segment has been dropped. Errc::corrupt: no record that
+  // verifies begins there.
+  virtual Result<Bytes> read_log(LogPosition at) = 0;
+  virtual LogPosition log_begin() const = 0;  // the oldest record kept
+  virtual LogPosition log_end() const = 0;    // where the next record goes
+  virtual uint64_t log_segment_bytes()
+      const = 0;  // of the usual segment, which is kept or dropped as a whole
+  // Segments whose records are all below `keep_from` may go once checkpointed.
+  virtual void release_log(LogPosition keep_from) = 0;
+
+  // True when the active memtable is full enough that a checkpoint should begin. begin_checkpoint freezes it
+  // together with `meta`, the state that must be read back with exactly these rows (clocks, trees). False
+  // when one is still running.
+  virtual bool wants_checkpoint() const = 0;
+  virtual bool begin_checkpoint(std::vector<Batch::Change>&& meta) = 0;
+  // Below plenty, both memtables or the disk are full: callers refuse what is not taken, and go on reading. A
+  // full disk has plenty again when somebody frees space, or when batches from the reserve have removed
+  // enough.
+  virtual Room room() const = 0;
+  bool has_room() const { return room() == Room::plenty; }
+  bool has_reserve() const { return room() != Room::none; }
+  // room() speaks for small records. Before a commit whose records may be large, this secures their place in
+  // the log, or returns false if the disk has none. A record that was accepted without a place would block
+  // all behind it, deletes included. The place is kept for the next commit, until the next flush().
+  virtual bool secure_space(size_t record_bytes, IfNoSpace otherwise) = 0;
+  // Whether it is the disk's fault that there is less than `wanted`, and not that of a checkpoint that is
+  // still running.
+  virtual bool disk_full(Room wanted = Room::plenty) const = 0;
+
+  // What was committed begins to be written now. The loop says so once a turn, when others have what they
+  // wait for: a turn's records share a sync, and the log's thread does not push it aside in between. poll()
+  // does the same, and batches of many records begin by themselves.
+  virtual void flush() = 0;
+  // Whether the caller would better sync what was committed than have a thread woken for it, which wakes the
+  // caller again: some records, and little altogether, on a disk that has been quick of late.
+  virtual bool syncs_quickly() const { return false; }
+  // In place of flush(): returns when it is synced, or as much of it as there is space for.
+  virtual void sync() { flush(); }
+  virtual Events poll() = 0;
+  // Readable when poll() has news of what was flushed; -1 where there are no threads (VirtualStore).
+  virtual int event_fd() const = 0;
+  virtual Usage usage() const = 0;
+};
+
+}  // namespace atolldb::storage

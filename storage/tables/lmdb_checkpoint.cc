@@ -1,0 +1,252 @@
+#include "storage/tables/lmdb_checkpoint.h"
+
+#include <algorithm>
+#include <vector>
+
+#include "crdt/base/big_endian.h"
+#include "storage/files/sync_in_pieces.h"
+#include "storage/tables/row_format.h"
+#include "storage/tables/run_format.h"
+
+namespace atolldb::storage {
+namespace {
+
+// Writes one table's changes in key order.
+class TableWriter {
+ public:
+  TableWriter(MDB_txn* txn, MDB_dbi dbi) : txn_(txn), dbi_(dbi) {}
+  ~TableWriter() {
+    if (cursor_) mdb_cursor_close(cursor_);
+  }
+  TableWriter(const TableWriter&) = delete;
+  TableWriter& operator=(const TableWriter&) = delete;
+
+  int erase(const Memtable::Ranges& ranges) {
+    int rc = ranges.empty() ? 0 : open();
+    for (auto range = ranges.begin(); rc == 0 && range != ranges.end(); ++range)
+      rc = erase_range(range->first, range->second);
+    return rc;
+  }
+
+  // As much as `most` allows, which is less afterwards; `at` moves on.
+  int write(Memtable::Iterator& at, const Memtable::Iterator& end, Load& most) {
+    int rc = open();
+    for (; rc == 0 && most.rows > 0 && most.bytes > 0 && at != end; ++at) {
+      at.prefetch();
+      const Memtable::Entry change = *at;
+      rc = change.erased ? erase(change.key) : put(change.key, change.value);
+      --most.rows;
+      most.bytes -= std::min(most.bytes, change.value.size());
+    }
+    return rc;
+  }
+
+ private:
+  int open() {
+    if (const int rc = mdb_cursor_open(txn_, dbi_, &cursor_); rc != 0) return rc;
+    MDB_val key, data;
+    const int last = mdb_cursor_get(cursor_, &key, &data, MDB_LAST);
+    if (last == 0) end_.assign(to_view(key));
+    return last == MDB_NOTFOUND ? 0 : last;
+  }
+
+  int put(BytesView row_key, BytesView value) {
+    StoredKey key(row_key);
+    if (value.size() <= kChunkBytes)
+      return put_chunk(key, {RowKind::whole, value, static_cast<uint32_t>(value.size())}, 1);
+    const size_t chunks = (value.size() + kChunkBytes - 1) / kChunkBytes;
+    for (size_t i = 0; i < chunks; ++i) {
+      key.set_chunk(static_cast<uint16_t>(i));
+      const StoredRow row{i == 0 ? RowKind::first : RowKind::more, value.substr(i * kChunkBytes, kChunkBytes),
+                          static_cast<uint32_t>(value.size())};
+      if (const int rc = put_chunk(key, row, chunks); rc != 0) return rc;
+    }
+    return 0;
+  }
+
+  // Chunk 0 also clears what an older, longer value left behind the new one's `chunks`.
+  int put_chunk(const StoredKey& key, const StoredRow& row, size_t chunks) {
+    MDB_val k = to_val(key.view());
+    MDB_val data{stored_size(row.kind, row.payload.size()), nullptr};
+    int rc;
+    if (key.view() > BytesView(end_)) {
+      rc = mdb_cursor_put(cursor_, &k, &data, MDB_RESERVE | MDB_APPEND);
+      end_.assign(key.view());
+    } else {
+      MDB_val held{data.mv_size, nullptr};
+      rc = mdb_cursor_put(cursor_, &k, &held, MDB_RESERVE | MDB_NOOVERWRITE);
+      if (rc == MDB_KEYEXIST) {
+        unsigned where = MDB_CURRENT;  // the refused put has left the cursor there
+        if (row.kind != RowKind::more && chunks_of(to_view(held)) > chunks) {
+          if ((rc = erase_chunks(key, chunks)) != 0) return rc;
+          where = 0;
+        }
+        rc = mdb_cursor_put(cursor_, &k, &data, MDB_RESERVE | where);
+      } else {
+        data = held;
+      }
+    }
+    if (rc == 0) encode_row(static_cast<char*>(data.mv_data), key.view(), row);
+    return rc;
+  }
+
+  // By what its first chunk says; a damaged one is taken for the longest, so that nothing of it stays.
+  static size_t chunks_of(BytesView stored_first) {
+    if (stored_first.size() < kRowHeadBytes) return SIZE_MAX;
+    if (static_cast<RowKind>(stored_first[1]) == RowKind::whole) return 1;
+    return SIZE_MAX;
+  }
+
+  int erase_chunks(StoredKey key, size_t from) {
+    for (size_t i = from; i <= UINT16_MAX; ++i) {
+      key.set_chunk(static_cast<uint16_t>(i));
+      MDB_val k = to_val(key.view());
+      const int rc = mdb_del(txn_, dbi_, &k, nullptr);
+      if (rc == MDB_NOTFOUND) break;
+      if (rc != 0) return rc;
+    }
+    return 0;
+  }
+
+  int erase(BytesView row_key) {
+    const StoredKey key(row_key);
+    MDB_val k = to_val(key.view()), data;
+    int rc = mdb_cursor_get(cursor_, &k, &data, MDB_SET_KEY);
+    if (rc == MDB_NOTFOUND) return 0;
+    if (rc != 0) return rc;
+    const size_t chunks = chunks_of(to_view(data));
+    rc = mdb_cursor_del(cursor_, 0);
+    return rc == 0 && chunks > 1 ? erase_chunks(key, 1) : rc;
+  }
+
+  int erase_range(BytesView from, BytesView to) {
+    // Chunks of a key that `to` continues may lie behind the first row that stays: they go by name.
+    std::vector<std::pair<Bytes, size_t>> continued;
+    MDB_val k = to_val(from), data;
+    int rc = mdb_cursor_get(cursor_, &k, &data, from.empty() ? MDB_FIRST : MDB_SET_RANGE);
+    for (; rc == 0; rc = mdb_cursor_get(cursor_, &k, &data, MDB_NEXT)) {
+      const BytesView stored = to_view(k);
+      if (stored.size() <= kChunkNumberBytes) continue;
+      const BytesView key = stored.substr(0, stored.size() - kChunkNumberBytes);
+      const uint16_t chunk = chunk_of(stored);
+      if (key >= to && chunk == 0) break;
+      if (key < from || key >= to) continue;
+      if (to.starts_with(key)) {
+        if (continued.empty() || continued.back().first != key) continued.emplace_back(key, 0);
+        continued.back().second = size_t{chunk} + 1;
+      }
+      if (const int deleted = mdb_cursor_del(cursor_, 0); deleted != 0) return deleted;
+    }
+    if (rc != 0 && rc != MDB_NOTFOUND) return rc;
+    for (const auto& [key, chunk_number] : continued)
+      if (const int erased = erase_chunks(StoredKey(key), chunk_number); erased != 0) return erased;
+    return 0;
+  }
+
+  MDB_txn* txn_;
+  MDB_dbi dbi_;
+  MDB_cursor* cursor_ = nullptr;
+  Bytes end_;  // no stored key is greater
+};
+
+// A transaction keeps its dirty pages sorted by number and takes them from several sorted lists in turn: each
+// page of a later list pushes all behind it aside. Small transactions within the large one keep that short.
+constexpr size_t kNestedRows = 1024;
+
+int write_rows(MDB_env* env, MDB_txn* txn, MDB_dbi dbi, Memtable::Iterator& at, const Memtable::Iterator& end,
+               Load most, bool nesting) {
+  if (!nesting) return TableWriter(txn, dbi).write(at, end, most);
+  int rc = 0;
+  while (rc == 0 && at != end && most.rows > 0 && most.bytes > 0) {
+    Load part{std::min(kNestedRows, most.rows), most.bytes};
+    most.rows -= part.rows;
+    WriteTxn nested(env, txn);
+    rc = nested.begun();
+    if (rc == 0) rc = TableWriter(nested.get(), dbi).write(at, end, part);
+    if (rc == 0) rc = nested.commit();
+    most.bytes = part.bytes;
+  }
+  return rc;
+}
+
+int write_table(MDB_env* env, MDB_txn* txn, MDB_dbi dbi, const Memtable& changes, bool nesting) {
+  Memtable::Iterator at = changes.begin();
+  const int rc = TableWriter(txn, dbi).erase(changes.ranges());
+  return rc != 0 ? rc : write_rows(env, txn, dbi, at, changes.end(), {}, nesting);
+}
+
+int put_entry(MDB_txn* txn, MDB_dbi dbi, BytesView stored_key, BytesView payload, unsigned flags) {
+  MDB_val key = to_val(stored_key), data{stored_size(RowKind::whole, payload.size()), nullptr};
+  const int rc = mdb_put(txn, dbi, &key, &data, MDB_RESERVE | flags);
+  if (rc == 0) encode_row(static_cast<char*>(data.mv_data), stored_key, {RowKind::whole, payload});
+  return rc;
+}
+
+Bytes run_part_key(uint32_t run, uint32_t part) {
+  Bytes key;
+  append_big_endian(key, run, 4);
+  append_big_endian(key, part, 4);
+  return key;
+}
+
+int append_run(MDB_txn* txn, MDB_dbi dbi, uint32_t run, const Memtable& rows) {
+  uint32_t part = 0;
+  return write_run(rows, [&](BytesView bytes) {
+    return put_entry(txn, dbi, run_part_key(run, part++), bytes, MDB_APPEND);
+  });
+}
+
+int commit(WriteTxn& txn, const LmdbTables& tables, const CheckpointState& state) {
+  if (const int rc = put_entry(txn.get(), tables.meta(), kCheckpointKey, encode(state), 0); rc != 0)
+    return rc;
+  const SyncInPieces pieces;
+  return txn.commit();
+}
+
+}  // namespace
+
+int visit_runs(MDB_txn* txn, MDB_dbi table, uint32_t runs, const RunVisitor& visit) {
+  MDB_cursor* cursor = nullptr;
+  if (const int rc = mdb_cursor_open(txn, table, &cursor); rc != 0) return rc;
+  uint32_t run = 0, part = 0;
+  MDB_val key, data;
+  int rc = mdb_cursor_get(cursor, &key, &data, MDB_FIRST);
+  for (; rc == 0; rc = mdb_cursor_get(cursor, &key, &data, MDB_NEXT), ++part) {
+    if (part > 0 && to_view(key) == run_part_key(run + 1, 0)) ++run, part = 0;
+    if (run >= runs || to_view(key) != run_part_key(run, part)) break;
+    visit(run, key, data);
+  }
+  mdb_cursor_close(cursor);
+  const bool all = rc == MDB_NOTFOUND && run + (part > 0 ? 1 : 0) == runs;
+  return all ? 0 : rc == 0 || rc == MDB_NOTFOUND ? MDB_CORRUPTED : rc;
+}
+
+int write_checkpoint(MDB_env* env, const LmdbTables& tables, const MemtablePair& changes,
+                     const CheckpointState& state, bool as_run, bool nesting) {
+  WriteTxn txn(env);
+  int rc = txn.begun();
+  if (rc == 0)
+    rc = as_run ? append_run(txn.get(), tables.runs[state.generation % 2], state.runs - 1, changes.rows)
+                : write_table(env, txn.get(), tables.rows(), changes.rows, nesting);
+  if (rc == 0) rc = write_table(env, txn.get(), tables.meta(), changes.meta, nesting);
+  return rc != 0 ? rc : commit(txn, tables, state);
+}
+
+int merge_rows(MDB_env* env, const LmdbTables& tables, const Memtable& generation, Memtable::Iterator& at,
+               Load step, CheckpointState& state, bool nesting) {
+  WriteTxn txn(env);
+  int rc = txn.begun();
+  if (rc == 0 && at == generation.begin())
+    rc = TableWriter(txn.get(), tables.rows()).erase(generation.ranges());
+  if (rc == 0) rc = write_rows(env, txn.get(), tables.rows(), at, generation.end(), step, nesting);
+  if (rc == 0 && at == generation.end()) {
+    // LMDB frees every page that the table names, and would free those of others.
+    const MDB_dbi runs = tables.runs[(state.generation + 1) % 2];
+    rc = visit_runs(txn.get(), runs, state.merging, [](uint32_t, const MDB_val&, const MDB_val&) {});
+    if (rc == 0) rc = mdb_drop(txn.get(), runs, 0);
+    state.merging = 0;
+  }
+  return rc != 0 ? rc : commit(txn, tables, state);
+}
+
+}  // namespace atolldb::storage

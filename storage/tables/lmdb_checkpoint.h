@@ -1,0 +1,72 @@
+#pragma once
+// What is written into LMDB, each in one transaction of the environment: checkpoints as runs, and steps of
+// merging runs into the tree of rows. Return values are LMDB's: 0, or an error that mdb_strerror() knows. Of
+// the storage layer, only this, lmdb_runs.cc and lmdb_table.cc know LMDB.
+
+#include <lmdb.h>
+
+#include <functional>
+#include <utility>
+
+#include "storage/tables/checkpoint_state.h"
+#include "storage/tables/table.h"
+
+namespace atolldb::storage {
+
+inline MDB_val to_val(BytesView bytes) { return {bytes.size(), const_cast<char*>(bytes.data())}; }
+inline BytesView to_view(const MDB_val& val) { return {static_cast<const char*>(val.mv_data), val.mv_size}; }
+
+// The store's own entry in `meta`. Stored keys of callers have at least three bytes.
+inline constexpr BytesView kCheckpointKey("\0", 1);
+
+struct LmdbTables {
+  MDB_dbi parts[2] = {};  // by Table::Part
+  MDB_dbi runs[2] = {};   // of every other generation
+  MDB_dbi rows() const { return parts[static_cast<size_t>(Table::Part::rows)]; }
+  MDB_dbi meta() const { return parts[static_cast<size_t>(Table::Part::meta)]; }
+};
+
+// Ends the transaction unless it was committed.
+class WriteTxn {
+ public:
+  // `parent`: what it does becomes its parent's when it is committed.
+  explicit WriteTxn(MDB_env* env, MDB_txn* parent = nullptr) : rc_(mdb_txn_begin(env, parent, 0, &txn_)) {}
+  ~WriteTxn() {
+    if (txn_) mdb_txn_abort(txn_);
+  }
+  WriteTxn(const WriteTxn&) = delete;
+  WriteTxn& operator=(const WriteTxn&) = delete;
+  int begun() const { return rc_; }
+  MDB_txn* get() const { return txn_; }
+  int commit() { return mdb_txn_commit(std::exchange(txn_, nullptr)); }
+
+ private:
+  MDB_txn* txn_ = nullptr;
+  int rc_;
+};
+
+struct Load {
+  size_t rows = SIZE_MAX, bytes = SIZE_MAX;
+};
+// What one step of merging takes: LMDB keeps the memory of the pages that a transaction changes.
+inline constexpr Load kMergeStep{8192, 8u << 20};
+
+// Nothing is changed unless they answer 0, and then all is synced. MDB_TXN_FULL comes with `nesting` alone:
+// too many pages for small transactions within the large one.
+
+// A checkpoint. `state` is what holds afterwards. Its rows are a new run, the last one of their generation,
+// or go right into the tree.
+int write_checkpoint(MDB_env* env, const LmdbTables& tables, const MemtablePair& changes,
+                     const CheckpointState& state, bool as_run, bool nesting);
+
+// The next rows of a generation go into the tree, from `at` on, which moves. With the last ones its runs are
+// deleted, and `state` says so then.
+int merge_rows(MDB_env* env, const LmdbTables& tables, const Memtable& generation, Memtable::Iterator& at,
+               Load step, CheckpointState& state, bool nesting);
+
+// The parts of the first `runs` runs. MDB_CORRUPTED: a table of runs has other keys than it should, and so
+// its pages may be anybody's. Parts are for the caller to verify.
+using RunVisitor = std::function<void(uint32_t run, const MDB_val& key, const MDB_val& data)>;
+int visit_runs(MDB_txn* txn, MDB_dbi table, uint32_t runs, const RunVisitor& visit);
+
+}  // namespace atolldb::storage

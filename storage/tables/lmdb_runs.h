@@ -1,0 +1,64 @@
+#pragma once
+// Rows between a checkpoint and the tree of rows in LMDB. Rows come in random order, and a tree writes a page
+// for nearly each of them; so a checkpoint writes its rows as a run, page behind page, and many runs are
+// merged into the tree at once, which then writes a page for several. Until then the rows of the runs stay in
+// memory: a generation that checkpoints add to, and the one before it, which is being merged.
+//
+// The checkpointer calls everything here but layers().
+
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+
+#include "storage/tables/lmdb_checkpoint.h"
+
+namespace atolldb::storage {
+
+class LmdbRuns {
+ public:
+  // What is above the tree: either may be missing.
+  struct Layers {
+    std::shared_ptr<const Memtable> newer, older;
+  };
+
+  // A generation of `bytes_max` is merged.
+  LmdbRuns(MDB_env* env, const LmdbTables& tables, size_t bytes_max)
+      : env_(env), tables_(tables), bytes_max_(bytes_max) {}
+  // What the last process has left. Return values are LMDB's here, too.
+  int load(MDB_txn* reader, CheckpointState&& state);
+  const CheckpointState& state() const { return state_; }
+
+  // From any thread. Whoever reads the tree as well asks for these first: what is no longer in them is there
+  // by then.
+  Layers layers() const;
+  size_t bytes() const;
+
+  int write(const MemtablePair& changes, LogPosition position);
+  // No run can be added before a generation is being merged, and the one before it has been.
+  bool is_full() const { return fills(bytes_max_); }
+  // Whether merge() has something to do; `all`: though it would bring more later.
+  bool wants_merge(bool all) const { return layers_.older || fills(all ? 1 : bytes_max_); }
+  int merge();
+
+ private:
+  // Small runs cost memory and a start's time, too.
+  static constexpr uint32_t kRunsMax = 256;
+  bool fills(size_t bytes) const {
+    return layers_.newer && (layers_.newer->bytes() >= bytes || state_.runs >= kRunsMax);
+  }
+  void publish(std::shared_ptr<const Memtable> newer, std::shared_ptr<const Memtable> older);
+  int load(MDB_txn* reader, MDB_dbi table, uint32_t runs, std::shared_ptr<const Memtable>& into);
+
+  MDB_env* const env_;
+  const LmdbTables& tables_;
+  const size_t bytes_max_;
+  CheckpointState state_;
+  std::optional<Memtable::Iterator> merged_;  // up to here the older generation is in the tree
+  Load step_ = kMergeStep;
+
+  mutable std::mutex mutex_;  // for those who read layers_ elsewhere
+  Layers layers_;
+};
+
+}  // namespace atolldb::storage

@@ -1,0 +1,124 @@
+#pragma once
+// A walk over memtables and what lies below them. The newer source wins; an erasure, of a key or of a range,
+// hides what is below.
+
+#include <array>
+#include <span>
+
+#include "storage/interface/store.h"
+#include "storage/tables/memtable.h"
+
+namespace atolldb::storage {
+
+inline constexpr size_t kWalkedMemtablesMax = 4;
+
+// Erased entries in a row: between the first and the last there is nothing.
+struct Gap {
+  BytesView first, last;  // keys in a memtable
+  size_t passed = 0;
+};
+
+// `memtables`: the newest first. `Base` is a cursor over the checkpointed entries: seek(from), valid(),
+// key(), read(view) -> Found, next(), sound(). The view of read() lasts until the next call. Returns false
+// when a damaged entry was met, or may have hidden others. Each entry takes one of the `steps`. `widest`: the
+// gap with the most entries.
+template <typename Base>
+bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesView from, BytesView to,
+                 const Store::RowVisitor& visit, Steps& steps, Gap* widest = nullptr) {
+  ensure(memtables.size() <= kWalkedMemtablesMax, "a walk has few memtables");
+  const size_t count = memtables.size();
+  std::array<std::optional<Memtable::Iterator>, kWalkedMemtablesMax> at;
+  const Memtable::Bound end(to);
+  bool undamaged = true;
+  // The end of a range that one of the first `newer` memtables has erased.
+  const auto erased_until = [&](size_t newer, BytesView key) -> const Bytes* {
+    for (size_t i = 0; i < newer; ++i)
+      if (const Bytes* until = memtables[i]->erased_until(key)) return until;
+    return nullptr;
+  };
+  const bool ranges = [&] {
+    for (const Memtable* memtable : memtables)
+      if (memtable->erases_in(from, to)) return true;
+    return false;
+  }();
+  // What an erased range hides is passed over, and not read: it may be damaged.
+  const auto show = [&](size_t i) {
+    while (ranges && *at[i] != memtables[i]->end()) {
+      const Bytes* until = erased_until(i, at[i]->key());
+      if (!until) return;
+      at[i] = memtables[i]->lower_bound(*until);
+    }
+  };
+  const auto show_base = [&] {
+    while (ranges && base.valid()) {
+      const Bytes* until = erased_until(count, base.key());
+      if (!until) return;
+      base.seek(*until);
+    }
+  };
+  Gap gap;
+  const auto end_gap = [&] {
+    if (widest != nullptr && gap.passed > widest->passed) *widest = gap;
+    gap.passed = 0;
+  };
+  for (size_t i = 0; i < count; ++i) {
+    at[i] = memtables[i]->lower_bound(from, end);
+    show(i);
+  }
+  base.seek(from);
+  show_base();
+  const auto stop_at = [&](BytesView key) {
+    if (steps.left == 0) steps.stopped_at = key;
+    return steps.left == 0;
+  };
+  const auto is_sound = [&] {
+    end_gap();
+    return base.sound() && undamaged;
+  };
+  for (;;) {
+    // The newest of those with the least key; `count`: there is none.
+    size_t newest = count;
+    BytesView least = to;
+    for (size_t i = 0; i < count; ++i) {
+      if (!at[i]->is_before(end)) continue;
+      const BytesView key = at[i]->key();
+      if (newest < count && key >= least) continue;
+      newest = i;
+      least = key;
+    }
+    // Most entries lie in the base, many between two of the memtables.
+    while (base.valid() && base.key() < least) {
+      end_gap();
+      if (stop_at(base.key())) return is_sound();
+      --steps.left;
+      BytesView value;
+      const Found found = base.read(value);
+      if (found == Found::damaged) undamaged = false;
+      if (found == Found::yes && !visit(base.key(), value)) return is_sound();
+      base.next();
+      show_base();
+    }
+    if (newest == count || stop_at(least)) return is_sound();
+    --steps.left;
+    const Memtable::Entry entry = **at[newest];
+    if (entry.erased) {
+      if (gap.passed++ == 0) gap.first = least;
+      gap.last = least;
+    } else {
+      end_gap();
+      if (!visit(least, entry.value)) return is_sound();
+    }
+    for (size_t i = 0; i < count; ++i) {
+      if (!at[i]->is_before(end) || at[i]->key() != least) continue;
+      ++*at[i];
+      at[i]->prefetch();
+      show(i);
+    }
+    if (base.valid() && base.key() == least) {
+      base.next();
+      show_base();
+    }
+  }
+}
+
+}  // namespace atolldb::storage

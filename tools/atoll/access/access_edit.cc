@@ -1,0 +1,113 @@
+#include "tools/atoll/access/access_edit.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <system_error>
+
+#include "tools/atoll/base/descriptor.h"
+
+namespace atolldb::tools {
+namespace {
+
+Error file_error(const std::string& file, const char* what, int error) {
+  const bool is_absent = error == ENOENT;
+  return {Errc::io, file + ": cannot " + what + ": " + std::strerror(error) +
+                        (is_absent ? "; `atoll access init` creates a users file" : "")};
+}
+
+Result<Descriptor> open_file(const std::string& file) {
+  Descriptor opened(::open(file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));  // a pipe holds up nobody
+  if (opened.get() < 0) return file_error(file, "read the file", errno);
+  struct stat info {};
+  if (::fstat(opened.get(), &info) != 0 || !S_ISREG(info.st_mode))
+    return {Errc::io, file + ": found something that is not a regular file, expected a users file"};
+  return opened;
+}
+
+Result<std::string> read_all(const std::string& file, int fd) {
+  std::string text(region::kAccessBytesMax + 1, '\0');
+  size_t size = 0;
+  while (size < text.size()) {
+    const ssize_t got = ::read(fd, text.data() + size, text.size() - size);
+    if (got < 0 && errno == EINTR) continue;
+    if (got < 0) return file_error(file, "read the file", errno);
+    if (got == 0) break;
+    size += static_cast<size_t>(got);
+  }
+  text.resize(size);
+  if (size > region::kAccessBytesMax)
+    return {Errc::invalid, file + ": found more than " + std::to_string(region::kAccessBytesMax) +
+                               " bytes, expected a users file"};
+  return text;
+}
+
+// The file that `file` names, which nobody else changes until it is closed.
+Result<Descriptor> lock_file(const std::string& file) {
+  for (;;) {
+    auto opened = open_file(file);
+    if (!opened) return opened.error();
+    if (::flock(opened->get(), LOCK_EX) != 0) return file_error(file, "lock the file", errno);
+    struct stat mine {
+    }, named{};
+    if (::fstat(opened->get(), &mine) != 0) return file_error(file, "read the file", errno);
+    // Another command may have put a new file in its place meanwhile.
+    if (::stat(file.c_str(), &named) == 0 && mine.st_ino == named.st_ino && mine.st_dev == named.st_dev)
+      return opened;
+  }
+}
+
+Status write_beside(const std::string& file, const std::string& text, const struct stat& like) {
+  std::string path = file + ".XXXXXX";
+  const Descriptor made(::mkostemp(path.data(), O_CLOEXEC));
+  if (made.get() < 0) return file_error(path, "create the file", errno);
+  const auto give_up = [&](const char* what) {
+    Error error = file_error(file, what, errno);
+    ::unlink(path.c_str());
+    return error;
+  };
+  const bool is_mine = like.st_uid == ::geteuid() && like.st_gid == ::getegid();
+  if (!is_mine && ::fchown(made.get(), like.st_uid, like.st_gid) != 0)
+    return give_up("keep its owner, who may be the nodes' user");
+  if (::fchmod(made.get(), like.st_mode & 07777) != 0) return give_up("keep its mode");
+  for (size_t done = 0; done < text.size();) {
+    const ssize_t written = ::write(made.get(), text.data() + done, text.size() - done);
+    if (written < 0 && errno != EINTR) return give_up("write the file");
+    if (written > 0) done += static_cast<size_t>(written);
+  }
+  if (::fsync(made.get()) != 0) return give_up("write the file");
+  if (::rename(path.c_str(), file.c_str()) != 0) return give_up("replace the file");
+  return ok();
+}
+
+}  // namespace
+
+Result<std::string> read_access(const std::string& file) {
+  const auto opened = open_file(file);
+  if (!opened) return opened.error();
+  return read_all(file, opened->get());
+}
+
+Status edit_access(const std::string& file, const std::function<Status(AccessText&)>& change) {
+  std::error_code error;
+  const std::string target = std::filesystem::weakly_canonical(file, error);  // a link stays one
+  const std::string& path = error ? file : target;
+  const auto locked = lock_file(path);
+  if (!locked) return {locked.error().code, file + locked.error().message.substr(path.size())};
+  auto text = read_all(file, locked->get());
+  if (!text) return text.error();
+  auto access = AccessText::read(*text, file);
+  if (!access) return access.error();
+  if (Status changed = change(*access); !changed) return changed;
+  struct stat like {};
+  if (::fstat(locked->get(), &like) != 0) return file_error(file, "read the file", errno);
+  return access->text() == *text ? ok() : write_beside(path, access->text(), like);
+}
+
+}  // namespace atolldb::tools

@@ -1,0 +1,62 @@
+#include "tools/atoll/base/checked_options.h"
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <array>
+
+namespace atolldb::tools {
+namespace {
+
+// Values are any bytes, and nodes refuse empty keys. --region "" is the nearest region, as without it.
+constexpr std::array<const char*, 8> kMayBeEmpty{"--value", "--region", "key",    "keys",
+                                                 "value",   "elements", "fields", "field"};
+
+std::string not_empty(const std::string& word) {
+  if (!word.empty()) return word;
+  throw CLI::ValidationError("found an empty value, expected one, or to leave it out");
+}
+
+// CLI11 reads 010 as eight and 0x10 as sixteen.
+std::string decimal(const std::string& word) {
+  const size_t sign = word.starts_with('-') || word.starts_with('+') ? 1 : 0;
+  const bool has_digit = word.find_first_of("0123456789") != std::string::npos;
+  if (!has_digit || word.find_first_not_of("0123456789.eE+-", sign) != std::string::npos)
+    throw CLI::ValidationError("found \"" + word + "\", expected a decimal number");
+  const size_t zeros = word.find_first_not_of('0', sign);
+  if (zeros == std::string::npos) return "0";
+  const bool has_whole = word[zeros] >= '1' && word[zeros] <= '9';
+  return word.substr(0, sign) + (has_whole ? "" : "0") + word.substr(zeros);
+}
+
+bool is_number(const CLI::Option& option) {
+  const std::string type = option.get_type_name();
+  return type.starts_with("INT") || type.starts_with("UINT") || type.starts_with("FLOAT");
+}
+
+bool is_flag(const CLI::Option& option) { return option.get_items_expected_max() == 0; }
+
+}  // namespace
+
+std::vector<std::string> with_empty_values(const std::vector<std::string>& words) {
+  std::vector<std::string> out;
+  const auto end_of_options = std::find(words.begin(), words.end(), "--");
+  for (auto word = words.begin(); word != words.end(); ++word) {
+    const bool is_empty = word < end_of_options && word->size() > 3 && word->starts_with("--") &&
+                          word->find('=') == word->size() - 1;
+    out.push_back(is_empty ? word->substr(0, word->size() - 1) : *word);
+    if (is_empty) out.emplace_back();
+  }
+  return out;
+}
+
+void check_options(CLI::App& app) {
+  for (CLI::Option* option : app.get_options()) {
+    if (is_flag(*option)) continue;
+    const std::string name = option->get_name();
+    if (is_number(*option)) option->transform(decimal, "");
+    if (std::ranges::count(kMayBeEmpty, name) == 0) option->transform(not_empty, "");
+  }
+  for (CLI::App* sub : app.get_subcommands([](const CLI::App*) { return true; })) check_options(*sub);
+}
+
+}  // namespace atolldb::tools

@@ -1,0 +1,70 @@
+#include "tools/atoll/base/new_secret.h"
+
+#include <fcntl.h>
+#include <sys/random.h>
+#include <unistd.h>
+#include <zmq.h>
+
+#include <array>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <system_error>
+
+namespace atolldb::tools {
+
+Result<KeyPair> make_key_pair() {
+  std::array<char, 41> public_key{}, secret_key{};
+  if (zmq_curve_keypair(public_key.data(), secret_key.data()) != 0)
+    return {Errc::io, "cannot make a key pair: this libzmq has no CURVE (" +
+                          std::string(zmq_strerror(zmq_errno())) + ")"};
+  return KeyPair{public_key.data(), secret_key.data()};
+}
+
+Result<std::string> make_password() {
+  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyz234567";  // five bits each
+  std::array<uint8_t, 32> bytes{};
+  if (::getrandom(bytes.data(), bytes.size(), 0) != static_cast<ssize_t>(bytes.size()))
+    return {Errc::io, std::string("cannot get random bytes: ") + std::strerror(errno)};
+  std::string out;
+  for (const uint8_t byte : bytes) out += kLetters[byte % kLetters.size()];
+  return out;
+}
+
+Result<std::string> random_hex(size_t bytes) {
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  std::string random(bytes, '\0'), out;
+  if (::getrandom(random.data(), bytes, 0) != static_cast<ssize_t>(bytes))
+    return {Errc::io, std::string("cannot get random bytes: ") + std::strerror(errno)};
+  for (const char byte : random) {
+    out += kDigits[static_cast<uint8_t>(byte) >> 4];
+    out += kDigits[static_cast<uint8_t>(byte) & 15];
+  }
+  return out;
+}
+
+Status write_secret(const std::string& path, const std::string& text) {
+  const auto failed = [&](const char* what) {
+    const int error = errno;
+    return Error{Errc::io, path + ": cannot " + what + ": " + std::strerror(error)};
+  };
+  const std::filesystem::path folder = std::filesystem::path(path).parent_path();
+  std::error_code error_of_folder;  // DIR/node.key of a data directory that the node has not made yet
+  if (!folder.empty()) std::filesystem::create_directories(folder, error_of_folder);
+  if (error_of_folder)
+    return Error{Errc::io, path + ": cannot create the directory: " + error_of_folder.message()};
+  const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+  if (fd < 0 && errno == EEXIST)
+    return Error{Errc::refused,
+                 path + ": found a file of this name, expected none; a key is never overwritten"};
+  if (fd < 0) return failed("create the file");
+  const bool written =
+      ::write(fd, text.data(), text.size()) == static_cast<ssize_t>(text.size()) && ::fsync(fd) == 0;
+  const Error error = failed("write the file");
+  ::close(fd);
+  if (written) return ok();
+  ::unlink(path.c_str());
+  return error;
+}
+
+}  // namespace atolldb::tools

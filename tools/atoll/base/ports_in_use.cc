@@ -1,0 +1,49 @@
+#include "tools/atoll/base/ports_in_use.h"
+
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <cerrno>
+
+#include "topology/resolver.h"
+
+namespace atolldb::tools {
+namespace {
+
+// What binding to it fails with, or 0. SO_REUSEADDR as the daemon's sockets have it, so that connections in
+// TIME_WAIT do not count.
+int error_of_binding(const topology::Address& named) {
+  const auto address = topology::find_address(named);
+  if (!address) return 0;  // the daemon says why
+  const int fd = ::socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  if (fd < 0) return 0;
+  const int on = 1;
+  ::setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
+  const bool bound = ::bind(fd, reinterpret_cast<const sockaddr*>(&*address), sizeof *address) == 0;
+  const int error = bound ? 0 : errno;
+  ::close(fd);
+  return error;
+}
+
+}  // namespace
+
+std::string ports_in_use(std::span<const topology::Node* const> nodes) {
+  std::string taken;
+  const auto look = [&](const topology::Address& address, const char* what, const topology::Node& node) {
+    if (error_of_binding(address) != EADDRINUSE) return;
+    taken +=
+        (taken.empty() ? "" : ", ") + std::to_string(address.port) + " (" + what + " of " + node.name + ")";
+  };
+  for (const topology::Node* node : nodes) {
+    look(node->resp, "RESP", *node);
+    look(node->http, "HTTP", *node);
+    look(node->peer, "peers", *node);
+    look(node->client, "clients", *node);
+    look(node->ring, "ring", *node);
+  }
+  return taken;
+}
+
+bool is_own_address(const std::string& host) { return error_of_binding({host, 0}) != EADDRNOTAVAIL; }
+
+}  // namespace atolldb::tools

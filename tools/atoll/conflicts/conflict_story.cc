@@ -1,0 +1,113 @@
+#include "tools/atoll/conflicts/conflict_story.h"
+
+#include <algorithm>
+#include <set>
+
+#include "crdt/base/utf8.h"
+#include "tools/atoll/base/words.h"
+#include "tools/atoll/conflicts/conflict_text.h"
+
+namespace atolldb::tools {
+
+using crdt::Hidden;
+using region::ConflictEntry;
+using topology::Topology;
+
+namespace {
+
+constexpr size_t kBytesShown = 200;
+
+std::string word_of(BytesView value, uint64_t bytes) {
+  std::string out = shell_word(utf8_beginning(value, kBytesShown));
+  if (bytes > kBytesShown) out += "... (" + std::to_string(bytes) + " bytes)";
+  return out;
+}
+
+// " at 2026-11-21T10:50:23Z, at node eu-1"
+std::string where(const Topology& topology, const Dot& dot, uint64_t wall_ms) {
+  const topology::Node* node = topology.find(dot.actor.node);
+  return (wall_ms > 0 ? " at " + time_of(wall_ms) : "") + ", at " +
+         (node == nullptr ? "a node that is gone" : "node " + node->name);
+}
+
+// "eu wrote 'x' at ..."; a sum is of all that have counted.
+std::string loser_wrote(const Topology& topology, const ConflictEntry& entry) {
+  if (entry.what != Hidden::added || entry.lost || entry.by.empty())
+    return topology.region_of(entry.dot.actor.node) + " wrote " + value_text(entry) +
+           where(topology, entry.dot, entry.wall_ms);
+  std::set<std::string> regions{topology.region_of(entry.dot.actor.node)};
+  for (const Dot& dot : entry.by) regions.insert(topology.region_of(dot.actor.node));
+  return "Increments of " + names_text(regions) + " make " + word_of(entry.value, entry.value_bytes);
+}
+
+// A number may have grown since it was set.
+std::string shown_stands(const Topology& topology, const ConflictEntry& entry) {
+  if (entry.shown_dot.counter == 0) return "Increments of " + shown_text(entry) + " are shown there";
+  if (is_set_shown(entry)) return topology.region_of(entry.shown_dot.actor.node) + " wrote a set";
+  return shown_text(entry) + " is shown there, set in " + topology.region_of(entry.shown_dot.actor.node) +
+         where(topology, entry.shown_dot, entry.shown_ms);
+}
+
+const char* why_shown(const ConflictEntry& entry) {
+  if (entry.what == Hidden::value) return "Every region shows the value with the later time";
+  if (entry.what == Hidden::added) return "Increments apply only to numbers, so a text value wins over them";
+  return "A key shows a string before a set, and a set before a map";
+}
+
+std::string story_of_open(const Topology& topology, const ConflictEntry& entry) {
+  const bool known = entry.shown_dot.counter > 0;
+  const std::string loser = topology.region_of(entry.dot.actor.node);
+  const std::string winner = known ? topology.region_of(entry.shown_dot.actor.node) : "another";
+  const size_t width = std::max(loser.size(), winner.size());
+  return shown_stands(topology, entry) + ".\nNeither had seen the other. " + why_shown(entry) + ".\n\n  " +
+         winner + std::string(width - winner.size(), ' ') + "  --o--.--> shown\n  " + loser +
+         std::string(width - loser.size(), ' ') + "  --o--'    this conflict\n";
+}
+
+std::string story_of_lost(const Topology& topology, const ConflictEntry& entry) {
+  std::set<std::string> by;
+  for (const Dot& dot : entry.by) by.insert(topology.region_of(dot.actor.node));
+  const std::string loser = topology.region_of(entry.dot.actor.node), winners = names_text(by);
+  const size_t width = std::max(loser.size(), winners.size());
+  const bool known = entry.shown_dot.counter > 0 || entry.shown_bytes > 0;
+  const char* const sum =
+      entry.what == Hidden::added
+          ? "It is all that its node had counted there: a SET may have been shown a part of it before.\n"
+          : "";
+  return std::string(sum) + "It was a losing sibling when " + winners +
+         " overwrote or deleted the key without having seen it.\n" +
+         (known ? "Now " + shown_text(entry) + " is shown there.\n" : "") + "\n  " + loser +
+         std::string(width - loser.size(), ' ') + "  --o--x    this conflict\n  " + winners +
+         std::string(width - winners.size(), ' ') + "  -----o--> without having seen it\n";
+}
+
+}  // namespace
+
+std::string value_text(const ConflictEntry& entry) {
+  if (entry.what == Hidden::set || entry.what == Hidden::map) return "a " + std::string(kind_of(entry));
+  const std::string value = word_of(entry.value, entry.value_bytes);
+  if (entry.what == Hidden::added) return "increments of " + value;
+  return entry.what == Hidden::element ? "the member " + value : value;
+}
+
+bool is_set_shown(const ConflictEntry& entry) {
+  return entry.what == Hidden::map && entry.shown_bytes == 0 && entry.shown_ms == 0;
+}
+
+std::string shown_text(const ConflictEntry& entry) {
+  return is_set_shown(entry) ? "a set" : word_of(entry.shown, entry.shown_bytes);
+}
+
+std::string place_text(const ConflictEntry& entry) {
+  const uint8_t database = entry.key.database();
+  return shell_word(entry.key.bytes()) + (database > 0 ? " of database " + std::to_string(database) : "") +
+         (entry.in_field ? ", field " + shell_word(entry.field) : "");
+}
+
+std::string story_of(const Topology& topology, const ConflictEntry& entry) {
+  return entry.id + ": " + (entry.lost ? "lost" : "open") + ", key " + place_text(entry) + "\n\n" +
+         loser_wrote(topology, entry) + ".\n" +
+         (entry.lost ? story_of_lost(topology, entry) : story_of_open(topology, entry));
+}
+
+}  // namespace atolldb::tools

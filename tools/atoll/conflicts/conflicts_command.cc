@@ -1,0 +1,336 @@
+#include "tools/atoll/conflicts/conflicts_command.h"
+
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <chrono>
+#include <iostream>
+#include <map>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <set>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "tools/atoll/base/json_bytes.h"
+#include "tools/atoll/base/table.h"
+#include "tools/atoll/base/words.h"
+#include "tools/atoll/conflicts/conflict_actions.h"
+#include "tools/atoll/conflicts/conflict_story.h"
+#include "tools/atoll/conflicts/conflict_text.h"
+#include "tools/atoll/conflicts/conflict_walk.h"
+#include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/node_calls.h"
+
+namespace atolldb::tools {
+namespace {
+
+using crdt::Hidden;
+using region::ConflictEntry;
+using topology::Topology;
+using Json = nlohmann::ordered_json;
+
+constexpr size_t kIdWidth = 12;
+constexpr size_t kListedMax = 50;
+constexpr size_t kValueWatched = 60;  // characters
+constexpr std::chrono::seconds kWatchEvery{2};
+constexpr size_t kWidthElsewhere = 160;  // where the output is no terminal
+
+struct Filter {
+  bool open = false, lost = false, count = false, watch = false;
+  std::string prefix, region;
+  std::optional<uint8_t> database;  // nothing: all
+  std::vector<std::string> between;
+  uint64_t since_ms = 0;  // in the past; 0: all
+  size_t limit = 0;       // 0: not given
+};
+
+uint64_t now_ms() {
+  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
+                                   std::chrono::system_clock::now().time_since_epoch())
+                                   .count());
+}
+
+bool is_wanted(const Topology& topology, const Filter& args, const ConflictEntry& entry) {
+  if (args.open != args.lost && args.lost != entry.lost) return false;
+  if (args.database.value_or(entry.key.database()) != entry.key.database()) return false;
+  if (!entry.key.starts_with(args.prefix)) return false;
+  const bool old = entry.wall_ms > 0 && entry.wall_ms + args.since_ms < now_ms();  // most types have no time
+  if (args.since_ms > 0 && old) return false;
+  if (args.between.empty()) return true;
+  const std::set<std::string> regions = regions_of(topology, entry);
+  return std::all_of(args.between.begin(), args.between.end(),
+                     [&](const std::string& name) { return regions.contains(name); });
+}
+
+// Newest first; those without a time last.
+bool is_before(const ConflictEntry& a, const ConflictEntry& b) {
+  if (a.wall_ms != b.wall_ms) return a.wall_ms > b.wall_ms;
+  return std::tie(a.key, a.field, a.dot) < std::tie(b.key, b.field, b.dot);
+}
+
+// The newest `limit` of those that are added.
+class Newest {
+ public:
+  explicit Newest(size_t limit) : limit_(limit) {}
+  void add(ConflictEntry&& entry) {
+    ++all_;
+    heap_.push_back(std::move(entry));
+    std::push_heap(heap_.begin(), heap_.end(), is_before);
+    if (heap_.size() <= limit_) return;
+    std::pop_heap(heap_.begin(), heap_.end(), is_before);
+    heap_.pop_back();
+  }
+  size_t all() const { return all_; }
+  std::vector<ConflictEntry> take() {
+    std::sort_heap(heap_.begin(), heap_.end(), is_before);
+    return std::move(heap_);
+  }
+
+ private:
+  const size_t limit_;
+  size_t all_ = 0;
+  std::vector<ConflictEntry> heap_;
+};
+
+size_t width() {
+  winsize size{};
+  const bool terminal = ::ioctl(STDOUT_FILENO, TIOCGWINSZ, &size) == 0 && size.ws_col > 0;
+  return terminal ? size.ws_col : kWidthElsewhere;
+}
+
+// At most so many characters, the last of which says that something is missing.
+std::string cut(const std::string& text, size_t characters) {
+  size_t at = 0, seen = 0;
+  for (; at < text.size(); ++at) {
+    if ((static_cast<uint8_t>(text[at]) & 0xc0) == 0x80) continue;
+    if (seen == characters - 1 && at + 1 < text.size()) return text.substr(0, at) + "…";
+    ++seen;
+  }
+  return text;
+}
+
+std::string value_cell(const ConflictEntry& entry) {
+  if (entry.what == Hidden::set || entry.what == Hidden::map)
+    return "(a whole " + std::string(kind_of(entry)) + ")";
+  return shell_word(entry.value) + (entry.value_bytes > entry.value.size() ? "…" : "");
+}
+
+std::string shown_cell(const ConflictEntry& entry) {
+  if (is_set_shown(entry)) return "(a set)";
+  if (entry.lost && entry.shown_dot.counter == 0) return "-";
+  return shell_word(entry.shown) + (entry.shown_bytes > entry.shown.size() ? "…" : "");
+}
+
+void print_table(const Topology& topology, const std::vector<ConflictEntry>& entries) {
+  constexpr size_t kFixed = kIdWidth + 4 + 9 + 20 + 14;  // id, state, type, when, and gaps
+  size_t regions = 7;
+  for (const ConflictEntry& entry : entries)
+    regions = std::max(regions, names_text(regions_of(topology, entry)).size());
+  const size_t rest = std::max<size_t>(30, width() - std::min(width(), kFixed + regions)) / 3;
+  Table table({{"id"}, {"state"}, {"type"}, {"when"}, {"regions"}, {"key"}, {"shown"}, {"not shown"}});
+  for (const ConflictEntry& entry : entries) {
+    std::string key = shell_word(entry.key.bytes());
+    if (entry.in_field) key += " " + shell_word(entry.field);
+    key += database_option(entry.key.database());
+    table.add({entry.id, entry.lost ? "lost" : "open", kind_of(entry), time_of(entry.wall_ms),
+               names_text(regions_of(topology, entry)), cut(key, rest), cut(shown_cell(entry), rest),
+               cut(value_cell(entry), rest)});
+  }
+  table.print(std::cout);
+}
+
+// By the beginnings of keys, up to the first ':' or '/', and by regions.
+class Totals {
+ public:
+  void add(const Topology& topology, const ConflictEntry& entry) {
+    const Bytes& key = entry.key.bytes();
+    const size_t end = key.find_first_of(":/");
+    const std::string prefix = end == Bytes::npos ? "" : key.substr(0, end + 1);
+    auto& [open, lost] = totals_[{prefix, names_text(regions_of(topology, entry))}];
+    ++(entry.lost ? lost : open);
+    ++(entry.lost ? lost_ : open_);
+  }
+  // Without `open` or `lost`, both.
+  void print(bool json, bool open, bool lost) const {
+    if (json) {
+      Json out = {{"open", open_}, {"lost", lost_}, {"by", Json::array()}};
+      for (const auto& [name, count] : totals_) {
+        Json one;
+        put_bytes(one, "prefix", name.first);
+        one["regions"] = name.second;
+        one["open"] = count.first;
+        one["lost"] = count.second;
+        out["by"].push_back(std::move(one));
+      }
+      std::cout << out.dump() << "\n";
+      return;
+    }
+    const std::string both = open == lost ? ", " : "";
+    std::cout << (open || !lost ? std::to_string(open_) + " open" : "") << both
+              << (lost || !open ? std::to_string(lost_) + " lost" : "") << "\n";
+    if (totals_.empty()) return;
+    using Align = Table::Align;
+    Table table({{"prefix"}, {"regions"}, {"open", Align::right}, {"lost", Align::right}});
+    for (const auto& [name, count] : totals_)
+      table.add({name.first.empty() ? "(none)" : shell_word(name.first), name.second,
+                 std::to_string(count.first), std::to_string(count.second)});
+    table.print(std::cout);
+  }
+
+ private:
+  std::map<std::pair<std::string, std::string>, std::pair<size_t, size_t>> totals_;
+  size_t open_ = 0, lost_ = 0;
+};
+
+// "" or what is wrong.
+std::string check_regions(const Topology& topology, const Filter& args) {
+  std::string known;
+  for (const topology::Region& region : topology.regions) known += (known.empty() ? "" : ", ") + region.name;
+  for (const std::string& name : args.between)
+    if (topology.find_region(name) == nullptr)
+      return "--between: found \"" + name + "\", expected two of " + known;
+  return "";
+}
+
+Result<std::unique_ptr<client::Client>> open_client(const Topology& topology, const Filter& args) {
+  Whom whom;
+  whom.region = args.region;
+  return client::Client::open(topology, options_for(whom));
+}
+
+struct Source {
+  client::Client& client;
+  const Topology& topology;
+};
+
+int list(const Globals& globals, const Filter& args, const Source& source) {
+  const bool streams = globals.json && !args.count && args.limit == 0;
+  const size_t limit = args.limit > 0 ? args.limit : kListedMax;
+  Newest newest(limit);
+  Totals totals;
+  const auto whole =
+      ConflictWalk::run(source.client, source.topology, source.client.region(), [&](ConflictEntry&& entry) {
+        if (!is_wanted(source.topology, args, entry)) return;
+        if (args.count)
+          totals.add(source.topology, entry);
+        else if (streams)
+          std::cout << conflict_json(source.topology, entry).dump() << "\n";
+        else
+          newest.add(std::move(entry));
+      });
+  if (!whole) return report("conflicts", whole.error());
+  if (args.count) {
+    totals.print(globals.json, args.open, args.lost);
+  } else if (!streams) {
+    const size_t all = newest.all();
+    const std::vector<ConflictEntry> entries = newest.take();
+    if (globals.json)
+      for (const ConflictEntry& entry : entries)
+        std::cout << conflict_json(source.topology, entry).dump() << "\n";
+    else if (entries.empty())
+      std::cout << (key_file().empty() ? "no conflicts\n" : "no conflicts of keys that this user may read\n");
+    else
+      print_table(source.topology, entries);
+    if (!globals.json && all > entries.size())
+      std::cout << "... and " << all - entries.size() << " older ones; --limit shows more\n";
+  }
+  if (!*whole)
+    std::cerr
+        << "atoll conflicts: the index of conflicts is being built; some may be missing, ask again soon\n";
+  return 0;
+}
+
+// Prints conflicts that were not there at the last look, until it is interrupted. While a region does not
+// answer, the nearest other one is asked, unless one was named.
+int watch(const Globals& globals, const Filter& args, const Topology& topology,
+          std::unique_ptr<client::Client> client) {
+  std::set<std::string> known;
+  for (bool first = true;;) {
+    const Source source{*client, topology};
+    std::set<std::string> now;
+    const auto whole =
+        ConflictWalk::run(source.client, source.topology, source.client.region(), [&](ConflictEntry&& entry) {
+          if (!is_wanted(source.topology, args, entry)) return;
+          const std::string name = entry.id + (entry.lost ? " lost" : " open");
+          now.insert(name);
+          if (first || known.contains(name)) return;
+          if (globals.json)
+            std::cout << conflict_json(source.topology, entry).dump() << "\n";
+          else
+            std::cout << name << "  " << kind_of(entry) << "  "
+                      << names_text(regions_of(source.topology, entry)) << "  "
+                      << shell_word(entry.key.bytes()) << database_option(entry.key.database()) << "  "
+                      << cut(value_cell(entry), kValueWatched) << "\n";
+        });
+    if (!whole) {
+      std::cerr << "atoll conflicts: region " << topology.region(client->region()).name
+                << " does not answer, trying again: " << whole.error().message << "\n";
+      if (auto other = open_client(topology, args)) client = std::move(*other);
+      std::this_thread::sleep_for(kWatchEvery);
+      continue;
+    }
+    if (first && !globals.json) std::cout << now.size() << " conflicts; new ones appear below\n";
+    if (!std::cout.flush()) return kFailedStatus;
+    known = std::move(now);
+    first = false;
+    std::this_thread::sleep_for(kWatchEvery);
+  }
+}
+
+int run_conflicts(const Globals& globals, const Filter& args) {
+  const auto topology = load_topology(globals);
+  if (!topology) return report("conflicts", topology.error());
+  if (const std::string wrong = check_regions(*topology, args); !wrong.empty())
+    return report("conflicts", {Errc::invalid, wrong});
+  auto client = open_client(*topology, args);
+  if (!client) return report("conflicts", client.error());
+  if (args.watch) return watch(globals, args, *topology, std::move(*client));
+  return list(globals, args, {**client, *topology});
+}
+
+}  // namespace
+
+void register_conflicts(CLI::App& app, Globals& globals) {
+  CLI::App& command = *app.add_subcommand(
+      "conflicts",
+      "List conflicts: siblings of a winning value (open), and values that were overwritten unseen (lost)");
+  add_common_options(command, globals);
+  auto args = std::make_shared<Filter>();
+  command.add_flag("--open", args->open, "Only unresolved siblings");
+  command.add_flag("--lost", args->lost, "Only values that were overwritten unseen");
+  command.add_option("--prefix", args->prefix, "Only keys with this prefix");
+  add_database_filter(command, args->database);
+  command.add_option("--between", args->between, "Only conflicts between writes of these two regions")
+      ->expected(2)
+      ->type_name("REGION");
+  command
+      .add_option_function<std::string>(
+          "--since",
+          [args](const std::string& text) {
+            args->since_ms = span_ms(text);
+            if (args->since_ms == 0)
+              throw CLI::ValidationError("--since", "found \"" + text + "\", expected 90s, 30m, 2h or 7d");
+          },
+          "Only values written within this period, or at an unknown time")
+      ->type_name("SPAN");
+  command
+      .add_option(
+          "--limit", args->limit,
+          "Show this many of the newest conflicts (default: 50; with --json, all conflicts, unsorted)")
+      ->check(CLI::Range(size_t{1}, size_t{1'000'000}));
+  command.add_flag("--count", args->count, "Print counts by key prefix and by regions");
+  command.add_flag("--watch", args->watch, "Print new conflicts as they occur, until Ctrl-C");
+  command.add_option("--region", args->region,
+                     "Send the request to this region (default: the nearest region)");
+  register_conflict_actions(command, globals);
+  command.callback([&command, &globals, args] {
+    if (command.get_subcommands().empty()) globals.exit_status = run_conflicts(globals, *args);
+  });
+}
+
+}  // namespace atolldb::tools

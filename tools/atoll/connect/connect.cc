@@ -1,0 +1,166 @@
+#include "tools/atoll/connect/connect.h"
+
+#include <CLI/CLI.hpp>
+#include <condition_variable>
+#include <filesystem>
+#include <iostream>
+#include <mutex>
+
+#include "tools/atoll/base/shell_state.h"
+#include "tools/atoll/connect/node_calls.h"
+
+namespace atolldb::tools {
+namespace {
+
+constexpr const char* kDefaultFile = "topology.toml";
+constexpr const char* kDevFile = ".atoll-dev/topology.toml";
+constexpr const char* kSystemFile = "/etc/atoll/topology.toml";
+
+bool exists(const std::string& path) {
+  std::error_code ignored;
+  return std::filesystem::exists(path, ignored);
+}
+
+}  // namespace
+
+void add_whom_options(CLI::App& command, Whom& whom, bool reads) {
+  CLI::Option* region = command.add_option("--region", whom.region,
+                                           "Send the request to this region (default: the nearest region)");
+  CLI::Option* node = command.add_option("--node", whom.node, "Send the request to this node only");
+  node->excludes(region);
+  command
+      .add_flag("--any-region", whom.any_region,
+                "Fail over to the next nearest region if no node of the region responds")
+      ->excludes(node);
+  command.add_option("--deadline", whom.deadline_ms, "The request timeout in milliseconds")
+      ->check(CLI::Range(uint32_t{1}, region::kDeadlineMaxMs))
+      ->capture_default_str();
+  command.add_option("--database", whom.database, "The key's database number")
+      ->check(CLI::Range(0, kDatabases - 1))
+      ->default_str("0");
+  command.add_option("--session", whom.session_file,
+                     "Continue the session whose token is in this file, and save the new token to the file");
+  command
+      .add_option_function<std::string>(
+          "--when-behind",
+          [&whom](const std::string& name) {
+            const auto when = when_behind_from(name);
+            if (!when)
+              throw CLI::ValidationError("--when-behind",
+                                         "found \"" + name + "\", expected wait, elsewhere or stale");
+            whom.when_behind = *when;
+          },
+          "What a session does if the region lags behind it: wait, try another region, or accept stale data")
+      ->type_name("wait|elsewhere|stale");
+  if (reads)
+    command.add_flag("--local", whom.local,
+                     "Read from one replica without a quorum; the result may be stale");
+}
+
+void add_database_filter(CLI::App& command, std::optional<uint8_t>& database) {
+  command.add_option("--database", database, "Only keys of this database (default: all databases)")
+      ->check(CLI::Range(0, kDatabases - 1));
+}
+
+std::optional<client::WhenBehind> when_behind_from(const std::string& name) {
+  if (name == "wait") return client::WhenBehind::wait;
+  if (name == "elsewhere") return client::WhenBehind::elsewhere;
+  if (name == "stale") return client::WhenBehind::stale;
+  return std::nullopt;
+}
+
+void fill_from_shell(const CLI::App& command, const ShellState& shell, Whom& whom) {
+  const auto given = [&command](const char* option) { return command.count(option) > 0; };
+  if (!given("--region") && !given("--node")) {
+    whom.region = shell.region;
+    whom.node = shell.node;
+  }
+  if (!given("--any-region") && whom.node.empty()) whom.any_region = shell.any_region;
+  if (!given("--when-behind")) whom.when_behind = shell.when_behind;
+}
+
+std::string topology_path(const Globals& globals) {
+  if (globals.topology_file != kDefaultFile || exists(kDefaultFile)) return globals.topology_file;
+  for (const char* file : {kDevFile, kSystemFile})
+    if (exists(file)) return file;
+  return globals.topology_file;
+}
+
+Result<topology::Topology> load_topology(const Globals& globals) {
+  const std::string path = topology_path(globals);
+  if (path == kDefaultFile && !exists(path))
+    return {Errc::not_found,
+            std::string("which cluster? There is no ") + kDefaultFile + " here and no " + kDevFile +
+                ": name its topology with -t FILE or ATOLL_TOPOLOGY, or make a cluster on this "
+                "machine: atoll dev up"};
+  find_key_beside(path);
+  return topology::load(path);
+}
+
+client::Options options_for(const Whom& whom) {
+  client::Options options;
+  options.key_file = key_file();
+  options.region = whom.region;
+  options.node = whom.node;
+  options.any_region = whom.any_region;
+  options.wait_for_nodes = whom.node.empty();
+  options.local = whom.local;
+  options.database = whom.database;
+  options.deadline_ms = whom.deadline_ms;
+  return options;
+}
+
+std::vector<region::Response> ask_nodes(client::Client& client, const std::vector<NodeNumber>& nodes,
+                                        const region::Request& request, uint32_t deadline_ms) {
+  std::mutex mutex;
+  std::condition_variable answered;
+  std::vector<region::Response> answers(nodes.size());
+  size_t open = nodes.size();
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    const auto keep = [&, i](region::Response&& response) {
+      const std::lock_guard lock(mutex);
+      answers[i] = std::move(response);
+      --open;
+      answered.notify_one();
+    };
+    region::Request one = request;
+    one.deadline_ms = deadline_ms;
+    if (client.send(std::move(one), client::Target{nodes[i], std::nullopt}, keep)) continue;
+    region::Response full;
+    full.outcome = region::Outcome::rejected;
+    full.code = Errc::busy;
+    full.message = "too many requests in flight";
+    keep(std::move(full));
+  }
+  std::unique_lock lock(mutex);
+  answered.wait(lock, [&] { return open == 0; });
+  return answers;
+}
+
+const char* name_of(region::Outcome outcome) {
+  switch (outcome) {
+    case region::Outcome::done:
+      return "done";
+    case region::Outcome::rejected:
+      return "rejected";
+    case region::Outcome::unknown:
+      return "unknown";
+  }
+  return "unknown";
+}
+
+int report(const std::string& command, const Error& error) {
+  std::cerr << "atoll " << command << ": " << error.message << "\n";
+  return kFailedStatus;
+}
+
+int report(const std::string& command, const std::string& subject, region::Outcome outcome, Errc code,
+           const std::string& message) {
+  const bool unknown = outcome == region::Outcome::unknown;
+  std::cerr << "atoll " << command << ": " << (subject.empty() ? "" : subject + ": ")
+            << (unknown ? "outcome unknown, it may have happened or may yet" : "nothing was done") << " ("
+            << name_of(code) << "): " << message << "\n";
+  return unknown ? kUnknownStatus : kFailedStatus;
+}
+
+}  // namespace atolldb::tools

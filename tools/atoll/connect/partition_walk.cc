@@ -1,0 +1,109 @@
+#include "tools/atoll/connect/partition_walk.h"
+
+#include <condition_variable>
+#include <deque>
+#include <mutex>
+
+#include "crdt/base/big_endian.h"
+
+namespace atolldb::tools {
+namespace {
+
+constexpr uint32_t kPartitionsAtOnce = 64;
+constexpr uint32_t kDeadlineMs = 10'000;
+
+// Answers come on the client's thread, and are worked through on the caller's.
+struct Answers {
+  void add(uint32_t partition, region::Response&& response) {
+    const std::lock_guard lock(mutex);
+    waiting.emplace_back(partition, std::move(response));
+    came.notify_one();
+  }
+  std::pair<uint32_t, region::Response> take() {
+    std::unique_lock lock(mutex);
+    came.wait(lock, [this] { return !waiting.empty(); });
+    auto first = std::move(waiting.front());
+    waiting.pop_front();
+    return first;
+  }
+
+  std::mutex mutex;
+  std::condition_variable came;
+  std::deque<std::pair<uint32_t, region::Response>> waiting;
+};
+
+Bytes first_place(const Placement& placement, uint32_t partition) {
+  Bytes out;
+  append_big_endian(out, placement.first_hash(partition));
+  return out;
+}
+
+Error why(const region::Response& response) {
+  const bool older = response.message.find("is not one that this node knows") != std::string::npos;
+  return {response.code,
+          older ? "a node runs a version that does not list them: upgrade it first" : response.message};
+}
+
+class Walk {
+ public:
+  Walk(client::Client& client, const Placement& placement, RegionId region, region::Op op, uint8_t database)
+      : client_(client), placement_(placement), region_(region), op_(op), database_(database) {}
+
+  Status run(const PageVisit& visit) {
+    uint32_t begun = 0, open = 0;
+    for (; begun < std::min(placement_.partitions, kPartitionsAtOnce); ++begun, ++open)
+      ask(begun, first_place(placement_, begun));
+    Status state = ok();
+    while (open > 0) {
+      auto [partition, response] = answers_.take();
+      --open;
+      if (!state) continue;  // the others' answers are still on their way
+      const Bytes next = response.value;
+      state = response.outcome == region::Outcome::done ? visit(std::move(response)) : why(response);
+      const bool ends =
+          next.empty() ||
+          raw(placement_.partition_of(read_big_endian(BytesView(next).substr(0, 8)))) != partition;
+      if (!state || (ends && begun == placement_.partitions)) continue;
+      if (ends)
+        ask(begun, first_place(placement_, begun)), ++begun;
+      else
+        ask(partition, next);
+      ++open;
+    }
+    return state;
+  }
+
+ private:
+  void ask(uint32_t partition, const Bytes& place) {
+    region::Request request;
+    request.op = op_;
+    request.args = {place};
+    request.key.move_to(database_);
+    request.deadline_ms = kDeadlineMs;
+    const auto keep = [this, partition](region::Response&& response) {
+      answers_.add(partition, std::move(response));
+    };
+    if (client_.send(std::move(request), client::Target{std::nullopt, region_}, keep)) return;
+    region::Response full;
+    full.outcome = region::Outcome::rejected;
+    full.code = Errc::busy;
+    full.message = "too many requests in flight";
+    answers_.add(partition, std::move(full));
+  }
+
+  client::Client& client_;
+  const Placement& placement_;
+  const RegionId region_;
+  const region::Op op_;
+  const uint8_t database_;
+  Answers answers_;
+};
+
+}  // namespace
+
+Status walk_partitions(client::Client& client, const Placement& placement, RegionId region, region::Op op,
+                       const PageVisit& visit, uint8_t database) {
+  return Walk(client, placement, region, op, database).run(visit);
+}
+
+}  // namespace atolldb::tools

@@ -1,0 +1,522 @@
+// `atoll get|set|del|expire|persist|ttl|siblings|incr|decr|sadd|srem|smembers|hset|hget|hdel|hgetall` and
+// `hincrby`: one key at a time, for a quick look and for scripts.
+//
+// Exit status: 0 done; 1 rejected, or `get` of an absent key; 3 unknown: the write may or may not have
+// happened.
+
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <iomanip>
+#include <iostream>
+#include <iterator>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <sstream>
+#include <string>
+#include <vector>
+
+#include "crdt/base/base64.h"
+#include "crdt/base/utf8.h"
+#include "tools/atoll/base/command.h"
+#include "tools/atoll/base/json_bytes.h"
+#include "tools/atoll/base/shell_state.h"
+#include "tools/atoll/base/words.h"
+#include "tools/atoll/conflicts/conflict_text.h"
+#include "tools/atoll/connect/command_session.h"
+#include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/connect/value_argument.h"
+
+namespace atolldb::tools {
+namespace {
+
+using client::Caller;
+using client::Client;
+using client::Reply;
+using Json = nlohmann::ordered_json;
+
+struct KeyArgs {
+  std::string key;
+  std::vector<std::string> keys, elements;
+  std::string value, field, context;
+  int64_t amount = 1;
+  uint64_t lives_ms = 0;  // 0: for ever
+  bool raw = false;       // a value's bytes and nothing else
+  Whom whom;
+};
+
+Bytes without_lines(Bytes text) {
+  std::erase_if(text, [](char c) { return c == '\n' || c == '\r' || c == '\t'; });
+  return text;
+}
+
+// A connected client, or the exit status after the error was told.
+std::shared_ptr<Client> connect(const std::string& command, const Globals& globals, const Whom& whom,
+                                int& status) {
+  const ShellState::Key key{topology_path(globals), key_file(), whom.region,   whom.node,
+                            whom.any_region,        whom.local, whom.database, whom.deadline_ms};
+  if (globals.shell != nullptr)
+    if (const auto open = globals.shell->clients.find(key); open != globals.shell->clients.end())
+      return open->second;
+  const auto topology = load_topology(globals);
+  if (!topology) {
+    status = report(command, topology.error());
+    return nullptr;
+  }
+  auto opened = Client::open(*topology, options_for(whom));
+  if (!opened) {
+    status = report(command, opened.error());
+    return nullptr;
+  }
+  std::shared_ptr<Client> client = std::move(*opened);
+  if (globals.shell != nullptr) globals.shell->clients[key] = client;
+  return client;
+}
+
+template <typename T>
+void note_stale(const Reply<T>& reply) {
+  if (!reply.done() || !reply.stale) return;
+  if (reply.behind)
+    std::cerr << "note: stale, this region lacks "
+              << (reply.behind->ms == 0 ? std::string("some") : std::to_string(reply.behind->ms) + " ms")
+              << " of what the session has seen\n";
+  else
+    std::cerr << "note: read from one replica, which may be stale\n";
+}
+
+template <typename T>
+Json json_of(BytesView key, const Reply<T>& reply) {
+  Json out;
+  put_bytes(out, "key", key);
+  out["outcome"] = name_of(reply.outcome);
+  if (reply.behind) out["behind_ms"] = reply.behind->ms;
+  if (reply.done()) return out;
+  out["code"] = name_of(reply.code);
+  out["message"] = reply.message;
+  return out;
+}
+
+// Prints the reply: with --json whatever came of it, otherwise `text` on success. Returns the exit status.
+template <typename T>
+int tell(const std::string& command, const Globals& globals, BytesView key, const Reply<T>& reply,
+         const Json& more, const std::string& text) {
+  if (globals.json) {
+    Json out = json_of(key, reply);
+    if (reply.done()) out.update(more);
+    std::cout << out.dump() << "\n";
+  } else if (reply.done()) {
+    std::cout << text << "\n";
+    note_stale(reply);
+  }
+  return reply.done() ? 0 : report(command, printable(key), reply.outcome, reply.code, reply.message);
+}
+
+// A value as it is printed. Text ends as a line; other bytes are written as they are, so that a file or
+// another command gets them back. A terminal obeys none of them, and a shell's answers stay a line each.
+std::string shown_value(const Globals& globals, const KeyArgs& args, const std::optional<Bytes>& value) {
+  const bool at_terminal = isatty(STDOUT_FILENO) == 1;
+  // In a file or a pipe, "(nil)" could not be told from a value. The exit status says that the key is
+  // missing.
+  if (!value) return at_terminal || globals.shell != nullptr ? "(nil)\n" : "";
+  if (args.raw) return *value;
+  if (at_terminal) return printable(*value, "\n\t") + "\n";
+  if (globals.shell != nullptr) return escaped_line(*value) + "\n";
+  const bool is_text = !has_control(without_lines(*value)) && is_utf8(*value);
+  return *value + (is_text && !value->ends_with('\n') ? "\n" : "");
+}
+
+int tell_value(const std::string& command, const Globals& globals, const KeyArgs& args,
+               const Reply<client::Got>& reply, const Json& more) {
+  if (globals.json || !reply.done()) return tell(command, globals, args.key, reply, more, "");
+  std::cout << shown_value(globals, args, reply.value.value);
+  note_stale(reply);
+  return 0;
+}
+
+int run_get(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const Reply<client::Got> reply = client.get(args.key);
+  const client::Got& got = reply.value;
+  Json more = {{"found", got.value.has_value()}};
+  if (got.value) put_bytes(more, "value", *got.value);
+  more["hidden"] = got.hidden;
+  more["stale"] = reply.stale;
+  const int status = tell_value("get", globals, args, reply, more);
+  if (status != 0) return status;
+  if (got.hidden > 0)
+    std::cerr << "note: " << got.hidden << (got.hidden == 1 ? " more sibling exists" : " more siblings exist")
+              << " besides this value; \"atoll inspect " << shell_word(args.key)
+              << database_option(args.whom.database) << "\" shows all\n";
+  return got.value ? 0 : kFailedStatus;
+}
+
+int run_set(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const Result<Bytes> value = value_of_argument(globals, args.value);
+  if (!value) return report("set", value.error());
+  if (args.lives_ms > 0)
+    return tell("set", globals, args.key,
+                client.set_for(std::chrono::milliseconds(args.lives_ms), args.key, *value), Json::object(),
+                "OK");
+  if (args.context.empty())
+    return tell("set", globals, args.key, client.set(args.key, *value), Json::object(), "OK");
+  const std::optional<Bytes> context = base64_decoded(args.context);
+  if (!context)
+    return report("set", {Errc::invalid,
+                          "--context is not valid base64; \"atoll siblings\" prints the context to use"});
+  return tell("set", globals, args.key, client.set(args.key, *value, *context), Json::object(), "OK");
+}
+
+int run_expire(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto reply = client.expire(args.key, std::chrono::milliseconds(args.lives_ms));
+  const int status =
+      tell("expire", globals, args.key, reply, {{"found", reply.value}}, reply.value ? "OK" : "(nil)");
+  return status != 0 || reply.value ? status : kFailedStatus;
+}
+
+int run_persist(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto reply = client.persist(args.key);
+  return tell("persist", globals, args.key, reply, {{"had_deadline", reply.value}},
+              reply.value ? "OK" : "nothing changed: no such key, or it had no TTL");
+}
+
+int run_ttl(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto reply = client.life(args.key);
+  const client::Life& life = reply.value;
+  Json more = {{"found", life.present}, {"expires_in_ms", life.left ? Json(life.left->count()) : Json()}};
+  std::string text = life.present ? "never" : "(nil)";
+  if (life.left) {
+    std::ostringstream seconds;
+    seconds << std::fixed << std::setprecision(3) << static_cast<double>(life.left->count()) / 1000 << " s";
+    text = seconds.str();
+  }
+  const int status = tell("ttl", globals, args.key, reply, more, text);
+  return status != 0 || life.present ? status : kFailedStatus;
+}
+
+Json json_of_bytes(const std::vector<Bytes>& items) {
+  Json out = Json::array();
+  for (const Bytes& item : items) {
+    Json one;
+    put_bytes(one, "value", item);
+    out.push_back(one);
+  }
+  return out;
+}
+
+int run_siblings(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const Reply<client::Siblings> reply = client.siblings(args.key);
+  const client::Siblings& all = reply.value;
+  const bool found = !all.values.empty() || all.added;
+  if (globals.json || !reply.done()) {
+    Json more = {{"found", found}, {"siblings", json_of_bytes(all.values)}};
+    if (all.added) more["added"] = *all.added;
+    more["behind"] = all.behind;
+    more["context"] = base64(all.context);
+    const int status = tell("siblings", globals, args.key, reply, more, "");
+    return status != 0 || found ? status : kFailedStatus;
+  }
+  for (size_t i = 0; i < all.values.size(); ++i)
+    std::cout << (i == 0 ? "shown   " : "sibling ") << printable(all.values[i]) << "\n";
+  if (all.added) std::cout << "added   " << *all.added << "\n";
+  for (const Bytes& type : all.behind) std::cout << "behind  a " << type << "\n";
+  if (!found) std::cout << "(nil)\n";
+  std::cout << "context " << base64(all.context) << "\n";
+  return found ? 0 : kFailedStatus;
+}
+
+int run_del(Caller& client, const Globals& globals, const KeyArgs& args) {
+  int64_t deleted = 0;
+  int status = 0;
+  for (const std::string& key : args.keys) {
+    const Reply<int64_t> reply = client.del(key);
+    deleted += reply.value;
+    if (globals.json)
+      status = std::max(status, tell("del", globals, key, reply, {{"deleted", reply.value}}, ""));
+    else if (!reply.done())
+      status = std::max(status, report("del", printable(key), reply.outcome, reply.code, reply.message));
+  }
+  if (!globals.json) std::cout << deleted << "\n";
+  return status;
+}
+
+int tell_sum(const std::string& command, const Globals& globals, const KeyArgs& args,
+             const Reply<std::optional<int64_t>>& reply) {
+  Json more;
+  std::string text = "OK";
+  if (reply.value) {
+    more["value"] = *reply.value;
+    text = std::to_string(*reply.value);
+  } else if (reply.done()) {
+    std::cerr << "note: the increment was counted once, but its reply with the new value was lost\n";
+  }
+  return tell(command, globals, args.key, reply, more, text);
+}
+
+int run_hset(Caller& client, const Globals& globals, const KeyArgs& args) {
+  if (args.elements.size() % 2 != 0)
+    return report("hset",
+                  {Errc::invalid, "found " + std::to_string(args.elements.size()) +
+                                      " arguments after the key, expected fields and values in pairs"});
+  std::vector<std::pair<Bytes, Bytes>> fields;
+  for (size_t i = 0; i < args.elements.size(); i += 2)
+    fields.emplace_back(args.elements[i], args.elements[i + 1]);
+  const Reply<int64_t> reply = client.hset(args.key, fields);
+  return tell("hset", globals, args.key, reply, {{"added", reply.value}}, std::to_string(reply.value));
+}
+
+int run_hget(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const Reply<client::Got> reply = client.hget(args.key, args.field);
+  Json more = {{"found", reply.value.value.has_value()}};
+  if (reply.value.value) put_bytes(more, "value", *reply.value.value);
+  more["stale"] = reply.stale;
+  const int status = tell_value("hget", globals, args, reply, more);
+  return status != 0 || reply.value.value ? status : kFailedStatus;
+}
+
+int run_hgetall(Caller& client, const Globals& globals, const KeyArgs& args) {
+  auto reply = client.hgetall(args.key);
+  std::sort(reply.value.begin(), reply.value.end());
+  Json fields = Json::array();
+  for (const auto& [field, value] : reply.value) {
+    if (!globals.json) {
+      std::cout << printable(field) << "\t" << printable(value) << "\n";
+      continue;
+    }
+    Json one;
+    put_bytes(one, "field", field);
+    put_bytes(one, "value", value);
+    fields.push_back(one);
+  }
+  if (!globals.json && reply.done()) {
+    note_stale(reply);
+    return 0;
+  }
+  return tell("hgetall", globals, args.key, reply, {{"fields", fields}}, "");
+}
+
+int run_smembers(Caller& client, const Globals& globals, const KeyArgs& args) {
+  Reply<std::vector<Bytes>> reply = client.smembers(args.key);
+  std::sort(reply.value.begin(), reply.value.end());
+  if (!globals.json && reply.done()) {
+    for (const Bytes& member : reply.value) std::cout << item_line(member);
+    note_stale(reply);
+    return 0;
+  }
+  Json members = Json::array();
+  const bool text =
+      std::all_of(reply.value.begin(), reply.value.end(), [](const Bytes& m) { return is_utf8(m); });
+  for (const Bytes& member : reply.value) members.push_back(text ? member : base64(member));
+  return tell("smembers", globals, args.key, reply, {{text ? "members" : "members_base64", members}}, "");
+}
+
+// Throws CLI::ValidationError. The least number is left out: decr negates.
+int64_t parse_amount(const std::string& text) {
+  int64_t amount = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), amount);
+  if (error != std::errc() || end != text.data() + text.size() || amount == INT64_MIN)
+    throw CLI::ValidationError("amount",
+                               "found \"" + text + "\", expected a number from -(2^63-1) to 2^63-1");
+  return amount;
+}
+
+uint64_t parse_span(const std::string& text) {
+  const uint64_t ms = span_ms(text);
+  if (ms == 0)
+    throw CLI::ValidationError("time", "found \"" + text + "\", expected more than 0, as 90s, 30m, 2h or 7d");
+  return ms;
+}
+
+using Runner = std::function<int(Caller&, const Globals&, const KeyArgs&)>;
+
+// A subcommand whose callback connects and runs.
+CLI::App& add_command(CLI::App& app, Globals& globals, const std::string& name, const std::string& help,
+                      const std::shared_ptr<KeyArgs>& args, bool reads, const Runner& run) {
+  CLI::App& command = *app.add_subcommand(name, help);
+  add_common_options(command, globals);
+  add_whom_options(command, args->whom, reads);
+  command.callback([&globals, &command, name, args, run] {
+    if (globals.shell != nullptr) fill_from_shell(command, *globals.shell, args->whom);
+    const auto client = connect(name, globals, args->whom, globals.exit_status);
+    if (!client) return;
+    globals.exit_status = run_in_session(name, globals, args->whom, *client,
+                                         [&](Caller& caller) { return run(caller, globals, *args); });
+  });
+  return command;
+}
+
+void add_raw(CLI::App& command, KeyArgs& args) {
+  command.add_flag("--raw", args.raw, "Print only the value's bytes, without a trailing newline");
+}
+
+void register_strings(CLI::App& app, Globals& globals) {
+  auto get = std::make_shared<KeyArgs>();
+  CLI::App& get_command = add_command(app, globals, "get", "Print the value of a key", get, true, run_get);
+  get_command.add_option("key", get->key, "The key")->required();
+  add_raw(get_command, *get);
+
+  auto set = std::make_shared<KeyArgs>();
+  CLI::App& set_command = add_command(app, globals, "set", "Set a key to a value", set, false, run_set);
+  set_command.add_option("key", set->key, "The key")->required();
+  set_command.add_option("value", set->value, "The value; - reads the value from standard input")->required();
+  set_command.add_option(
+      "--context", set->context,
+      "A context from \"atoll siblings\"; overwrite only the siblings that this context names");
+  set_command
+      .add_option_function<std::string>(
+          "--expires-in", [set = set.get()](const std::string& text) { set->lives_ms = parse_span(text); },
+          "The key's TTL, such as 90s, 30m, 2h or 7d (default: no TTL)")
+      ->type_name("SPAN")
+      ->excludes("--context");
+
+  auto siblings = std::make_shared<KeyArgs>();
+  add_command(app, globals, "siblings",
+              "Print all concurrent values of a key, and the context that identifies them", siblings, true,
+              run_siblings)
+      .add_option("key", siblings->key, "The key")
+      ->required();
+
+  auto del = std::make_shared<KeyArgs>();
+  add_command(app, globals, "del", "Delete keys, and print how many existed", del, false, run_del)
+      .add_option("keys", del->keys, "The keys")
+      ->required();
+}
+
+void register_expiry(CLI::App& app, Globals& globals) {
+  auto expire = std::make_shared<KeyArgs>();
+  CLI::App& expire_command =
+      add_command(app, globals, "expire", "Set a key's TTL", expire, false, run_expire);
+  expire_command.add_option("key", expire->key, "The key")->required();
+  expire_command
+      .add_option_function<std::string>(
+          "time", [expire = expire.get()](const std::string& text) { expire->lives_ms = parse_span(text); },
+          "The TTL, such as 90s, 30m, 2h or 7d")
+      ->required();
+  auto persist = std::make_shared<KeyArgs>();
+  add_command(app, globals, "persist", "Remove a key's TTL", persist, false, run_persist)
+      .add_option("key", persist->key, "The key")
+      ->required();
+  auto ttl = std::make_shared<KeyArgs>();
+  add_command(app, globals, "ttl", "Print a key's remaining TTL", ttl, true, run_ttl)
+      .add_option("key", ttl->key, "The key")
+      ->required();
+}
+
+void register_counters(CLI::App& app, Globals& globals) {
+  auto incr = std::make_shared<KeyArgs>();
+  CLI::App& incr_command =
+      add_command(app, globals, "incr", "Increment a counter exactly once, and print the new value", incr,
+                  false, [](Caller& client, const Globals& g, const KeyArgs& args) {
+                    return tell_sum("incr", g, args, client.add(args.key, args.amount));
+                  });
+  auto decr = std::make_shared<KeyArgs>();
+  CLI::App& decr_command =
+      add_command(app, globals, "decr", "Decrement a counter exactly once, and print the new value", decr,
+                  false, [](Caller& client, const Globals& g, const KeyArgs& args) {
+                    return tell_sum("decr", g, args, client.add(args.key, -args.amount));
+                  });
+  const auto add_amount = [](CLI::App& command, KeyArgs& args) {
+    command.add_option("key", args.key, "The key")->required();
+    command.add_option_function<std::string>(
+        "amount", [&args](const std::string& text) { args.amount = parse_amount(text); },
+        "The amount (default: 1); write -- before a negative amount");
+  };
+  add_amount(incr_command, *incr);
+  add_amount(decr_command, *decr);
+}
+
+void register_sets(CLI::App& app, Globals& globals) {
+  const auto add_elements = [](CLI::App& command, KeyArgs& args) {
+    command.add_option("key", args.key, "The key")->required();
+    command.add_option("elements", args.elements, "The members")->required();
+  };
+  auto sadd = std::make_shared<KeyArgs>();
+  add_elements(
+      add_command(
+          app, globals, "sadd", "Add members to a set, and print how many were new", sadd, false,
+          [](Caller& client, const Globals& g, const KeyArgs& args) {
+            const auto reply = client.sadd(args.key, args.elements);
+            return tell("sadd", g, args.key, reply, {{"added", reply.value}}, std::to_string(reply.value));
+          }),
+      *sadd);
+  auto srem = std::make_shared<KeyArgs>();
+  add_elements(
+      add_command(
+          app, globals, "srem", "Remove members from a set, and print how many existed", srem, false,
+          [](Caller& client, const Globals& g, const KeyArgs& args) {
+            const auto reply = client.srem(args.key, args.elements);
+            return tell("srem", g, args.key, reply, {{"removed", reply.value}}, std::to_string(reply.value));
+          }),
+      *srem);
+  auto smembers = std::make_shared<KeyArgs>();
+  add_command(app, globals, "smembers",
+              "Print the members of a set, sorted, one per line; a newline in a member appears as \\x0a",
+              smembers, true, run_smembers)
+      .add_option("key", smembers->key, "The key")
+      ->required();
+}
+
+void register_maps(CLI::App& app, Globals& globals) {
+  const auto add_key = [](CLI::App& command, KeyArgs& args) {
+    command.add_option("key", args.key, "The key")->required();
+  };
+  const auto add_field = [&](CLI::App& command, KeyArgs& args) {
+    add_key(command, args);
+    command.add_option("field", args.field, "The field")->required();
+  };
+  auto hset = std::make_shared<KeyArgs>();
+  CLI::App& hset_command = add_command(
+      app, globals, "hset", "Set fields of a hash, and print how many were new", hset, false, run_hset);
+  add_key(hset_command, *hset);
+  hset_command.add_option("fields", hset->elements, "Pairs of a field and its value")->required();
+
+  auto hget = std::make_shared<KeyArgs>();
+  CLI::App& hget_command =
+      add_command(app, globals, "hget", "Print the value of a hash field", hget, true, run_hget);
+  add_field(hget_command, *hget);
+  add_raw(hget_command, *hget);
+
+  auto hdel = std::make_shared<KeyArgs>();
+  CLI::App& hdel_command = add_command(
+      app, globals, "hdel", "Delete fields of a hash, and print how many existed", hdel, false,
+      [](Caller& client, const Globals& g, const KeyArgs& args) {
+        const auto reply = client.hdel(args.key, args.elements);
+        return tell("hdel", g, args.key, reply, {{"removed", reply.value}}, std::to_string(reply.value));
+      });
+  add_key(hdel_command, *hdel);
+  hdel_command.add_option("fields", hdel->elements, "The fields")->required();
+
+  auto hgetall = std::make_shared<KeyArgs>();
+  add_key(add_command(app, globals, "hgetall",
+                      "Print the fields of a hash, sorted, one per line, with a tab before each value",
+                      hgetall, true, run_hgetall),
+          *hgetall);
+
+  auto hincrby = std::make_shared<KeyArgs>();
+  CLI::App& hincrby_command =
+      add_command(app, globals, "hincrby", "Increment a hash field exactly once, and print the new value",
+                  hincrby, false, [](Caller& client, const Globals& g, const KeyArgs& args) {
+                    return tell_sum("hincrby", g, args, client.hadd(args.key, args.field, args.amount));
+                  });
+  add_field(hincrby_command, *hincrby);
+  hincrby_command
+      .add_option_function<std::string>(
+          "amount",
+          [hincrby = hincrby.get()](const std::string& text) { hincrby->amount = parse_amount(text); },
+          "The amount; write -- before a negative amount")
+      ->required();
+}
+
+}  // namespace
+
+void register_keys(CLI::App& app, Globals& globals) {
+  register_strings(app, globals);
+  register_expiry(app, globals);
+  register_counters(app, globals);
+  register_sets(app, globals);
+  register_maps(app, globals);
+}
+
+}  // namespace atolldb::tools

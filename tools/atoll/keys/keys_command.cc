@@ -1,0 +1,87 @@
+// `atoll keys`: what is in a region.
+
+#include <CLI/CLI.hpp>
+#include <iostream>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <string>
+
+#include "crdt/base/glob.h"
+#include "tools/atoll/base/command.h"
+#include "tools/atoll/base/json_bytes.h"
+#include "tools/atoll/base/shell_state.h"
+#include "tools/atoll/base/words.h"
+#include "tools/atoll/connect/connect.h"
+#include "tools/atoll/connect/partition_walk.h"
+
+namespace atolldb::tools {
+namespace {
+
+struct KeysAsked {
+  std::string pattern = "*", type;
+  bool types = false, count = false;
+  Whom whom;
+};
+
+void print_key(const Globals& globals, const KeysAsked& asked, const Bytes& key, const Bytes& type) {
+  if (globals.json) {
+    nlohmann::ordered_json one;
+    put_bytes(one, "key", key);
+    one["type"] = type;
+    std::cout << one.dump() << "\n";
+    return;
+  }
+  if (asked.types) std::cout << type << "\t";
+  std::cout << item_line(key);
+}
+
+int list_keys(const Globals& globals, const KeysAsked& asked) {
+  const auto topology = load_topology(globals);
+  if (!topology) return report("keys", topology.error());
+  const auto client = client::Client::open(*topology, options_for(asked.whom));
+  if (!client) return report("keys", client.error());
+  uint64_t found = 0;
+  const auto take = [&](region::Response&& page) -> Status {
+    for (size_t i = 0; i + 1 < page.values.size(); i += 2) {
+      const Bytes &key = page.values[i], &type = page.values[i + 1];
+      if ((!asked.type.empty() && type != asked.type) || !matches(asked.pattern, key)) continue;
+      ++found;
+      if (!asked.count) print_key(globals, asked, key, type);
+    }
+    // A reader that is gone, as behind `| head`, wants no more.
+    return std::cout ? ok() : Status(Error{Errc::io, "standard output is closed"});
+  };
+  const Status walked = walk_partitions(**client, topology->placement, (*client)->region(), region::Op::keys,
+                                        take, asked.whom.database);
+  if (!walked) return report("keys", walked.error());
+  if (asked.count) std::cout << found << "\n";
+  return 0;
+}
+
+}  // namespace
+
+void register_key_list(CLI::App& app, Globals& globals) {
+  CLI::App& command = *app.add_subcommand("keys", "List the keys of a region, one per line, unsorted");
+  const auto asked = std::make_shared<KeysAsked>();
+  add_common_options(command, globals);
+  command
+      .add_option("PATTERN", asked->pattern,
+                  "Only keys that match this glob pattern, such as 'user:*'; supports *, ? and [a-z]")
+      ->capture_default_str();
+  command.add_option("--type", asked->type, "Only keys of this type; map means hash")
+      ->check(CLI::IsMember({"string", "set", "map"}));
+  command.add_flag("--types", asked->types, "Print the type and a tab before each key");
+  command.add_flag("--count", asked->count, "Print only the number of keys");
+  command.add_option("--region", asked->whom.region,
+                     "Send the requests to this region (default: the nearest region)");
+  command.add_option("--database", asked->whom.database, "The database number")
+      ->check(CLI::Range(0, kDatabases - 1))
+      ->default_str("0");
+  command.callback([&globals, &command, asked] {
+    if (globals.shell != nullptr && command.count("--region") == 0)
+      asked->whom.region = globals.shell->region;
+    globals.exit_status = list_keys(globals, *asked);
+  });
+}
+
+}  // namespace atolldb::tools

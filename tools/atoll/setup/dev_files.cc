@@ -1,0 +1,252 @@
+#include "tools/atoll/setup/dev_files.h"
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <zmq.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstdio>
+#include <cstring>
+#include <deque>
+#include <filesystem>
+#include <fstream>
+#include <nlohmann/json.hpp>
+#include <tuple>
+
+#include "region/io/security/access_rules.h"
+#include "tools/atoll/base/new_certificate.h"
+#include "tools/atoll/base/new_secret.h"
+#include "topology/format.h"
+
+namespace atolldb::tools {
+namespace {
+
+namespace fs = std::filesystem;
+using nlohmann::json;
+
+constexpr int kManifestVersion = 1;
+constexpr size_t kKeyBytes = 40;  // of Z85
+
+Error cannot(const std::string& what, const std::string& path) {
+  return {Errc::io, "cannot " + what + " " + path + ": " + std::strerror(errno)};
+}
+
+Result<json> read_json(const std::string& path) {
+  std::ifstream file(path);
+  json parsed = json::parse(file, nullptr, false);
+  if (parsed.is_discarded()) return {Errc::corrupt, path + " is not JSON; remove it, or restore it"};
+  return parsed;
+}
+
+// The cluster's hash seed: whoever could guess it could aim keys at one partition.
+Result<SipKey> random_seed() {
+  SipKey seed;
+  static_assert(sizeof seed == 16);
+  if (::getrandom(&seed, sizeof seed, 0) != static_cast<ssize_t>(sizeof seed)) {
+    return {Errc::io, std::string("cannot get random bytes: ") + std::strerror(errno)};
+  }
+  return seed;
+}
+
+// One user, who may do everything, with a key for `atoll` and a password for Redis and HTTP clients.
+Status write_secure_files(const DevPaths& paths) {
+  const auto certificate = make_local_certificate();
+  if (!certificate) return certificate.error();
+  const auto pair = make_key_pair();
+  if (!pair) return pair.error();
+  const auto password = make_password();
+  if (!password) return password.error();
+  const std::string users =
+      "# Who may use this cluster (docs/users.md).\nplain = \"local\"\n\n[[user]]\nname = \"" +
+      std::string(kDevUser) + "\"\nwrite = [\"*\"]\nmay = [\"status\", \"operate\"]\nsecrets = [\"" +
+      std::string(region::kCurveSecret) + pair->public_key + "\", \"" + region::password_secret(*password) +
+      "\"]\n";
+  const std::string settings = "[access]\nfile = \"" + paths.users() + "\"\n\n[tls]\ncertificate = \"" +
+                               paths.certificate() + "\"\nkey = \"" + paths.certificate_key() + "\"\n";
+  for (const auto& [path, text, mode] : {std::tuple{paths.certificate(), certificate->certificate, 0644},
+                                         {paths.certificate_key(), certificate->key, 0600},
+                                         {paths.user_key(), pair->secret_key + "\n", 0600},
+                                         {paths.password(), *password + "\n", 0600},
+                                         {paths.users(), users, 0600},
+                                         {paths.settings(), settings, 0644}})
+    if (Status written = replace_file(path, text, static_cast<mode_t>(mode)); !written) return written;
+  return ok();
+}
+
+Status write_manifest(const DevPaths& paths, const DevSpec& spec) {
+  const json manifest = {
+      {"version", kManifestVersion}, {"regions", spec.regions},           {"nodes", spec.nodes},
+      {"base_port", spec.base_port}, {"wan_delay_ms", spec.wan_delay_ms}, {"secure", spec.secure}};
+  return replace_file(paths.manifest(), manifest.dump(2) + "\n", 0644);
+}
+
+Result<DevSpec> spec_of(const json& manifest, const std::string& path) {
+  try {
+    if (const int version = manifest.at("version").get<int>(); version != kManifestVersion) {
+      return {Errc::version, path + " is of version " + std::to_string(version) +
+                                 ", this atoll reads version " + std::to_string(kManifestVersion)};
+    }
+    DevSpec spec;
+    spec.regions = manifest.at("regions").get<std::vector<std::string>>();
+    spec.nodes = manifest.at("nodes").get<uint32_t>();
+    spec.base_port = manifest.at("base_port").get<uint32_t>();
+    spec.wan_delay_ms = manifest.at("wan_delay_ms").get<uint32_t>();
+    spec.secure = manifest.value("secure", false);
+    if (const Status valid = check(spec); !valid) {
+      return {Errc::corrupt, path + ": " + valid.error().message};
+    }
+    return spec;
+  } catch (const json::exception& problem) {
+    return {Errc::corrupt, path + ": " + problem.what()};
+  }
+}
+
+}  // namespace
+
+Status replace_file(const std::string& path, const std::string& content, mode_t mode) {
+  const std::string fresh = path + ".new";
+  ::unlink(fresh.c_str());
+  const int fd = ::open(fresh.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode);
+  if (fd < 0) return cannot("create", fresh);
+  const bool written = ::write(fd, content.data(), content.size()) == static_cast<ssize_t>(content.size());
+  const bool kept = ::fchmod(fd, mode) == 0 && ::fsync(fd) == 0;
+  ::close(fd);
+  if (!written || !kept) return cannot("write", fresh);
+  if (::rename(fresh.c_str(), path.c_str()) != 0) return cannot("replace", path);
+  return ok();
+}
+
+Result<std::optional<DevSpec>> read_manifest(const DevPaths& paths) {
+  std::error_code error;
+  const fs::file_status status = fs::status(paths.dir(), error);
+  if (!fs::exists(status)) return std::optional<DevSpec>{};
+  if (!fs::is_directory(status)) return {Errc::refused, paths.dir() + " is not a directory"};
+  if (!fs::exists(paths.manifest(), error)) {
+    const fs::directory_iterator entries(paths.dir(), error);
+    if (error) return {Errc::io, "cannot read " + paths.dir() + ": " + error.message()};
+    const bool empty = std::all_of(begin(entries), end(entries),
+                                   [](const auto& entry) { return entry.path().filename() == "lock"; });
+    if (empty || fs::exists(paths.settings(), error)) return std::optional<DevSpec>{};  // they come first
+    return {Errc::refused, paths.dir() +
+                               " holds files but no dev.json, so `atoll dev up` did not make it; "
+                               "choose another --dir"};
+  }
+  const auto manifest = read_json(paths.manifest());
+  if (!manifest) return manifest.error();
+  if (!manifest->is_object()) return {Errc::corrupt, paths.manifest() + " is not a JSON object"};
+  auto spec = spec_of(*manifest, paths.manifest());
+  if (!spec) return spec.error();
+  return std::optional<DevSpec>{*std::move(spec)};
+}
+
+Result<std::string> make_node_key(const DevPaths& paths, const std::string& node) {
+  std::error_code error;
+  fs::create_directories(paths.node_dir(node), error);
+  if (error) return {Errc::io, "cannot create " + paths.node_dir(node) + ": " + error.message()};
+  char public_key[kKeyBytes + 1], secret_key[kKeyBytes + 1];
+  if (zmq_curve_keypair(public_key, secret_key) != 0) {
+    return {Errc::io, std::string("cannot make a CURVE key pair: ") + zmq_strerror(zmq_errno())};
+  }
+  const Status written = replace_file(paths.key(node), std::string(secret_key) + "\n", 0600);
+  if (!written) return written.error();
+  return std::string(public_key);
+}
+
+Status write_topology(const std::string& path, const topology::Topology& topology) {
+  return replace_file(path, topology::format(topology), 0644);
+}
+
+Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
+  std::error_code error;
+  if (fs::exists(paths.topology(), error)) return ok();
+  fs::create_directories(paths.dir(), error);
+  if (error) return {Errc::io, "cannot create " + paths.dir() + ": " + error.message()};
+  if (Status written = write_manifest(paths, spec); !written) return written;
+  topology::Topology made = make_topology(spec);
+  const auto seed = random_seed();
+  if (!seed) return seed.error();
+  made.placement.seed = *seed;
+  const auto token_secret = random_hex(kTokenSecretBytes);
+  if (!token_secret) return token_secret.error();
+  if (Status kept = replace_file(paths.token_secret(), *token_secret + "\n", 0600); !kept) return kept;
+  if (spec.secure)
+    if (Status secured = write_secure_files(paths); !secured) return secured;
+  for (topology::Node& node : made.nodes) {
+    auto key = make_node_key(paths, node.name);
+    if (!key) return key.error();
+    node.public_key = *std::move(key);
+  }
+  return write_topology(paths.topology(), made);
+}
+
+Result<Cuts> read_cuts(const DevPaths& paths) {
+  std::error_code error;
+  if (!fs::exists(paths.cuts(), error)) return Cuts{};
+  const auto parsed = read_json(paths.cuts());
+  if (!parsed) return parsed.error();
+  try {
+    return parsed->get<Cuts>();
+  } catch (const json::exception&) {
+    return {Errc::corrupt, paths.cuts() + " is not a list of pairs of region names; remove it, then heal"};
+  }
+}
+
+Status write_cuts(const DevPaths& paths, const Cuts& cuts) {
+  return replace_file(paths.cuts(), json(cuts).dump() + "\n", 0644);
+}
+
+Status wipe_cluster_files(const DevPaths& paths, const topology::Topology& topology) {
+  std::error_code error;
+  for (const topology::Node& node : topology.nodes) {
+    fs::remove_all(paths.node_dir(node.name), error);
+    if (error) return {Errc::io, "cannot remove " + paths.node_dir(node.name) + ": " + error.message()};
+  }
+  std::vector<std::string> files = {paths.topology(), paths.next_topology(), paths.token_secret(),
+                                    paths.cuts(),     paths.manifest(),      paths.lock()};
+  if (const auto spec = read_json(paths.manifest()); spec && spec->value("secure", false))
+    files.insert(files.begin(), {paths.certificate(), paths.certificate_key(), paths.user_key(),
+                                 paths.password(), paths.users(), paths.settings()});
+  for (const std::string& file : files) {
+    fs::remove(file, error);
+    if (error) return {Errc::io, "cannot remove " + file + ": " + error.message()};
+  }
+  fs::remove(paths.dir(), error);
+  if (error) {
+    return {Errc::refused, "the cluster is removed, but " + paths.dir() +
+                               " stays: it holds files that are not the cluster's"};
+  }
+  return ok();
+}
+
+std::string tail_of(const std::string& path, size_t lines) {
+  std::ifstream file(path);
+  std::deque<std::string> last;
+  for (std::string line; std::getline(file, line);) {
+    last.push_back(std::move(line));
+    if (last.size() > lines) last.pop_front();
+  }
+  std::string text;
+  for (const std::string& line : last) text += "    " + line + "\n";
+  return text;
+}
+
+Result<DirectoryLock> DirectoryLock::acquire(const DevPaths& paths) {
+  const int fd = ::open(paths.lock().c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
+  if (fd < 0) return cannot("open", paths.lock());
+  while (::flock(fd, LOCK_EX) != 0) {
+    if (errno == EINTR) continue;
+    ::close(fd);
+    return cannot("lock", paths.lock());
+  }
+  return DirectoryLock(fd);
+}
+
+DirectoryLock::~DirectoryLock() {
+  if (fd_ >= 0) ::close(fd_);
+}
+
+}  // namespace atolldb::tools

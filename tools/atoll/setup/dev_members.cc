@@ -1,0 +1,69 @@
+// Nodes that come to a dev cluster and leave it. The changed file lies beside the present one until it has
+// been applied.
+
+#include <algorithm>
+#include <filesystem>
+
+#include "tools/atoll/base/clock.h"
+#include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/setup/dev_cluster.h"
+
+namespace atolldb::tools {
+
+Status DevCluster::add_node(topology::Topology& next, RegionId region) const {
+  uint32_t place = 0, number = 0;  // the highest: those of nodes that have left stay free
+  for (const topology::Node& node : next.nodes) {
+    number = std::max<uint32_t>(number, raw(node.number));
+    if (node.region == region)
+      place = std::max<uint32_t>(place, node.resp.port - make_node(spec_, raw(region), 0).resp.port);
+  }
+  if (place == kDevNodesMax)
+    return {Errc::refused, "region " + next.region(region).name + " has no ports for another node"};
+  topology::Node node = make_node(spec_, raw(region), place + 1);
+  node.number = NodeNumber{static_cast<uint16_t>(number + 1)};
+  auto key = make_node_key(paths_, node.name);
+  if (!key) return key.error();
+  node.public_key = *std::move(key);
+  next.regions[raw(region)].nodes.push_back(node.number);
+  next.nodes.push_back(std::move(node));
+  return ok();
+}
+
+Status DevCluster::start_next(const topology::Topology& next) {
+  if (Status written = write_topology(paths_.next_topology(), next); !written) return written;
+  NodeList fresh;
+  for (const topology::Node& node : next.nodes)
+    if (topology_.find(node.number) == nullptr) fresh.push_back(&node);
+  if (auto started = start_with(fresh, {"--topology", paths_.next_topology(), "--join"}); !started)
+    return started.error();
+  std::vector<NodeNumber> silent;
+  for (const topology::Node* node : fresh) silent.push_back(node->number);
+  for (const Instant deadline = monotonic_now() + kServeLimit; !silent.empty();) {
+    if (monotonic_now() > deadline)
+      return {Errc::timeout, next.find(silent.front())->name + " does not answer; see " +
+                                 paths_.log(next.find(silent.front())->name)};
+    const auto states = ask_states(next, silent, Duration::seconds(1));
+    std::vector<NodeNumber> still;
+    for (size_t i = 0; i < silent.size(); ++i)
+      if (!states[i].answers) still.push_back(silent[i]);
+    silent = std::move(still);
+  }
+  return ok();
+}
+
+Status DevCluster::adopt_next() {
+  auto next = topology::load(paths_.next_topology());
+  if (!next) return next.error();
+  NodeList left;
+  for (const topology::Node& node : topology_.nodes)
+    if (next->find(node.number) == nullptr) left.push_back(&node);
+  if (const auto stopped = stop(left, kStopLimit); !stopped) return stopped.error();
+  std::error_code error;
+  std::filesystem::rename(paths_.next_topology(), paths_.topology(), error);
+  if (error) return {Errc::io, "cannot replace " + paths_.topology() + ": " + error.message()};
+  for (const topology::Node* node : left) std::filesystem::remove_all(paths_.node_dir(node->name), error);
+  topology_ = *std::move(next);
+  return ok();
+}
+
+}  // namespace atolldb::tools

@@ -1,0 +1,39 @@
+#include "tools/atoll/status/differing.h"
+
+#include <map>
+
+namespace atolldb::tools {
+namespace {
+
+using Json = nlohmann::ordered_json;
+
+// "the nodes run different versions: 0.2.0 on eu-1, eu-2; older on eu-3"; nothing where all say the same.
+// `silent`: what is said for a version that does not have the field; empty: it is left out.
+std::vector<std::string> groups_of(const std::vector<Json>& nodes, const char* field, const std::string& what,
+                                   const std::string& silent) {
+  std::map<std::string, std::string> names;  // by what they say
+  for (const Json& node : nodes) {
+    const std::string said = node.value(field, silent);
+    if (node.contains("unreachable") || said.empty()) continue;
+    std::string& group = names[said];
+    group += (group.empty() ? "" : ", ") + node.value("node", "");
+  }
+  if (names.size() < 2) return {};
+  std::string out;
+  for (const auto& [said, group] : names) out += (out.empty() ? what + ": " : "; ") + said + " on " + group;
+  return {out};
+}
+
+}  // namespace
+
+std::vector<std::string> find_differing(const std::vector<Json>& nodes) {
+  std::vector<std::string> out = groups_of(nodes, "version", "the nodes run different versions", "older");
+  const auto files = groups_of(nodes, "topology", "the nodes have different topology files", "");
+  out.insert(out.end(), files.begin(), files.end());
+  for (const Json& node : nodes)
+    if (const std::string why = node.value("why_joining", ""); !why.empty())
+      out.push_back(node.value("node", "") + " does not join: " + why);
+  return out;
+}
+
+}  // namespace atolldb::tools

@@ -1,0 +1,141 @@
+#include "tools/atoll/status/remarks.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <cstdlib>
+#include <map>
+#include <set>
+
+#include "tools/atoll/base/table.h"
+
+namespace atolldb::tools {
+namespace {
+
+constexpr int64_t kClockOffMs = 10'000;
+constexpr uint64_t kAloneForMs = 10'000;
+constexpr uint64_t kExpiredMany = 1'000, kExpiredCountedMax = 10'000;  // the nodes count no further
+
+// The names that any report lists in `field`, as "eu-3, us-1"; empty if there are none.
+std::string find_names(const std::vector<nlohmann::ordered_json>& nodes, const char* field) {
+  std::set<std::string> names;
+  for (const auto& node : nodes) {
+    if (node.value("standing", "") == "joining") continue;  // it has not heard the others yet
+    for (const auto& name : node.value(field, nlohmann::ordered_json::array()))
+      names.insert(name.get<std::string>());
+  }
+  std::string out;
+  for (const std::string& name : names) out += (out.empty() ? "" : ", ") + name;
+  return out;
+}
+
+struct Alone {
+  uint64_t count = 0, ms = 0;
+};
+
+// Sums the nodes of each region up, and leaves regions out whose writes are younger than kAloneForMs.
+std::map<std::string, Alone> find_alone(const std::vector<nlohmann::ordered_json>& nodes) {
+  std::map<std::string, Alone> out;
+  for (const auto& node : nodes) {
+    Alone& alone = out[node.value("region", "")];
+    alone.count += node.value("only_here", uint64_t{0});
+    alone.ms = std::max(alone.ms, node.value("only_here_ms", uint64_t{0}));
+  }
+  std::erase_if(out, [](const auto& one) { return one.second.ms < kAloneForMs; });
+  return out;
+}
+
+// How many partitions two nodes hold different rows in. Either of them may have noticed it.
+std::map<std::pair<std::string, std::string>, size_t> find_damaged(
+    const std::vector<nlohmann::ordered_json>& nodes) {
+  std::map<std::pair<std::string, std::string>, size_t> out;
+  for (const auto& node : nodes) {
+    const std::string name = node.value("node", "");
+    const auto differing = node.value("differing", nlohmann::ordered_json::object());
+    for (const auto& [other, partitions] : differing.items()) {
+      size_t& count = out[std::minmax(name, other)];
+      count = std::max(count, partitions.size());
+    }
+  }
+  return out;
+}
+
+std::string partitions_text(size_t count) {
+  return std::to_string(count) + (count == 1 ? " partition" : " partitions");
+}
+
+// Names the nodes without a token secret, and all nodes if their secrets differ. Older versions do not report
+// their secret.
+std::string find_token_keys(const std::vector<nlohmann::ordered_json>& nodes) {
+  std::map<std::string, std::string> names;  // by secret
+  const std::string none = "no token.key";
+  for (const auto& node : nodes) {
+    const auto key = node.find("token_key");
+    if (key == node.end()) continue;
+    std::string& group = names[key->is_string() ? "secret " + key->get<std::string>() : none];
+    group += (group.empty() ? "" : ", ") + node.value("node", "");
+  }
+  if (names.size() == 1 && names.contains(none))
+    return "these nodes have no token.key beside their topology file, so clients can forge session tokens: " +
+           names.at(none);
+  if (names.size() < 2) return {};
+  std::string groups;
+  for (const auto& [secret, group] : names) groups += (groups.empty() ? "" : "; ") + secret + " on " + group;
+  return "the nodes refuse each other's session tokens (" + groups +
+         "): put the same token.key beside every topology file, and restart the nodes that had another";
+}
+
+}  // namespace
+
+std::vector<std::string> find_lasting_differences(const std::vector<nlohmann::ordered_json>& nodes) {
+  std::vector<std::string> lines;
+  for (const auto& [pair, count] : find_damaged(nodes))
+    lines.push_back(
+        pair.first + " and " + pair.second + " hold different rows in " + partitions_text(count) +
+        ", though they have had the same updates: the replicas vote on a repair, for which all of "
+        "them may have to run");
+  for (const auto& node : nodes) {
+    const std::string name = node.value("node", "");
+    const auto lacking = node.value("lacking", nlohmann::ordered_json::object());
+    for (const auto& [other, partitions] : lacking.items())
+      lines.push_back(name + " lacks updates in " + partitions_text(partitions.size()) + " that " + other +
+                      " has and no node was sending: it is fetching them");
+    if (node.value("leaves_missing", uint64_t{0}) > 0)
+      lines.push_back(name + " has damaged or missing rows: it is asking the other replicas for them");
+  }
+  return lines;
+}
+
+std::vector<std::string> find_remarks(const std::vector<nlohmann::ordered_json>& nodes) {
+  std::vector<std::string> lines;
+  if (const std::string awaited = find_names(nodes, "awaits_upgrade_of"); !awaited.empty())
+    lines.push_back(
+        "TTLs and databases other than 0 are refused until these nodes run a version that supports them: " +
+        awaited);
+  if (const std::string too_old = find_names(nodes, "too_old"); !too_old.empty())
+    lines.push_back(
+        "these nodes are refused because they were started with a version that cannot read the "
+        "cluster's data; upgrade and restart them: " +
+        too_old);
+  for (const auto& [region, alone] : find_alone(nodes))
+    lines.push_back(region + " has " + std::to_string(alone.count) +
+                    " acknowledged writes that no other region has yet, the oldest for " +
+                    std::to_string(alone.ms / 1000) + " s: they would be lost with it");
+  if (std::string line = find_token_keys(nodes); !line.empty()) lines.push_back(std::move(line));
+  for (const auto& node : nodes) {
+    const std::string name = node.value("node", "");
+    if (node.value("disk_low", false))
+      lines.push_back(
+          name + " has little room left on its disk: " + human_bytes(node.value("disk_free_bytes", 0.0)) +
+          " of " + human_bytes(node.value("disk_bytes", 0.0)));
+    if (const auto expired = node.value("expired_waiting", uint64_t{0}); expired >= kExpiredMany)
+      lines.push_back(name + " has " + (expired >= kExpiredCountedMax ? "more than " : "") +
+                      std::to_string(expired) + " expired keys to remove; reads do not find them");
+    const auto ahead = node.value("clock_ahead_ms", int64_t{0});
+    if (std::abs(ahead) >= kClockOffMs)
+      lines.push_back("the clock of " + name + " is " + std::to_string(std::abs(ahead) / 1000) + " s " +
+                      (ahead > 0 ? "ahead of" : "behind") + " the others'");
+  }
+  return lines;
+}
+
+}  // namespace atolldb::tools

@@ -1,0 +1,124 @@
+#include "tools/atoll/status/unserved.h"
+
+#include <algorithm>
+#include <map>
+#include <set>
+#include <utility>
+
+#include "topology/ring.h"
+
+namespace atolldb::tools {
+namespace {
+
+using Json = nlohmann::ordered_json;
+constexpr size_t kNamed = 5;
+
+struct Answer {
+  bool votes = false;
+  std::set<uint32_t> unserved;
+  std::map<uint32_t, std::string> why;
+};
+
+std::map<std::string, Answer> by_node(const std::vector<Json>& nodes) {
+  std::map<std::string, Answer> out;
+  for (const Json& node : nodes) {
+    const std::string standing = node.value("standing", "vote");
+    if (node.contains("forbidden")) out[node.value("node", "")].votes = true;  // as far as anybody may know
+    if (!node.contains("unserved_partitions") || standing == "joining") continue;
+    Answer& answer = out[node.value("node", "")];
+    answer.votes = standing == "vote";
+    answer.unserved = node["unserved_partitions"].get<std::set<uint32_t>>();
+    const Json reasons = node.value("why_unserved", Json::object());
+    for (const auto& [partition, why] : reasons.items())
+      answer.why[static_cast<uint32_t>(std::stoul(partition))] = why.get<std::string>();
+  }
+  return out;
+}
+
+// Where partitions lie is known only by the file that the nodes go by.
+bool is_theirs(const topology::Topology& topology, const std::vector<Json>& nodes) {
+  const std::string own = topology.file_digest();
+  return std::ranges::all_of(nodes, [&](const Json& node) { return node.value("topology", own) == own; });
+}
+
+std::string named(const std::set<uint32_t>& partitions) {
+  std::string out = partitions.size() == 1 ? "partition " : "partitions ";
+  size_t count = 0;
+  for (const uint32_t partition : partitions)
+    if (++count <= kNamed) out += (count > 1 ? ", " : "") + std::to_string(partition);
+  return count > kNamed ? out + " and more" : out;
+}
+
+// Names the partitions that have too few replicas for writes. Reads may still work and hide the outage.
+std::string find_unwritable(const topology::Topology& topology, const topology::Region& region,
+                            const std::map<std::string, Answer>& answers) {
+  const topology::Ring ring(topology, region.id);
+  std::set<std::string> missing;
+  uint32_t count = 0;
+  for (uint32_t p = 0; p < topology.placement.partitions; ++p) {
+    const auto replicas = ring.replicas(PartitionId{static_cast<uint16_t>(p)});
+    std::set<std::string> away;
+    for (const NodeNumber replica : replicas) {
+      const auto answer = answers.find(topology.find(replica)->name);
+      if (answer == answers.end() || !answer->second.votes) away.insert(topology.find(replica)->name);
+    }
+    if (away.size() == replicas.size() || replicas.size() - away.size() >= region.w) continue;
+    ++count;
+    missing.merge(away);
+  }
+  if (count == 0) return {};
+  std::string names;
+  for (const std::string& name : missing) names += (names.empty() ? "" : ", ") + name;
+  return region.name + ": " + std::to_string(count) + " of " + std::to_string(topology.placement.partitions) +
+         " partitions take no writes, which need w = " + std::to_string(region.w) + " replicas: start " +
+         names + ", or lower w (`atoll topology apply` with --dead)";
+}
+
+}  // namespace
+
+Unserved find_unserved(const topology::Topology& topology, const std::vector<Json>& nodes) {
+  const std::map<std::string, Answer> answers = by_node(nodes);
+  const bool theirs = is_theirs(topology, nodes);
+  Unserved out;
+  for (const topology::Region& region : topology.regions) {
+    const topology::Ring ring(topology, region.id);
+    std::set<uint32_t> unserved;
+    std::map<std::string, std::set<uint32_t>> reasons;
+    for (uint32_t p = 0; p < topology.placement.partitions; ++p) {
+      size_t answered = 0, say_so = 0;
+      std::string why;
+      for (const NodeNumber replica : ring.replicas(PartitionId{static_cast<uint16_t>(p)})) {
+        const auto answer = answers.find(topology.find(replica)->name);
+        if (answer == answers.end()) continue;
+        ++answered;
+        say_so += answer->second.unserved.count(p);
+        if (const auto reason = answer->second.why.find(p); reason != answer->second.why.end())
+          why = reason->second;
+      }
+      if (answered == 0 || say_so < answered) continue;
+      unserved.insert(p);
+      if (!why.empty()) reasons[why].insert(p);
+    }
+    out.partitions += unserved.size();
+    if (!unserved.empty())
+      out.lines.push_back(region.name + ": " + std::to_string(unserved.size()) + " of " +
+                          std::to_string(topology.placement.partitions) + " partitions are not served");
+    if (std::string why = find_unwritable(topology, region, answers); theirs && !why.empty())
+      out.lines.push_back(std::move(why));
+    for (const auto& [why, partitions] : reasons) out.lines.push_back("  " + named(partitions) + ": " + why);
+    for (const NodeNumber number : region.nodes) {
+      const auto answer = answers.find(topology.find(number)->name);
+      if (answer == answers.end()) continue;
+      std::set<uint32_t> alone;
+      for (const uint32_t p : answer->second.unserved)
+        if (!unserved.contains(p)) alone.insert(p);
+      if (alone.empty()) continue;
+      const auto why = answer->second.why.find(*alone.begin());
+      out.lines.push_back(answer->first + " does not reach those who serve " + named(alone) +
+                          (why == answer->second.why.end() ? "" : ": " + why->second));
+    }
+  }
+  return out;
+}
+
+}  // namespace atolldb::tools

@@ -1,0 +1,220 @@
+#include "tools/atoll/topology/topology_agreement.h"
+
+#include <algorithm>
+#include <chrono>
+#include <random>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "region/request/file_vote.h"
+#include "region/request/request_revision.h"
+#include "tools/atoll/base/clock.h"
+#include "topology/ring.h"
+
+namespace atolldb::tools {
+namespace {
+
+using region::FileBallot;
+using region::FileVote;
+using topology::Region;
+using topology::Revision;
+using topology::Topology;
+
+constexpr Duration kAgreeWithin = Duration::seconds(8);
+constexpr Duration kVoteWithin = Duration::seconds(2);
+constexpr Duration kWriteWithin = Duration::seconds(4);
+constexpr Duration kPause = Duration::millis(300);
+constexpr int kRoundShift = 32;
+
+// Half of them are enough with the first one, so that a region of two nodes can lose the other.
+bool is_most(const std::vector<bool>& has) {
+  const auto count = static_cast<size_t>(std::ranges::count(has, true));
+  return 2 * count > has.size() || (2 * count == has.size() && !has.empty() && has.front());
+}
+
+bool has_most(const Region& region, const std::set<NodeNumber>& nodes) {
+  std::vector<bool> has;
+  for (const NodeNumber node : region.nodes) has.push_back(nodes.contains(node));
+  return is_most(has);
+}
+
+std::string another_file(uint64_t number) {
+  return "the nodes have begun to agree on another file with number " + std::to_string(number) +
+         ": somebody applies one now, or was interrupted. Try again in a minute; `atoll topology apply "
+         "--resume` continues that change";
+}
+
+void pause(std::random_device& entropy) {
+  std::this_thread::sleep_for(std::chrono::nanoseconds(kPause.ns + entropy() % kPause.ns));
+}
+
+struct Votes {
+  std::set<NodeNumber> given;
+  std::set<NodeNumber> older;  // nodes that do not vote
+  uint64_t highest = 0;        // ballot that any has promised
+  FileVote accepted;           // under the highest ballot
+  uint64_t known = 0;          // the highest number that any goes by
+  std::string forbidden;       // why this user may not ask
+};
+
+// Asks the nodes that the file lists; the others have no vote.
+Votes ask_for_votes(const Topology& present, std::vector<NodeNumber> nodes, const FileBallot& ballot) {
+  std::erase_if(nodes, [&](NodeNumber node) { return present.find(node) == nullptr; });
+  region::Request request;
+  request.op = region::Op::file;
+  request.args.push_back(region::encode_ballot(ballot));
+  Votes out;
+  if (nodes.empty()) return out;
+  for (const NodeAnswer& answer : ask_nodes(present, nodes, request, kVoteWithin)) {
+    if (answer.response && answer.response->code == Errc::forbidden) out.forbidden = answer.response->message;
+    if (!answer.response || answer.response->outcome != region::Outcome::done) continue;
+    if (const auto revision = region::decode_revision(answer.response->value))
+      out.known = std::max(out.known, revision->number);
+    if (answer.response->values.empty()) {
+      out.older.insert(answer.node);
+      continue;
+    }
+    const auto vote = region::decode_vote(answer.response->values.front());
+    if (!vote || vote->number != ballot.number) continue;
+    out.highest = std::max(out.highest, vote->promised);
+    if (vote->accepted > out.accepted.accepted) out.accepted = *vote;
+    if (vote->promised == ballot.ballot && (ballot.file.empty() || vote->accepted == ballot.ballot))
+      out.given.insert(answer.node);
+  }
+  return out;
+}
+
+// -- the key that older versions know
+
+enum class Written : uint8_t { yes, other, not_now };
+
+// Whether enough replicas of the key run to accept a write.
+bool takes_writes(const Topology& file, const Region& region, uint64_t number, const Statuses& statuses) {
+  const PartitionId partition = file.placement.place(key_of_file(number, region)).partition;
+  const topology::Ring ring(file, region.id);
+  const auto replicas = ring.replicas(partition);
+  const auto votes = std::ranges::count_if(replicas, [&](NodeNumber node) {
+    const auto status = statuses.find(node);
+    return status != statuses.end() && status->second.value("standing", "") == "vote";
+  });
+  return votes >= std::min<ptrdiff_t>(region.w, std::ssize(replicas));
+}
+
+Written write_key(const Topology& present, const Region& region, uint64_t number, const Bytes& bytes,
+                  const Statuses& statuses) {
+  region::Request request;
+  request.key = key_of_file(number, region);
+  if (!takes_writes(present, region, number, statuses)) return Written::not_now;
+  const auto asked =
+      std::ranges::find_if(region.nodes, [&](NodeNumber node) { return statuses.contains(node); });
+  const auto ask = [&] {
+    auto answers = ask_nodes(present, {*asked}, request, kWriteWithin);
+    return std::move(answers.front().response);
+  };
+  request.op = region::Op::set;
+  request.value = bytes;
+  request.condition = region::Condition::absent;
+  const auto written = ask();
+  if (written && written->outcome == region::Outcome::done && written->number > 0) return Written::yes;
+  request.op = region::Op::get;
+  request.value.clear();
+  request.condition = {};
+  const auto found = ask();
+  if (!found || found->outcome != region::Outcome::done || !found->found) return Written::not_now;
+  return found->value == bytes ? Written::yes : Written::other;
+}
+
+}  // namespace
+
+Key key_of_file(uint64_t number, const Region& region) {
+  return Key("atoll:topology:" + std::to_string(number) + ":" + region.name);
+}
+
+bool are_enough(const Topology& file, const std::set<NodeNumber>& nodes) {
+  std::vector<bool> has;
+  for (const Region& region : file.regions) has.push_back(has_most(region, nodes));
+  return is_most(has);
+}
+
+std::string find_missing(const Topology& file, const std::set<NodeNumber>& nodes) {
+  std::string out;
+  if (are_enough(file, nodes)) return out;
+  for (const Region& region : file.regions) {
+    if (has_most(region, nodes)) continue;
+    const auto count =
+        std::ranges::count_if(region.nodes, [&](NodeNumber node) { return nodes.contains(node); });
+    out += (out.empty() ? "region " : ", region ") + region.name + ": " + std::to_string(count) + " of " +
+           std::to_string(region.nodes.size()) + ", more than half are needed";
+  }
+  return out;
+}
+
+Status agree_on(const Revision& now, const Revision& next) {
+  const Bytes bytes = region::encode_revision(next);
+  const Topology present = now.with_leaving();
+  const Statuses statuses = ask_statuses(present, numbers_in(present));
+  std::random_device entropy;
+  bool in_all = true;  // regions
+  for (const Region& region : now.file.regions) {
+    Written written = Written::not_now;  // a takeover may be under way
+    for (const Instant end = monotonic_now() + kWriteWithin; written == Written::not_now; pause(entropy)) {
+      written = write_key(now.file, region, next.number, bytes, statuses);
+      if (monotonic_now() >= end || !takes_writes(now.file, region, next.number, statuses)) break;
+    }
+    if (written == Written::other) return {Errc::refused, another_file(next.number)};
+    in_all &= written == Written::yes;
+  }
+  std::vector<NodeNumber> nodes;  // others would be waited for
+  for (const auto& [node, status] : statuses) nodes.push_back(node);
+  uint64_t highest = 0;
+  std::string missing, older;
+  for (const Instant end = monotonic_now() + kAgreeWithin; monotonic_now() < end; pause(entropy)) {
+    FileBallot ballot{next.number, ((highest >> kRoundShift) + 1) << kRoundShift | entropy(), {}};
+    for (const bool accept : {false, true}) {
+      if (accept) ballot.file = bytes;
+      const Votes votes = ask_for_votes(now.file, nodes, ballot);
+      if (!votes.forbidden.empty()) return {Errc::forbidden, votes.forbidden};
+      highest = std::max(highest, votes.highest);
+      if (votes.known >= next.number) return {Errc::refused, another_file(next.number)};
+      if (votes.accepted.accepted > 0 && votes.accepted.file != bytes)
+        return {Errc::refused, another_file(next.number)};
+      missing = find_missing(now.file, votes.given);
+      older.clear();
+      for (const NodeNumber node : votes.older)
+        older += (older.empty() ? "" : ", ") + now.file.find(node)->name;
+      std::set<NodeNumber> all = votes.given;
+      all.insert(votes.older.begin(), votes.older.end());
+      if (!missing.empty() && in_all && are_enough(now.file, all)) return ok();
+      if (!missing.empty()) break;
+      if (accept) return ok();
+    }
+  }
+  if (!older.empty())
+    return {Errc::version,
+            "the region takes no writes now, and " + older +
+                " cannot agree on a topology file without them: nothing was handed over. Upgrade these "
+                "nodes, and apply again"};
+  return {Errc::unavailable, "too few nodes answer to agree on a topology file (" + missing +
+                                 "): nothing was handed over; start more of them, and apply again"};
+}
+
+std::optional<Revision> find_begun(const Revision& now, const std::vector<NodeNumber>& nodes) {
+  const uint64_t number = now.number + 1;
+  const Votes votes = ask_for_votes(now.file, nodes, {number, 0, {}});
+  if (votes.accepted.accepted > 0)
+    if (auto found = region::decode_revision(votes.accepted.file)) return *found;
+  region::Request read;
+  read.op = region::Op::get;
+  const Region& first = now.file.regions.front();
+  read.key = key_of_file(number, first);
+  const auto is_first = [&](NodeNumber node) { return std::ranges::count(first.nodes, node) > 0; };
+  const auto asked = std::ranges::find_if(nodes, is_first);
+  if (asked == nodes.end()) return std::nullopt;
+  for (const NodeAnswer& answer : ask_nodes(now.file, {*asked}, read, kVoteWithin))
+    if (answer.response && answer.response->outcome == region::Outcome::done && answer.response->found)
+      if (auto found = region::decode_revision(answer.response->value)) return *found;
+  return std::nullopt;
+}
+
+}  // namespace atolldb::tools

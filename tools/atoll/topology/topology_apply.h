@@ -1,0 +1,32 @@
+#pragma once
+// `atoll topology apply NEW`: hands a changed topology file to all nodes, and follows what moves. It may end
+// at any time and be called again: everything that it has done so far lies with the nodes.
+//
+//   ask the nodes for the file that they go by       number n
+//   agree with them that file n+1 is this one (topology_agreement.h)
+//   hand it to the nodes, who tell each other
+//   wait until every partition has arrived; then the same with file n+2, which forgets who has left
+
+#include <string>
+#include <vector>
+
+#include "crdt/base/result.h"
+#include "tools/atoll/base/progress.h"
+#include "topology/revision.h"
+
+namespace atolldb::tools {
+
+struct ApplyOptions {
+  std::string file;
+  bool undo = false;    // back to the file before the last change, as long as something moves
+  bool resume = false;  // goes on with what somebody has begun and not handed over
+  bool no_wait = false;
+  std::vector<std::string> dead;      // names of nodes that do not run, and are not waited for
+  uint64_t megabytes_per_second = 0;  // 0: as the change under way has it, or 5 for a new one
+};
+
+// `known`: some topology that the nodes have gone by. What they go by now.
+Result<topology::Revision> apply_topology(const topology::Topology& known, const ApplyOptions& options,
+                                          Progress& progress);
+
+}  // namespace atolldb::tools

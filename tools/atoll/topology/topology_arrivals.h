@@ -1,0 +1,43 @@
+#pragma once
+// How far partitions are on their way to where a topology file has them, and who keeps the others waiting:
+// for `atoll topology apply` and `atoll status`.
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+
+#include "tools/atoll/topology/topology_answers.h"
+
+namespace atolldb::tools {
+
+class Arrivals {
+ public:
+  // Takes in what the nodes of `now` say; those that do not answer are absent from `statuses`.
+  void note(const topology::Revision& now, const Statuses& statuses);
+
+  size_t arrived() const { return arrived_.size(); }
+  bool complete() const { return all_ > 0 && arrived_.size() == all_; }
+  size_t all() const { return all_; }
+  uint64_t bytes_sent() const;
+  // Nodes without which partitions cannot arrive, each with its reason: "eu-4 has no room on its disk (12 MiB
+  // free)". Empty: all do their work.
+  const std::string& waits() const { return waits_; }
+  // The highest file number that any node has said.
+  uint64_t newest_file() const { return newest_file_; }
+
+ private:
+  // Counts the partitions of regions where nothing moves as arrived: such a region may be down.
+  void note_unmoved(const topology::Revision& now);
+
+  std::optional<uint64_t> noted_;                    // the number of the file for which that is known
+  std::set<std::pair<uint32_t, uint64_t>> arrived_;  // by region
+  std::map<NodeNumber, uint64_t> bytes_sent_;
+  size_t all_ = 0;
+  std::string waits_;
+  uint64_t newest_file_ = 0;
+};
+
+}  // namespace atolldb::tools

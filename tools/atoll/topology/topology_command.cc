@@ -1,0 +1,320 @@
+// `atoll topology check FILE`: says what a topology file means, or what is wrong with it.
+// `atoll topology show`: prints the file that the nodes go by.
+// `atoll topology plan NEW`: says what a changed file changes (topology_plan.h).
+// `atoll topology apply NEW`: hands it to the nodes (topology_apply.h).
+// `atoll topology keygen --out FILE`: makes a node's CURVE key pair.
+
+#include <unistd.h>
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <csignal>
+#include <iostream>
+#include <map>
+#include <memory>
+#include <nlohmann/json.hpp>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "tools/atoll/base/command.h"
+#include "tools/atoll/base/new_secret.h"
+#include "tools/atoll/base/output.h"
+#include "tools/atoll/connect/connect.h"
+#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/topology/topology_apply.h"
+#include "tools/atoll/topology/topology_plan.h"
+#include "topology/format.h"
+#include "topology/ring.h"
+
+namespace atolldb::tools {
+namespace {
+
+using topology::Node;
+using topology::Region;
+using topology::Topology;
+using Json = nlohmann::ordered_json;
+
+// On how many partitions a node is listed, and on how many of these it comes first.
+struct Share {
+  uint32_t replica = 0;
+  uint32_t first = 0;
+};
+
+std::map<NodeNumber, Share> shares_of(const Topology& topology, const Region& region) {
+  std::map<NodeNumber, Share> shares;
+  const topology::Ring ring(topology, region.id);
+  for (uint32_t p = 0; p < topology.placement.partitions; ++p) {
+    const auto& replicas = ring.replicas(PartitionId{static_cast<uint16_t>(p)});
+    ++shares[replicas.front()].first;
+    for (const NodeNumber node : replicas) ++shares[node].replica;
+  }
+  return shares;
+}
+
+size_t zones_of(const Topology& topology, const Region& region) {
+  std::set<std::string> zones;
+  for (const NodeNumber number : region.nodes) {
+    const Node* node = topology.find(number);
+    zones.insert(node->zone.empty() ? "node " + node->name : "zone " + node->zone);
+  }
+  return zones.size();
+}
+
+// What is allowed, but may not be what its author wanted.
+std::vector<std::string> remarks_on(const Topology& topology) {
+  std::vector<std::string> remarks;
+  const auto remark = [&](const Region& region, const std::string& text) {
+    remarks.push_back("region " + region.name + ": " + text);
+  };
+  for (const Region& region : topology.regions) {
+    if (region.r + region.w <= region.n)
+      remark(region, "r + w is not above n, so a read may miss the latest write");
+    if (region.w == region.n && region.n > 1) remark(region, "w = n, so one node that is down stops writes");
+    if (region.n == 1)
+      remark(region, "n = 1, so the loss of a disk loses what other regions do not have yet");
+    const size_t zones = zones_of(topology, region);
+    if (zones < region.n)
+      remark(region, std::to_string(zones) + (zones == 1 ? " zone" : " zones") + " for " +
+                         std::to_string(region.n) + " replicas, so some share a zone");
+  }
+  if (topology.durability == topology::Durability::periodic)
+    remarks.push_back("durability = \"periodic\": a crash loses writes that were already answered");
+  return remarks;
+}
+
+Json node_json(const Node& node, const Share& share) {
+  return {{"name", node.name},
+          {"number", raw(node.number)},
+          {"zone", node.zone},
+          {"resp", node.resp.endpoint()},
+          {"http", node.http.endpoint()},
+          {"peer", node.peer.endpoint()},
+          {"client", node.client.endpoint()},
+          {"ring", node.ring.endpoint()},
+          {"replica_of_partitions", share.replica},
+          {"first_of_partitions", share.first}};
+}
+
+Json topology_json(const Topology& topology) {
+  Json out = {{"valid", true},
+              {"cluster", topology.cluster},
+              {"digest", topology.file_digest()},
+              {"cluster_digest", topology.digest},
+              {"partitions", topology.placement.partitions},
+              {"durability", topology.durability == topology::Durability::strict ? "strict" : "periodic"},
+              {"strict_disks", topology.strict_disks},
+              {"outbox_bytes_max", topology.outbox_bytes_max},
+              {"memtable_bytes", topology.memtable_bytes},
+              {"regions", Json::array()},
+              {"links", Json::array()},
+              {"remarks", remarks_on(topology)}};
+  for (const Region& region : topology.regions) {
+    const auto shares = shares_of(topology, region);
+    Json nodes = Json::array();
+    for (const NodeNumber number : region.nodes)
+      nodes.push_back(
+          node_json(*topology.find(number), shares.count(number) != 0 ? shares.at(number) : Share{}));
+    out["regions"].push_back(
+        {{"name", region.name}, {"n", region.n}, {"r", region.r}, {"w", region.w}, {"nodes", nodes}});
+  }
+  for (const topology::Link& link : topology.links)
+    out["links"].push_back({{"between", {topology.region(link.a).name, topology.region(link.b).name}},
+                            {"delay_ms", link.delay_ms},
+                            {"bytes_per_second_max", link.bytes_per_second_max}});
+  return out;
+}
+
+// Columns as wide as their widest cell, two blanks apart.
+void print_table(const std::vector<std::vector<std::string>>& rows) {
+  std::vector<size_t> widths;
+  for (const auto& row : rows) {
+    widths.resize(std::max(widths.size(), row.size()));
+    for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
+  }
+  for (const auto& row : rows) {
+    std::string line;
+    for (size_t i = 0; i < row.size(); ++i) {
+      line += row[i];
+      if (i + 1 < row.size()) line += std::string(widths[i] - row[i].size() + 2, ' ');
+    }
+    std::cout << line << "\n";
+  }
+}
+
+void print_topology(const Topology& topology) {
+  std::cout << "cluster " << topology.cluster << ": " << topology.regions.size() << " regions, "
+            << topology.nodes.size() << " nodes, " << topology.placement.partitions
+            << " partitions, durability "
+            << (topology.durability == topology::Durability::strict ? "strict" : "periodic") << "\n"
+            << "digest " << topology.file_digest() << "\n\n";
+  std::vector<std::vector<std::string>> rows = {{"REGION", "N", "R", "W", "NODE", "NUMBER", "ZONE", "HOST",
+                                                 "RESP", "HTTP", "PEER", "CLIENT", "RING", "PARTITIONS",
+                                                 "FIRST OF"}};
+  for (const Region& region : topology.regions) {
+    const auto shares = shares_of(topology, region);
+    for (const NodeNumber number : region.nodes) {
+      const Node& node = *topology.find(number);
+      const Share share = shares.count(number) != 0 ? shares.at(number) : Share{};
+      rows.push_back({region.name, std::to_string(region.n), std::to_string(region.r),
+                      std::to_string(region.w), node.name, std::to_string(raw(number)),
+                      node.zone.empty() ? "-" : node.zone, node.resp.host, std::to_string(node.resp.port),
+                      std::to_string(node.http.port), std::to_string(node.peer.port),
+                      std::to_string(node.client.port), std::to_string(node.ring.port),
+                      std::to_string(share.replica), std::to_string(share.first)});
+    }
+  }
+  print_table(rows);
+  for (const std::string& remark : remarks_on(topology)) std::cout << "\nremark: " << remark;
+  if (!remarks_on(topology).empty()) std::cout << "\n";
+}
+
+int check(const std::string& file, bool json) {
+  const auto topology = topology::load(file);
+  if (!topology) {
+    std::cerr << topology.error().message << "\n";
+    if (json) std::cout << Json{{"valid", false}, {"error", topology.error().message}}.dump(2) << "\n";
+    return 1;
+  }
+  if (json)
+    std::cout << topology_json(*topology).dump(2) << "\n";
+  else
+    print_topology(*topology);
+  return 0;
+}
+
+// Tells the operator that a change continues without this process.
+extern "C" void tell_and_end(int) {
+  constexpr std::string_view kText =
+      "\n"
+      "Interrupted. If the nodes have the file already, the change continues: `atoll status` shows it, "
+      "`atoll topology apply --resume` follows it, and --undo takes it back\n";
+  (void)!::write(STDERR_FILENO, kText.data(), kText.size());
+  ::_exit(128 + SIGINT);
+}
+
+int apply(const Globals& globals, const ApplyOptions& options) {
+  const auto known = load_topology(globals);
+  if (!known) return report("topology apply", known.error());
+  std::optional<Progress> progress(stderr);
+  std::signal(SIGINT, tell_and_end);
+  const auto now = apply_topology(*known, options, *progress);
+  progress.reset();
+  if (!now) return report("topology apply", now.error());
+  if (globals.json)
+    std::cout << Json{{"file_number", now->number},
+                      {"moving", now->moves()},
+                      {"topology", now->file.file_digest()}}
+                     .dump()
+              << "\n";
+  else if (now->moves())
+    std::cout << "Partitions are moving. `atoll topology apply --resume` follows them, completes the change "
+                 "and stops the removed nodes.\n";
+  else
+    std::cout << "The nodes use topology file number " << now->number
+              << ". Replace the old file with it on every machine and for all clients.\n";
+  return 0;
+}
+
+int show(const Globals& globals) {
+  const auto known = load_topology(globals);
+  if (!known) return report("topology show", known.error());
+  const auto now = ask_revision(*known);
+  if (!now) return report("topology show", now.error());
+  if (globals.json)
+    std::cout << topology_json(now->file).dump(2) << "\n";
+  else
+    std::cout << "# File number " << now->number << " of cluster " << now->file.cluster
+              << ", as its nodes use it.\n"
+              << topology::format_to_edit(now->file);
+  return 0;
+}
+
+int keygen(const std::string& out, bool json) {
+  const auto pair = make_key_pair();
+  const Status written = pair ? write_secret(out, pair->secret_key + "\n") : Status(pair.error());
+  if (!written) {
+    std::cerr << (pair ? "" : "atoll: ") << written.error().message << "\n";
+    return 1;
+  }
+  if (json)
+    std::cout << Json{{"public_key", pair->public_key}, {"secret_key_file", out}}.dump(2) << "\n";
+  else
+    std::cout << pair->public_key << "\n";
+  const Status told = flush_output();
+  if (told) return 0;
+  ::unlink(out.c_str());  // nobody has its public half
+  std::cerr << "atoll: no key was made: " << told.error().message << "\n";
+  return 1;
+}
+
+}  // namespace
+
+void register_topology(CLI::App& app, Globals& globals) {
+  CLI::App* topology = app.add_subcommand("topology", "Validate, plan and apply cluster changes");
+  topology->require_subcommand(1);
+
+  CLI::App* check_command = topology->add_subcommand("check", "Validate a topology file and summarize it");
+  add_common_options(*check_command, globals);
+  check_command->add_option("FILE", globals.topology_file, "The topology file; the same as -t");
+  check_command->callback([&globals] { globals.exit_status = check(globals.topology_file, globals.json); });
+
+  CLI::App* show_command = topology->add_subcommand(
+      "show", "Print the topology file that the cluster uses; edit this file for the next change");
+  add_common_options(*show_command, globals);
+  show_command->callback([&globals] { globals.exit_status = show(globals); });
+
+  CLI::App* plan_command = topology->add_subcommand(
+      "plan", "Show what a changed topology file would change, and whether the nodes would accept it");
+  add_common_options(*plan_command, globals);
+  const auto changed = std::make_shared<std::string>();
+  plan_command->add_option("NEW", *changed, "The changed topology file; -t names the current file")
+      ->required();
+  plan_command->callback([&globals, changed] { globals.exit_status = run_plan(globals, *changed); });
+
+  CLI::App* apply_command = topology->add_subcommand(
+      "apply", "Apply a changed topology file to the running cluster, and wait until the data has moved");
+  add_common_options(*apply_command, globals);
+  const auto how = std::make_shared<ApplyOptions>();
+  apply_command->add_option("NEW", how->file, "The changed topology file; -t names the current file");
+  apply_command->add_flag(
+      "--undo", how->undo,
+      "Return to the previous topology file; possible only while partitions are still moving");
+  apply_command->add_flag("--resume", how->resume,
+                          "Continue an interrupted change, and wait until the data has moved");
+  apply_command->add_flag("--no-wait", how->no_wait, "Do not wait until the data has moved");
+  apply_command
+      ->add_option("--dead", how->dead,
+                   "Do not wait for this node, which must stay down until the change completes (repeatable)")
+      ->type_name("NAME")
+      ->allow_extra_args(false);
+  apply_command
+      ->add_option("--rate", how->megabytes_per_second,
+                   "Megabytes per second that each node may send (default: 5); apply the same file again to "
+                   "change the rate")
+      ->check(CLI::Range(1, 10'000));
+  apply_command->callback([&globals, how] {
+    if (how->file.empty() == (how->undo || how->resume))
+      globals.exit_status = apply(globals, *how);
+    else
+      globals.exit_status =
+          report("topology apply",
+                 {Errc::invalid,
+                  "found " + std::string(how->file.empty() ? "no file" : "a file and --undo or --resume") +
+                      ", expected a changed topology file, --undo or --resume"});
+  });
+
+  CLI::App* keygen_command = topology->add_subcommand(
+      "keygen", "Generate a CURVE key pair: print the public key, and write the secret key to a new file");
+  const auto out = std::make_shared<std::string>();
+  keygen_command
+      ->add_option("--out", *out,
+                   "The file for the secret key, which must not exist; a missing directory is created")
+      ->required();
+  keygen_command->add_flag("--json", globals.json, "Print JSON instead of only the public key");
+  keygen_command->callback([&globals, out] { globals.exit_status = keygen(*out, globals.json); });
+}
+
+}  // namespace atolldb::tools

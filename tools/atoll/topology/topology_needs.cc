@@ -1,0 +1,213 @@
+#include "tools/atoll/topology/topology_needs.h"
+
+#include <algorithm>
+#include <set>
+#include <tuple>
+
+#include "tools/atoll/topology/topology_agreement.h"
+#include "topology/known_nodes.h"
+#include "topology/reverts.h"
+#include "topology/ring.h"
+
+namespace atolldb::tools {
+namespace {
+
+using Json = nlohmann::ordered_json;
+using topology::Node;
+using topology::Region;
+using topology::Revision;
+using topology::Topology;
+
+constexpr const char* kFreshDirectory = "a data directory that holds nothing but its node.key";
+
+std::string standing_of(const Statuses& statuses, NodeNumber node) {
+  const auto status = statuses.find(node);
+  return status == statuses.end() ? "" : status->second.value("standing", "unknown");
+}
+
+// The node of the cluster that answers for the new one: only who has the secret key does.
+const Node* find_same(const Topology& known, const Node& fresh) {
+  const auto found = std::ranges::find(known.nodes, fresh.public_key, &Node::public_key);
+  return found == known.nodes.end() ? nullptr : &*found;
+}
+
+// A node that returns after it has left must not bring what it had then.
+bool has_old_disk(const Revision& now, const Node& node, const Json& status) {
+  const bool returns =
+      std::ranges::any_of(now.left, [&](const auto& left) { return left.first == node.number; });
+  return status.value("file_number", uint64_t{0}) > 0 || (returns && status.value("start", uint64_t{0}) > 1);
+}
+
+// A new node must wait for the file: one that has begun by itself would bring data and updates of another
+// cluster, or of this one under another number.
+std::string need_of_new_node(const Revision& now, const Node& node, const Statuses& statuses) {
+  const std::string standing = standing_of(statuses, node.number);
+  if (standing == "joining" && !has_old_disk(now, node, statuses.at(node.number))) return {};
+  const std::string start = "start it with --join, the new file and " + std::string(kFreshDirectory);
+  if (standing.empty()) return "the new node " + node.name + " does not answer: " + start;
+  const Topology known = now.with_leaving();
+  if (const Node* same = find_same(known, node))
+    return "node " + same->name + " serves as number " + std::to_string(raw(same->number)) +
+           ", and the file gives it number " + std::to_string(raw(node.number)) +
+           ": a number stays with its node for life. Give it number " + std::to_string(raw(same->number)) +
+           " in the file, and leave its data directory as it is";
+  if (standing == "vote")
+    return "the new node " + node.name +
+           " serves a cluster already: it may be a node of this one under another number, or of another "
+           "cluster. Leave its data directory as it is, and check number, address and ports in the file. If "
+           "the machine is to come here, stop the node, and " +
+           start;
+  return "the new node " + node.name + " has data of an earlier start: stop it, keep that directory, and " +
+         start;
+}
+
+bool awaits_restart(const Statuses& statuses, NodeNumber node) {
+  const auto status = statuses.find(node);
+  return status != statuses.end() && status->second.value("awaits_restart", false);
+}
+
+// It has a vote, and each other node of the region hears it. `moved` is not asked: it may be back from a
+// wrong address.
+bool takes_part(const Node& node, const Node& moved, const Topology& known, const Statuses& statuses) {
+  if (standing_of(statuses, node.number) != "vote") return false;
+  return std::ranges::none_of(statuses, [&](const auto& status) {
+    const Node* from = known.find(status.first);
+    if (from == nullptr || from->region != node.region || from->number == moved.number) return false;
+    const Json peers = status.second.value("peers", Json::object());
+    const auto peer = peers.find(node.name);
+    return peer != peers.end() && !peer->value("up", true);
+  });
+}
+
+// While one node is away, another one's address must not change: were it wrong, two would be.
+std::string need_of_moved_node(const Topology& known, const Topology& file, const Region& region,
+                               const Statuses& statuses, const std::vector<NodeNumber>& dead) {
+  const auto moved = topology::nodes_moved(known, file, region.id);
+  if (moved.empty()) return {};
+  for (const NodeNumber number : region.nodes) {
+    if (std::ranges::count(dead, number) > 0) continue;
+    const Node* other = known.find(number);
+    if (other != nullptr && number != moved.front()->number && awaits_restart(statuses, number))
+      return "node " + other->name +
+             " has another address or public key since an earlier change, and runs as before: stop it, and "
+             "start it with the file that the nodes use";
+    if (other == nullptr || number == moved.front()->number ||
+        takes_part(*other, *moved.front(), known, statuses))
+      continue;
+    return "node " + moved.front()->name + " gets another address or public key while " + other->name +
+           " is not a voting member or is not reachable: `atoll status` says why. Put that right first, so "
+           "that a mistake does not stop region " +
+           region.name + ". If it does not run any more, say --dead " + other->name;
+  }
+  return {};
+}
+
+// Partitions are not brought to a new ring before all that are to get them there have voted (rule 21 of
+// docs/internals/replication.md). One that is dead never does, and the change would not end.
+std::string need_of_silent_node(const Revision& now, const Topology& file, const Region& region,
+                                const Statuses& statuses) {
+  const topology::Ring before(now.file, region.id), after(file, region.id);
+  for (const NodeNumber node : region.nodes) {
+    if (statuses.contains(node) || now.file.find(node) == nullptr) continue;
+    uint32_t gets = 0;
+    for (uint32_t p = 0; p < file.placement.partitions; ++p) {
+      const PartitionId partition{static_cast<uint16_t>(p)};
+      gets += std::ranges::count(after.replicas(partition), node) >
+              std::ranges::count(before.replicas(partition), node);
+    }
+    if (gets > 0)
+      return "node " + file.find(node)->name + " does not answer, and the file gives it " +
+             std::to_string(gets) +
+             " partitions more: the change would wait for it without end. Start it; or, if it is gone for "
+             "good, take it "
+             "out of the file, too";
+  }
+  return {};
+}
+
+// A partition leaves its old ring once the replicas that have not voted are too few to act alone (rule 21).
+// With w = n or r = 1 every replica has to vote.
+std::string need_of_old_ring(const Revision& now, const Topology& file, const Region& region,
+                             const Statuses& statuses, const std::vector<NodeNumber>& dead) {
+  const Region& before = now.file.region(region.id);
+  const topology::Ring from(now.file, region.id), to(file, region.id);
+  const bool other_quorums = std::tie(before.n, before.r, before.w) != std::tie(region.n, region.r, region.w);
+  std::string names;
+  for (uint32_t p = 0; p < file.placement.partitions && names.empty(); ++p) {
+    const PartitionId partition{static_cast<uint16_t>(p)};
+    const auto replicas = from.replicas(partition);
+    if (!other_quorums && std::ranges::equal(replicas, to.replicas(partition))) continue;
+    const auto n = static_cast<uint32_t>(replicas.size()), w = std::min(before.w, n),
+               r = std::min(before.r, n);
+    uint32_t silent = 0;
+    std::string silent_names;
+    for (const NodeNumber node : replicas) {
+      if (statuses.contains(node) || std::ranges::count(dead, node) > 0) continue;
+      ++silent;
+      silent_names += (silent_names.empty() ? "" : ", ") + now.file.find(node)->name;
+    }
+    if (silent >= w) return topology::why_not_without(silent_names);
+    if (silent > 0 && (n - silent < w || silent >= std::min({r, w, n - w + 1}))) names = silent_names;
+  }
+  if (names.empty()) return {};
+  return "the change would wait without end for " + names +
+         ", which did not answer: start what can be started. A node that does not run any more, and will not "
+         "before the change has ended, is left out with --dead NAME";
+}
+
+}  // namespace
+
+std::string find_overlooked(const Topology& known, const Topology& present, const Topology& file) {
+  std::string names;
+  for (const Node& node : present.nodes)
+    if (known.find(node.number) == nullptr && file.find(node.number) == nullptr)
+      names += (names.empty() ? "" : ", ") + node.name;
+  if (names.empty()) return {};
+  return "the cluster has nodes that neither -t nor the changed file has (" + names +
+         "): both are older than the file that the nodes use, and applying would remove them. Get that file "
+         "with `atoll topology show`, and make the change there; with it as -t, nodes can be removed";
+}
+
+std::string why_outdated(const Topology& known, const Revision& now, const Topology& file) {
+  if (std::string why = find_overlooked(known, now.file, file); !why.empty()) return why;
+  std::string names;
+  for (const std::string& name : topology::find_reverts(known, now, file))
+    names += (names.empty() ? "" : ", ") + name;
+  if (names.empty()) return {};
+  return "the file would take back changes that -t does not have (" + names +
+         "): it seems to be made from an outdated copy. Get the topology in use with `atoll topology show`, "
+         "and "
+         "make your change there. To take these changes back on purpose, pass the topology in use as -t";
+}
+
+Statuses ask_old_and_new(const Revision& now, const Topology& file) {
+  const Topology known = now.with_leaving();
+  Statuses out = ask_statuses(known, numbers_in(known));
+  std::vector<NodeNumber> fresh = numbers_in(file);
+  std::erase_if(fresh, [&](NodeNumber node) { return known.find(node) != nullptr; });
+  out.merge(ask_statuses(file, fresh));
+  return out;
+}
+
+std::vector<std::string> find_needs(const Revision& now, const Topology& file, const Statuses& statuses,
+                                    const std::vector<NodeNumber>& dead) {
+  std::vector<std::string> needs;
+  const auto need = [&needs](std::string&& what) {
+    if (!what.empty()) needs.push_back(std::move(what));
+  };
+  std::set<NodeNumber> answering;
+  for (const auto& [node, status] : statuses) answering.insert(node);
+  if (const std::string missing = find_missing(now.file, answering); !missing.empty())
+    need("too few nodes answer to agree on a topology file (" + missing + "): start more of them");
+  const Topology known = now.with_leaving();
+  for (const Region& region : file.regions) {
+    need(need_of_moved_node(known, file, region, statuses, dead));
+    if (!now.moves()) need(need_of_silent_node(now, file, region, statuses));
+    need(need_of_old_ring(now, file, region, statuses, dead));
+  }
+  for (const Node& node : file.nodes)
+    if (known.find(node.number) == nullptr) need(need_of_new_node(now, node, statuses));
+  return needs;
+}
+
+}  // namespace atolldb::tools

@@ -1,0 +1,30 @@
+#pragma once
+// What has to be put right before nodes can take a topology file. `atoll topology plan` lists it, and `apply`
+// hands nothing over before it is done.
+
+#include <string>
+#include <vector>
+
+#include "tools/atoll/topology/topology_answers.h"
+
+namespace atolldb::tools {
+
+// Says why `file` must not be applied: it lacks nodes that others have added since `known`, the operator's
+// copy, was made. Empty: it lacks none.
+std::string find_overlooked(const topology::Topology& known, const topology::Topology& present,
+                            const topology::Topology& file);
+
+// Says why `file` must not be applied: it was made from an outdated copy, and would remove nodes or take
+// other changes back that `known` does not show. Empty: it may be applied.
+std::string why_outdated(const topology::Topology& known, const topology::Revision& now,
+                         const topology::Topology& file);
+
+// Asks the nodes that the cluster has, at their present addresses, and those that `file` adds.
+Statuses ask_old_and_new(const topology::Revision& now, const topology::Topology& file);
+
+// Lists what to do, in this order; empty: nothing. `statuses`: from ask_old_and_new(). `dead`: nobody waits
+// for these.
+std::vector<std::string> find_needs(const topology::Revision& now, const topology::Topology& file,
+                                    const Statuses& statuses, const std::vector<NodeNumber>& dead = {});
+
+}  // namespace atolldb::tools

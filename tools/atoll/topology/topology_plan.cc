@@ -1,0 +1,195 @@
+#include "tools/atoll/topology/topology_plan.h"
+
+#include <algorithm>
+#include <iostream>
+#include <nlohmann/json.hpp>
+#include <vector>
+
+#include "tools/atoll/connect/connect.h"
+#include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/topology/topology_arrivals.h"
+#include "tools/atoll/topology/topology_moves.h"
+#include "tools/atoll/topology/topology_needs.h"
+#include "topology/change.h"
+#include "topology/region_placement.h"
+
+namespace atolldb::tools {
+namespace {
+
+using Json = nlohmann::ordered_json;
+using topology::Node;
+using topology::Revision;
+using topology::Topology;
+
+constexpr uint64_t kMemtables = 7;  // an empty node takes the room of so many (docs/sizing.md#disk-space)
+
+struct Plan {
+  topology::Change change;
+  bool answered = false;      // by a node; else -t is compared with
+  bool is_outdated = false;   // -t is another file than that of the nodes
+  bool with_restart = false;  // regions come or go
+  uint64_t file_number = 0;
+  std::vector<std::string> needs, risks;
+  Json moves = Json::array();
+  uint64_t bytes = 0, seconds = 0;  // of what moves; 0 bytes: not known
+  bool is_taken() const { return change.refused.empty(); }
+};
+
+std::string megabytes(uint64_t bytes) { return std::to_string((bytes + (1u << 20) - 1) >> 20) + " MB"; }
+
+// Which partitions come to whom, and how many bytes that is.
+void add_moves(const Revision& now, const Topology& to, const Statuses& statuses, Plan& plan) {
+  uint64_t bytes = 0, partitions = 0;  // of those that answer
+  for (const auto& [node, status] : statuses) {
+    bytes += status.value("map_bytes", uint64_t{0});
+    partitions += status.value("partitions", uint64_t{0});
+  }
+  const uint64_t each = partitions == 0 ? 0 : bytes / partitions;
+  const Topology& from = now.file;
+  std::map<NodeNumber, uint64_t> sent;
+  for (const auto& [number, moves] : moves_between(from, to)) {
+    const Node* node = to.find(number) != nullptr ? to.find(number) : from.find(number);
+    Json one{
+        {"node", node->name}, {"before", moves.before}, {"after", moves.after}, {"comes", moves.comes()}};
+    if (each > 0) one["comes_bytes"] = moves.comes() * each;
+    if (each > 0) one["holds_bytes"] = moves.after * each;
+    if (const auto status = statuses.find(number); status != statuses.end()) {
+      const auto free = status->second.value("disk_free_bytes", uint64_t{0});
+      const uint64_t needed = moves.comes() * each + (moves.before == 0 ? kMemtables * to.memtable_bytes : 0);
+      one["disk_free_bytes"] = free;
+      if (free > 0 && free < needed)
+        plan.risks.push_back("node " + node->name + " needs about " + megabytes(needed) +
+                             " on its disk, and " + megabytes(free) + " are free");
+    }
+    for (const auto& [source, count] : moves.comes_from) {
+      one["from"][from.find(source)->name] = count;
+      sent[source] += count * each;
+    }
+    plan.bytes += moves.comes() * each;
+    plan.moves.push_back(std::move(one));
+  }
+  const uint64_t rate = now.moves() ? now.bytes_per_second : topology::kMoveBytesPerSecond;
+  for (const auto& [source, sum] : sent)
+    plan.seconds = std::max(plan.seconds, sum / std::max(rate, uint64_t{1}));
+  plan.seconds = std::max<uint64_t>(plan.seconds, seconds_of_steps(from, to));
+}
+
+Plan make_plan(const Topology& known, const Topology& to) {
+  Plan plan;
+  auto asked = ask_revision(known);
+  plan.answered = asked || asked.error().code != Errc::unavailable;
+  const Revision now = asked ? *asked : Revision(known);
+  plan.file_number = now.number;
+  plan.is_outdated = asked && now.file.file_hash() != known.file_hash();
+  plan.change = topology::change_of(now.file, to);
+  std::vector<std::string>& refused = plan.change.refused;
+  plan.with_restart = now.file.regions.size() != to.regions.size();
+  if (std::string why = why_outdated(known, now, to); !why.empty()) refused.push_back(why);
+  if (!asked && plan.answered) refused.push_back(asked.error().message);
+  if (!refused.empty()) return plan;
+  plan.risks = risks_of(to);
+  if (plan.with_restart) return plan;
+  const Statuses statuses = plan.answered ? ask_old_and_new(now, to) : Statuses();
+  Arrivals arrivals;
+  arrivals.note(now, statuses);
+  if (const auto next = topology::next_revision(now, to, !now.moves() || arrivals.complete()); !next) {
+    refused.push_back(next.error().message);
+    return plan;
+  }
+  for (std::string& risk : risks_of_moved_nodes(now.file, to)) plan.risks.push_back(std::move(risk));
+  if (plan.answered && !plan.change.done.empty()) plan.needs = find_needs(now, to, statuses);
+  if (topology::placements_of(now.file) != topology::placements_of(to)) add_moves(now, to, statuses, plan);
+  return plan;
+}
+
+void print_moves(const Plan& plan) {
+  for (const Json& one : plan.moves) {
+    std::cout << "  " << one["node"].get<std::string>() << ": " << one["before"] << " partitions, then "
+              << one["after"];
+    if (one["comes"] != 0) {
+      std::cout << "; gets " << one["comes"];
+      if (one.contains("comes_bytes")) std::cout << " (about " << megabytes(one["comes_bytes"]) << ")";
+      std::cout << " from";
+      const char* separator = " ";
+      for (const auto& [source, count] : one["from"].items()) {
+        std::cout << separator << source << " " << count;
+        separator = ", ";
+      }
+    }
+    if (one.contains("comes_bytes")) std::cout << "; its disk holds about " << megabytes(one["holds_bytes"]);
+    if (one.value("disk_free_bytes", uint64_t{0}) > 0)
+      std::cout << ", " << megabytes(one["disk_free_bytes"]) << " are free";
+    std::cout << "\n";
+  }
+  if (plan.moves.empty()) return;
+  if (plan.bytes > 0)
+    std::cout << "About " << megabytes(plan.bytes) << " move";
+  else
+    std::cout << "How much data moves, only nodes that answer can tell";
+  std::cout << ": this takes " << plan.seconds
+            << " s or more, since each node moves a few partitions at a time\n";
+}
+
+void print_verdict(const Plan& plan, const std::string& file) {
+  const std::string apply = "atoll topology apply " + file;
+  if (!plan.is_taken()) {
+    std::cout << "The nodes will not take this file. The old one goes on.\n";
+  } else if (!plan.answered) {
+    std::cout << "No node answers: this compares with -t, and nobody knows whether the nodes would take the "
+                 "file. Start them, or name their file with -t\n";
+  } else if (plan.change.done.empty()) {
+    std::cout << "nothing changes\n";
+  } else if (plan.with_restart) {
+    std::cout << "The nodes will take this file. Copy it to all machines, then restart one node after the "
+                 "other: docs/nodes.md\n";
+  } else if (plan.needs.empty()) {
+    std::cout << "The nodes will take this file: " << apply << "\n";
+  } else {
+    for (const std::string& need : plan.needs) std::cout << "first: " << need << "\n";
+    std::cout << "The nodes will take this file once that is done: " << apply << "\n";
+  }
+}
+
+void print(const Plan& plan, const std::string& file) {
+  if (plan.is_outdated)
+    std::cout << "The nodes use another topology file than -t, number " << plan.file_number
+              << ". This compares with theirs; `atoll topology show` prints it.\n";
+  for (const std::string& what : plan.change.done) std::cout << what << "\n";
+  for (const std::string& why : plan.change.refused) std::cout << "refused: " << why << "\n";
+  print_moves(plan);
+  for (const std::string& risk : plan.risks) std::cout << "at risk: " << risk << "\n";
+  print_verdict(plan, file);
+}
+
+Json json_of(const Plan& plan) {
+  Json out{{"accepted", plan.is_taken()},
+           {"answered", plan.answered},
+           {"file_number", plan.file_number},
+           {"changes", plan.change.done},
+           {"refused", plan.change.refused},
+           {"first", plan.needs},
+           {"moves", plan.moves},
+           {"risks", plan.risks}};
+  if (!plan.moves.empty()) out["seconds_min"] = plan.seconds;
+  return out;
+}
+
+}  // namespace
+
+int run_plan(const Globals& globals, const std::string& file) {
+  const auto known = load_topology(globals);
+  if (!known) return report("topology plan", known.error());
+  const auto to = topology::load(file);
+  if (!to) {
+    std::cerr << to.error().message << "\n";
+    return kFailedStatus;
+  }
+  const Plan plan = make_plan(*known, *to);
+  if (globals.json)
+    std::cout << json_of(plan).dump(2) << "\n";
+  else
+    print(plan, file);
+  return plan.is_taken() ? 0 : kFailedStatus;
+}
+
+}  // namespace atolldb::tools
