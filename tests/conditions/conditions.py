@@ -10,6 +10,7 @@ or lacks a test. Prints a line for each condition, and ends with status 1 if one
 
 import argparse
 import concurrent.futures
+import glob
 import os
 import re
 import shutil
@@ -118,6 +119,10 @@ def copy_sources(files, conditions):
             file.write('#include "region/core/condition_switch.h"\n#line 1\n' + conditions.rewrite(name, source))
 
 
+def default_files() -> list[str]:
+    return [path for name in FILES for path in glob.glob("region/core/*/{}.cc".format(name), root_dir=ROOT)]
+
+
 def build():
     source, out = os.path.join(COPY, "source"), os.path.join(COPY, "build")
     if not os.path.exists(os.path.join(out, "build.ninja")):
@@ -161,7 +166,7 @@ def main():
     parser.add_argument("--jobs", type=int, default=os.cpu_count())
     args = parser.parse_args()
     conditions = Conditions()
-    copy_sources(args.files or ["region/core/{}.cc".format(name) for name in FILES], conditions)
+    copy_sources(args.files or default_files(), conditions)
     wanted = [(number, "{}:{}: {}".format(*found)) for number, found in enumerate(conditions.all, 1)]
     wanted = [(number, text) for number, text in wanted if args.only in text]
     if args.list:

@@ -42,7 +42,7 @@ def built_anew(root):
         for found in LISTED_FILES.finditer(text):
             if found.group(1) in second:
                 place = "{}:{}".format(path, text.count("\n", 0, found.start()) + 1)
-                for name in re.findall(r"'([\w.]+)'", found.group(2)):
+                for name in re.findall(r"'([\w./]+)'", found.group(2)):
                     built[os.path.join(os.path.dirname(path), name)] = place
     return built
 

@@ -34,20 +34,32 @@ LAYERS = {
     "tests": [*DAEMON, "region/io", "client", "tools"],
 }
 
+# The sub-folders of a layer, lowest first. A sub-folder may include itself and the sub-folders before it. The files
+# that lie directly in the layer wire the parts together, and may include all of its sub-folders.
+SUB_FOLDERS = {
+    "crdt": ["base", "causality", "encoding", "rows", "deltas", "replica"],
+    "storage": ["interface", "files", "log", "tables"],
+    "region/core": ["formats", "cluster", "state", "replica", "operations", "coordinator", "election", "routing",
+                    "repair"],
+    "region/resp": ["protocol", "dispatch", "commands"],
+    "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
+    "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "keys", "status", "bench", "drill"],
+}
+
 # Library header -> files that may include it. Tests and benchmarks may include any.
 LIBRARIES = [
-    (r"lmdb\.h", r"storage/lmdb_(table\.cc|checkpoint\.(h|cc))"),
+    (r"lmdb\.h", r"storage/tables/lmdb_(table\.cc|checkpoint\.(h|cc))"),
     (r"toml\+\+", r"topology/document\.cc"),
     (r"spdlog|fmt/", r"(wan|region)/io/.*|tools/.*"),
     (r"zmq", r"(wan|region)/io/.*|client/.*|tools/.*"),
-    (r"liburing", r"region/io/socket_batch\.cc"),
-    (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/script_digest\.cc"),
+    (r"liburing", r"region/io/os/socket_batch\.cc"),
+    (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),
     (r"CLI/", r"(region/io|tools)/.*"),
-    (r"histedit", r"tools/atoll/line_editor\.cc"),
+    (r"histedit", r"tools/atoll/base/line_editor\.cc"),
     (r"nlohmann", r"(region/node|region/io|region/resp|region/http|client|tools)/.*"),
     (r"boost", r"region/http/head\.cc"),
-    (r"msgpack", r"crdt/wire\.cc|region/script/library_msgpack\.cc"),
+    (r"msgpack", r"crdt/encoding/wire\.cc|region/script/library_msgpack\.cc"),
     (r"prometheus", r"region/http/metrics\.cc"),
     (r"catch2|rapidcheck", r"(?!)"),
 ]
@@ -78,7 +90,22 @@ def may_include(layer, included):
     return False
 
 
-def own_header(root, layer, included):
+def sub_folder_of(path: str) -> tuple[str, str]:
+    """The entry of SUB_FOLDERS that holds `path`, and the folder of `path` below it. Either may be empty."""
+    for parent in SUB_FOLDERS:
+        if path.startswith(parent + "/"):
+            return parent, os.path.dirname(path)[len(parent) + 1:]
+    return "", ""
+
+
+def points_upward(path: str, included: str) -> bool:
+    parent, folder = sub_folder_of(path)
+    other_parent, other_folder = sub_folder_of(included)
+    order = [*SUB_FOLDERS.get(parent, []), ""]
+    return parent == other_parent and other_folder in order[order.index(folder) + 1:]
+
+
+def own_header(root, path, layer, included):
     """What is wrong with an include of a header of ours, or None."""
     if not os.path.exists(os.path.join(root, included)):
         return 'found "{}", expected the full path of a header, from the root'.format(included)
@@ -87,6 +114,9 @@ def own_header(root, layer, included):
     if not may_include(layer, included):
         allowed = ", ".join([layer] + LAYERS[layer])
         return 'found "{}" in {}, expected a header of {}'.format(included, layer, allowed)
+    if points_upward(path, included):
+        return 'found "{}" in {}, expected a header of that folder or of one before it in SUB_FOLDERS'.format(
+            included, os.path.dirname(path))
     return None
 
 
@@ -112,12 +142,17 @@ def check(root):
         if layer is None:
             findings.append("{}:1: found code outside the layers, expected one of {}".format(path, ", ".join(LAYERS)))
             continue
+        parent, folder = sub_folder_of(path)
+        if folder and folder not in SUB_FOLDERS[parent]:
+            findings.append("{}:1: found a folder without a place in the include order, expected it in SUB_FOLDERS "
+                            "of tests/house/includes_test.py".format(path))
+            continue
         for number, line in enumerate(tree.read_lines(root, path), 1):
             match = INCLUDE.match(line)
             if not match:
                 continue
             ours, library = match.groups()
-            wrong = own_header(root, layer, ours) if ours is not None else library_header(path, layer, library)
+            wrong = own_header(root, path, layer, ours) if ours is not None else library_header(path, layer, library)
             if wrong:
                 findings.append("{}:{}: {}".format(path, number, wrong))
     return findings

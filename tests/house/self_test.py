@@ -10,6 +10,7 @@ import unittest.mock
 import built_test
 import canaries_test
 import crossed_test
+import folders_test
 import format_test
 import headers_test
 import includes_test
@@ -121,6 +122,19 @@ class Crossed(HouseTest):
         self.refused(crossed_test.check, self.tree(row.replace("test_it", "test")), "found no test in one.py")
 
 
+class Folders(HouseTest):
+    def tree(self, count, row="| `wan/core` | streams | `a0.h` |\n"):
+        return {folders_test.PAGE: row, **{"wan/core/a{}.h".format(number): "" for number in range(count)}}
+
+    def test_a_folder_holds_forty_files(self):
+        self.accepted(folders_test.check, self.tree(40))
+        self.refused(folders_test.check, self.tree(41), "found 41 files")
+
+    def test_a_folder_has_a_row_that_names_one_of_its_files(self):
+        self.refused(folders_test.check, self.tree(1, ""), "found no row for wan/core")
+        self.refused(folders_test.check, self.tree(1, "| `wan/core` | streams | `b.h` |\n"), "found no wan/core/b.h")
+
+
 class Includes(HouseTest):
     def including(self, path, line, *headers):
         return {path: line + "\n", **{header: HEADER for header in headers}}
@@ -132,6 +146,17 @@ class Includes(HouseTest):
         self.refused(includes_test.check, self.including("storage/a.cc", '#include "region/core/b.h"', "region/core/b.h"),
                      "in storage")
 
+    def test_a_sub_folder_includes_only_those_before_it(self):
+        def include(path, header):
+            return self.including(path, '#include "{}"'.format(header), header)
+        for parent, folders in includes_test.SUB_FOLDERS.items():
+            low, high = ("{}/{}/a.h".format(parent, folder) for folder in folders[1:3])
+            top = parent + "/a.h"
+            for above, below in ((high, low), (top, high)):
+                self.accepted(includes_test.check, include(above, below))
+                self.refused(includes_test.check, include(below, above), '{}:1: found "{}"'.format(below, above))
+            self.refused(includes_test.check, {parent + "/misc/a.h": HEADER}, "without a place in the include order")
+
     def test_the_cores_never_include_each_other(self):
         self.refused(includes_test.check, self.including("wan/core/a.h", '#include "region/core/b.h"', "region/core/b.h"),
                      "in wan/core")
@@ -140,7 +165,8 @@ class Includes(HouseTest):
         self.accepted(includes_test.check, self.including("region/node/a.h", '#include "wan/core/b.h"', "wan/core/b.h"))
 
     def test_cores_know_the_store_interface_only(self):
-        self.accepted(includes_test.check, self.including("region/core/a.h", '#include "storage/store.h"', "storage/store.h"))
+        store = "storage/interface/store.h"
+        self.accepted(includes_test.check, self.including("region/core/a.h", '#include "{}"'.format(store), store))
         self.refused(includes_test.check, self.including("region/core/a.h", '#include "storage/log.h"', "storage/log.h"),
                      "in region/core")
 
@@ -159,7 +185,7 @@ class Includes(HouseTest):
                            ("storage/a.cc", "#include <spdlog/spdlog.h>"), ("crdt/a.cc", "#include <catch2/catch.hpp>"),
                            ("crdt/base/a.h", "#include <xxhash.h>")]:
             self.refused(includes_test.check, {path: line + "\n"}, "found <")
-        for path, line in [("tests/a.cc", "#include <msgpack.hpp>"), ("storage/lmdb_table.cc", "#include <lmdb.h>"),
+        for path, line in [("tests/a.cc", "#include <msgpack.hpp>"), ("storage/tables/lmdb_table.cc", "#include <lmdb.h>"),
                            ("topology/document.cc", "#include <toml++/toml.h>"), ("region/io/a.cc", "#include <zmq.h>"),
                            ("crdt/base/a.h", "#include <vector>")]:
             self.accepted(includes_test.check, {path: line + "\n"})
@@ -263,6 +289,20 @@ class NewFiles(HouseTest):
         found = self.findings_of(lambda root: tree.new_files(root, (".py",)), {"a.py": "a\n" * 9, "b.py": "b\n" * 9},
                                  {"d.py": "", "d.cc": "", "build/e.py": ""}, [("b.py", "c.py")])
         self.assertEqual(found, ["d.py"])
+
+    @unittest.mock.patch.object(tree, "LAST_COMMITS", 1)
+    def test_a_moved_file_is_not_touched_and_stays_old_when_it_is_rewritten(self):
+        def move_and_rewrite(root):
+            def commit(text):
+                with open(os.path.join(root, "c/a.h"), "w", encoding="utf-8") as file:
+                    file.write(text)
+                git(root, "commit", "-am", "change")
+                return tree.touched_files(root, (".h",)), tree.new_files(root, (".h",))
+            os.mkdir(os.path.join(root, "c"))
+            git(root, "mv", "a.h", "c/a.h")
+            return [commit('#include "x/y/b.h"\n' + "a\n" * 99), commit("b\n" * 99)]
+        self.assertEqual(self.findings_of(move_and_rewrite, {"a.h": '#include "x/b.h"\n' + "a\n" * 99}, {}),
+                         [([], []), (["c/a.h"], [])])
 
     @unittest.mock.patch.object(tree, "LAST_COMMITS", 2)
     def test_touched_are_files_that_differ_from_the_upstream_branch_or_from_some_commits_ago(self):

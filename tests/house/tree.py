@@ -62,19 +62,31 @@ def run_git(root: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
 
 
 def git(root: str, *arguments: str) -> list[str]:
-    """The paths that git prints."""
-    done = run_git(root, *arguments, "-z")
+    """The fields that git prints with the option -z."""
+    done = run_git(root, *arguments)
     if done.returncode != 0:
         raise Skip("found no history back to {}, expected a full clone to tell new files from old ones: {}".format(
             RELEASED[:7], done.stderr.partition("\n")[0]))
     return done.stdout.split("\0")
 
 
+def earlier_paths(root: str, base: str) -> dict[str, str]:
+    """Present path -> path in the commit `base`, of each file of that commit. Moves are followed commit by commit, so
+    a file keeps its history however much it changes before and after a move."""
+    paths = {path: path for path in git(root, "ls-tree", "-r", "--name-only", base, "-z") if path}
+    moves = ["--relative", "--find-renames", "-l0", "--diff-filter=R", "--name-status", "-z"]
+    fields = [*git(root, "log", "--reverse", "--format=", *moves, base + "..HEAD"), *git(root, "diff", *moves, "HEAD")]
+    fields = [field for field in fields if field]
+    for before, after in zip(fields[1::3], fields[2::3]):
+        if before in paths:
+            paths[after] = paths.pop(before)
+    return paths
+
+
 def new_files(root: str, suffixes: tuple[str, ...]) -> list[str]:
-    """Files added since the release, committed or not. Renamed ones are old."""
-    untracked = git(root, "ls-files", "--others", "--exclude-standard")
-    added = git(root, "diff", "--relative", "--find-renames", "--diff-filter=A", "--name-only", RELEASED)
-    return sorted({*added, *untracked}.intersection(files(root, suffixes)))
+    """Files added since the release, committed or not. Moved ones are old."""
+    known = git(root, "ls-files", "--cached", "--others", "--exclude-standard", "-z")
+    return sorted({*known}.difference(earlier_paths(root, RELEASED)).intersection(files(root, suffixes)))
 
 
 def base_of_change(root: str) -> str:
@@ -87,11 +99,27 @@ def base_of_change(root: str) -> str:
     return RELEASED
 
 
+def without_folders(lines: list[str]) -> tuple[list[str], list[str]]:
+    """The names of the project's headers that a file includes, sorted, and the file's other lines."""
+    includes = sorted(os.path.basename(line) for line in lines if line.startswith('#include "'))
+    return includes, [line for line in lines if not line.startswith('#include "')]
+
+
 def touched_files(root: str, suffixes: tuple[str, ...]) -> list[str]:
-    """Files that the change at hand adds or edits, committed or not."""
-    untracked = git(root, "ls-files", "--others", "--exclude-standard")
-    edited = git(root, "diff", "--relative", "--diff-filter=d", "--name-only", base_of_change(root))
-    return sorted({*edited, *untracked}.intersection(files(root, suffixes)))
+    """Files that the change at hand adds or edits, committed or not. To move a file, or a header that it includes,
+    is no edit."""
+    base = base_of_change(root)
+    earlier = earlier_paths(root, base)
+
+    def only_moved(path: str) -> bool:
+        if path not in earlier:
+            return False
+        before = run_git(root, "show", "{}:./{}".format(base, earlier[path])).stdout.split("\n")
+        return without_folders(before) == without_folders(read_lines(root, path))
+
+    untracked = git(root, "ls-files", "--others", "--exclude-standard", "-z")
+    edited = git(root, "diff", "--relative", "--diff-filter=d", "--name-only", "-z", base)
+    return sorted(path for path in {*edited, *untracked}.intersection(files(root, suffixes)) if not only_moved(path))
 
 
 def read_lines(root, path):
