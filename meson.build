@@ -122,6 +122,6 @@ elif get_option('tests')
   canaries_exe = executable('atoll-sim-canaries', atoll_sim_canaries_sources, include_directories: root_inc,
     dependencies: [crdt_model_dep, storage_lives_dep, sim_dep, command_line_dep], cpp_args: atoll_sim_canaries_args,
     override_options: batch_options)
-  test('canaries: each bug is caught', yielding, args: yield_args + [canaries_exe], suite: ['canaries'], timeout: 900,
-    verbose: true, priority: 95)
+  test('canaries: each bug is caught', yielding, args: yield_args + [canaries_exe], suite: ['check', 'canaries'],
+    timeout: 900, verbose: true, priority: 95)
 endif

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Reads Meson's testlog.json and says how many tests and test cases ran; the last line is the tally.
+"""Reads Meson's test logs (testlog.json) and says how many tests and test cases ran; the last line is the tally.
 
 Exit status 0 only if something ran and nothing failed."""
 
@@ -42,12 +42,16 @@ def cases_in(output):
     return sum(found) if found else 1
 
 
-def main(path):
+def tests_in(path: str) -> list[dict]:
     try:
         with open(path, encoding="utf-8", errors="replace") as file:
-            tests = [json.loads(line) for line in file if line.strip()]
+            return [json.loads(line) for line in file if line.strip()]
     except FileNotFoundError:
-        tests = []
+        return []
+
+
+def main(*paths):
+    tests = [test for path in paths for test in tests_in(path)]
     passed = [test for test in tests if test["result"] in PASSED]
     skipped = [test for test in tests if test["result"] in SKIPPED]
     failed = [test for test in tests if test not in passed and test not in skipped]
@@ -69,4 +73,4 @@ def main(path):
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1]))
+    sys.exit(main(*sys.argv[1:]))

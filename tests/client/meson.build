@@ -17,7 +17,7 @@ foreach name, files : {
 endforeach
 
 toy_cluster = executable('client_toy_cluster', 'toy_cluster.cc',
-  dependencies: [request_dep, topology_dep, zmq_dep, json_dep, threads_dep])
+  dependencies: [request_dep, topology_dep, zmq_dep, json_dep, threads_dep, unoptimized_dep])
 test('client commands', import('python').find_installation('python3'),
   args: [files('commands_test.py'), atoll_exe, toy_cluster], suite: ['fast', 'client'])
 test('client shell', import('python').find_installation('python3'),
@@ -29,6 +29,6 @@ test('client installed library', yielding,
 from_git = [files('from_git_test.py'), meson.project_source_root(), toy_cluster]
 test('client from a git URL', yielding,
   args: yield_args + [import('python').find_installation('python3').full_path()] + from_git,
-  suite: ['client'], timeout: 600, priority: 89)
+  suite: ['check', 'client'], timeout: 600, priority: 89)
 test('client from a git URL, by CMake and installed', import('python').find_installation('python3'),
   args: from_git + ['--long'], suite: ['long'], timeout: 1800)

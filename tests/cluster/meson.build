@@ -1,5 +1,5 @@
 # Real processes: every test starts a cluster of its own on ports that no other has (ports.py), through `atoll dev`.
-# They wait for most of their time, so they run beside each other and beside what computes.
+# They wait for most of their time, so they run beside each other, and tools/test compiles the other tests meanwhile.
 ledger_lib = static_library('ledger', 'ledger.cc', include_directories: root_inc, dependencies: [request_dep])
 test('cluster ledger',
   executable('ledger_test', 'ledger_test.cc', link_with: ledger_lib, dependencies: [catch_main_dep, request_dep]),
@@ -7,7 +7,7 @@ test('cluster ledger',
 
 cluster_load = executable('cluster_load', 'audit.cc', 'cluster_load.cc', 'load.cc', 'load_spec.cc', 'placed.cc',
   link_with: ledger_lib, dependencies: [dev_tools_dep, json_dep],
-  override_options: batch_options)
+  override_options: command_options)
 
 python = find_program('/usr/bin/python3', 'python3')  # Debian's, which has Debian's modules
 cluster_environment = environment()
@@ -15,14 +15,14 @@ cluster_environment.set('ATOLL', atoll_exe.full_path())
 cluster_environment.set('CLUSTER_LOAD', cluster_load.full_path())
 hiredis_client = executable('hiredis_client', 'hiredis_client.cc', dependencies: [dependency('hiredis')])
 cluster_environment.set('HIREDIS_CLIENT', hiredis_client.full_path())
-library_reader = executable('library_reader', 'library_reader.cc', dependencies: [client_dep, json_dep])
+library_reader = executable('library_reader', 'library_reader.cc', dependencies: [client_dep, json_dep, unoptimized_dep])
 cluster_environment.set('LIBRARY_READER', library_reader.full_path())
-library_conflicts = executable('library_conflicts', 'library_conflicts.cc', dependencies: client_dep)
+library_conflicts = executable('library_conflicts', 'library_conflicts.cc', dependencies: [client_dep, unoptimized_dep])
 cluster_environment.set('LIBRARY_CONFLICTS', library_conflicts.full_path())
 # Loaded before the sanitizers' own library, which it must not need.
 slow_disk = shared_module('slow_disk', 'slow_disk.cc', override_options: ['b_sanitize=none'])
 cluster_environment.set('SLOW_DISK', slow_disk.full_path())
-# Longest first, three at a time (see ../meson.build).
+# The longest tests start first.
 priority = 100
 foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_kill', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
                 'slow_disk', 'library', 'guide', 'http', 'dev', 'session', 'redis_clients', 'resp', 'conflicts', 'overload', 'signed_in', 'encrypted', 'drill',

@@ -13,7 +13,7 @@ foreach name : crdt_tests
   crdt_test_sources += name + '_test.cc'
 endforeach
 crdt_test = executable('crdt_test', crdt_test_sources,
-  dependencies: [crdt_model_dep, crdt_dep, catch_main_dep, rapidcheck_dep],
+  dependencies: [crdt_model_dep, crdt_dep, catch_optimized_dep, rapidcheck_dep],
   cpp_args: ['-DATOLL_SLOW_CHECKS',
              '-DATOLL_GOLDEN_DIR="' + meson.current_source_dir() / 'golden' + '"'],
   override_options: batch_options)

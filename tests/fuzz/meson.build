@@ -17,15 +17,15 @@ foreach name, deps : fuzz_targets
   else
     test('fuzz: kept inputs of ' + name,
       executable('fuzz_' + name + '_replay', name + '_fuzz.cc', 'replay.cc', include_directories: root_inc,
-        dependencies: deps),
+        dependencies: deps + [unoptimized_dep], override_options: batch_options),
       args: meson.current_source_dir() / 'corpus' / name, suite: ['fast', 'fuzz'])
   endif
 endforeach
 
-# A few seconds of search, behind a minute and a half of CPU for the targets. It computes while clusters wait. Other
-# seeds than these find more: tests/fuzz/run by itself begins elsewhere each time.
+# Each target searches for a few seconds from a fixed seed. Other seeds find more, so tests/fuzz/run without --seed
+# starts from a new seed each time.
 if not get_option('fuzz') and get_option('b_sanitize') == 'none'
   test('fuzz: new inputs', yielding, args: yield_args + [files('run'), '--seed', '1', '--seconds', '5'],
-    suite: ['fuzz'], timeout: 600, priority: 95)
+    suite: ['check', 'fuzz'], timeout: 600, priority: 95)
   test('fuzz: new inputs, a minute each', files('run'), suite: ['long'], timeout: 900, is_parallel: false)
 endif

@@ -3,14 +3,14 @@
 python3 = import('python').find_installation('python3')
 foreach name : ['built', 'includes', 'folders', 'text', 'format', 'scripts', 'python', 'canaries', 'crossed']
   test('house ' + name, python3, args: [files(name + '_test.py'), meson.project_source_root()],
-       suite: ['fast', 'house'], timeout: 60)
+       suite: ['check', 'fast', 'house'], timeout: 60)
 endforeach
 test('house headers', yielding, args: yield_args + [python3.full_path(), files('headers_test.py'), meson.project_source_root()],
-     suite: ['house'], timeout: 600, priority: 101)
-# It computes for long, so it runs while clusters wait. Sanitizers change nothing about its findings.
+     suite: ['check', 'house'], timeout: 600, priority: 101)
+# Sanitizers change nothing about the findings of clang-tidy.
 if get_option('b_sanitize') == 'none'
   test('house tidy', yielding, args: yield_args + [python3.full_path(), files('tidy_test.py'), meson.project_source_root()],
-       suite: ['house'], timeout: 600, priority: 91)
+       suite: ['check', 'house'], timeout: 600, priority: 91)
 endif
-test('house self-test', python3, args: files('self_test.py'), suite: ['fast', 'house'], timeout: 120)
-test('house summary', python3, args: files('summary_test.py'), suite: ['fast', 'house'])
+test('house self-test', python3, args: files('self_test.py'), suite: ['check', 'fast', 'house'], timeout: 120)
+test('house summary', python3, args: files('summary_test.py'), suite: ['check', 'fast', 'house'])

@@ -1,5 +1,5 @@
 world_lib = static_library('world', 'world.cc', include_directories: root_inc,
-  dependencies: [sim_dep, catch2_dep])
+  dependencies: [sim_dep, catch2_dep], override_options: command_options)
 world_dep = declare_dependency(link_with: world_lib, dependencies: [sim_dep])
 
 # One program, so that what its files have in common is compiled a few times and not for each of them.

@@ -1,6 +1,7 @@
 # The daemon around an engine without a protocol, so that the shell's own behaviour can be seen: what it refuses, how
 # it stops, what it does when the engine cannot go on.
-fake_engine_lib = static_library('fake_engine', 'fake_engine.cc', include_directories: root_inc)
+fake_engine_lib = static_library('fake_engine', 'fake_engine.cc', include_directories: root_inc,
+  dependencies: unoptimized_dep)
 # One program, so that what its files have in common is compiled once and not for each of them.
 region_io_test = executable('region_io_test', 'child_process.cc', 'client_server_test.cc', 'client_socket_test.cc',
   'departure_test.cc', 'descriptors_test.cc', 'farewell_test.cc', 'fault_watch_test.cc', 'gate_test.cc', 'http_server_test.cc', 'kept_topology_test.cc', 'log_line_test.cc',
@@ -31,7 +32,7 @@ endforeach
 shell_exe = executable('atolld_shell', objects: atolld_exe.extract_all_objects(recursive: false),
   dependencies: [region_io_dep], link_with: fake_engine_lib)
 daemon_rig_lib = static_library('daemon_rig', 'child_process.cc', 'daemon_rig.cc', include_directories: root_inc,
-  dependencies: [transport_rig_dep, topology_dep, catch2_dep], override_options: batch_options)
+  dependencies: [transport_rig_dep, topology_dep, catch2_dep, unoptimized_dep], override_options: batch_options)
 daemon_rig_dep = declare_dependency(link_with: daemon_rig_lib, dependencies: [transport_rig_dep, topology_dep])
 shell_test = executable('shell_test', 'shell_test.cc',
   dependencies: [daemon_rig_dep, request_dep, json_dep, catch_main_dep])

@@ -70,7 +70,7 @@ atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
 sim_test = executable('sim_test', 'checkers_test.cc', 'deadlines_test.cc', 'facts_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'long_test.cc', 'scenario_test.cc',
-  'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_main_dep], override_options: batch_options,
+  'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
   args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['fast', 'sim'])

@@ -24,7 +24,7 @@ storage_test = executable('storage_test',
   'virtual_crash_test.cc',
   'virtual_store_test.cc',
   include_directories: root_inc,
-  dependencies: [storage_lives_dep, storage_dep, lmdb_dep, catch_main_dep],
+  dependencies: [storage_lives_dep, storage_dep, lmdb_dep, catch_optimized_dep],
   override_options: batch_options)
 test('storage', storage_test, args: ['~[crash]'], suite: ['fast', 'storage'], timeout: 120, priority: 69)
 test('storage crashes', storage_test, args: ['[crash]'], suite: ['fast', 'storage'], timeout: 180, priority: 81)
