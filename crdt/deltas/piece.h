@@ -1,0 +1,91 @@
+#pragma once
+// The content of keys as a backup holds it: values, their timestamps and their expiry times, without the dots
+// and rows in which a replica stores them (docs/internals/backup.md). A dump yields pieces, and a put-back
+// writes one. An unchanged key yields the same content on every replica.
+
+#include <cstdint>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/key.h"
+
+namespace atolldb::crdt {
+
+// The most members or fields of one piece.
+inline constexpr size_t kPieceItemsMax = 1000;
+
+// One sibling of a string or field.
+struct PieceValue {
+  Bytes value;
+  // The hybrid logical timestamp of its write. It is 0 for a sum that includes increments, and for a value
+  // that a person has written into a file.
+  uint64_t stamp = 0;
+  // The expiry time of a string's losing sibling; 0: never. All other values expire with their piece.
+  uint64_t until_ms = 0;
+  friend bool operator==(const PieceValue&, const PieceValue&) = default;
+};
+
+// A string, one member of a set, or one field of a map.
+struct PieceItem {
+  Bytes name;  // of the member or field; empty for a string
+  // First what GET or HGET returns, then the losing siblings in descending order. Empty for a member.
+  std::vector<PieceValue> values;
+  // Names the increments that the first value includes (context_codec.h). Empty if it includes none.
+  Bytes context;
+  friend bool operator==(const PieceItem&, const PieceItem&) = default;
+};
+
+// A string, or up to kPieceItemsMax members or fields of a collection.
+struct Piece {
+  // On the wire: never renumber.
+  enum class Kind : uint8_t { string = 1, set = 2, map = 3 };
+  // On the wire: never renumber. Only pieces that are `shown` can be put back.
+  enum class State : uint8_t {
+    shown = 0,
+    // A collection behind another type, increments behind a value that is no number, or the siblings with
+    // which a string or field exceeds kSiblingsBytesMax or kSiblingsMax.
+    hidden = 1,
+    lost = 2,  // one record of the conflict journal
+  };
+
+  Key key;
+  uint64_t hash = 0;  // of the key, in the cluster that dumped it; a put-back ignores it
+  Kind kind = Kind::string;
+  State state = State::shown;
+  uint64_t until_ms = 0;         // when the key expires, or the lost value; 0: never
+  std::vector<PieceItem> items;  // at least one, and exactly one for a string
+  friend bool operator==(const Piece&, const Piece&) = default;
+};
+
+// On the wire: never renumber.
+enum class PutBackMode : uint8_t {
+  // Writes what the key lacks. A string or field that has increments and no value stays as it is.
+  missing = 0,
+  // Also writes a number beneath such increments. Only a verified backup of this cluster may ask for it,
+  // because its contexts tell which increments the number includes.
+  beneath_increments = 1,
+  // Makes the piece the key's whole content, unless it is that already.
+  replace = 2,
+};
+
+// On the wire: never renumber.
+enum class PutBackResult : uint8_t {
+  equal = 0,    // nothing was written, because the key has the piece's content
+  written = 1,  // the piece is there now, except for fields that the key had with other values
+  // Something was written, and siblings are still missing, because an update holds one value of a string or
+  // field. Send the piece again, with the mode `missing` in place of `replace`.
+  again = 2,
+  differs = 3,  // nothing was written, because the key has other content, which stays
+  expired = 4,  // nothing was written, because the piece has expired
+};
+
+struct PutBack {
+  Piece piece;
+  PutBackMode mode = PutBackMode::missing;
+  // The timestamp for values without one: when the backup or the import began. Every attempt must send the
+  // same time.
+  uint64_t time_ms = 0;
+  friend bool operator==(const PutBack&, const PutBack&) = default;
+};
+
+}  // namespace atolldb::crdt

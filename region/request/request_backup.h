@@ -1,0 +1,51 @@
+#pragma once
+// The two operations behind backups: `dump` reads a page of a partition's content, and `put_back` writes one
+// piece of a key (docs/internals/backup.md; the bytes are in docs/internals/formats/client.md).
+
+#include <optional>
+#include <vector>
+
+#include "crdt/base/placement.h"
+#include "crdt/deltas/piece.h"
+#include "region/request/request.h"
+
+namespace atolldb::region {
+
+struct DumpQuery {
+  Bytes cursor;  // DumpPage::next of the page before; empty: the beginning of the partition
+  Bytes prefix;  // of the keys; the user must have the right to read every key that begins with it
+  std::optional<uint8_t> database;  // nothing: all databases
+};
+
+// Pieces ascend by hash, database, length of the key and key. The pieces of one key are consecutive, also
+// across pages, and no item comes twice. The key's first piece that is `shown` tells its type; a later piece
+// of another kind means that the key was replaced between two pages. A page may be empty and not the last.
+struct DumpPage {
+  std::vector<crdt::Piece> pieces;
+  Bytes next;  // empty: the partition ends here
+};
+
+// Returns a key for each partition. A dump carries such a key only to find its partition, so that clients
+// and nodes of every version route it like any other request.
+std::vector<Key> routing_keys(const Placement& placement);
+
+// With Request::session, the response has a token that covers everything on the page.
+Request dump_request(const Key& routing_key, const DumpQuery& query);
+// Errc::invalid.
+Result<DumpQuery> dump_query_of(const Request& request);
+// Requires: the response is `done`. Errc::corrupt, Errc::version.
+Result<DumpPage> dump_page_of(const Response& response);
+
+// A put-back is safe to repeat, whatever its outcome was. In the mode `beneath_increments`, a piece with a
+// context needs the backup's session token in Request::token. Otherwise increments that the piece includes
+// could arrive afterwards and count again.
+Request put_back_request(const crdt::PutBack& put_back);
+// Errc::invalid, Errc::corrupt, Errc::version.
+Result<crdt::PutBack> put_back_of(const Request& request);
+// Requires: the response is `done`. Errc::version.
+Result<crdt::PutBackResult> put_back_result_of(const Response& response);
+
+// The form of a piece in Response::values.
+Bytes encode(const crdt::Piece& piece);
+
+}  // namespace atolldb::region
