@@ -10,6 +10,8 @@ test('model files', python, args: [files('files_model.py'), '--runs', '5000'], s
 test('model fitness', python, args: [files('fitness_model.py')], suite: ['model'], timeout: 120)
 test('model expiry', python, args: [files('expiry_model.py'), '--runs', '1500'], suite: ['model'], timeout: 300)
 test('model expiry, more runs', python, args: [files('expiry_model.py'), '--runs', '10000'], suite: ['long'], timeout: 900)
+test('model backup', python, args: [files('backup_model.py'), '300'], suite: ['model'], timeout: 120)
+test('model backup, more runs', python, args: [files('backup_model.py'), '9000'], suite: ['long'], timeout: 900)
 test('model forms', python, args: [files('forms_model.py')], suite: ['model'], timeout: 120)
 test('model repair', python, args: [files('repair_model.py')], suite: ['model'], timeout: 120)
 test('model difference', python, args: [files('difference_model.py')], suite: ['model'], timeout: 300)
