@@ -25,16 +25,15 @@ crdt::DotSet ProgressReports::applied_here() {
 // An update is confirmed when every replica has it and, if it is of this region, every other region.
 void ProgressReports::confirm() {
   const crdt::DotSet here = applied_here();
-  crdt::DotSet held = quorum_.held_by_all();
-  held.intersect(here);
+  crdt::DotSet confirmed = quorum_.held_by_all();
+  confirmed.intersect(here);
   const auto ours = [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; };
-  crdt::DotSet confirmed = crdt::restrict_to(held, ours);
-  if (node_.topology.regions.size() > 1) confirmed.intersect(partition_.regions_have());
-  confirmed.join(crdt::restrict_to(held, [&](const Actor& actor) { return !ours(actor); }));
+  if (node_.topology.regions.size() > 1)
+    confirmed.subtract(crdt::minus(crdt::restrict_to(confirmed, ours), partition_.regions_have()));
   const crdt::DotSet fresh = crdt::minus(std::move(confirmed), partition_.confirmed());
   if (!fresh.empty()) partition_.note_confirmed(fresh);
   for (const auto& entry : fresh.entries()) actors_.insert(entry.actor);
-  count_applied(crdt::restrict_to(here, ours));
+  if (!partition_.confirmed().covers(here)) count_applied(crdt::restrict_to(here, ours));
 }
 
 // A takeover need not wait for these updates, even after the log has dropped them (rule 12).
