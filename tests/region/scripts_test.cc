@@ -114,6 +114,19 @@ TEST_CASE("scripts: the costliest come for many keys, they rest and a short one 
   CHECK(world.now() - before < region::ScriptTurns::kRestMax * 120);
 }
 
+TEST_CASE("scripts: long ones write many fields, each rests once for every replica", "[region]") {
+  const auto time_of_flood = [](const std::string& field) {
+    ScriptWorld world;
+    const std::string source = "for i = 1, 50 do redis.call('HSET', KEYS[1], " + field + ", i) end return 1";
+    const Instant before = world.now();
+    std::vector<uint64_t> flood(50);
+    for (uint64_t& one : flood) one = world.send(world.coordinator, script_on("map", source));
+    for (const Response& answer : world.answers(flood)) REQUIRE(answer.value == ":1\r\n");
+    return world.now() - before;
+  };
+  CHECK(time_of_flood("i") > time_of_flood("'same'") * 2);
+}
+
 TEST_CASE("scripts: long ones with ever new texts flood a node, a known long one has its turn", "[region]") {
   ScriptWorld world;
   world.call(world.coordinator, script_on("k", kEndless));

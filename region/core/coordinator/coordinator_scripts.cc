@@ -11,6 +11,9 @@ namespace atolldb::region {
 
 namespace {
 constexpr size_t kBatchMax = 64;
+// Every replica merges and logs the rows that a script writes. A long script that writes more rows than this
+// therefore delays the clients of all replicas, and rests once for each replica.
+constexpr size_t kFewRows = 16;
 // A turn that finds no room counts as so long, so that the key is looked at again a millisecond later.
 constexpr Duration kVainTurn = Duration::micros(250);
 }  // namespace
@@ -77,7 +80,9 @@ std::vector<Coordinator::Ran> Coordinator::take_scripts(const Key& key, ScriptBa
     if (!out.empty() && has_seen_later(next->request)) break;
     auto [response, steps] = batch.run(interpreter, next->request, work_.prng.next());
     work_.scripts.spend_until(interpreter.time_used(), steps);
-    work_.scripts.note_length(next->request, steps, interpreter.steps_max(), node_.now.monotonic);
+    const bool writes_many = batch.update() && batch.update()->parts.size() > kFewRows;
+    work_.scripts.note_length(next->request, steps, interpreter.steps_max(), node_.now.monotonic,
+                              writes_many ? quorum_.members().n() : 1);
     if (!response) break;
     mark_if_stale(next->request, *response);
     out.push_back({key_waits_.take_first(key), std::move(*response)});

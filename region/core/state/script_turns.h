@@ -79,7 +79,9 @@ class ScriptTurns {
     spend(std::max(used - std::exchange(used_, used), ScriptBudget::kStep * static_cast<int64_t>(steps)));
   }
 
-  void note_length(const Request& script, uint64_t steps, uint64_t steps_max, Instant now) {
+  // `rests`: how many times the rest behind a long script counts.
+  void note_length(const Request& script, uint64_t steps, uint64_t steps_max, Instant now,
+                   uint32_t rests = 1) {
     const size_t source = hash_of(script);
     Known& known = known_[source % known_.size()];
     const uint64_t short_max = steps_max / 5;
@@ -89,7 +91,7 @@ class ScriptTurns {
     steps = std::min(steps, steps_max);  // compiling may have taken more
     // Long scripts with ever new texts must not keep the known ones waiting.
     if (rested_at_ > now) return;
-    rested_at_ = now + Duration{kRestMax.ns * static_cast<int64_t>(steps - short_max) /
+    rested_at_ = now + Duration{kRestMax.ns * rests * static_cast<int64_t>(steps - short_max) /
                                 static_cast<int64_t>(steps_max - short_max)};
   }
 
