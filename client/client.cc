@@ -7,7 +7,6 @@
 
 #include "client/distance.h"
 #include "client/loop.h"
-#include "client/ops.h"
 #include "crdt/base/ensure.h"
 
 namespace atolldb::client {
@@ -128,9 +127,9 @@ bool Client::submit(Request&& request, Callback callback) {
 
 bool Client::submit_of_session(Request&& request, bool elsewhere, Callback callback) {
   if (request.deadline_ms == 0) request.deadline_ms = deadline_ms_;
-  request.local = request.local || (local_ && is_read(request.op));
-  const bool of_conflict = request.op == region::Op::restore || request.op == region::Op::drop_lost;
-  if (!of_conflict && request.key.database() == 0) request.key.move_to(database_);  // a conflict's is known
+  request.local = request.local || (local_ && region::is_read(request.op));
+  if (request.key.database() == 0 && !region::has_trait(request.op, region::op_table::kNamesDatabase))
+    request.key.move_to(database_);
   Target target = target_;
   target.elsewhere = elsewhere;
   return loop_->send(std::move(request), target, std::move(callback));

@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "client/ops.h"
 #include "crdt/base/ensure.h"
 #include "region/request/request_codec.h"
 

@@ -4,7 +4,6 @@
 #include <memory>
 
 #include "client/core.h"
-#include "client/ops.h"
 
 namespace atolldb::client {
 namespace {
@@ -34,7 +33,8 @@ void Core::complete(uint32_t index, Response&& response) {
 void Core::fail(uint32_t index, Errc code, std::string message) {
   const Slot& slot = slots_[index];
   Response response;
-  response.outcome = slot.maybe_happened && !is_read(slot.request.op) ? Outcome::unknown : Outcome::rejected;
+  response.outcome =
+      slot.maybe_happened && !region::is_read(slot.request.op) ? Outcome::unknown : Outcome::rejected;
   response.code = code;
   response.message = std::move(message);
   complete(index, std::move(response));
@@ -85,7 +85,7 @@ void Core::handle_response(Instant now, LinkId link, Response&& response) {
   if (response.outcome == Outcome::done) {
     // Of a repeated plain write only the last attempt's answer speaks: an earlier one's would leave a later
     // attempt to overwrite whatever comes after it.
-    if (!last && !is_read(slot.request.op) && !region::takes_request_id(slot.request.op)) return;
+    if (!last && !region::is_read(slot.request.op) && !region::takes_request_id(slot.request.op)) return;
     measure(now, slot);
     return complete(index, std::move(response));
   }
@@ -147,7 +147,7 @@ void Core::handle_rejected(Instant now, uint32_t index, LinkId link, Response&& 
     default:
       break;
   }
-  if (slot.maybe_happened && !is_read(slot.request.op)) {
+  if (slot.maybe_happened && !region::is_read(slot.request.op)) {
     response.outcome = Outcome::unknown;
     response.message = "an earlier attempt may have happened; the last answer: " + response.message;
   }
@@ -186,7 +186,7 @@ void Core::handle_refused_frame(Instant now, LinkId link, const Response& respon
 // ---- silence
 
 bool Core::may_repeat(const Slot& slot) const {
-  return is_read(slot.request.op) || region::takes_request_id(slot.request.op) ||
+  return region::is_read(slot.request.op) || region::takes_request_id(slot.request.op) ||
          config_.retry_unknown_writes;
 }
 

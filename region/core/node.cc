@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "region/core/replica/request_ids.h"
+#include "region/request/dispatch.h"
 
 namespace atolldb::region {
 
@@ -167,11 +168,23 @@ void Node::check_news() {
 
 // -- events from this node
 
+// The handlers of the operations whose site is `node` (region/request/operations.def).
+struct Node::Handlers {
+  void run_script_alone(const ReplyTo& to, Request&& request) const {
+    self.scripts_.add_alone(to, std::move(request));
+  }
+  void ask_about_scripts(const ReplyTo& to, const Request& request) const {
+    self.lookups_.begin(to, request);
+  }
+
+  Node& self;
+};
+
 void Node::handle_request(Now now, const ReplyTo& to, Request&& request) {
   state_.now = now;
   hurry();
-  if (request.op == Op::script_alone) return scripts_.add_alone(to, std::move(request));
-  if (request.op == Op::find_scripts || request.op == Op::forget_scripts) return lookups_.begin(to, request);
+  if (const Op op = request.op; info_of(op).site == OpSite::node)
+    return call_member_handler<OpSite::node>(op, Handlers{*this}, to, std::move(request));
   router_.handle(to, std::move(request));
 }
 

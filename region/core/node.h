@@ -104,6 +104,8 @@ class Node {
   }
 
  private:
+  struct Handlers;
+
   bool hear(NodeNumber from, const FrameHeader& header);
   bool quiet() const;
   void hurry();

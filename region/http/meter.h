@@ -13,7 +13,12 @@ namespace atolldb::http {
 
 enum class DoorKind : uint8_t { client = 0, resp = 1, http = 2 };
 inline constexpr size_t kDoors = 3;
-inline constexpr size_t kOps = 64;    // operation numbers below it are counted
+// One more than the highest number of an operation.
+inline constexpr size_t kOps = [] {
+  size_t end = region::kOperations.size();
+  while (!region::is_known(static_cast<region::Op>(end - 1))) --end;
+  return end;
+}();
 inline constexpr size_t kCodes = 16;  // of Errc
 inline constexpr size_t kOutcomes = 3;
 

@@ -86,9 +86,8 @@ void add_latencies(Families& families, const Counts& counts) {
                    "Time from a request's arrival to its reply, by client port (door) and operation.");
   for (size_t door = 0; door < kDoors; ++door)
     for (size_t op = 0; op < kOps; ++op) {
-      ClientMetric metric =
-          histogram_of(counts.latencies[door][op],
-                       {{"door", kDoorNames[door]}, {"op", name_of(static_cast<region::Op>(op))}});
+      ClientMetric metric = histogram_of(counts.latencies[door][op],
+                                         {{"door", kDoorNames[door]}, {"op", region::kOperations[op].name}});
       if (metric.histogram.sample_count > 0) family.metric.push_back(std::move(metric));
     }
 }

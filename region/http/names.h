@@ -1,5 +1,5 @@
 #pragma once
-// What codes and operations are called in answers and metrics. The names are an interface.
+// What codes and outcomes are called in answers and metrics. The names are an interface.
 
 #include "crdt/base/errc_name.h"
 #include "region/request/request.h"
@@ -7,6 +7,5 @@
 namespace atolldb::http {
 
 const char* name_of(region::Outcome outcome);
-const char* name_of(region::Op op);
 
 }  // namespace atolldb::http

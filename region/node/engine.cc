@@ -10,6 +10,7 @@
 #include "region/node/health.h"
 #include "region/node/report.h"
 #include "region/node/wan_port.h"
+#include "region/request/dispatch.h"
 #include "region/request/request_revision.h"
 #include "wan/core/reach.h"
 
@@ -103,40 +104,39 @@ class Engine::Impl {
 
   // What one node answers by itself. False: a keyed request, for the partition's coordinator.
   bool answer(const region::Request& request, region::Response& response) {
-    switch (request.op) {
-      case region::Op::ping:
-        break;
-      case region::Op::status:
-        response.value = status_json(node, streams, reach, health, departures, cut);
-        if (!request.args.empty())
-          for (const uint64_t count : keys()) response.values.push_back(std::to_string(count));
-        break;
-      case region::Op::digest:
-        response.value = digest_json(node);
-        break;
-      case region::Op::inspect:
-        response.value = inspect_json(node, request.key);
-        refuse_if_damaged(response);
-        break;
-      case region::Op::scan:
-        scan(request, response);
-        refuse_if_damaged(response);
-        break;
-      case region::Op::file:
-        take_file(request, response);
-        break;
-      case region::Op::cut:
-        set_cut(request, true, response);
-        break;
-      case region::Op::heal:
-        set_cut(request, false, response);
-        break;
-      default:
-        if (!node.state().revision.has_left(node.state().self)) return false;
-        response = region::rejected(Errc::unavailable, kHasLeft);
-    }
+    if (region::info_of(request.op).site == region::OpSite::engine)
+      region::call_member_handler<region::OpSite::engine>(request.op, *this, request, response);
+    else if (node.state().revision.has_left(node.state().self))
+      response = region::rejected(Errc::unavailable, kHasLeft);
+    else
+      return false;
     response.node = node.state().self;
     return true;
+  }
+
+  // The handlers of the operations whose site is `engine` (region/request/operations.def), with take_file().
+  static void answer_ping(const region::Request& /*request*/, region::Response& /*response*/) {}
+  void answer_status(const region::Request& request, region::Response& response) {
+    response.value = status_json(node, streams, reach, health, departures, cut);
+    if (!request.args.empty())
+      for (const uint64_t count : keys()) response.values.push_back(std::to_string(count));
+  }
+  void answer_digest(const region::Request& /*request*/, region::Response& response) {
+    response.value = digest_json(node);
+  }
+  void answer_inspect(const region::Request& request, region::Response& response) {
+    response.value = inspect_json(node, request.key);
+    refuse_if_damaged(response);
+  }
+  void answer_scan(const region::Request& request, region::Response& response) {
+    scan(request, response);
+    refuse_if_damaged(response);
+  }
+  void cut_links(const region::Request& request, region::Response& response) {
+    set_cut(request, true, response);
+  }
+  void heal_links(const region::Request& request, region::Response& response) {
+    set_cut(request, false, response);
   }
 
   // The process of a node that takes what regions send each other: one that is still joining drops it.

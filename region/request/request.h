@@ -1,6 +1,6 @@
 #pragma once
-// What a client asks of a node, and what it is told. The wire form is in request_codec.h
-// (docs/internals/formats/client.md); the client library and the daemon share both.
+// What a client asks of a node, and what it is told. operations.def lists the operations. The wire form is in
+// request_codec.h (docs/internals/formats/client.md); the client library and the daemon share both.
 
 #include <cstdint>
 #include <optional>
@@ -11,6 +11,7 @@
 #include "crdt/base/ids.h"
 #include "crdt/base/key.h"
 #include "crdt/base/result.h"
+#include "region/request/operations.h"
 #include "region/request/request_token.h"
 
 namespace atolldb::region {
@@ -20,102 +21,6 @@ inline constexpr uint32_t kDeadlineDefaultMs = 5'000;
 inline constexpr size_t kElementsMax =
     65'536;  // members or fields: a node works through a request in one turn
 inline constexpr uint32_t kDeadlineMaxMs = 600'000;
-
-// Persistent: numbers are never reused or renumbered.
-enum class Op : uint8_t {
-  ping = 1,
-  get = 2,
-  set = 3,
-  del = 4,
-  add = 5,       // amount, may be negative
-  sadd = 6,      // args: elements
-  srem = 7,      // args: elements
-  smembers = 8,  // args[0]: cursor, empty = from the start; a page of members and the next cursor come back
-  sismember = 9,
-  scard = 10,
-  route = 11,    // who coordinates this key's partition, and under which epoch
-  hset = 12,     // args: field, value, field, value, ...
-  hget = 13,     // args[0]: field
-  hdel = 14,     // args: fields
-  hgetall = 15,  // args[0]: cursor; a page of field, value, field, value, ... and the next cursor come back
-  hadd = 16,     // args[0]: field; amount, may be negative; takes a request id as add does
-  hlen = 17,
-  siblings = 18,  // every sibling of a string, or of the field in args[0], and the context that names them:
-                  // see kSibling below
-  set_context = 19,  // args: a context, and a field where the value is one's; supersedes what the context
-                     // names, and leaves the rest standing
-  type = 20,  // "string", "set", "map"; nothing found: there is no such key. If it expires, number: after
-              // so many milliseconds; values[0]: until when, in decimal
-  smismember = 21,  // args: elements; a value for each: "1" or "0"
-  hmget = 22,       // args: fields; a value for each: kPresent and what it holds, or nothing at all
-  sample = 23,      // args[0]: a place in the set, 16 bytes; amount: so many members from there on, and round
-  append = 24,      // value: behind what is there; the new length comes back
-  setrange = 25,    // value: over what is there from byte `amount` on; the new length comes back
-  getdel = 26,      // the value that was there, and is not any more
-  spop = 27,        // args[0]: a place in the set, 16 bytes; amount: so many members leave, and come back
-  sreplace = 28,    // args: elements; the key is this set from now on, and nothing else
-  expire = 29,   // `expiry` is what the key gets, none: it does not expire; amount: conditions, see kIfNone
-  getex = 30,    // the same, and the value of the string comes back
-  inspect = 32,  // all that this node holds of the key, as JSON; never forwarded
-  status = 33,   // the node's state, as JSON
-  digest = 34,   // digests of every partition that this node holds, as JSON
-  scan = 35,     // keys that this node holds: args[0] cursor; a page of keys and the next cursor come back
-  keys = 36,  // amount: a partition; args[0]: a place in it, 8 bytes, or nothing; a page of key and type, and
-              // the next place
-  conflicts = 37,  // of the key, whole; without a key, args[0]: a place, or nothing: a page of conflicts
-                   // (request_conflict.h) and the next place. args[1]: only those whose ids begin so, whole.
-                   // Nothing found: the index is being built
-  drop_lost = 38,  // args: ids of lost values, which leave the key's conflict journal
-  restore = 39,    // args[0]: the id of a conflict, whose value is written anew; args[1]: the dot, packed, of
-                   // the value that was shown then: a later one goes to the journal
-  // Scripts (request_script.h). value: the text; args: its arguments; amount: kScriptResp3 or 0. The reply
-  // comes back as bytes of the Redis protocol; number: 1 if the script has written.
-  script = 40,
-  script_read = 42,       // may not write
-  script_alone = 43,      // has no key, and runs at the node that is asked; amount may have kScriptCheck
-  find_scripts = 44,      // args: digests; this node fetches the texts that others of its region know
-  forget_scripts = 45,    // every node of the region forgets the texts that it knows
-  transaction = 46,       // commands of one key as one update; see request_transaction.h
-  transaction_read = 47,  // the same for commands that only read
-  cut = 48,    // args: region names; links from this node's region to them carry nothing until healed
-  heal = 49,   // args: region names; none = all
-  file = 50,   // the topology file that the node goes by, as topology::Revision; value: one that the regions
-               // have agreed on, which it is to take
-  watch = 51,  // amount: a WatchAction; see request_transaction.h
-};
-
-// Reads of a key, which R replicas or one of them can answer.
-constexpr bool reads_key(Op op) {
-  switch (op) {
-    case Op::get:
-    case Op::smembers:
-    case Op::sismember:
-    case Op::scard:
-    case Op::hget:
-    case Op::hgetall:
-    case Op::hlen:
-    case Op::siblings:
-    case Op::type:
-    case Op::smismember:
-    case Op::hmget:
-    case Op::sample:
-    case Op::keys:
-    case Op::conflicts:
-    case Op::script_read:
-    case Op::transaction_read:
-    case Op::watch:
-      return true;
-    default:
-      return false;
-  }
-}
-
-// Whether a key's coordinator runs a script for it.
-constexpr bool runs_script(Op op) { return op == Op::script || op == Op::script_read; }
-
-constexpr bool is_transaction(Op op) { return op == Op::transaction || op == Op::transaction_read; }
-// Whether it runs on a draft of its key, which it may share with the requests beside it in the key's queue.
-constexpr bool runs_on_draft(Op op) { return runs_script(op) || is_transaction(op); }
 
 inline constexpr int64_t kScriptResp3 = 1;  // the client speaks version 3 of the Redis protocol
 inline constexpr int64_t kScriptCheck = 2;  // the text is only compiled
@@ -147,9 +52,6 @@ struct Expiry {
 
 // Conditions of `expire`, together: the key has no deadline, has one, or one that is earlier or later.
 inline constexpr int64_t kIfNone = 1, kIfAny = 2, kIfLater = 4, kIfEarlier = 8;
-
-// Increments, which must count once however often they are sent.
-constexpr bool takes_request_id(Op op) { return op == Op::add || op == Op::hadd; }
 
 // What the first letter of a value of `siblings` says of the rest.
 inline constexpr char kSibling = '=';     // a value as it was set; the first is the one that GET shows
@@ -223,19 +125,8 @@ inline uint32_t default_deadline_ms(const Request& request) {
 // Whether it leaves less behind than was there: then it is taken on a full disk, too, as far as its reserve
 // reaches.
 inline bool removes(const Request& request) {
-  switch (request.op) {
-    case Op::del:
-    case Op::srem:
-    case Op::hdel:
-    case Op::getdel:
-    case Op::spop:
-    case Op::drop_lost:
-      return true;
-    case Op::sreplace:
-      return request.args.empty();
-    default:
-      return false;
-  }
+  return has_trait(request.op, op_table::kRemoves) ||
+         (has_trait(request.op, op_table::kRemovesIfEmpty) && request.args.empty());
 }
 
 enum class Outcome : uint8_t {

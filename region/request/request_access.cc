@@ -63,68 +63,12 @@ std::string why_not(Need need) {
 }  // namespace
 
 std::optional<Need> need_of(const Request& request) {
-  switch (request.op) {
-    case Op::ping:
-      return Need::nothing;
-    case Op::get:
-    case Op::smembers:
-    case Op::sismember:
-    case Op::scard:
-    case Op::hget:
-    case Op::hgetall:
-    case Op::hlen:
-    case Op::siblings:
-    case Op::type:
-    case Op::smismember:
-    case Op::hmget:
-    case Op::sample:
-    case Op::route:
-    case Op::inspect:
-    case Op::script_read:
-    case Op::transaction_read:
-    case Op::watch:
-      return of_key(request, Need::read);
-    case Op::set:
-    case Op::del:
-    case Op::add:
-    case Op::sadd:
-    case Op::srem:
-    case Op::hset:
-    case Op::hdel:
-    case Op::hadd:
-    case Op::set_context:
-    case Op::append:
-    case Op::setrange:
-    case Op::getdel:
-    case Op::spop:
-    case Op::sreplace:
-    case Op::expire:
-    case Op::getex:
-    case Op::drop_lost:
-    case Op::restore:
-    case Op::script:
-    case Op::transaction:
-      return of_key(request, Need::write);
-    case Op::forget_scripts:
-      return Need::any_write;
-    case Op::script_alone:
-    case Op::find_scripts:
-    case Op::keys:  // hide() leaves out what is not theirs
-      return Need::user;
-    case Op::conflicts:
-      return request.key.empty() ? Need::user : of_key(request, Need::read);
-    case Op::scan:
-      return Need::all_read;
-    case Op::status:
-    case Op::digest:
-      return Need::status;
-    case Op::cut:
-    case Op::heal:
-      return Need::operate;
-    case Op::file:
-      return request.value.empty() && !votes(request) ? Need::user : Need::operate;
-  }
-  return std::nullopt;
+  if (!is_known(request.op)) return std::nullopt;
+  const Need need = info_of(request.op).need;
+  if (request.key.empty() && has_trait(request.op, op_table::kByCursorWithoutKey)) return Need::user;
+  if (need == Need::read || need == Need::write) return of_key(request, need);
+  const bool asks_for_file = request.op == Op::file && request.value.empty() && !votes(request);
+  return asks_for_file ? Need::user : need;
 }
 
 Access::Access(std::vector<User>&& users, bool far_plain, std::string digest, SecretNumbers& numbers)

@@ -29,18 +29,6 @@ inline constexpr Who kNodeItself{UINT32_MAX};  // for what a door wants to know,
 // A node of the cluster, or one that has left it: it may ask for the topology file, and nothing else.
 inline constexpr Who kOtherNode{UINT32_MAX - 1};
 
-enum class Need : uint8_t {
-  nothing,    // anybody may
-  user,       // whoever has signed in
-  read,       // the key
-  write,      // the key
-  all_read,   // every key
-  all_write,  // every key
-  any_write,  // at least one key, or the right to change the cluster
-  status,     // what the node says of itself
-  operate,    // what changes the cluster
-};
-
 // The right that a request takes. Nothing: its number is no operation's of this version.
 std::optional<Need> need_of(const Request& request);
 

@@ -391,62 +391,6 @@ Bytes encode(uint64_t kind, size_t count, const Message& message_at, Put put) {
 
 }  // namespace
 
-bool is_known(Op op) {
-  switch (op) {
-    case Op::ping:
-    case Op::get:
-    case Op::set:
-    case Op::del:
-    case Op::add:
-    case Op::sadd:
-    case Op::srem:
-    case Op::smembers:
-    case Op::sismember:
-    case Op::scard:
-    case Op::route:
-    case Op::hset:
-    case Op::hget:
-    case Op::hdel:
-    case Op::hgetall:
-    case Op::hadd:
-    case Op::hlen:
-    case Op::siblings:
-    case Op::set_context:
-    case Op::type:
-    case Op::smismember:
-    case Op::hmget:
-    case Op::sample:
-    case Op::append:
-    case Op::setrange:
-    case Op::getdel:
-    case Op::spop:
-    case Op::sreplace:
-    case Op::expire:
-    case Op::getex:
-    case Op::keys:
-    case Op::conflicts:
-    case Op::drop_lost:
-    case Op::restore:
-    case Op::script:
-    case Op::script_read:
-    case Op::script_alone:
-    case Op::find_scripts:
-    case Op::forget_scripts:
-    case Op::transaction:
-    case Op::transaction_read:
-    case Op::watch:
-    case Op::inspect:
-    case Op::status:
-    case Op::digest:
-    case Op::scan:
-    case Op::cut:
-    case Op::heal:
-    case Op::file:
-      return true;
-  }
-  return false;
-}
-
 size_t encoded_bytes_max(const Request& request) {
   constexpr size_t kSeenBytesMax = 3 + 9;
   return kMessageFixedBytesMax + request.key.size() + request.value.size() + request.token.size() +

@@ -21,9 +21,6 @@ inline constexpr size_t kForwardedFrameBytesMax = 96u << 20;
 inline constexpr size_t kClientFrameMessagesMax = 4096;
 inline constexpr size_t kClientFrameItemsMax = 1u << 18;  // args and values of all messages of a frame
 
-// The number is assigned in this version (request.h).
-bool is_known(Op op);
-
 // Requires: at most kClientFrameMessagesMax messages, and encoded_bytes_max() of all together at most
 // kClientFrameBytesMax.
 Bytes encode_requests(const std::vector<Request>& requests);

@@ -7,7 +7,6 @@
 #include <set>
 
 #include "region/http/exchange.h"
-#include "region/http/names.h"
 #include "region/io/ports/gate.h"
 #include "region/node/engine.h"
 #include "region/resp/connection.h"
@@ -231,7 +230,7 @@ TEST_CASE("access: every operation of C++ clients and of the atoll command", "[a
   size_t known = 0;
   for (int number = 0; number <= UINT8_MAX; ++number) {
     const Op op{static_cast<uint8_t>(number)};
-    if (http::name_of(op) == std::string("other")) continue;
+    if (!is_known(op)) continue;
     ++known;
     for (const std::string& name : kUsers)
       for (const char* key : {kInside, kOutside}) {
@@ -243,7 +242,7 @@ TEST_CASE("access: every operation of C++ clients and of the atoll command", "[a
         request.value = "1";
         request.args = {"1", "1"};
         const Response response = site.ask(site.who(name), std::move(request));
-        INFO(http::name_of(op) << " " << key << " by " << name << ": " << response.message);
+        INFO(info_of(op).name << " " << key << " by " << name << ": " << response.message);
         const bool refused = response.code == Errc::forbidden;
         CHECK(refused != may(name, what(op), key));
         if (refused) CHECK(site.held() == before);

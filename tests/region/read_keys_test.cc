@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 #include "tests/region/coordinator_rig.h"
 

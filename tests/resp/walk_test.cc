@@ -15,7 +15,7 @@ using region::Op;
 using region::Request;
 using region::Response;
 
-// Answers as region/core/operations/read_keys.cc and read_map.cc do, with pages of `page` items.
+// Answers as region/core/operations/read_keys.cc and map_operations.cc do, with pages of `page` items.
 struct Store : Fixture {
   explicit Store(uint32_t partitions) { node.partitions = partitions; }
 

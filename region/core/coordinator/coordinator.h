@@ -186,6 +186,7 @@ class Coordinator {
   void ask_for_votes();
 
   // -- requests (coordinator_requests.cc)
+  struct Handlers;
   void perform(const Request& request, const ReplyTo& to, Instant deadline);
   void resume_sessions();
   void run_waiting();
@@ -200,7 +201,6 @@ class Coordinator {
   void wait_for_row(PendingAnswer& answer, std::shared_ptr<const KeyUnsettled> of_key) const;
   bool may_enter() const;
   bool may_write(const Request& request, const ReplyTo& to, Instant deadline, const KeyUnsettled* of_key);
-  Result<crdt::Mutation> mutate(const Request& request, const Dot& dot, crdt::Hlc stamp);
   Result<Bytes> encode_bounded(crdt::Delta& delta);
   void raise_to_seen(const Request& request);
   void refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline);

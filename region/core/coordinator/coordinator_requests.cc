@@ -7,13 +7,13 @@
 #include "crdt/base/ensure.h"
 #include "crdt/encoding/codec.h"
 #include "region/core/coordinator/coordinator.h"
-#include "region/core/operations/mutate_conflicts.h"
+#include "region/core/operations/conditions.h"
 #include "region/core/operations/mutate_expiry.h"
-#include "region/core/operations/mutate_seen.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/request_ids.h"
 #include "region/core/state/value_share.h"
+#include "region/request/dispatch.h"
 
 namespace atolldb::region {
 
@@ -30,14 +30,40 @@ constexpr uint64_t kIdAheadMaxMs = 24 * 3'600'000;  // a client cannot have been
 
 // Every answer but that of a plain set tells something of the row, and waits until the row is settled.
 bool tells_of_row(Op op) {
-  return op != Op::set && op != Op::set_context && !canary(Canary::sum_before_settled);
+  return !has_trait(op, op_table::kBlindReply) && !canary(Canary::sum_before_settled);
 }
 
 }  // namespace
 
+// The handlers of the operations whose site is `coordinator` (region/request/operations.def). A query is
+// handled at once. Any other request first waits for what its session has seen.
+struct Coordinator::Handlers {
+  void call() const { call_member_handler<OpSite::coordinator>(request.op, *this); }
+
+  void reply_with_route() const { self.replies_.send(to, Response{}); }
+  // The script runs in run_scripts(), when it has its turn.
+  void queue_script() const { self.key_waits_.hold(request, to, deadline, false); }
+  void queue_transaction() const {
+    self.key_waits_.hold(request, to, deadline, false);
+    self.run_due_transactions();
+  }
+  void watch() const {
+    if (self.key_waits_.hold(request, to, deadline, false)) return;
+    if (!request.seen.empty() && self.partition_.data().dated()) self.raise_to_seen(request);
+    self.watch(request, to, deadline);
+  }
+
+  Coordinator& self;
+  const Request& request;
+  const ReplyTo& to;
+  Instant deadline;
+};
+
 void Coordinator::execute(const Request& request, const ReplyTo& to, Instant deadline) {
   ensure(active_, "requests come to coordinators that have taken over");
-  if (request.op == Op::route) return replies_.send(to, Response{});
+  if (const OpInfo& info = info_of(request.op);
+      info.effect == OpEffect::query && info.site == OpSite::coordinator)
+    return Handlers{*this, request, to, deadline}.call();
   const uint32_t n = quorum_.members().n();
   if (request.r > n || request.w > n)
     return replies_.reject(to, Errc::invalid,
@@ -51,13 +77,10 @@ void Coordinator::execute(const Request& request, const ReplyTo& to, Instant dea
 void Coordinator::perform(const Request& request, const ReplyTo& to, Instant deadline) {
   if (work_.out.refused_forwards().overtakes(to))  // what was ahead of it has been sent back since it came
     return replies_.reject(to, Errc::unavailable, kWouldOvertake);
-  if (key_waits_.hold(request, to, deadline, is_stale(request))) {  // scripts and transactions always queue
-    if (is_transaction(request.op)) run_due_transactions();
-    return;
-  }
+  if (info_of(request.op).site == OpSite::coordinator) return Handlers{*this, request, to, deadline}.call();
+  if (key_waits_.hold(request, to, deadline, is_stale(request))) return;
   if (!request.seen.empty() && partition_.data().dated()) raise_to_seen(request);
   if (!reads_key(request.op)) return write(request, to, deadline);
-  if (request.op == Op::watch) return watch(request, to, deadline);
   Response response = execute_read(node_, partition_, request);
   if (node_.held.damaged.contains(partition_.id)) return replies_.send(to, std::move(response));
   if (!request.seen.empty() && response.outcome == Outcome::done)
@@ -117,7 +140,7 @@ void Coordinator::resign(const char* why) {
 // can tell whether a replica has all that a session has seen in this region, so that a session gets such an
 // answer only if it takes stale data.
 bool Coordinator::is_stale(const Request& request) const {
-  return reads_key(request.op) && !runs_on_draft(request.op) && request.op != Op::watch && request.r != 0 &&
+  return request.r != 0 && reads_key(request.op) && info_of(request.op).site != OpSite::coordinator &&
          request.r < quorum_.members().r() && (request.seen.empty() || request.on_behind == OnBehind::stale);
 }
 
@@ -170,12 +193,6 @@ crdt::Hlc Coordinator::next_stamp() {
                                   ? crdt::Hlc::from_wall(partition_.request_ids().forgotten_ms() + 1)
                                   : crdt::Hlc{};
   return std::max({issued, crdt::Hlc{partition_.stamp().value + 1}, above_ids});
-}
-
-Result<crdt::Mutation> Coordinator::mutate(const Request& request, const Dot& dot, crdt::Hlc stamp) {
-  if (request.op == Op::restore) return restore_conflict(node_, partition_, request, dot, stamp);
-  if (request.op == Op::drop_lost) return drop_conflicts(node_, partition_, request, dot, stamp);
-  return mutate_value(partition_.data(), request, dot, stamp);
 }
 
 // Room may have run out since the router's check. If memtables are full, the request goes back to the router
@@ -240,7 +257,7 @@ void Coordinator::write(const Request& request, const ReplyTo& from, Instant dea
   const crdt::Hlc stamp = next_stamp();
   partition_.data().set_time(stamp.wall_ms());
   if (request_id.empty() && set_plain(request, to, deadline, dot, stamp)) return;
-  auto mutation = mutate(request, dot, stamp);
+  auto mutation = execute_write(node_, partition_, request, dot, stamp);
   if (node_.held.damaged.contains(partition_.id))
     return replies_.reject(to, Errc::unavailable, kBeingRepaired);
   // An answer that writes nothing tells what the row is: a read.

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
-#include "region/core/operations/mutate_seen.h"
+#include "region/core/operations/conditions.h"
 
 namespace atolldb::region {
 
@@ -70,8 +70,7 @@ bool KeyWaits::has_room_for(const Request& request) const {
 // be carried out there; and of those only so many may be under way.
 bool KeyWaits::lacks_replicas(const Request& request) const {
   if (reads_key(request.op)) return false;
-  const bool drafts = request.op == Op::script || request.op == Op::transaction;
-  if (drafts && has_own_unsettled(request.key)) return true;
+  if (runs_on_draft(request.op) && has_own_unsettled(request.key)) return true;
   if (is_conditional(request)) {
     const auto* before = partition_.journalled(request.key);
     if (before != nullptr && !partition_.settled().covers(*before)) return true;

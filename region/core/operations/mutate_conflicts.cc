@@ -1,8 +1,10 @@
-#include "region/core/operations/mutate_conflicts.h"
+// The handlers of writes that name conflicts by their ids (request_conflict.h).
 
 #include <algorithm>
 
 #include "crdt/encoding/codec.h"
+#include "region/core/operations/handlers.h"
+#include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/request/request_conflict.h"
@@ -30,11 +32,12 @@ Result<crdt::Mutation> none(const Partition& partition) {
 
 }  // namespace
 
+// Without a delta: there is no such conflict any more, because somebody has put it right.
+// Errc::refused: the sum was counted in another region, which alone can tell what has been brought back.
 Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partition, const Request& request,
                                         const Dot& dot, crdt::Hlc stamp) {
   const std::vector<Bytes>& args = request.args;
-  if (args.empty() || args.size() > 2 || (args.size() == 2 && args[1].size() != crdt::kDotBytes))
-    return {Errc::invalid, "a conflict is restored by its id, and the 16 bytes of the dot that was shown"};
+  if (args.size() == 2 && args[1].size() != crdt::kDotBytes) return wrong_arguments(request);
   const auto found = find(node, partition, request.key, {args[0]});
   if (found.empty()) return none(partition);
   const crdt::Conflict& conflict = found.front();
@@ -52,7 +55,6 @@ Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partit
 
 Result<crdt::Mutation> drop_conflicts(const NodeState& node, Partition& partition, const Request& request,
                                       const Dot& dot, crdt::Hlc stamp) {
-  if (request.args.empty()) return {Errc::invalid, "lost values are dropped by their ids"};
   std::vector<crdt::RowName> records;
   for (const crdt::Conflict& one :
        find(node, partition, request.key, {request.args.begin(), request.args.end()}))

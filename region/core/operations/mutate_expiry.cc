@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 
 namespace atolldb::region {
@@ -22,7 +23,7 @@ bool holds(int64_t conditions, uint64_t before, uint64_t after) {
 }
 
 bool replaces_all(const Request& request) {
-  return request.op == Op::set || request.op == Op::sreplace ||
+  return has_trait(request.op, op_table::kResetsTtl) ||
          (request.op == Op::set_context && request.args.size() == 1);
 }
 
@@ -52,7 +53,7 @@ Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request
 }
 
 void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation) {
-  if (request.op == Op::expire || request.op == Op::getex) return;
+  if (has_trait(request.op, op_table::kChangesTtl)) return;
   std::optional<uint64_t> until_ms = mutation.until_ms;
   if (request.expiry.gives_deadline())
     until_ms = deadline_of(request.expiry, stamp);

@@ -6,11 +6,7 @@
 
 namespace atolldb::region {
 
-// Requires: the request is an `expire` or a `getex`. Without a delta: there is no such key, or nothing to do.
-Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request, const Dot& dot,
-                                     crdt::Hlc stamp);
-
-// Completes the delta of any other write. Requires: there is one.
+// Completes the delta of a write with the key's expiry time. Requires: there is a delta.
 void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation);
 
 }  // namespace atolldb::region

@@ -6,9 +6,16 @@
 
 namespace atolldb::region {
 
+struct NodeState;
+class Partition;
+
+// Calls the handler of a write whose site is `value`.
 // Changes nothing: the caller gives the update its deadline (mutate_expiry.h), and merges it.
 Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
                                     crdt::Hlc stamp);
+// Does the same for a write whose site is `value` or `partition`.
+Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition, const Request& request,
+                                     const Dot& dot, crdt::Hlc stamp);
 // Takes the values out of `mutation`.
 Response response_of(const Request& request, crdt::Mutation& mutation);
 

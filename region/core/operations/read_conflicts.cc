@@ -6,6 +6,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/utf8.h"
 #include "crdt/deltas/context_codec.h"
+#include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"

@@ -4,6 +4,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/ensure.h"
 #include "crdt/rows/row_key.h"
+#include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
@@ -175,7 +176,7 @@ KeyCounts estimate_keys(const NodeState& node, const Partitions& partitions) {
 
 Result<uint64_t> place_of(const Request& request) {
   if (request.args.empty()) return uint64_t{0};
-  const bool longer = request.op == Op::conflicts;  // it goes on inside a hash
+  const bool longer = has_trait(request.op, op_table::kLongCursor);
   const size_t size = request.args[0].size();
   if (request.args.size() > (longer ? 2 : 1) || size < sizeof(uint64_t) ||
       (size > sizeof(uint64_t) && !longer))

@@ -23,16 +23,11 @@ Response execute_read(const NodeState& node, Partition& partition, const Request
 // Answers a read of one key's value, whatever holds its rows.
 Response read_value(crdt::Replica& data, const Request& request);
 
-// Requires: one of hget, hgetall, hlen, hmget, siblings.
-Result<Response> read_map(crdt::Replica& data, const Request& request);
-// Requires: one of smembers, sismember, smismember, scard, sample.
-Result<Response> read_set(crdt::Replica& data, const Request& request);
-// Requires: type.
-Response read_type(crdt::Replica& data, const Request& request);
-// Requires: keys.
-Result<Response> read_keys(const NodeState& node, Partition& partition, const Request& request);
-// Requires: conflicts.
-Result<Response> read_conflicts(const NodeState& node, Partition& partition, const Request& request);
+inline bool has_right_arguments(const Request& request) {
+  return info_of(request.op).args.allow(request.args.size());
+}
+// The refusal in the operation's row. Requires: the row has one.
+Error wrong_arguments(const Request& request);
 
 // How many keys the region shows in each database, estimated from the first ones that this node holds: from
 // at least 512, or from all, where there are fewer. Hashes are even, so that as many lie in one part of them
@@ -41,11 +36,7 @@ using KeyCounts = std::array<uint64_t, kDatabases>;
 KeyCounts estimate_keys(const NodeState& node,
                         const std::map<PartitionId, std::unique_ptr<Partition>>& partitions);
 
-// The hash from which `keys` or `conflicts` goes on, named in its first argument. Errc::invalid: it is no
-// place.
+// The hash with which the cursor in the first argument begins. Errc::invalid: the argument is no cursor.
 Result<uint64_t> place_of(const Request& request);
-// `amount` members at random: what `sample` shows and `spop` removes. The client brings the chance along, as
-// 16 random bytes: what a node answers follows from its events alone.
-Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request& request);
 
 }  // namespace atolldb::region

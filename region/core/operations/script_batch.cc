@@ -21,19 +21,8 @@ constexpr size_t kFirstRequests = 6;
 
 // Whether the update sets or deletes the whole key. EXPIRE deletes it where the deadline has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
-  switch (request.op) {
-    case Op::set:
-    case Op::del:
-    case Op::getdel:
-    case Op::append:
-    case Op::setrange:
-      return true;
-    case Op::expire:
-    case Op::getex:
-      return std::ranges::all_of(delta.parts, [](const crdt::Part& part) { return part.timers.empty(); });
-    default:
-      return false;
-  }
+  if (!has_trait(request.op, op_table::kChangesTtl)) return has_trait(request.op, op_table::kReplacesKey);
+  return std::ranges::all_of(delta.parts, [](const crdt::Part& part) { return part.timers.empty(); });
 }
 }  // namespace
 
@@ -78,7 +67,7 @@ bool ScriptBatch::count_row(BytesView row, bool written) {
 Response ScriptBatch::perform(const Request& request, ScriptBudget& budget) {
   budget_ = &budget;
   ++requests_;
-  changes_ttl_ = request.op == Op::expire || request.op == Op::getex;
+  changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
   budget.spend(kRequestSteps);
   crdt::Replica& data = draft_.data();
   if (reads_key(request.op)) return read_value(data, request);

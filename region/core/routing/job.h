@@ -39,8 +39,6 @@ ConnectionKey connection_key(const Job& job);
 // Whether the connection expects an order. Requests of HTTP and of other nodes have none.
 bool is_ordered(const Job& job);
 
-inline bool is_read(Op op) { return reads_key(op) || op == Op::route; }
-
 // Answers that nothing has happened.
 void reject(const NodeState& node, Work& work, const ReplyTo& to, Errc code, std::string message,
             NodeNumber coordinator = {});

@@ -31,13 +31,19 @@ bool is_unknown_operation(const Response& response) {
 // Whether versions that do not know deadlines or databases would not understand it.
 bool needs_new_forms(const Request& request) {
   return request.key.database() != 0 || request.expiry.kind != Expiry::Kind::none ||
-         request.op == Op::expire || request.op == Op::getex || runs_on_draft(request.op) ||
-         request.op == Op::watch;
+         info_of(request.op).form != 0;
 }
 
+constexpr bool has_usable_form(const OpInfo& row) {
+  return row.form <= kForms && (row.feature != nullptr) == (row.form > kFormsOfNewRows);
+}
+static_assert(std::ranges::all_of(kOperations, has_usable_form),
+              "a row names a form that forms.h lacks, or does not name its feature");
+
 PartitionId partition_of(const Placement& placement, const Request& request) {
-  const bool by_place = request.op == Op::keys || (request.op == Op::conflicts && request.key.empty());
-  if (!by_place) return placement.place(request.key).partition;
+  const bool by_cursor = has_trait(request.op, op_table::kByCursor) ||
+                         (has_trait(request.op, op_table::kByCursorWithoutKey) && request.key.empty());
+  if (!by_cursor) return placement.place(request.key).partition;
   const auto hash = place_of(request);
   return placement.partition_of(hash ? *hash : 0);
 }
@@ -68,14 +74,14 @@ bool Router::is_refused(const ReplyTo& to, const Request& request) const {
     return refuse_new("databases other than 0 can be used");
   if (request.expiry.gives_deadline() && (node_.forms.agreed < kFormsDeadlines || older))
     return refuse_new("keys can have TTLs");
-  if ((is_transaction(request.op) || request.op == Op::watch) && node_.forms.agreed < kFormsTransactions)
-    return refuse_new("transactions run as one update, and keys can be watched,");
+  const OpInfo& info = info_of(request.op);
+  if (info.feature != nullptr && node_.forms.agreed < info.form) return refuse_new(info.feature);
   if (runs_on_draft(request.op) && node_.host.interpreter == nullptr)
     return refuse(Errc::invalid, kNoInterpreter);
   if (request.op == Op::script && (node_.forms.agreed < kFormsDeadlines || older))
     return refuse_new("scripts may set TTLs, and can write");
-  const bool pairs = request.op == Op::hset;
-  if (request.args.size() > kElementsMax * (pairs ? 2 : 1) && !reads && request.op != Op::script)
+  const bool pairs = info.args.in_pairs;
+  if (request.args.size() > kElementsMax * (pairs ? 2 : 1) && !reads && !info.args.unlimited)
     return refuse(Errc::too_large, "found " + std::to_string(request.args.size() / (pairs ? 2 : 1)) +
                                        (pairs ? " fields" : " members") + ", expected at most " +
                                        std::to_string(kElementsMax) +

@@ -1,6 +1,5 @@
 #include "region/io/ports/gate.h"
 
-#include "region/http/names.h"
 #include "region/io/log/log_line.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/ports/http_server.h"
@@ -43,7 +42,7 @@ std::string Gate::about(const ClientServer::Accepted& accepted, Op op) const {
                                                            : "client";
   const User* user = access_->user_of(accepted.who);
   return " node=" + node_.name + " door=" + door + log_field("user", user != nullptr ? user->name : "") +
-         " operation=" + http::name_of(op);
+         " operation=" + info_of(op).name;
 }
 
 Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted&& accepted) {
@@ -60,7 +59,7 @@ Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted&& accepted) {
   } else if (operates) {
     log_.write(LogLevel::info, "an operator changes the cluster" + about(accepted, op));
   }
-  if (admitted && !access_->is_open() && (op == Op::keys || op == Op::conflicts))
+  if (admitted && !access_->is_open() && has_trait(op, op_table::kListsKeys))
     lists_[accepted.client.route] = {accepted.who, op};
   return admitted;
 }

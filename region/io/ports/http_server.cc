@@ -203,7 +203,7 @@ void HttpServer::reply(const node::ClientId& to, Response&& response) {
 
 // As many wait here as there are workers, at most.
 Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
-  const bool read = reads_key(request.op) || request.op == Op::status;
+  const bool read = is_read(request.op);
   if (request.deadline_ms == 0) request.deadline_ms = default_deadline_ms(request);
   const auto until = std::chrono::steady_clock::now() + std::chrono::milliseconds(request.deadline_ms) +
                      std::chrono::nanoseconds(kGrace.ns);

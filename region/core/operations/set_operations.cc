@@ -1,10 +1,13 @@
+// The handlers of sets.
+
 #include <algorithm>
 #include <cstring>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/prng.h"
 #include "crdt/rows/row_key.h"
-#include "region/core/operations/reads.h"
+#include "region/core/operations/handlers.h"
+#include "region/core/operations/replies.h"
 
 namespace atolldb::region {
 
@@ -21,47 +24,6 @@ size_t elements_of_page(crdt::Replica& data, const Request& request) {
       return kPageElements;
   return static_cast<size_t>(request.amount);
 }
-
-Result<Response> get_page_of_elements(crdt::Replica& data, const Request& request) {
-  const BytesView after = request.args.empty() ? BytesView() : BytesView(request.args[0]);
-  auto page = data.members(request.key, after, elements_of_page(data, request));
-  if (!page) return page.error();
-  Response response;
-  response.values = std::move(page->elements);
-  response.value = std::move(page->next);
-  return response;
-}
-
-Result<Response> contains(crdt::Replica& data, const Request& request) {
-  auto contained =
-      data.contains(request.key, request.args.empty() ? BytesView() : BytesView(request.args[0]));
-  if (!contained) return contained.error();
-  Response response;
-  response.found = *contained;
-  return response;
-}
-
-Result<Response> contains_each(crdt::Replica& data, const Request& request) {
-  Response response;
-  for (const Bytes& element : request.args) {
-    auto contained = data.contains(request.key, element);
-    if (!contained) return contained.error();
-    response.values.emplace_back(*contained ? "1" : "0");
-  }
-  return response;
-}
-
-Result<Response> count(crdt::Replica& data, const Request& request) {
-  auto count = data.count_members(request.key);
-  if (!count) return count.error();
-  Response response;
-  response.number = static_cast<int64_t>(*count);
-  return response;
-}
-
-}  // namespace
-
-namespace {
 
 // At least so many members from a place in the set on, and round, or all where there are fewer: what some at
 // random are drawn among. Of a few, whose hashes may leave any gaps, each is as likely as any other.
@@ -92,8 +54,8 @@ Result<std::optional<std::vector<Bytes>>> neighbours(crdt::Replica& data, const 
   return std::optional(std::move(out));
 }
 
-}  // namespace
-
+// `amount` members at random: what `sample` shows and `spop` removes. The client brings the chance along, as
+// 16 random bytes: what a node answers follows from its events alone.
 Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request& request) {
   if (request.args.size() != 1 || request.args[0].size() != sizeof(crdt::RowId))
     return {Errc::invalid, "members at random take 16 random bytes, found " +
@@ -118,24 +80,78 @@ Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request&
                                " MiB together: take fewer at once"};
 }
 
-Result<Response> read_set(crdt::Replica& data, const Request& request) {
-  switch (request.op) {
-    case Op::smembers:
-      return get_page_of_elements(data, request);
-    case Op::sismember:
-      return contains(data, request);
-    case Op::smismember:
-      return contains_each(data, request);
-    case Op::scard:
-      return count(data, request);
-    default: {
-      auto members = members_at_random(data, request);
-      if (!members) return members.error();
-      Response response;
-      response.values = std::move(*members);
-      return response;
-    }
+}  // namespace
+
+Response get_page_of_members(crdt::Replica& data, const Request& request) {
+  const BytesView after = request.args.empty() ? BytesView() : BytesView(request.args[0]);
+  auto page = data.members(request.key, after, elements_of_page(data, request));
+  if (!page) return rejected(page.error());
+  Response response;
+  response.values = std::move(page->elements);
+  response.value = std::move(page->next);
+  return response;
+}
+
+Response contains_member(crdt::Replica& data, const Request& request) {
+  auto contained =
+      data.contains(request.key, request.args.empty() ? BytesView() : BytesView(request.args[0]));
+  if (!contained) return rejected(contained.error());
+  Response response;
+  response.found = *contained;
+  return response;
+}
+
+Response contains_members(crdt::Replica& data, const Request& request) {
+  Response response;
+  for (const Bytes& element : request.args) {
+    auto contained = data.contains(request.key, element);
+    if (!contained) return rejected(contained.error());
+    response.values.emplace_back(*contained ? "1" : "0");
   }
+  return response;
+}
+
+Response count_members(crdt::Replica& data, const Request& request) {
+  auto count = data.count_members(request.key);
+  if (!count) return rejected(count.error());
+  Response response;
+  response.number = static_cast<int64_t>(*count);
+  return response;
+}
+
+Response sample_members(crdt::Replica& data, const Request& request) {
+  auto members = members_at_random(data, request);
+  if (!members) return rejected(members.error());
+  Response response;
+  response.values = std::move(*members);
+  return response;
+}
+
+Result<crdt::Mutation> add_members(crdt::Replica& data, const Request& request, const Dot& dot,
+                                   crdt::Hlc stamp) {
+  return data.sadd(request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+}
+
+Result<crdt::Mutation> remove_members(crdt::Replica& data, const Request& request, const Dot& dot,
+                                      crdt::Hlc stamp) {
+  return data.srem(request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+}
+
+Result<crdt::Mutation> replace_members(crdt::Replica& data, const Request& request, const Dot& dot,
+                                       crdt::Hlc stamp) {
+  return data.sreplace(request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+}
+
+Result<crdt::Mutation> pop_members(crdt::Replica& data, const Request& request, const Dot& dot,
+                                   crdt::Hlc stamp) {
+  auto members = members_at_random(data, request);
+  if (!members) return members.error();
+  if (members->empty()) return crdt::Mutation{};
+  if (members->size() > kElementsMax)
+    return {Errc::too_large, "at most " + std::to_string(kElementsMax) + " members are taken at once"};
+  auto mutation = data.srem(request.key, {members->begin(), members->end()}, dot, stamp);
+  if (mutation) mutation->values = std::move(*members);
+  return mutation;
 }
 
 }  // namespace atolldb::region

@@ -1,0 +1,43 @@
+#pragma once
+// Says which writes depend on what the key holds, or reveal it.
+
+#include <string>
+
+#include "region/core/formats/verdict.h"
+#include "region/request/request.h"
+
+namespace atolldb::region {
+
+// Whether the client has attached a condition, or asks for the old value.
+constexpr bool has_condition(const Request& request) {
+  return request.condition != Condition::none || request.want_old;
+}
+
+constexpr bool is_conditional(const Request& request) {
+  return has_condition(request) || has_trait(request.op, op_table::kReadsFirst);
+}
+
+// `present`: the key or field that the condition speaks of exists.
+constexpr bool is_met(Condition condition, bool present) {
+  return condition == Condition::none || (condition == Condition::present) == present;
+}
+
+inline Error takes_no_condition(Op op) {
+  return {Errc::invalid, "operation " + std::to_string(static_cast<int>(op)) + " takes no condition"};
+}
+
+// What a write's effect depends on, so that it carries a verdict (docs/internals/replication.md, rule 12).
+// The others do the same whatever is there: at most their answer tells of it.
+constexpr Verdict verdict_of(const Request& request) {
+  switch (request.condition) {
+    case Condition::absent:
+      return Verdict::absent;
+    case Condition::present:
+      return Verdict::present;
+    case Condition::none:
+      break;
+  }
+  return has_trait(request.op, op_table::kNeedsUnchanged) ? Verdict::unchanged : Verdict::none;
+}
+
+}  // namespace atolldb::region

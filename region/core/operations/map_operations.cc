@@ -1,0 +1,137 @@
+// The handlers of maps, and those of siblings, which a string or a field of a map may have.
+
+#include "crdt/deltas/context_codec.h"
+#include "region/core/operations/conditions.h"
+#include "region/core/operations/handlers.h"
+#include "region/core/operations/replies.h"
+
+namespace atolldb::region {
+
+namespace {
+
+constexpr size_t kPageFields = 1000, kWholeFieldsMax = 256;
+constexpr size_t kPageBytes = 8u << 20;       // with one more value a frame holds it
+constexpr size_t kSiblingsBytes = 24u << 20;  // fits a frame with room to spare
+
+BytesView first_arg(const Request& request) {
+  return request.args.empty() ? BytesView() : BytesView(request.args[0]);
+}
+
+// `amount` asks for a smaller page. As in Redis, a small map comes in one page nevertheless.
+size_t fields_of_page(crdt::Replica& data, const Request& request) {
+  if (request.amount <= 0 || request.amount >= static_cast<int64_t>(kPageFields)) return kPageFields;
+  if (request.args.empty())
+    if (const auto all = data.count_fields(request.key); all && *all <= kWholeFieldsMax) return kPageFields;
+  return static_cast<size_t>(request.amount);
+}
+
+Result<crdt::Mutation> set_field_if(crdt::Replica& data, const Request& request, const Dot& dot,
+                                    crdt::Hlc stamp) {
+  if (request.want_old) return takes_no_condition(request.op);
+  if (request.args.size() != 2)
+    return {Errc::invalid, "a condition speaks of one field and its value; found " +
+                               std::to_string(request.args.size()) + " arguments"};
+  auto found = data.field(request.key, request.args[0]);
+  if (!found) return found.error();
+  if (!is_met(request.condition, found->has_value())) return crdt::Mutation{};
+  return data.hset(request.key, {{request.args[0], request.args[1]}}, dot, stamp);
+}
+
+}  // namespace
+
+Response get_field(crdt::Replica& data, const Request& request) {
+  auto value = data.field(request.key, first_arg(request));
+  if (!value) return rejected(value.error());
+  Response response;
+  response.found = value->has_value();
+  if (*value) response.value = std::move(**value);
+  return response;
+}
+
+Response get_fields(crdt::Replica& data, const Request& request) {
+  Response response;
+  size_t size = 0;
+  for (const Bytes& field : request.args) {
+    auto value = data.field(request.key, field);
+    if (!value) return rejected(value.error());
+    response.values.push_back(*value ? kPresent + std::move(**value) : Bytes());
+    size += response.values.back().size();
+    if (size > kSiblingsBytes)
+      return rejected(Errc::too_large, "the fields have more than " + std::to_string(kSiblingsBytes) +
+                                           " bytes together: ask for fewer at a time");
+  }
+  return response;
+}
+
+Response get_page_of_fields(crdt::Replica& data, const Request& request) {
+  auto page = data.fields(request.key, first_arg(request), fields_of_page(data, request), kPageBytes);
+  if (!page) return rejected(page.error());
+  Response response;
+  for (auto& [field, value] : page->fields) {
+    response.values.push_back(std::move(field));
+    response.values.push_back(std::move(value));
+  }
+  response.value = std::move(page->next);
+  return response;
+}
+
+Response count_fields(crdt::Replica& data, const Request& request) {
+  auto count = data.count_fields(request.key);
+  if (!count) return rejected(count.error());
+  Response response;
+  response.number = static_cast<int64_t>(*count);
+  return response;
+}
+
+Result<crdt::Mutation> set_fields(crdt::Replica& data, const Request& request, const Dot& dot,
+                                  crdt::Hlc stamp) {
+  if (has_condition(request)) return set_field_if(data, request, dot, stamp);
+  std::vector<crdt::Replica::FieldValue> fields;
+  for (size_t i = 0; i < request.args.size(); i += 2)
+    fields.emplace_back(request.args[i], request.args[i + 1]);
+  return data.hset(request.key, fields, dot, stamp);
+}
+
+Result<crdt::Mutation> remove_fields(crdt::Replica& data, const Request& request, const Dot& dot,
+                                     crdt::Hlc stamp) {
+  return data.hdel(request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+}
+
+Result<crdt::Mutation> add_to_field(crdt::Replica& data, const Request& request, const Dot& dot,
+                                    crdt::Hlc stamp) {
+  return data.hadd(request.key, request.args[0], request.amount, dot, stamp);
+}
+
+Response get_siblings(crdt::Replica& data, const Request& request) {
+  auto all = request.args.empty() ? data.siblings(request.key)
+                                  : data.siblings_of_field(request.key, request.args[0]);
+  if (!all) return rejected(all.error());
+  Response response;
+  response.found = !all->values.empty() || all->added;
+  size_t size = 0;
+  for (Bytes& value : all->values) {
+    size += value.size();
+    response.values.push_back(kSibling + std::move(value));
+  }
+  if (all->added) response.values.push_back(kAdded + *all->added);
+  if (all->set) response.values.push_back(kTypeBehind + Bytes("set"));
+  if (all->map) response.values.push_back(kTypeBehind + Bytes("map"));
+  response.value = crdt::encode_context(all->context, request.key);
+  if (size > kSiblingsBytes || response.value.size() > crdt::kContextBytesMax)
+    return rejected(Errc::too_large, "the siblings have " + std::to_string(size) +
+                                         " bytes together, and their context " +
+                                         std::to_string(response.value.size()) +
+                                         ": too many for one answer; a plain SET journals and replaces them");
+  return response;
+}
+
+Result<crdt::Mutation> set_with_context(crdt::Replica& data, const Request& request, const Dot& dot,
+                                        crdt::Hlc stamp) {
+  auto context = crdt::decode_context(request.args[0], request.key);
+  if (!context) return context.error();
+  if (request.args.size() == 2)
+    return data.hset_with_context(request.key, {request.args[1], request.value}, *context, dot, stamp);
+  return data.set_with_context(request.key, request.value, *context, dot, stamp);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,128 @@
+// The handlers of strings and counters.
+
+#include "crdt/encoding/sizes.h"
+#include "region/core/operations/conditions.h"
+#include "region/core/operations/handlers.h"
+#include "region/core/operations/reads.h"
+#include "region/core/operations/replies.h"
+
+namespace atolldb::region {
+
+namespace {
+
+using crdt::Mutation;
+
+Error wrong_type() { return {Errc::wrong_type, kWrongType}; }
+
+// What a string command finds: its value, or nothing. Errc::wrong_type: it is something else.
+Result<std::optional<Bytes>> string_at(crdt::Replica& data, KeyView key) {
+  auto shown = data.read(key);
+  if (!shown) return shown.error();
+  if (shown->type == crdt::Type::none) return std::optional<Bytes>();
+  if (shown->type != crdt::Type::string) return wrong_type();
+  return std::optional<Bytes>(std::move(shown->value));
+}
+
+// The length that the value will have, and the value.
+Result<Mutation> set_value(crdt::Replica& data, const Request& request, Bytes&& value, const Dot& dot,
+                           crdt::Hlc stamp) {
+  auto mutation = data.set(request.key, value, dot, stamp);
+  if (mutation) mutation->count = static_cast<int64_t>(value.size());
+  return mutation;
+}
+
+// Begins as Redis says it: programs look for these words.
+Error too_long() {
+  return {Errc::too_large,
+          "string exceeds maximum allowed size (" + std::to_string(crdt::kValueBytesMax) + " bytes)"};
+}
+
+Result<Mutation> set_if(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
+  std::optional<Bytes> old;
+  if (request.want_old) {
+    auto found = string_at(data, request.key);
+    if (!found) return found.error();
+    old = std::move(*found);
+  }
+  Mutation out;
+  const bool present = old.has_value() || (!request.want_old && data.type(request.key) != crdt::Type::none);
+  if (is_met(request.condition, present)) {
+    auto mutation = data.set(request.key, request.value, dot, stamp);
+    if (!mutation) return mutation;
+    out = std::move(*mutation);
+  }
+  out.found = old.has_value();
+  if (old) out.value = std::move(*old);
+  return out;
+}
+
+}  // namespace
+
+Response get_string(crdt::Replica& data, const Request& request) {
+  auto shown = data.read(request.key);
+  if (!shown) return rejected(shown.error());
+  if (shown->type != crdt::Type::none && shown->type != crdt::Type::string) return rejected(wrong_type());
+  Response response;
+  response.found = shown->type == crdt::Type::string;
+  response.value = std::move(shown->value);
+  response.hidden = shown->hidden;
+  if (shown->until_ms != crdt::kNever) response.number = static_cast<int64_t>(shown->until_ms - data.time());
+  return response;
+}
+
+Result<Mutation> set_string(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
+  if (has_condition(request)) return set_if(data, request, dot, stamp);
+  return data.set(request.key, request.value, dot, stamp);
+}
+
+Result<Mutation> add_to_counter(crdt::Replica& data, const Request& request, const Dot& dot,
+                                crdt::Hlc stamp) {
+  return data.add(request.key, request.amount, dot, stamp);
+}
+
+Result<Mutation> append_to_string(crdt::Replica& data, const Request& request, const Dot& dot,
+                                  crdt::Hlc stamp) {
+  auto found = string_at(data, request.key);
+  if (!found) return found.error();
+  Bytes value = found->value_or(Bytes());
+  if (request.value.empty() && *found) {  // nothing to do
+    Mutation out;
+    out.count = static_cast<int64_t>(value.size());
+    return out;
+  }
+  value += request.value;
+  if (value.size() > crdt::kValueBytesMax) return too_long();
+  return set_value(data, request, std::move(value), dot, stamp);
+}
+
+Result<Mutation> set_range(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
+  if (request.amount < 0) return {Errc::invalid, "offset is out of range"};
+  const auto offset = static_cast<uint64_t>(request.amount);
+  auto found = string_at(data, request.key);
+  if (!found) return found.error();
+  Bytes value = found->value_or(Bytes());
+  if (request.value.empty()) {
+    Mutation out;
+    out.count = static_cast<int64_t>(value.size());
+    return out;
+  }
+  if (offset > crdt::kValueBytesMax || offset + request.value.size() > crdt::kValueBytesMax)
+    return too_long();
+  if (value.size() < offset + request.value.size()) value.resize(offset + request.value.size());
+  value.replace(offset, request.value.size(), request.value);
+  return set_value(data, request, std::move(value), dot, stamp);
+}
+
+Result<Mutation> get_and_delete(crdt::Replica& data, const Request& request, const Dot& dot,
+                                crdt::Hlc stamp) {
+  auto found = string_at(data, request.key);
+  if (!found) return found.error();
+  if (!*found) return Mutation{};
+  auto mutation = data.del(request.key, dot, stamp);
+  if (!mutation) return mutation;
+  mutation->found = true;
+  mutation->value = std::move(**found);
+  return mutation;
+}
+
+}  // namespace atolldb::region
