@@ -14,7 +14,7 @@ bool hears_of_higher_epochs() { return !canary(Canary::fenced_goes_on); }
 // What replicas say to each other counts from no one else; nor does an epoch that no counting could have
 // reached.
 Partition* Inbox::partition_of_sender(PartitionId id, const Epoch& epoch) {
-  Partition* partition = partitions_.find(id);
+  Partition* partition = partitions_.wake(id);
   if (partition == nullptr || node_.own.joining || epoch.number > kEpochNumberMax) return nullptr;
   if (!partition->listens_to(from_) && !partition->counts_in(epoch, from_) &&
       !canary(Canary::who_has_left_is_heard)) {  // it has left, and may not know
@@ -30,7 +30,7 @@ Partition* Inbox::partition_of_sender(PartitionId id, const Epoch& epoch) {
 // As above, of who says that this epoch has been promised. One of an earlier change's stages is not promised
 // any more, but the next is to be above it all the same.
 Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
-  const Partition* held = partitions_.find(id);
+  const Partition* held = partitions_.peek(id);
   if (held == nullptr) return nullptr;
   const bool joins = held->listens_to(from_) && !node_.rings.is_outdated(epoch, held->promised());
   Partition* partition = partition_of_sender(id, joins ? epoch : held->promised());
@@ -43,12 +43,12 @@ Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
 // What the others say to a replica here. A coordinator that is deposed by it is let go of at once.
 void Inbox::on(const Prepare& m) {
   if (Acceptor* acceptor = acceptor_for(m)) acceptor->prepare(from_, m);
-  coordinators_.find(m.partition);
+  coordinators_.retire_if_deposed(m.partition);
 }
 
 void Inbox::on(const Append& m) {
   if (Acceptor* acceptor = acceptor_for(m)) acceptor->append(from_, m);
-  coordinators_.find(m.partition);
+  coordinators_.retire_if_deposed(m.partition);
 }
 
 void Inbox::on(const Progress& m) {
@@ -57,7 +57,7 @@ void Inbox::on(const Progress& m) {
 
 void Inbox::on(const Raise& m) {
   if (Acceptor* acceptor = acceptor_for(m)) acceptor->raise(from_, m);
-  coordinators_.find(m.partition);
+  coordinators_.retire_if_deposed(m.partition);
 }
 
 void Inbox::on(const Confirm& m) {
@@ -75,20 +75,20 @@ void Inbox::on(const Confirm& m) {
 }
 
 void Inbox::on(const SendAgain& m) {
-  if (Coordinator* coordinator = coordinators_.find(m.partition)) coordinator->on_send_again(from_, m.epoch);
+  if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_send_again(from_, m.epoch);
 }
 
 void Inbox::on(const Ack& m) {
-  if (Coordinator* coordinator = coordinators_.find(m.partition)) coordinator->on_ack(from_, m);
+  if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_ack(from_, m);
 }
 
 void Inbox::on(const Fenced& m) {
   if (hears_of_higher_epochs() && hear_of(m.partition, m.promised) != nullptr)
-    coordinators_.find(m.partition);
+    coordinators_.retire_if_deposed(m.partition);
 }
 
 void Inbox::on(const Promise& m) {
-  Coordinator* coordinator = coordinators_.find(m.partition);
+  Coordinator* coordinator = coordinators_.wake(m.partition);
   if (coordinator == nullptr || coordinator->epoch() != m.epoch) return;
   coordinator->on_promise(from_, m);
   if (m.needs_exchange && coordinator->lacks_of(from_)) exchanges_.want(m.partition, from_, false);
@@ -101,23 +101,23 @@ void Inbox::on(const Late& m) {
   for (const Entry& entry : m.entries)
     if (stage_of(entry.epoch) <= stage)
       coordinators_.enter(m.partition, entry);  // else it comes with that stage
-  if (Coordinator* coordinator = coordinators_.find(m.partition)) coordinator->on_caught_up();
+  if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_caught_up();
 }
 
 void Inbox::on(const Stands& m) {
   for (const auto& [id, epoch] : m.epochs) {
-    Coordinator* coordinator = coordinators_.find(id);
+    Coordinator* coordinator = coordinators_.wake(id);
     if (coordinator != nullptr && coordinator->epoch() == epoch) coordinator->on_stands(from_, m.round);
   }
 }
 
 void Inbox::on(const ProgressLost& m) {
-  if (Coordinator* coordinator = coordinators_.find(m.partition))
+  if (Coordinator* coordinator = coordinators_.wake(m.partition))
     coordinator->on_progress_lost(from_, m.epoch);
 }
 
 void Inbox::on(const Raised& m) {
-  if (Coordinator* coordinator = coordinators_.find(m.partition)) coordinator->on_raised(from_, m);
+  if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_raised(from_, m);
 }
 
 void Inbox::on(const Hello& m) { memory_.on_hello(from_, m); }
@@ -145,7 +145,7 @@ void Inbox::on(const AskLeaf& m) {
     upkeep_.scrub().on_ask(from_, m, *partition);
 }
 void Inbox::on(const Leaf& m) {
-  Partition* partition = partitions_.find(m.partition);
+  Partition* partition = partitions_.wake(m.partition);
   if (partition == nullptr) return;
   upkeep_.scrub().on_leaf(from_, m, *partition);
   upkeep_.comparisons().votes().on_leaf(from_, m, *partition);
@@ -157,7 +157,7 @@ void Inbox::on(const Compare& m) {
 }
 
 void Inbox::on(const AskHorizon& m) {
-  Coordinator* coordinator = coordinators_.find(m.partition);
+  Coordinator* coordinator = coordinators_.wake(m.partition);
   if (coordinator == nullptr || !coordinator->active()) return;
   if (node_.region_of(from_) == node_.region) return coordinator->horizons().advance();
   if (const auto issued = coordinator->horizons().issued_without(m.seen))
@@ -166,7 +166,7 @@ void Inbox::on(const AskHorizon& m) {
 
 void Inbox::on(const Horizon& m) {
   if (node_.region_of(from_) != node_.region) {
-    if (Coordinator* coordinator = coordinators_.find(m.partition))
+    if (Coordinator* coordinator = coordinators_.wake(m.partition))
       coordinator->horizons().on_answer(node_.region_of(from_), m);
   } else if (const Partition* partition = partitions_.peek(m.partition)) {
     partition->note_horizon(m.seen, m.issued, partition->data().clock());
@@ -199,7 +199,7 @@ void Inbox::on(const Refuse& m) {
 }
 
 void Inbox::on(const Handover& m) {
-  Partition* partition = partitions_.find(m.partition);
+  Partition* partition = partitions_.wake(m.partition);
   if (partition == nullptr || node_.leaving || node_.own.standing != Standing::vote) return;
   if (!coordinators_.may_coordinate(*partition, m.epoch)) return;
   // Who says it of another may not have heard of it yet: of a node, or of the process beside which it begins.
@@ -211,12 +211,13 @@ void Inbox::on(const Handover& m) {
       !node_.peers.find(from_)->leaving)
     return;
   // One that serves here under a lower epoch has been passed over, and nobody else would ever tell it so.
-  const Coordinator* present = coordinators_.find(m.partition);
+  coordinators_.retire_if_deposed(m.partition);
+  const Coordinator* present = coordinators_.peek(m.partition);
   const bool passed_over = present != nullptr && present->epoch() < m.epoch && hears_of_higher_epochs();
   if (partition->highest() > m.epoch || (present != nullptr && !passed_over) || !node_.store.has_reserve())
     return;
   if (hear_of(m.partition, m.epoch) == nullptr) return;  // the new one goes above it
-  coordinators_.find(m.partition);                       // lets go of one that is deposed now
+  coordinators_.retire_if_deposed(m.partition);
   if (!node_.store.has_reserve()) return;
   coordinators_.take_over(*partition);
 }

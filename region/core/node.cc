@@ -25,7 +25,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       partitions_(state_, state_.work, state_.journal, state_.held, [this] { hurry(); }),
       coordinators_(state_, state_.work, fitness_, partitions_, [this] { router_.take_returned(); }),
       exchanges_(
-          state_, state_.work, state_.journal, state_.held, [this](PartitionId id) { return partition(id); },
+          state_, state_.work, state_.journal, state_.held, [this](PartitionId id) { return wake(id); },
           [this](PartitionId id, const Entry& entry) { return coordinators_.enter(id, entry); },
           [this](PartitionId id) { coordinators_.count_own_log(id); },
           [this](NodeNumber node, uint32_t began) { return memory_.note_forgot(node, began); },
@@ -37,9 +37,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
                   if (partition->may_count()) all.push_back(partition.get());
                 return all;
               }),
-      router_(
-          state_, state_.work, [this](PartitionId id) { return partition(id); },
-          [this](PartitionId id) { return coordinator(id); }),
+      router_(state_, state_.work, partitions_, coordinators_),
       upkeep_(
           state_, state_.work, state_.journal, state_.held, partitions(),
           [this] {
@@ -52,7 +50,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       moves_(
           state_, state_.work, state_.journal, state_.peers, partitions_, coordinators_, exchanges_,
           [this](const topology::Revision& next) { state_.adopt(next); }, [this] { dismiss(); }),
-      scripts_(state_, state_.work, [this](PartitionId id) { return coordinator(id); }),
+      scripts_(state_, state_.work, [this](PartitionId id) { return wake_coordinator(id); }),
       lookups_(state_, state_.work),
       inbox_(state_, state_.work, partitions_, coordinators_, moves_, exchanges_, memory_, router_, versions_,
              fitness_, upkeep_, lookups_, [this] { hurry(); }) {
@@ -208,13 +206,13 @@ void Node::handle_storage(Now now) {
   state_.journal.durable = events.durable;
   std::set<PartitionId> touched;
   state_.work.effects.take_durable(events.durable, [&](const Effects::Logged& entry) {
-    Coordinator* coordinator = this->coordinator(entry.partition);
+    Coordinator* coordinator = wake_coordinator(entry.partition);
     if (coordinator == nullptr) return;
     coordinator->on_own_durable(entry.dot);
     touched.insert(entry.partition);
   });
   for (const PartitionId id : touched)
-    if (Coordinator* coordinator = this->coordinator(id)) coordinator->serve();
+    if (Coordinator* coordinator = wake_coordinator(id)) coordinator->serve();
   state_.work.out.open_gates(events.durable);
 }
 
@@ -323,7 +321,7 @@ void Node::checkpoint() {
 // exchanges have brought everything back.
 void Node::recover_from_damage() {
   for (const PartitionId id : state_.held.damaged) {
-    const Partition* partition = this->partition(id);
+    const Partition* partition = wake(id);
     // The reset erases intact rows, too: another node has to be there that can supply them.
     if (partition == nullptr || memory_.can_regain_now(*partition)) continue;
     if (memory_.can_regain(*partition)) return;
@@ -351,7 +349,7 @@ void Node::recover_from_damage() {
     state_.note(LogLevel::error,
                 "a damaged row was found, the partition is fetched again from other replicas partition=" +
                     std::to_string(raw(id)));
-    if (Partition* partition = this->partition(id)) partition->reset(batch);
+    if (Partition* partition = wake(id)) partition->reset(batch);
   }
   if (new_start)
     memory_.lose(std::move(batch));
@@ -367,8 +365,8 @@ void Node::handle_refused(Now now, NodeNumber by) {
 void Node::exchanged(const Exchanges::Pulled& pulled) {
   if (pulled.lost) memory_.on_exchanged(pulled);
   const PartitionId id = pulled.partition;
-  Partition& partition = *this->partition(id);
-  if (Coordinator* coordinator = this->coordinator(id)) {
+  Partition& partition = *wake(id);
+  if (Coordinator* coordinator = wake_coordinator(id)) {
     coordinators_.count_own_log(id);
     // What its last chunk said is settled was settled without a word; the streams look for themselves.
     for (const topology::Region& region : state_.topology.regions)

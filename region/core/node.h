@@ -85,8 +85,9 @@ class Node {
   Host& host() { return state_.host; }
   Work& work() { return state_.work; }
   StoreRows& rows() { return state_.held.rows; }
-  Partition* partition(PartitionId id) { return partitions_.find(id); }
-  Coordinator* coordinator(PartitionId id) { return coordinators_.find(id); }
+  // These two are for events that change a partition; see Coordinators::wake(). The next two change nothing.
+  Partition* wake(PartitionId id) { return partitions_.wake(id); }
+  Coordinator* wake_coordinator(PartitionId id) { return coordinators_.wake(id); }
   const Partition* peek(PartitionId id) const { return partitions_.peek(id); }
   const Coordinator* peek_coordinator(PartitionId id) const { return coordinators_.peek(id); }
   const Partitions& partitions() const { return partitions_.all(); }

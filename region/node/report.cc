@@ -322,7 +322,7 @@ std::string inspect_json(region::Node& node, KeyView key) {
   const region::NodeState& state = node.state();
   const PartitionId id = state.topology.placement.place(key).partition;
   json out{{"node", state.name_of(state.self)}, {"partition", raw(id)}};
-  region::Partition* partition = node.partition(id);
+  region::Partition* partition = node.wake(id);
   out["replica"] = partition != nullptr && partition->is_member();
   if (!out["replica"].get<bool>()) return out.dump();
   if (partition->data().dated()) partition->tell_time();

@@ -30,20 +30,20 @@ std::optional<crdt::Hlc> WanPort::settled_stamp(PartitionId id) const {
 }
 
 bool WanPort::enter(PartitionId id, BytesView delta) {
-  region::Coordinator* coordinator = node_.coordinator(id);
+  region::Coordinator* coordinator = node_.wake_coordinator(id);
   return coordinator != nullptr && coordinator->active() && coordinator->takes_arrivals() &&
          coordinator->enter({{}, {}, delta});
 }
 
 bool WanPort::mark(PartitionId id, crdt::Hlc at_least, bool entered) {
-  region::Coordinator* coordinator = node_.coordinator(id);
+  region::Coordinator* coordinator = node_.wake_coordinator(id);
   return coordinator == nullptr || coordinator->mark(at_least, entered);
 }
 
 void WanPort::cover(PartitionId id, RegionId region, crdt::Hlc stamp) {
-  region::Partition* partition = node_.partition(id);
+  region::Partition* partition = node_.wake(id);
   if (partition == nullptr || !partition->cover(region, stamp)) return;
-  if (region::Coordinator* coordinator = node_.coordinator(id)) coordinator->on_covered();
+  if (region::Coordinator* coordinator = node_.wake_coordinator(id)) coordinator->on_covered();
 }
 
 crdt::Hlc WanPort::stamp() {
@@ -59,7 +59,7 @@ std::optional<crdt::Hlc> WanPort::first_stamp(PartitionId id, const crdt::DotSet
 bool WanPort::read(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) const {
   const auto sendable = node_.peek(partition)->read(entry);
   if (!sendable) {
-    node_.partition(partition)->outbox().lose(entry);
+    node_.wake(partition)->outbox().lose(entry);
     return false;
   }
   delta = Bytes(sendable->record.delta);

@@ -63,7 +63,7 @@ class WanPort final : public wan::Port {
     node_.work().sessions.note_marker(region, stamp);
   }
   void regions_have(PartitionId partition, crdt::DotSet&& dots) override {
-    node_.partition(partition)->set_regions_have(std::move(dots));
+    node_.wake(partition)->set_regions_have(std::move(dots));
   }
   void pull(PartitionId partition, NodeNumber from, crdt::DotSet lacks) override {
     node_.exchanges().want(partition, from, false, std::move(lacks));

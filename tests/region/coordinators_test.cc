@@ -16,7 +16,7 @@ struct Keeper : CoordinatorRig {
     node.own.joining = false;
     held.hold_own();
   }
-  region::Partition& own() { return *held.find(PartitionId{0}); }
+  region::Partition& own() { return *held.wake(PartitionId{0}); }
 
   int hurried = 0, returned = 0;
   region::Fitness fitness{node, node.peers};
@@ -30,8 +30,8 @@ TEST_CASE("held partitions: whoever takes one wakes it, once until it has been l
   CHECK(at.held.all().size() == 1);
   CHECK(at.held.peek(PartitionId{0}) != nullptr);
   CHECK(at.held.all_rest());
-  at.held.find(PartitionId{0});
-  at.held.find(PartitionId{0});
+  at.held.wake(PartitionId{0});
+  at.held.wake(PartitionId{0});
   CHECK(at.hurried == 1);
   CHECK_FALSE(at.held.all_rest());
   const auto awake = at.held.take_awake();
@@ -39,22 +39,37 @@ TEST_CASE("held partitions: whoever takes one wakes it, once until it has been l
   awake[0]->sleep();
   at.held.wake_all();
   CHECK(at.hurried == 2);
-  CHECK(at.held.find(PartitionId{9999}) == nullptr);
+  CHECK(at.held.wake(PartitionId{9999}) == nullptr);
 }
 
 TEST_CASE("coordinators: one that others have gone past is let go of, and gives back what it had",
           "[region]") {
   Keeper at;
   at.coordinators.take_over(at.own());
-  const region::Coordinator* coordinator = at.coordinators.find(PartitionId{0});
+  const region::Coordinator* coordinator = at.coordinators.peek(PartitionId{0});
   REQUIRE(coordinator != nullptr);
   CHECK(coordinator->epoch().node == at.self);
   CHECK_FALSE(at.coordinators.waits_for(PartitionId{0}).empty());  // nobody has promised anything
   at.own().hear({coordinator->epoch().number + 1, at.second, 1});
   CHECK(at.coordinators.peek(PartitionId{0}) == nullptr);
-  CHECK(at.coordinators.find(PartitionId{0}) == nullptr);
+  CHECK(at.returned == 0);  // The look-up has retired nobody.
+  CHECK(at.own().coordinator() == coordinator);
+  SECTION("when it is retired") { at.coordinators.retire_if_deposed(PartitionId{0}); }
+  SECTION("before the next event") { CHECK(at.coordinators.wake(PartitionId{0}) == nullptr); }
   CHECK(at.returned == 1);
   CHECK(at.own().coordinator() == nullptr);
+}
+
+TEST_CASE("coordinators: one that is not deposed stays, and only an event wakes its partition", "[region]") {
+  Keeper at;
+  at.coordinators.take_over(at.own());
+  for (region::Partition* partition : at.held.take_awake()) partition->sleep();
+  at.coordinators.retire_if_deposed(PartitionId{0});
+  const region::Coordinator* coordinator = at.coordinators.peek(PartitionId{0});
+  REQUIRE(coordinator != nullptr);
+  CHECK(at.held.all_rest());
+  CHECK(at.coordinators.wake(PartitionId{0}) == coordinator);
+  CHECK_FALSE(at.held.all_rest());
 }
 
 TEST_CASE("coordinators: an update from elsewhere enters without one, and is known the second time",

@@ -11,7 +11,7 @@ namespace atolldb::testing {
 struct NodeParts {
   explicit NodeParts(region::NodeState& state) : node(state) { held.hold_own(); }
 
-  region::Partition& partition(PartitionId id = {}) { return *held.find(id); }
+  region::Partition& partition(PartitionId id = {}) { return *held.wake(id); }
 
   region::NodeState& node;
   region::Fitness fitness{node, node.peers};
@@ -22,7 +22,7 @@ struct NodeParts {
       node.work,
       node.journal,
       node.held,
-      [this](PartitionId id) { return held.find(id); },
+      [this](PartitionId id) { return held.wake(id); },
       [this](PartitionId id, const region::Entry& entry) { return coordinators.enter(id, entry); },
       [this](PartitionId id) { coordinators.count_own_log(id); },
       [this](NodeNumber peer, uint32_t start) { return memory.note_forgot(peer, start); },
@@ -32,8 +32,7 @@ struct NodeParts {
                           for (const auto& [id, one] : held.all()) all.push_back(one.get());
                           return all;
                         }};
-  region::Router router{node, node.work, [this](PartitionId id) { return held.find(id); },
-                        [this](PartitionId id) { return coordinators.find(id); }};
+  region::Router router{node, node.work, held, coordinators};
   region::Versions versions{node, node.configurations, node.forms, node.work, node.journal, node.peers};
   region::Upkeep upkeep{node,
                         node.work,

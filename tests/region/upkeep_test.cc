@@ -17,7 +17,7 @@ struct Kept : CoordinatorRig {
     node.own.joining = false;
     held.hold_own();
   }
-  region::Partition& own() { return *held.find(PartitionId{0}); }
+  region::Partition& own() { return *held.wake(PartitionId{0}); }
   void merge(const crdt::Delta& delta, BytesView request_id = {}) {
     const crdt::Hlc stamp{own().stamp().value + 1};
     const Bytes bytes = crdt::encode(delta);

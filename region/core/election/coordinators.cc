@@ -9,19 +9,21 @@ namespace {
 constexpr size_t kMovesMax = 4;  // at once
 }  // namespace
 
-Coordinator* Coordinators::find(PartitionId id) {
-  const Partition* held = partitions_.peek(id);
-  if (held == nullptr || held->coordinator() == nullptr) return nullptr;
-  partitions_.find(id);
-  if (!held->coordinator()->deposed()) return held->coordinator();
-  depose(id);
-  return nullptr;
-}
-
 const Coordinator* Coordinators::peek(PartitionId id) const {
   const Partition* held = partitions_.peek(id);
   const bool any = held != nullptr && held->coordinator() != nullptr && !held->coordinator()->deposed();
   return any ? held->coordinator() : nullptr;
+}
+
+void Coordinators::retire_if_deposed(PartitionId id) {
+  const Partition* held = partitions_.peek(id);
+  if (held != nullptr && held->coordinator() != nullptr && held->coordinator()->deposed()) depose(id);
+}
+
+Coordinator* Coordinators::wake(PartitionId id) {
+  if (peek(id) != nullptr) return partitions_.wake(id)->coordinator();
+  retire_if_deposed(id);
+  return nullptr;
 }
 
 // The node has to know whose votes count under the next epoch.
@@ -57,7 +59,7 @@ void Coordinators::depose(PartitionId id) {
   if (at == running_.end()) return;
   const auto coordinator = std::move(at->second);
   running_.erase(at);
-  partitions_.find(id)->end_coordination();
+  partitions_.wake(id)->end_coordination();
   coordinator->resign("another node has taken over the key's partition");
   on_returned_();
   takeover_after_[id] =
@@ -153,7 +155,7 @@ void Coordinators::ask_for_confirmations() {
   ++round_;
   std::map<NodeNumber, Confirm> asks;
   for (const PartitionId id : work_.effects.take_confirmations()) {
-    Coordinator* coordinator = find(id);
+    Coordinator* coordinator = wake(id);
     if (coordinator == nullptr) continue;
     const auto confirmers = coordinator->confirmers();
     if (confirmers.empty()) {
@@ -172,9 +174,9 @@ void Coordinators::ask_for_confirmations() {
 
 // Rule 11. False: it cannot enter now.
 bool Coordinators::enter(PartitionId id, const Entry& entry) {
-  Coordinator* coordinator = find(id);
+  Coordinator* coordinator = wake(id);
   if (coordinator != nullptr && coordinator->active()) return coordinator->enter(entry);
-  Partition& partition = *partitions_.find(id);
+  Partition& partition = *partitions_.wake(id);
   auto delta = crdt::decode_update(entry.delta);
   if (!delta) return true;  // broken for good
   Entry in = entry;

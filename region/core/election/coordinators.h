@@ -27,14 +27,18 @@ class Coordinators {
         partitions_(partitions),
         on_returned_(std::move(on_returned)) {}
 
-  // Whoever handles something of a partition takes its coordinator from here, and thereby wakes it. nullptr:
-  // none runs here. One that is deposed is let go of.
-  Coordinator* find(PartitionId id);
-  const Coordinator* peek(PartitionId id) const;  // for those who only look
+  // Changes nothing. Returns nullptr if no coordinator runs here, or if it is deposed.
+  const Coordinator* peek(PartitionId id) const;
   template <typename Visit>
   void each(const Visit& visit) const {
     for (const auto& [id, coordinator] : running_) visit(*coordinator);
   }
+
+  // If the partition's coordinator is deposed, it answers or returns its requests, and is destroyed.
+  void retire_if_deposed(PartitionId id);
+  // Prepares for an event that changes the coordinator: retires a deposed coordinator, and schedules the
+  // partition of any other for the next tick. Returns that coordinator, or nullptr.
+  Coordinator* wake(PartitionId id);
 
   // An update from elsewhere: by the coordinator, where one serves here. False: it cannot enter now.
   bool enter(PartitionId id, const Entry& entry);

@@ -60,7 +60,7 @@ void Exchanges::start_next() {
       ++at;
       continue;
     }
-    if (!at->lacks.empty() && find_(at->partition)->data().clock().covers(at->lacks)) {
+    if (!at->lacks.empty() && wake_(at->partition)->data().clock().covers(at->lacks)) {
       at = queue_.erase(at);
       continue;
     }
@@ -101,7 +101,7 @@ bool Exchanges::gives_way(PartitionId partition, const Running& running, bool si
 void Exchanges::ask(PartitionId partition, Running& running) {
   if (running.id == 0) {
     running.id = (work_.prng.next() >> 16 << 8) + ++next_pull_ % 256 + 1;
-    compare(*find_(partition), running);
+    compare(*wake_(partition), running);
   }
   running.asked = node_.now.monotonic;
   running.dropped = false;
@@ -150,7 +150,7 @@ void Exchanges::abandon(PartitionId id, storage::Batch& batch) {
 void Exchanges::stop(PartitionId id, storage::Batch& batch) {
   const auto at = pulls_.find(id);
   if (at == pulls_.end() || applying_.contains(id)) return;
-  if (at->second.begun) drop(*find_(id), batch);
+  if (at->second.begun) drop(*wake_(id), batch);
   pulls_.erase(at);
 }
 
@@ -197,7 +197,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
     return;  // a duplicate
   // Asked for again.
   if (!running.begun && !is_near(from) && begun() >= kPullsMax * kSmallPulls) return;
-  Partition& partition = *find_(chunk.partition);
+  Partition& partition = *wake_(chunk.partition);
   PullChunkRecord record{
       chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.settled,
       chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered, chunk.stamp, chunk.journalled};
@@ -259,7 +259,7 @@ Entry Exchanges::as_possible_outcome(Entry entry) const {
 // Another region's difference is mostly small, and then the way there and back is what takes the time.
 bool Exchanges::expects_little(PartitionId id) const {
   const auto at = pulls_.find(id);
-  const StagedChunks& staging = find_(id)->staging();
+  const StagedChunks& staging = wake_(id)->staging();
   const bool differs = !at->second.compared.had.empty() || !staging.difference().had.empty();
   return !is_near(at->second.from) && differs && staging.staged() <= 1;
 }
@@ -316,7 +316,7 @@ bool Exchanges::may_merge(const Partition& partition) {
   };
   const Instant now = node_.now.monotonic;
   std::erase_if(merged_, [&](const auto& one) {
-    const bool settled = !applying_.contains(one.first) && find_(one.first)->unsettled_bulk().empty();
+    const bool settled = !applying_.contains(one.first) && wake_(one.first)->unsettled_bulk().empty();
     return settled || now - one.second.since > kUnsettledPatience;
   });
   size_t merged = 0;
@@ -330,7 +330,7 @@ bool Exchanges::may_merge(const Partition& partition) {
 
 // Merges what lies aside, a few chunks at a time: the rest in the next tick.
 void Exchanges::apply_some(PartitionId id) {
-  Partition& partition = *find_(id);
+  Partition& partition = *wake_(id);
   if (!may_merge(partition)) return;
   if (partition.rows_ahead() && !end_scans(id)) return;
   for (size_t bytes = 0; bytes < kApplyBytes && node_.store.has_reserve();) {
@@ -472,18 +472,18 @@ void Exchanges::tick() {
 // -- recovery
 
 Status Exchanges::replay(const PullBeginRecord& record) {
-  if (Partition* partition = find_(record.partition)) partition->begin_staging(record.clock);
+  if (Partition* partition = wake_(record.partition)) partition->begin_staging(record.clock);
   return ok();
 }
 
 Status Exchanges::replay(const DifferenceBeginRecord& record) {
-  if (Partition* partition = find_(record.partition))
+  if (Partition* partition = wake_(record.partition))
     partition->begin_staging(record.clock, {crdt::leaves_of(record.equal), record.had});
   return ok();
 }
 
 Status Exchanges::replay(const PullChunkRecord& record) {
-  Partition* partition = find_(record.partition);
+  Partition* partition = wake_(record.partition);
   if (partition == nullptr || !partition->staging().any()) return ok();
   storage::Batch batch;
   keep_aside(*partition, record, to_bytes(record), batch);
@@ -491,7 +491,7 @@ Status Exchanges::replay(const PullChunkRecord& record) {
 }
 
 Status Exchanges::replay(const PullAppliedRecord& record) {
-  Partition* partition = find_(record.partition);
+  Partition* partition = wake_(record.partition);
   if (partition == nullptr || !partition->applying()) return ok();
   storage::Batch batch;
   Bytes chunk;
@@ -502,7 +502,7 @@ Status Exchanges::replay(const PullAppliedRecord& record) {
 }
 
 Status Exchanges::replay(const PullAbandonRecord& record) {
-  Partition* partition = find_(record.partition);
+  Partition* partition = wake_(record.partition);
   if (partition == nullptr) return ok();
   storage::Batch batch;
   partition->drop_staging(batch);

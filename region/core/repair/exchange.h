@@ -62,7 +62,7 @@ class Exchanges {
   static constexpr Duration kScanDoneFar = Duration::seconds(10);  // it may have had to ask for it often
   static constexpr Duration kSettling = Duration::seconds(5);      // what was told
 
-  using Find = std::function<Partition*(PartitionId)>;
+  using Wake = std::function<Partition*(PartitionId)>;  // See HeldPartitions::wake().
   struct Pulled {
     PartitionId partition{};
     NodeNumber from{};
@@ -78,13 +78,13 @@ class Exchanges {
 
   // `done`: the partition's clock now has all that the sender had when the pull ended.
   // `part_merged`: a part was merged and logged, and others follow, which may have to wait for what it has.
-  Exchanges(const NodeState& node, Work& work, Journal& journal, HeldRows& held, Find find, Enter enter,
+  Exchanges(const NodeState& node, Work& work, Journal& journal, HeldRows& held, Wake wake, Enter enter,
             PartMerged part_merged, NoteForgot note_forgot, Done done)
       : node_(node),
         work_(work),
         journal_(journal),
         held_(held),
-        find_(std::move(find)),
+        wake_(std::move(wake)),
         enter_(std::move(enter)),
         part_merged_(std::move(part_merged)),
         note_forgot_(std::move(note_forgot)),
@@ -234,7 +234,7 @@ class Exchanges {
   Work& work_;
   Journal& journal_;
   HeldRows& held_;
-  Find find_;
+  Wake wake_;
   Enter enter_;
   PartMerged part_merged_;
   NoteForgot note_forgot_;

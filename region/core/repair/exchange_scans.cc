@@ -51,7 +51,7 @@ void Exchanges::on_pull(NodeNumber from, const Pull& pull) {
 }
 
 void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
-  Partition* partition = find_(pull.partition);
+  Partition* partition = wake_(pull.partition);
   if (partition == nullptr) return;
   storage::LogPosition after;
   if (pull.lost_start != 0) {
@@ -210,7 +210,7 @@ Exchanges::Scans::iterator Exchanges::end_scan(Scans::iterator scan) {
   const PartitionId id = scan->second.partition;
   const uint64_t number = scan->first % kScanNumbers;
   const auto after = scans_.erase(scan);
-  Partition* partition = find_(id);
+  Partition* partition = wake_(id);
   if (partition == nullptr) return after;
   partition->data().end_scan(number);
   partition->note_changed();

@@ -113,7 +113,7 @@ Status NodeDisk::recover() {
     if (!restore_once()) return false;
     if (at >= known.end && !std::exchange(loaded, true))
       failed = outbox_index_.load([this](const OutboxImage& image) {
-        Partition* p = partitions_.find(image.partition);
+        Partition* p = partitions_.wake(image.partition);
         return p != nullptr ? p->remember(image) : ok();
       });
     return failed.has_value();
@@ -125,9 +125,9 @@ Status NodeDisk::recover() {
         if (!record)
           failed = record.error();
         else if (const auto* delta = std::get_if<DeltaRecord>(&*record)) {
-          if (Partition* p = partitions_.find(delta->partition)) failed = p->remember(*delta, at);
+          if (Partition* p = partitions_.wake(delta->partition)) failed = p->remember(*delta, at);
         } else if (const auto* verdict = std::get_if<VerdictRecord>(&*record)) {
-          if (Partition* p = partitions_.find(verdict->partition)) p->remember(*verdict, at);
+          if (Partition* p = partitions_.wake(verdict->partition)) p->remember(*verdict, at);
         }
         return failed.has_value();
       },
@@ -229,7 +229,7 @@ Status NodeDisk::replay(storage::LogPosition at, BytesView bytes) {
   return std::visit(
       [&](const auto& r) {
         if constexpr (requires { r.partition; }) {
-          Partition* p = partitions_.find(r.partition);
+          Partition* p = partitions_.wake(r.partition);
           if (p == nullptr && node_.revision.number > 0 && exists(r.partition))
             p = &partitions_.hold(r.partition);
           if (p == nullptr)
@@ -243,15 +243,15 @@ Status NodeDisk::replay(storage::LogPosition at, BytesView bytes) {
 }
 
 Status NodeDisk::replay(storage::LogPosition at, const DeltaRecord& r) {
-  Partition* p = partitions_.find(r.partition);
+  Partition* p = partitions_.wake(r.partition);
   return p != nullptr ? p->replay(r, at) : ok();
 }
 Status NodeDisk::replay(storage::LogPosition at, const VerdictRecord& r) {
-  Partition* p = partitions_.find(r.partition);
+  Partition* p = partitions_.wake(r.partition);
   return p != nullptr ? p->replay(r, at) : ok();
 }
 Status NodeDisk::replay(storage::LogPosition, const PromiseRecord& r) {
-  if (Partition* p = partitions_.find(r.partition)) p->replay_promise(r.epoch);
+  if (Partition* p = partitions_.wake(r.partition)) p->replay_promise(r.epoch);
   return ok();
 }
 Status NodeDisk::replay(storage::LogPosition, const StartRecord& r) {
@@ -279,16 +279,16 @@ Status NodeDisk::replay(storage::LogPosition, const ForgotRecord& r) {
 }
 Status NodeDisk::replay(storage::LogPosition, const RegainedRecord& r) {
   for (const auto& [id, epoch] : r.lost_epochs)
-    if (Partition* p = partitions_.find(id)) p->note_regained(epoch, r.ids_forgotten_ms);
+    if (Partition* p = partitions_.wake(id)) p->note_regained(epoch, r.ids_forgotten_ms);
   return ok();
 }
 Status NodeDisk::replay(storage::LogPosition, const ResetRecord& r) {
   held_.damaged.erase(r.partition);
-  Partition* p = partitions_.find(r.partition);
+  Partition* p = partitions_.wake(r.partition);
   return p != nullptr ? p->replay_reset() : ok();
 }
 Status NodeDisk::replay(storage::LogPosition, const StampRecord& r) {
-  if (Partition* p = partitions_.find(r.partition)) p->note_logged_stamp(r.stamp);
+  if (Partition* p = partitions_.wake(r.partition)) p->note_logged_stamp(r.stamp);
   return ok();
 }
 Status NodeDisk::replay(storage::LogPosition, const PullBeginRecord& r) { return exchanges_.replay(r); }

@@ -16,16 +16,6 @@ HeldPartitions::HeldPartitions(const NodeState& node, Work& work, Journal& journ
   acceptors_.resize(by_number_.size());
 }
 
-Partition* HeldPartitions::find(PartitionId id) {
-  Partition* held = raw(id) < by_number_.size() ? by_number_[raw(id)] : nullptr;
-  if (held != nullptr) wake(*held);
-  return held;
-}
-
-const Partition* HeldPartitions::peek(PartitionId id) const {
-  return raw(id) < by_number_.size() ? by_number_[raw(id)] : nullptr;
-}
-
 Partition& HeldPartitions::hold(PartitionId id) {
   Partition*& held = by_number_[raw(id)];
   if (held != nullptr) return *held;
@@ -41,6 +31,12 @@ void HeldPartitions::hold_own() {
     const PartitionId id{static_cast<uint16_t>(p)};
     if (std::ranges::count(node_.replicas(id), node_.self) > 0) hold(id);
   }
+}
+
+Partition* HeldPartitions::wake(PartitionId id) {
+  Partition* held = at(id);
+  if (held != nullptr) wake(*held);
+  return held;
 }
 
 void HeldPartitions::wake(Partition& partition) {

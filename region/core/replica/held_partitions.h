@@ -21,8 +21,8 @@ class HeldPartitions {
   HeldPartitions(const NodeState& node, Work& work, Journal& journal, HeldRows& held,
                  std::function<void()> hurry);
 
-  Partition* find(PartitionId id);              // wakes it; nullptr: it is not held here
-  const Partition* peek(PartitionId id) const;  // for those who only look
+  // Changes nothing. Returns nullptr if the partition is not held here.
+  const Partition* peek(PartitionId id) const { return at(id); }
   // Of a partition that is held here.
   Acceptor& acceptor(PartitionId id) const { return *acceptors_[raw(id)]; }
   const Partitions& all() const { return all_; }
@@ -31,6 +31,9 @@ class HeldPartitions {
   // Those that this node has, or is to get.
   void hold_own();
 
+  // Schedules the partition for the next tick, and returns it so that an event can change it. Returns nullptr
+  // if the partition is not held here.
+  Partition* wake(PartitionId id);
   void wake(Partition& partition);
   void wake_all();
   std::vector<Partition*> take_awake() { return std::exchange(awake_, {}); }
@@ -39,6 +42,8 @@ class HeldPartitions {
   MissedUpdates& missed() { return missed_; }
 
  private:
+  Partition* at(PartitionId id) const { return raw(id) < by_number_.size() ? by_number_[raw(id)] : nullptr; }
+
   const NodeState& node_;
   Work& work_;
   Journal& journal_;

@@ -59,12 +59,13 @@ void KnownCoordinators::note_named(PartitionId partition, NodeNumber coordinator
   if (in_vain && raw(known.named) == 0) ++known.in_vain;
 }
 
-void KnownCoordinators::note_served(PartitionId partition, NodeNumber by) {
-  if (known(partition).in_vain == 0) return;
+bool KnownCoordinators::note_served(PartitionId partition, NodeNumber by) {
+  if (known(partition).in_vain == 0) return false;
   Known& known = known_[partition];
   known.in_vain = 0;
   known.named = by;
   known.named_at = highest(partition);
+  return true;
 }
 
 void KnownCoordinators::note_down(NodeNumber node) {

@@ -15,7 +15,7 @@ namespace atolldb::region {
 
 class KnownCoordinators {
  public:
-  using FindPartition = std::function<Partition*(PartitionId)>;
+  using FindPartition = std::function<const Partition*(PartitionId)>;
 
   KnownCoordinators(const NodeState& node, Work& work, FindPartition partition)
       : node_(node), work_(work), partition_(std::move(partition)) {}
@@ -28,7 +28,8 @@ class KnownCoordinators {
 
   // An answer names the coordinator, if any. `in_vain`: that is all it says, and it is news.
   void note_named(PartitionId partition, NodeNumber coordinator, bool in_vain);
-  void note_served(PartitionId partition, NodeNumber by);
+  // Returns whether this ends a search for the coordinator.
+  bool note_served(PartitionId partition, NodeNumber by);
   void note_down(NodeNumber node);
 
   // The epoch and the stamp that an answer tells.

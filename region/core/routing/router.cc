@@ -138,7 +138,7 @@ void Router::handle(const ReplyTo& to, Request&& request) {
 }
 
 void Router::answer_locally(const Job& job) {
-  Partition* partition = partition_(job.partition);
+  Partition* partition = partitions_.wake(job.partition);
   // A partition that has moved away stays here without its rows, and one that is to come has only some.
   if (partition == nullptr || !partition->is_member())
     return reject(node_, work_, job.to, Errc::refused, "this node holds no replica of the key");
@@ -191,7 +191,8 @@ void Router::take_returned() {
 }
 
 Placed Router::place(Job& job) {
-  if (Coordinator* coordinator = coordinator_(job.partition)) return place_here(job, *coordinator);
+  if (Coordinator* coordinator = coordinators_.wake(job.partition)) return place_here(job, *coordinator);
+  partitions_.wake(job.partition);  // The next tick decides whether this node takes the partition over.
   if (job.request.forwarded) {
     reject(node_, work_, job.to, Errc::unavailable, "this node does not coordinate the key's partition",
            known_.likely(job.partition).value_or(NodeNumber{}));
@@ -208,7 +209,7 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
            "this node does not reach enough replicas of the key's partition");
     return Placed::yes;
   }
-  if (!coordinator.active() || coordinator.handing_over() || partition_(job.partition)->merging())
+  if (!coordinator.active() || coordinator.handing_over() || partitions_.peek(job.partition)->merging())
     return Placed::nobody;
   // Writers that are faster than checkpoints are slowed down. Those that meet a full disk are told.
   const auto wanted = removes(job.request) ? storage::Room::reserve : storage::Room::plenty;
@@ -280,7 +281,9 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
   to.nobody_else = forward.nobody_else;
   if (work_.out.refused_forwards().overtakes(to)) {
     // The coordinator is named here, too: the sender believes what it has heard last.
-    const Coordinator* mine = coordinator_(to.partition);
+    partitions_.wake(to.partition);
+    coordinators_.retire_if_deposed(to.partition);
+    const Coordinator* mine = coordinators_.peek(to.partition);
     const NodeNumber who = mine == nullptr               ? known_.likely(to.partition).value_or(NodeNumber{})
                            : !mine->may_be_passed_over() ? node_.self
                                                          : NodeNumber{};
@@ -304,9 +307,10 @@ void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
   if (is_sent_back(response)) {
     const bool first = window.note_returned(reply.token);
     known_.note_named(partition, response.coordinator, first);
+    partitions_.wake(partition);
     if (window.is_overtaken(job)) response = read_again();
   } else {
-    known_.note_served(partition, from);
+    if (known_.note_served(partition, from)) partitions_.wake(partition);
     if (response.outcome != Outcome::rejected) window.note_written(job);
   }
   heard(std::move(job), std::move(response));
@@ -336,6 +340,7 @@ bool Router::ask_again(Job& job, const Response& response) {
   if (response.outcome == Outcome::done) return false;
   if (response.outcome == Outcome::unknown || (job.unsure && may_pass(response.code))) {
     known_.note_named(job.partition, response.coordinator, false);
+    partitions_.wake(job.partition);
     unsure_.wait(std::move(job));
     return true;
   }

@@ -7,8 +7,8 @@
 #include <functional>
 #include <map>
 
-#include "region/core/coordinator/coordinator.h"
-#include "region/core/replica/partition.h"
+#include "region/core/election/coordinators.h"
+#include "region/core/replica/held_partitions.h"
 #include "region/core/routing/forward_window.h"
 #include "region/core/routing/known_coordinators.h"
 #include "region/core/routing/parked_requests.h"
@@ -23,15 +23,12 @@ class Router {
   // Parked, forwarded, undecided, and waiting at coordinators; beyond it: BUSY.
   static constexpr size_t kInWorkMax = 65'536;
 
-  using FindPartition = KnownCoordinators::FindPartition;
-  using FindCoordinator = std::function<Coordinator*(PartitionId)>;
-
-  Router(const NodeState& node, Work& work, FindPartition partition, FindCoordinator coordinator)
+  Router(const NodeState& node, Work& work, HeldPartitions& partitions, Coordinators& coordinators)
       : node_(node),
         work_(work),
-        partition_(std::move(partition)),
-        coordinator_(std::move(coordinator)),
-        known_(node, work, partition_),
+        partitions_(partitions),
+        coordinators_(coordinators),
+        known_(node, work, [&partitions](PartitionId id) { return partitions.peek(id); }),
         parked_(node, work),
         unsure_(node, work),
         next_token_(work.prng.next() >> 1) {}
@@ -83,8 +80,8 @@ class Router {
 
   const NodeState& node_;
   Work& work_;
-  FindPartition partition_;
-  FindCoordinator coordinator_;
+  HeldPartitions& partitions_;
+  Coordinators& coordinators_;
   KnownCoordinators known_;
   ParkedRequests parked_;
   UnsureIncrements unsure_;

@@ -21,7 +21,7 @@ bool ScriptRunner::run() {
   while (const auto turn = work_.scripts.take(now)) {
     if (!turn->partition)
       run_alone();
-    else if (Coordinator* coordinator = coordinator_(*turn->partition))
+    else if (Coordinator* coordinator = wake_coordinator_(*turn->partition))
       coordinator->run_scripts(turn->key);
   }
   return true;

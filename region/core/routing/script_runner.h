@@ -13,8 +13,8 @@ namespace atolldb::region {
 
 class ScriptRunner {
  public:
-  ScriptRunner(const NodeState& node, Work& work, std::function<Coordinator*(PartitionId)> coordinator)
-      : node_(node), work_(work), coordinator_(std::move(coordinator)) {}
+  ScriptRunner(const NodeState& node, Work& work, std::function<Coordinator*(PartitionId)> wake_coordinator)
+      : node_(node), work_(work), wake_coordinator_(std::move(wake_coordinator)) {}
 
   // Requires: Op::script_alone.
   void add_alone(const ReplyTo& to, Request&& script);
@@ -27,7 +27,7 @@ class ScriptRunner {
 
   const NodeState& node_;
   Work& work_;
-  const std::function<Coordinator*(PartitionId)> coordinator_;
+  const std::function<Coordinator*(PartitionId)> wake_coordinator_;
   std::deque<Job> alone_;  // together they have one place among the turns
 };
 
