@@ -13,7 +13,7 @@ bool hears_of_higher_epochs() { return !canary(Canary::fenced_goes_on); }
 
 // What replicas say to each other counts from no one else; nor does an epoch that no counting could have
 // reached.
-Partition* Inbox::partition_of_sender(PartitionId id, const Epoch& epoch) {
+Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch) {
   Partition* partition = partitions_.wake(id);
   if (partition == nullptr || node_.own.joining || epoch.number > kEpochNumberMax) return nullptr;
   if (!partition->listens_to(from_) && !partition->counts_in(epoch, from_) &&
@@ -24,7 +24,7 @@ Partition* Inbox::partition_of_sender(PartitionId id, const Epoch& epoch) {
   }
   const bool counts =
       !node_.rings.is_unknown(stage_of(epoch)) && !node_.rings.is_outdated(epoch, partition->promised());
-  return counts && moves_.begins_anew(*partition, epoch) ? partition : nullptr;
+  return counts && moves_.reset_if_left(*partition, epoch) ? partition : nullptr;
 }
 
 // As above, of who says that this epoch has been promised. One of an earlier change's stages is not promised
@@ -33,7 +33,7 @@ Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
   const Partition* held = partitions_.peek(id);
   if (held == nullptr) return nullptr;
   const bool joins = held->listens_to(from_) && !node_.rings.is_outdated(epoch, held->promised());
-  Partition* partition = partition_of_sender(id, joins ? epoch : held->promised());
+  Partition* partition = admit_sender(id, joins ? epoch : held->promised());
   if (partition == nullptr) return nullptr;
   partition->hear(epoch);
   if (joins && epoch > partition->promised() && node_.store.has_reserve()) partition->promise(epoch);
@@ -42,21 +42,21 @@ Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
 
 // What the others say to a replica here. A coordinator that is deposed by it is let go of at once.
 void Inbox::on(const Prepare& m) {
-  if (Acceptor* acceptor = acceptor_for(m)) acceptor->prepare(from_, m);
+  if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->prepare(from_, m);
   coordinators_.retire_if_deposed(m.partition);
 }
 
 void Inbox::on(const Append& m) {
-  if (Acceptor* acceptor = acceptor_for(m)) acceptor->append(from_, m);
+  if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->append(from_, m);
   coordinators_.retire_if_deposed(m.partition);
 }
 
 void Inbox::on(const Progress& m) {
-  if (Acceptor* acceptor = acceptor_for(m)) acceptor->progress(from_, m);
+  if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->progress(from_, m);
 }
 
 void Inbox::on(const Raise& m) {
-  if (Acceptor* acceptor = acceptor_for(m)) acceptor->raise(from_, m);
+  if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->raise(from_, m);
   coordinators_.retire_if_deposed(m.partition);
 }
 
@@ -65,7 +65,7 @@ void Inbox::on(const Confirm& m) {
   Stands stands{m.round, {}};
   storage::LogPosition after;
   for (const auto& [id, epoch] : m.epochs)
-    if (partition_of_sender(id, epoch) != nullptr && partitions_.acceptor(id).confirm(from_, epoch, after))
+    if (admit_sender(id, epoch) != nullptr && partitions_.acceptor(id).confirm(from_, epoch, after))
       stands.epochs.emplace_back(id, epoch);
   if (stands.epochs.empty()) return;
   if (after <= node_.journal.durable)
@@ -96,7 +96,7 @@ void Inbox::on(const Promise& m) {
 }
 
 void Inbox::on(const Late& m) {
-  if (partition_of_sender(m.partition, {}) == nullptr) return;
+  if (admit_sender(m.partition, {}) == nullptr) return;
   const uint32_t stage = stage_of(partitions_.peek(m.partition)->promised());
   for (const Entry& entry : m.entries)
     if (stage_of(entry.epoch) <= stage)
@@ -124,13 +124,13 @@ void Inbox::on(const Hello& m) { memory_.on_hello(from_, m); }
 void Inbox::on(const Position& m) { memory_.on_position(from_, m); }
 
 void Inbox::on(const NeedExchange& m) {
-  const Partition* partition = partition_of_sender(m.partition, m.epoch);
+  const Partition* partition = admit_sender(m.partition, m.epoch);
   if (partition == nullptr || m.epoch < partition->promised() || node_.own.standing == Standing::lost) return;
   exchanges_.want(m.partition, from_, false);
 }
 
 void Inbox::on(const Offer& m) {
-  const Partition* partition = partition_of_sender(m.partition, m.epoch);
+  const Partition* partition = admit_sender(m.partition, m.epoch);
   if (partition != nullptr && !partition->data().clock().covers(m.dots))
     on(NeedExchange{m.partition, m.epoch});
 }

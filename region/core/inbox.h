@@ -105,12 +105,11 @@ class Inbox final : private MessageHandler {
       upkeep_.comparisons().on(from_, m, *partition);
   }
   Partition* hear_of(PartitionId id, const Epoch& epoch);
-  Partition* partition_of_sender(PartitionId id, const Epoch& epoch);
+  Partition* admit_sender(PartitionId id, const Epoch& epoch);
   // Of the partition that a message is about; nullptr: its sender does not count there.
   template <typename Message>
-  Acceptor* acceptor_for(const Message& m) {
-    return partition_of_sender(m.partition, m.epoch) != nullptr ? &partitions_.acceptor(m.partition)
-                                                                : nullptr;
+  Acceptor* admit_to_acceptor(const Message& m) {
+    return admit_sender(m.partition, m.epoch) != nullptr ? &partitions_.acceptor(m.partition) : nullptr;
   }
 
   const NodeState& node_;

@@ -40,7 +40,7 @@ class Moves {
   // Once a second.
   void look(uint64_t seconds);
   // Whether what is said of the partition under this epoch can be taken in.
-  bool begins_anew(Partition& partition, const Epoch& epoch);
+  bool reset_if_left(Partition& partition, const Epoch& epoch);
 
  private:
   bool leave(Partition& partition);

@@ -85,7 +85,7 @@ std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, Byte
     versions_.disagree(from, "its cluster name, seed or partitions differ");
     return {};
   }
-  if (versions_.refuses(from, *header)) {
+  if (versions_.refuse_if_too_old(from, *header)) {
     // A node that is alone in its region joins even without answers. It must learn first if its disk is
     // empty.
     if (header->joining && !state_.peers.find(from)->local)

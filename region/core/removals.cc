@@ -34,7 +34,7 @@ bool Removals::step() {
 }
 
 // Up to which deadline every other region has told all that it did before. Asks those that have not.
-uint64_t Removals::covered(const Partition& partition, uint64_t now_ms) {
+uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_ms) {
   if (canary(Canary::removal_waits_for_nobody)) return now_ms;
   uint64_t out = now_ms;
   for (const topology::Region& region : node_.topology.regions) {
@@ -68,7 +68,8 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
   uint64_t up_to = now_ms - std::min(now_ms, later);
   if (held_.deadlines.first_of(partition.id) > up_to) return false;
   if (coordinator != nullptr)
-    up_to = std::min({up_to, covered(partition, now_ms), marked(*coordinator, partition.id, now_ms)});
+    up_to =
+        std::min({up_to, ask_for_watermarks(partition, now_ms), marked(*coordinator, partition.id, now_ms)});
   const auto due =
       held_.deadlines.due(partition.id, up_to, work_.load.waiting > 0 ? kKeysBesideClients : kKeysAStep);
   storage::Batch batch;
@@ -76,7 +77,7 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
     const uint64_t next = coordinator != nullptr ? coordinator->remove_expired(one.key, up_to)
                                                  : partition.look_at_expired(one.key, now_ms);
     if (held_.damaged.contains(partition.id)) {
-      held_.deadlines.find(partition.id);  // nothing of this was written
+      held_.deadlines.reload(partition.id);  // nothing of this was written
       return false;
     }
     batch.meta.push_back({one.name, std::nullopt});

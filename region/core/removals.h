@@ -35,7 +35,7 @@ class Removals {
   };
 
   bool step(Partition& partition, uint64_t now_ms);
-  uint64_t covered(const Partition& partition, uint64_t now_ms);
+  uint64_t ask_for_watermarks(const Partition& partition, uint64_t now_ms);
   uint64_t marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const;
   void ask_for_horizons();
 

@@ -123,7 +123,7 @@ void Versions::on_configuration(NodeNumber from, uint32_t process, const Configu
     node_.note(LogLevel::warn, "a peer has another topology file, which places partitions alike" + who);
 }
 
-bool Versions::refuses(NodeNumber from, const FrameHeader& header) {
+bool Versions::refuse_if_too_old(NodeNumber from, const FrameHeader& header) {
   if (header.forms >= forms_.required) return false;
   if (!std::exchange(peers_.find(from)->too_old, true))
     node_.note(LogLevel::error, "a peer runs a version that is too old for this cluster peer=" +

@@ -29,7 +29,7 @@ class Versions {
   void on_configuration(NodeNumber from, uint32_t process, const Configuration& m);
   // Whether the frame comes from a program that cannot read what the cluster has finally agreed on. Such a
   // process is not listened to, and it is told to exit if it has joined.
-  bool refuses(NodeNumber from, const FrameHeader& header);
+  bool refuse_if_too_old(NodeNumber from, const FrameHeader& header);
   // The peer's topology file places partitions elsewhere.
   void disagree(NodeNumber peer, const std::string& why);
 

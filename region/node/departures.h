@@ -17,7 +17,7 @@ class Departures {
 
   // Asked while all partitions that this node coordinates, so many, have arrived. False some seconds after
   // the last one came in any case: a node that hangs holds up nobody. A node's notice period does not count.
-  bool are_awaited(size_t arrived) {
+  bool keep_waiting(size_t arrived) {
     const auto takes_requests = [this](const auto& peer) {
       return peer.second.up && !peer.second.leaving && state_.revision.file.find(peer.first) == nullptr;
     };

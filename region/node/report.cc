@@ -164,7 +164,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
     unserved_partitions.push_back(raw(id));
     if (++unserved <= kUnservedMax) why_unserved[std::to_string(raw(id))] = waits_for;
   }
-  if (moving.empty() && !arrived.empty() && departures.are_awaited(arrived.size()))
+  if (moving.empty() && !arrived.empty() && departures.keep_waiting(arrived.size()))
     std::swap(arrived, moving);
   const storage::Usage usage = state.store.usage();
   json peers = json::object();

@@ -36,35 +36,35 @@ struct Rig {
 
 TEST_CASE("departures: node that leaves takes requests still, awaited until it drains", "[region]") {
   Rig rig;
-  CHECK(rig.departures.are_awaited(5));
+  CHECK(rig.departures.keep_waiting(5));
   rig.state.peers.find(NodeNumber{3})->leaving = true;
-  CHECK_FALSE(rig.departures.are_awaited(5));
+  CHECK_FALSE(rig.departures.keep_waiting(5));
 }
 
 TEST_CASE("departures: node that leaves hangs, awaited for ten seconds from the last partition on",
           "[region]") {
   Rig rig;
-  CHECK(rig.departures.are_awaited(5));
+  CHECK(rig.departures.keep_waiting(5));
   rig.pass(9);
-  CHECK(rig.departures.are_awaited(6));
+  CHECK(rig.departures.keep_waiting(6));
   rig.pass(9);
-  CHECK(rig.departures.are_awaited(6));
+  CHECK(rig.departures.keep_waiting(6));
   rig.pass(1);
-  CHECK_FALSE(rig.departures.are_awaited(6));
+  CHECK_FALSE(rig.departures.keep_waiting(6));
 }
 
 TEST_CASE("departures: node that leaves gives a long notice, awaited for all of it", "[region]") {
   Rig rig;
   rig.state.peers.find(NodeNumber{3})->gives_notice = true;
-  CHECK(rig.departures.are_awaited(5));
+  CHECK(rig.departures.keep_waiting(5));
   rig.pass(60);
-  CHECK(rig.departures.are_awaited(5));
+  CHECK(rig.departures.keep_waiting(5));
 }
 
 TEST_CASE("departures: node that leaves is down, not awaited", "[region]") {
   Rig rig;
   rig.state.peers.find(NodeNumber{3})->up = false;
-  CHECK_FALSE(rig.departures.are_awaited(5));
+  CHECK_FALSE(rig.departures.keep_waiting(5));
 }
 
 // A node by itself, and what it answers.

@@ -30,13 +30,13 @@ struct Three : ForwardWindow {
 
 TEST_CASE("forward window: requests are in flight, none goes elsewhere before all are answered", "[region]") {
   Three window;
-  CHECK(window.may_send(kThere, kNow));
-  CHECK_FALSE(window.may_send(kElsewhere, kNow));
-  CHECK_FALSE(window.may_turn(kNow));
+  CHECK(window.try_send(kThere, kNow));
+  CHECK_FALSE(window.try_send(kElsewhere, kNow));
+  CHECK_FALSE(window.try_turn(kNow));
   CHECK_FALSE(window.note_answered(2).may_go_on);
   CHECK_FALSE(window.note_answered(1).may_go_on);
   CHECK(window.note_answered(3).may_go_on);
-  CHECK(window.may_send(kElsewhere, kNow));
+  CHECK(window.try_send(kElsewhere, kNow));
 }
 
 TEST_CASE("forward window: one request is returned, the later ones have to come back before others leave",
@@ -44,11 +44,11 @@ TEST_CASE("forward window: one request is returned, the later ones have to come 
   Three window;
   CHECK(window.note_returned(2));
   CHECK(window.refused() == 2);
-  CHECK_FALSE(window.may_send(kThere, kNow));
+  CHECK_FALSE(window.try_send(kThere, kNow));
   CHECK_FALSE(window.note_answered(2).may_go_on);
   CHECK_FALSE(window.note_returned(3));
   CHECK(window.note_answered(3).may_go_on);  // the first one is carried out where it is
-  CHECK(window.may_send(kThere, kNow));
+  CHECK(window.try_send(kThere, kNow));
 }
 
 TEST_CASE("forward window: an earlier request is returned later, it counts from there", "[region]") {
@@ -56,17 +56,17 @@ TEST_CASE("forward window: an earlier request is returned later, it counts from 
   window.note_returned(3);
   window.note_returned(1);
   CHECK(window.refused() == 3);
-  CHECK_FALSE(window.may_send(kThere, kNow));
+  CHECK_FALSE(window.try_send(kThere, kNow));
   window.note_answered(3);
   window.note_answered(1);
-  CHECK_FALSE(window.may_send(kThere, kNow));
+  CHECK_FALSE(window.try_send(kThere, kNow));
   CHECK(window.note_answered(2).may_go_on);
 }
 
 TEST_CASE("forward window: the receiver is gone, requests leave again when all are dealt with", "[region]") {
   Three window;
   window.give_up();
-  CHECK_FALSE(window.may_send(kThere, kNow));
+  CHECK_FALSE(window.try_send(kThere, kNow));
   window.note_answered(1);
   window.note_answered(2);
   CHECK(window.note_answered(3).may_go_on);
@@ -75,8 +75,8 @@ TEST_CASE("forward window: the receiver is gone, requests leave again when all a
 TEST_CASE("forward window: requests wait for its answers, it is stuck after a while", "[region]") {
   Three window;
   CHECK_FALSE(window.is_stuck(kNow + Duration::seconds(9)));  // nobody waits
-  window.may_turn(kNow);
-  window.may_turn(kNow + Duration::millis(900));
+  window.try_turn(kNow);
+  window.try_turn(kNow + Duration::millis(900));
   CHECK_FALSE(window.is_stuck(kNow + Duration::millis(999)));
   CHECK(window.is_stuck(kNow + ForwardWindow::kAwaitedMax));
 }

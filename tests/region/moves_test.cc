@@ -93,13 +93,13 @@ TEST_CASE("moves: a replica outside the ring forgets what it had, and then keeps
   at.write();
   REQUIRE(at.moves.adopt(at.without_self()));
   region::Partition& partition = at.parts.partition();
-  CHECK(at.moves.begins_anew(partition, {region::first_number_of(1), at.second, 1}));
+  CHECK(at.moves.reset_if_left(partition, {region::first_number_of(1), at.second, 1}));
   CHECK_FALSE(partition.has_nothing());  // it still counts
   const Epoch without_self{region::first_number_of(2), at.second, 1};
-  CHECK(at.moves.begins_anew(partition, without_self));
+  CHECK(at.moves.reset_if_left(partition, without_self));
   CHECK(partition.has_nothing());
   at.write();
-  CHECK(at.moves.begins_anew(partition, without_self));
+  CHECK(at.moves.reset_if_left(partition, without_self));
   CHECK_FALSE(partition.has_nothing());
 }
 

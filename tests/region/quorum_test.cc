@@ -99,9 +99,9 @@ TEST_CASE("handover: an offer that is not taken, ends after a second and comes a
   region::HandoverOffer offer;
   Instant now{50'000'000'000};
   CHECK(offer.stand(now));
-  CHECK(offer.is_due(now));
-  CHECK_FALSE(offer.is_due(now + Duration::millis(100)));
-  CHECK(offer.is_due(now + Duration::millis(200)));
+  CHECK(offer.take_turn(now));
+  CHECK_FALSE(offer.take_turn(now + Duration::millis(100)));
+  CHECK(offer.take_turn(now + Duration::millis(200)));
   CHECK(offer.stand(now + Duration::millis(900)));
   CHECK_FALSE(offer.stand(now + Duration::millis(1100)));
   CHECK_FALSE(offer.stands());

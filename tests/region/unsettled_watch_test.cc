@@ -10,7 +10,7 @@ namespace {
 std::vector<int> asked(UnsettledWatch& watch, int count, uint64_t last_entered) {
   std::vector<int> out;
   for (int second = 1; second <= count; ++second)
-    if (watch.asks(last_entered)) out.push_back(second);
+    if (watch.tick_ask(last_entered)) out.push_back(second);
   return out;
 }
 }  // namespace
@@ -33,9 +33,9 @@ TEST_CASE("UnsettledWatch: updates stay unsettled, they are offered after 4 and 
   UnsettledWatch watch;
   std::vector<int> offered;
   for (int second = 1; second <= 40; ++second)
-    if (watch.offers(true)) offered.push_back(second);
+    if (watch.tick_offer(true)) offered.push_back(second);
   CHECK(offered == std::vector{4, 20, 36});
-  CHECK_FALSE(watch.offers(false));  // all were settled
-  for (int second = 1; second <= 3; ++second) CHECK_FALSE(watch.offers(true));
-  CHECK(watch.offers(true));
+  CHECK_FALSE(watch.tick_offer(false));  // all were settled
+  for (int second = 1; second <= 3; ++second) CHECK_FALSE(watch.tick_offer(true));
+  CHECK(watch.tick_offer(true));
 }

@@ -28,7 +28,7 @@ void Streams::mark_for_sessions() {
   for (const PartitionId partition : port_.coordinated()) {
     for (const RegionId region : port_.regions()) {
       if (region == port_.region()) continue;
-      Sending& sending = this->sending(partition, region);
+      Sending& sending = open_sending(partition, region);
       sending.session_mark_due = true;
       if (!sending.open || !port_.up(sending.target)) wake({partition, region}, sending);
     }
@@ -38,7 +38,7 @@ void Streams::mark_for_sessions() {
 
 void Streams::on(const AskMarker& m) {
   if (relay_elsewhere(m.partition)) return;
-  Sending& sending = this->sending(m.partition, port_.region_of(from_));
+  Sending& sending = open_sending(m.partition, port_.region_of(from_));
   sending.asked_for = std::max(sending.asked_for, m.stamp);
   sending.asked_by = from_;
   if (!port_.mark(m.partition, sending.asked_for, false)) sending.asked_for = {};
@@ -85,7 +85,7 @@ void Streams::handle_marked(Now now, const std::set<PartitionId>& partitions) {
 
 void Streams::on(const SessionMarker& m) {
   if (relay_elsewhere(m.partition)) return;
-  Receiving& receiving = this->receiving(m.partition, from_);
+  Receiving& receiving = open_receiving(m.partition, from_);
   const Key key{m.partition, port_.region_of(from_)};
   port_.heard_marker(key.second, m.stamp);
   auto& slot = receiving.oldest ? receiving.newest : receiving.oldest;
@@ -107,7 +107,7 @@ void Streams::on(const SameMarkers& m) {
       port_.relay(partition, from_, alone);
       continue;
     }
-    Receiving& receiving = this->receiving(partition, from_);
+    Receiving& receiving = open_receiving(partition, from_);
     auto& [sender, stamp] = receiving.last_mark;
     if (sender == from_ && stamp >= m.to) continue;  // it came twice
     auto& last = receiving.newest ? receiving.newest : receiving.oldest;

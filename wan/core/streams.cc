@@ -43,7 +43,7 @@ bool Streams::relay_elsewhere(PartitionId partition) {
 
 // -- sender
 
-Streams::Sending& Streams::sending(PartitionId partition, RegionId region) {
+Streams::Sending& Streams::open_sending(PartitionId partition, RegionId region) {
   const auto at = sending_.find({partition, region});
   if (at != sending_.end()) return at->second;
   const auto ours = [this](const Dot& dot) { return port_.region_of(dot.actor.node) == port_.region(); };
@@ -76,7 +76,7 @@ void Streams::on(const Ack& m) {
   if (!port_.coordinates(m.partition)) return;
   const RegionId region = port_.region_of(from_);
   if (region == port_.region()) return;
-  Sending& sending = this->sending(m.partition, region);
+  Sending& sending = open_sending(m.partition, region);
   const uint32_t process = port_.process(m.coordinator);
   const bool another = sending.process != process;
   if (m.changes && (!sending.open || another)) {  // what it has besides is not known
@@ -214,7 +214,7 @@ bool Streams::at_rest(PartitionId partition, RegionId region) const {
 
 // True: something is still under way.
 bool Streams::tick_sending(PartitionId partition, RegionId region) {
-  Sending& sending = this->sending(partition, region);
+  Sending& sending = open_sending(partition, region);
   const bool down = sending.open && !port_.up(sending.target);
   const Instant judged_at = now_.monotonic - port_.delay(sending.target);
   if (down || (sending.open && sending.stream.stalled(judged_at, port_.outbox(partition), kPatience))) {
@@ -266,7 +266,7 @@ void Streams::send_fresh() {
     Encoded last;
     for (const RegionId region : port_.regions()) {
       if (region == port_.region()) continue;
-      Sending& sending = this->sending(partition, region);
+      Sending& sending = open_sending(partition, region);
       wake({partition, region}, sending);
       sending.complete = false;
       sending.mark_due = true;
@@ -337,7 +337,7 @@ void Streams::sweep() {
   next_sweep_ = now_.monotonic + kSweepEvery;
   drop_gone();
   tell_of_silent_regions();
-  for (const Key& key : std::exchange(restless_, {})) wake(key, sending(key.first, key.second));
+  for (const Key& key : std::exchange(restless_, {})) wake(key, open_sending(key.first, key.second));
   const auto tell = [this](const Key& key) {  // their senders are to be patient
     if (const auto at = receiving_.find(key); at != receiving_.end()) ack_soon(key, at->second);
   };
@@ -347,7 +347,7 @@ void Streams::sweep() {
   if (++sweeps_ % kSweepsToAll == 0)
     for (const PartitionId partition : port_.coordinated())
       for (const RegionId region : port_.regions())
-        if (region != port_.region()) wake({partition, region}, sending(partition, region));
+        if (region != port_.region()) wake({partition, region}, open_sending(partition, region));
   if (!unmarked_.empty()) hurry();
   marking_.merge(unmarked_);
   unmarked_.clear();
@@ -386,7 +386,7 @@ void Streams::ack_soon(const Key& key, Receiving& receiving) {
   acks_.push_back(key);
 }
 
-Streams::Receiving& Streams::receiving(PartitionId partition, NodeNumber from) {
+Streams::Receiving& Streams::open_receiving(PartitionId partition, NodeNumber from) {
   known_.insert(partition);
   Receiving& receiving = receiving_[{partition, port_.region_of(from)}];
   receiving.sender = from;
@@ -466,7 +466,7 @@ void Streams::invite_again() {
 
 void Streams::on(const Open& m) {
   if (relay_elsewhere(m.partition)) return;
-  Receiving& receiving = this->receiving(m.partition, from_);
+  Receiving& receiving = open_receiving(m.partition, from_);
   receiving.reads_changes = m.reads_changes;
   receiving.told.clear();
   acknowledge(m.partition, port_.region_of(from_), receiving);
@@ -475,7 +475,7 @@ void Streams::on(const Open& m) {
 void Streams::on(const Batch& m) {
   if (relay_elsewhere(m.partition)) return;
   const Key key{m.partition, port_.region_of(from_)};
-  Receiving& receiving = this->receiving(m.partition, from_);
+  Receiving& receiving = open_receiving(m.partition, from_);
   ack_soon(key, receiving);
   for (const BytesView delta : m.deltas) receiving.unacked += delta.size();
   if (std::exchange(receiving.invited, false) && invited_ > 0) --invited_;
@@ -505,7 +505,7 @@ void Streams::on(const Batch& m) {
 
 void Streams::on(const Marker& m) {
   if (relay_elsewhere(m.partition)) return;
-  Receiving& receiving = this->receiving(m.partition, from_);
+  Receiving& receiving = open_receiving(m.partition, from_);
   if (m.stamp < receiving.marker_stamp) return;
   const crdt::DotSet& settled = port_.settled(m.partition);
   receiving.marker_stamp = m.stamp;

@@ -163,8 +163,9 @@ class Streams final : private MessageHandler {
   void on(const SameMarkers& m) override;
   void on(const Inventory& m) override;
 
-  Sending& sending(PartitionId partition, RegionId region);
-  Receiving& receiving(PartitionId partition, NodeNumber from);
+  // Both create the stream if it does not exist. The second one also records `from` as its sender.
+  Sending& open_sending(PartitionId partition, RegionId region);
+  Receiving& open_receiving(PartitionId partition, NodeNumber from);
   bool relay_elsewhere(PartitionId partition);
   template <typename Message>
   void send(NodeNumber to, const Message& message) {

@@ -473,7 +473,7 @@ void Coordinator::hand_over(NodeNumber to) {
 }
 
 void Coordinator::give_up(NodeNumber to) {
-  if (handover_.is_due(node_.now.monotonic)) work_.out.send(to, Handover{partition_.id, epoch_});
+  if (handover_.take_turn(node_.now.monotonic)) work_.out.send(to, Handover{partition_.id, epoch_});
 }
 
 }  // namespace atolldb::region

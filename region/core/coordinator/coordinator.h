@@ -125,8 +125,10 @@ class Coordinator {
   // The next stage, where it may begin: this coordinator is to be followed by one of that stage.
   std::optional<uint32_t> next_stage() const;
   bool is_superseded() const;
-  // Nothing waits here any more: until then nothing new is begun.
-  bool has_come_to_rest();
+  // Begins no new requests for a while. False: the last pause was too long or too recent.
+  bool try_pause() { return handover_.stand(node_.now.monotonic); }
+  // Whether no request waits here any more.
+  bool is_drained() const { return answers_.empty() && key_waits_.empty(); }
 
   // -- handover
 
@@ -200,7 +202,7 @@ class Coordinator {
                           Response&& response) const;
   void wait_for_row(PendingAnswer& answer, std::shared_ptr<const KeyUnsettled> of_key) const;
   bool may_enter() const;
-  bool may_write(const Request& request, const ReplyTo& to, Instant deadline, const KeyUnsettled* of_key);
+  bool admit_write(const Request& request, const ReplyTo& to, Instant deadline, const KeyUnsettled* of_key);
   Result<Bytes> encode_bounded(crdt::Delta& delta);
   void raise_to_seen(const Request& request);
   void refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline);

@@ -210,8 +210,8 @@ const char* Coordinator::why_no_room() const {
 }
 
 // False: there is no room for the write, or too many are not settled, and the client has been told.
-bool Coordinator::may_write(const Request& request, const ReplyTo& to, Instant deadline,
-                            const KeyUnsettled* of_key) {
+bool Coordinator::admit_write(const Request& request, const ReplyTo& to, Instant deadline,
+                              const KeyUnsettled* of_key) {
   if (!(removes(request) ? node_.store.has_reserve() : node_.store.has_room())) {
     refuse_for_room(request, to, deadline);
     return false;
@@ -247,7 +247,7 @@ void Coordinator::write(const Request& request, const ReplyTo& from, Instant dea
   Bytes request_id;
   if (request.id && decide_by_id(request, from, deadline, request_id)) return;
   const auto in_flight = partition_.unsettled_of(request.key);
-  if (!may_write(request, from, deadline, in_flight.get())) return;
+  if (!admit_write(request, from, deadline, in_flight.get())) return;
   ReplyTo sure;  // nobody has counted the increment before: it would have been found
   if (from.unsure) (sure = from).unsure = false;
   const ReplyTo& to = from.unsure ? sure : from;

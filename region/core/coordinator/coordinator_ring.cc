@@ -77,10 +77,6 @@ bool Coordinator::is_superseded() const {
          (counts_otherwise() && !quorum_.reaches());
 }
 
-bool Coordinator::has_come_to_rest() {
-  return handover_.stand(node_.now.monotonic) && answers_.empty() && key_waits_.empty();
-}
-
 // Where nothing moves nobody may have anything to vote for.
 void Coordinator::ask_for_votes() {
   const Instant now = node_.now.monotonic;

@@ -22,7 +22,7 @@ class HandoverOffer {
   void withdraw() { stands_ = false; }
   bool stands() const { return stands_; }
   // Whether the other replica is to be told now; it may have missed the last time.
-  bool is_due(Instant now) {
+  bool take_turn(Instant now) {
     if (now - told_ < kEvery) return false;
     told_ = now;
     return true;

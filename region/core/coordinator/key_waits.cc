@@ -16,7 +16,7 @@ constexpr const char* kLongTransaction =
     "the request timed out during a large transaction on its key; send smaller transactions";
 }  // namespace
 
-bool KeyWaits::may_run() {
+bool KeyWaits::try_open() {
   if (verdicts_.all_were_held()) return true;
   if (!verdicts_.all_held()) return false;
   for (const auto& [key, queue] : waiting_) released_.push_back(key);
@@ -31,7 +31,7 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
                       !(canary(Canary::transaction_overtaken) && !runs_on_draft(request.op) &&
                         is_in_transaction(request.key));
   const bool held_back = lacks_replicas(request);
-  const bool free = !behind && !queued && !held_back && may_run();
+  const bool free = !behind && !queued && !held_back && try_open();
   const bool paused = free && waits_for_replies(request, to);
   if (free && !paused && !runs_on_draft(request.op)) return false;
   if (!has_room_for(request)) {
@@ -126,7 +126,7 @@ void KeyWaits::refuse(const Waiter& waiter, const Error& why) const {
 
 KeyWaits::Waiter* KeyWaits::next_ready(const Key& key) {
   const auto at = waiting_.find(key);
-  if (at == waiting_.end() || !may_run() || partition_.merging() || partition_.awaits_verdict(key))
+  if (at == waiting_.end() || !try_open() || partition_.merging() || partition_.awaits_verdict(key))
     return nullptr;
   Waiter& first = at->second.front();
   return lacks_replicas(first.request) ? nullptr : &first;
@@ -167,7 +167,8 @@ void KeyWaits::return_to_router(Waiter& waiter) const {
 }
 
 void KeyWaits::run(const Execute& execute) {
-  if (!may_run() || partition_.merging()) return;  // while it merges an exchange, rows are ahead of the clock
+  if (!try_open() || partition_.merging())
+    return;  // while it merges an exchange, rows are ahead of the clock
   std::vector<Key> keys = std::exchange(released_, {});
   if (partition_.pending_bytes() < kPendingBytesMax && quorum_.reaches())
     for (const Key& key : std::exchange(held_back_, {})) keys.push_back(key);

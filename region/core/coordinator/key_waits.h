@@ -84,7 +84,7 @@ class KeyWaits {
   using Queue = std::deque<Waiter>;
 
   // The takeover's verdicts are held. The first time, all keys are released.
-  bool may_run();
+  bool try_open();
   Waiter* next_ready(const Key& key);
   bool lacks_replicas(const Request& request) const;
   bool has_own_unsettled(KeyView key) const;

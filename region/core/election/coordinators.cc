@@ -139,7 +139,7 @@ bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
   coordinator.teach();
   const auto stage = coordinator.next_stage();
   if (!stage) return false;
-  const bool rests = coordinator.has_come_to_rest();
+  const bool rests = coordinator.try_pause() && coordinator.is_drained();
   if (!rests && (coordinator.handing_over() || !coordinator.is_superseded()))
     return coordinator.handing_over();
   if (!node_.store.has_reserve()) return coordinator.handing_over();

@@ -305,7 +305,7 @@ void Exchanges::keep_aside(Partition& partition, const PullChunkRecord& record, 
 // Nobody reads what another region has changed until enough replicas have it: a few partitions at a time, and
 // the others serve on. What is only kept aside holds up nobody, unless a replica of this region asks for the
 // partition, or this node is to fetch it from one.
-bool Exchanges::may_merge(const Partition& partition) {
+bool Exchanges::admit_merge(const Partition& partition) {
   const auto pull = pulls_.find(partition.id);
   // A node that regains its memory serves nobody before it has everything.
   if (pull == pulls_.end() || is_near(pull->second.from) || pull->second.lost) return true;
@@ -331,7 +331,7 @@ bool Exchanges::may_merge(const Partition& partition) {
 // Merges what lies aside, a few chunks at a time: the rest in the next tick.
 void Exchanges::apply_some(PartitionId id) {
   Partition& partition = *wake_(id);
-  if (!may_merge(partition)) return;
+  if (!admit_merge(partition)) return;
   if (partition.rows_ahead() && !end_scans(id)) return;
   for (size_t bytes = 0; bytes < kApplyBytes && node_.store.has_reserve();) {
     Bytes chunk;

@@ -199,11 +199,11 @@ class Exchanges {
   bool end_scans(PartitionId partition);
   bool may_end(const Partition& partition, const Serving& serving) const;
   bool needs_other_regions(const Partition& partition) const;
-  bool told_in_vain(const Partition& partition, const Serving& serving);
+  bool give_up_if_late(const Partition& partition, const Serving& serving);
   // False: learners have been sent as much as topology::Revision::bytes_per_second allows.
-  bool may_teach(const Partition& partition, NodeNumber to);
+  bool refill_teaching_budget(const Partition& partition, NodeNumber to);
   bool is_outside(const Partition& partition, NodeNumber to) const;
-  bool may_begin(const Partition& partition, NodeNumber to, const Pull& pull);
+  bool admit_scan(const Partition& partition, NodeNumber to, const Pull& pull);
   void note_told(const Partition& partition, Serving& serving);
   bool is_late(const Serving& serving) const;
   bool is_under_way(const Serving& serving, BytesView cursor) const;
@@ -222,7 +222,7 @@ class Exchanges {
   bool may_stage(const Partition& partition) const;
   void keep_aside(Partition& partition, const PullChunkRecord& record, BytesView bytes,
                   storage::Batch& batch);
-  bool may_merge(const Partition& partition);
+  bool admit_merge(const Partition& partition);
   void apply_some(PartitionId partition);
   enum class Applied : uint8_t { chunk, all, later };
   Result<Applied> apply_next(Partition& partition, Bytes& chunk, storage::Batch& batch, bool replayed);

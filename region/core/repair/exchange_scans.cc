@@ -65,13 +65,13 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
   // it only if it has lost its memory.
   if (partition->rows_ahead() || (partition->applying() && !is_near(from) && pull.lost_start == 0))
     return answer_later(from, pull, heard);
-  if (!may_teach(*partition, from)) return answer_later(from, pull, heard);
+  if (!refill_teaching_budget(*partition, from)) return answer_later(from, pull, heard);
   auto serving = scans_.find(pull.scan);
   if (pull.scan == 0) {
     const auto same = [&](const auto& s) { return s.second.to == from && s.second.pull == pull.id; };
     serving = std::find_if(scans_.begin(), scans_.end(), same);  // the first chunk was lost
     if (serving == scans_.end()) {
-      if (!may_begin(*partition, from, pull)) return answer_later(from, pull, heard);
+      if (!admit_scan(*partition, from, pull)) return answer_later(from, pull, heard);
       serving = begin_scan(*partition, from, pull);
     }
   }
@@ -82,7 +82,7 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
   Chunk out;
   Held held;
   out.cursor = pull.cursor;
-  if (told_in_vain(*partition, serving->second) ||
+  if (give_up_if_late(*partition, serving->second) ||
       !fill(*partition, serving->second, serving->first, out, held)) {
     if (held_.damaged.contains(pull.partition)) return;
     serving->second.pull = 0;
@@ -110,7 +110,7 @@ bool Exchanges::is_under_way(const Serving& serving, BytesView cursor) const {
          node_.now.monotonic - serving.sent < delay + kPatience;
 }
 
-bool Exchanges::may_teach(const Partition& partition, NodeNumber to) {
+bool Exchanges::refill_teaching_budget(const Partition& partition, NodeNumber to) {
   if (!is_near(to) || partition.members().has(to)) return true;
   const int64_t rate = static_cast<int64_t>(node_.revision.bytes_per_second);
   const Duration since =
@@ -124,7 +124,7 @@ bool Exchanges::is_outside(const Partition& partition, NodeNumber to) const {
   return !is_near(to) || !partition.members().has(to);
 }
 
-bool Exchanges::may_begin(const Partition& partition, NodeNumber to, const Pull& pull) {
+bool Exchanges::admit_scan(const Partition& partition, NodeNumber to, const Pull& pull) {
   if (scans_.size() >= kScansMax || is_being_mended(node_, partition.id)) return false;
   const auto told = told_unsettled_.find(partition.id);
   if (told == told_unsettled_.end() || !is_outside(partition, to)) return true;
@@ -195,7 +195,7 @@ bool Exchanges::is_late(const Serving& serving) const {
 }
 
 // Its receiver has better things to do than to wait for a region without a quorum.
-bool Exchanges::told_in_vain(const Partition& partition, const Serving& serving) {
+bool Exchanges::give_up_if_late(const Partition& partition, const Serving& serving) {
   if (!is_late(serving) || may_end(partition, serving)) return false;
   told_unsettled_.insert_or_assign(partition.id, *serving.told);
   if (serving.lost)

@@ -61,7 +61,8 @@ void Scrub::ask() {
   auto& [leaf, missing] = *next;
   asked_for_ = leaf;
   const auto partition = partitions_.find(leaf.first);
-  if (partition != partitions_.end() && is_exhausted(leaf, *partition->second)) {
+  if (partition != partitions_.end() &&
+      is_exhausted(find_or_begin_search(leaf, *partition->second), leaf, *partition->second)) {
     missing.next = now + kAskEvery;
     return recount(asked_for_, *partition->second);
   }
@@ -75,13 +76,12 @@ void Scrub::ask() {
   answer_by_ = now + kAskEvery;
 }
 
-Scrub::Search& Scrub::search_for(const LeafName& leaf, const Partition& partition) {
+Scrub::Search& Scrub::find_or_begin_search(const LeafName& leaf, const Partition& partition) {
   return searches_.try_emplace(leaf, Search{node_.now.monotonic, partition.data().leaf(leaf.second)})
       .first->second;
 }
 
-bool Scrub::is_exhausted(const LeafName& leaf, const Partition& partition) {
-  const Search& search = search_for(leaf, partition);
+bool Scrub::is_exhausted(const Search& search, const LeafName& leaf, const Partition& partition) const {
   const std::vector<NodeNumber> holders = other_holders(node_, leaf.first);
   if (holders.empty())
     return search.digest != partition.data().leaf(leaf.second) ||
@@ -135,9 +135,9 @@ void Scrub::on_leaf(NodeNumber from, const Leaf& m, Partition& partition) {
     return node_.note(LogLevel::info, "rows that were missing are here again " + place_of_leaf(leaf));
   }
   if (in_vain)
-    search_for(leaf, partition).in_vain.insert(from);
+    find_or_begin_search(leaf, partition).in_vain.insert(from);
   else
-    search_for(leaf, partition).in_vain.erase(from);
+    find_or_begin_search(leaf, partition).in_vain.erase(from);
 }
 
 void note_missing(const NodeState& node, HeldRows& held, PartitionId partition,

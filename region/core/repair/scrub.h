@@ -50,8 +50,8 @@ class Scrub {
   };
 
   void ask();
-  Search& search_for(const LeafName& leaf, const Partition& partition);
-  bool is_exhausted(const LeafName& leaf, const Partition& partition);
+  Search& find_or_begin_search(const LeafName& leaf, const Partition& partition);
+  bool is_exhausted(const Search& search, const LeafName& leaf, const Partition& partition) const;
   void recount(const LeafName& leaf, Partition& partition);
   void end_search(const LeafName& leaf, Partition& partition);
 

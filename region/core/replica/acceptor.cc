@@ -10,7 +10,7 @@ constexpr size_t kLateBytesMax = 4u << 20;  // for one Prepare
 constexpr size_t kLateEntries = 4096;       // of one message
 }  // namespace
 
-bool Acceptor::is_fenced(NodeNumber from, const Epoch& epoch) {
+bool Acceptor::refuse_if_outdated(NodeNumber from, const Epoch& epoch) {
   if (epoch >= partition_.promised()) return false;
   out_.send(from, Fenced{partition_.id, partition_.promised()});
   return true;
@@ -25,7 +25,7 @@ std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
 
 void Acceptor::append(NodeNumber from, const Append& m) {
   if (canary(Canary::append_below_the_promise)) partition_.break_promise(m.epoch);
-  if (is_fenced(from, m.epoch)) return;
+  if (refuse_if_outdated(from, m.epoch)) return;
   crdt::DotSet dots;
   for (const Entry& entry : m.entries) {
     if (const auto dot = merge_plain(m, entry)) {
@@ -81,7 +81,7 @@ void Acceptor::acknowledge_all() {
 // Updates that the candidate lacks go ahead of the promise.
 void Acceptor::prepare(NodeNumber from, const Prepare& m) {
   if (standing_ != Standing::vote) return;
-  if (is_fenced(from, m.epoch)) return;
+  if (refuse_if_outdated(from, m.epoch)) return;
   if (m.epoch > partition_.promised()) {
     partition_.hear(m.epoch);
     if (!store_.has_reserve()) return;
@@ -142,7 +142,7 @@ void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::L
 }
 
 bool Acceptor::confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after) {
-  if (is_fenced(from, epoch)) return false;
+  if (refuse_if_outdated(from, epoch)) return false;
   after = std::max(after, partition_.promised_at());
   return true;
 }
@@ -183,7 +183,7 @@ void Acceptor::carry_out(NodeNumber from, const Progress& m) {
 // Promises the epoch as an append does.
 void Acceptor::raise(NodeNumber from, const Raise& m) {
   if (standing_ != Standing::vote) return;
-  if (is_fenced(from, m.epoch)) return;
+  if (refuse_if_outdated(from, m.epoch)) return;
   partition_.hear(m.epoch);
   if (!store_.has_room()) return;
   if (partition_.promised() < m.epoch) partition_.promise(m.epoch);
@@ -200,7 +200,7 @@ void Acceptor::look_for_unsettled() {
 // updates that it was about. A coordinator that has nothing to do sends each message once.
 void Acceptor::ask_what_is_settled() {
   const bool any = !partition_.unsettled().empty() || !partition_.unsettled_bulk().empty();
-  const bool due = partition_.unsettled_watch().asks(partition_.last_entered());
+  const bool due = partition_.unsettled_watch().tick_ask(partition_.last_entered());
   if (due && any && partition_.follows_another())
     out_.send(partition_.promised().node, ProgressLost{partition_.id, partition_.promised()});
 }
@@ -211,7 +211,7 @@ void Acceptor::ask_what_is_settled() {
 // coordinator then finds that it has them all.
 void Acceptor::offer_unsettled() {
   const bool any = !partition_.unsettled().empty() || !partition_.unsettled_bulk().empty();
-  if (!partition_.unsettled_watch().offers(any) || standing_ != Standing::vote ||
+  if (!partition_.unsettled_watch().tick_offer(any) || standing_ != Standing::vote ||
       !partition_.follows_another())
     return;
   crdt::DotSet dots = partition_.unsettled_bulk();

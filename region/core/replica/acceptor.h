@@ -50,7 +50,7 @@ class Acceptor {
   void look_for_unsettled();
 
  private:
-  bool is_fenced(NodeNumber from, const Epoch& epoch);
+  bool refuse_if_outdated(NodeNumber from, const Epoch& epoch);
   std::optional<Dot> merge_plain(const Append& m, const Entry& entry);
   void acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots);
   void carry_out(NodeNumber from, const Progress& m);

@@ -241,7 +241,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   learns_in_ = state.learns_in;
   ages_.restore(std::move(state.ages));
   conflicts_.restore(start);
-  if (held_.deadlines.find(id)) data_.note_dated();
+  if (held_.deadlines.reload(id)) data_.note_dated();
   dirty_ = false;
   return ok();
 }

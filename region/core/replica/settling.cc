@@ -43,7 +43,7 @@ void Settling::enter(const Dot& dot, KeyView key, crdt::Hlc stamp) {
   if (settled_.contains(dot)) return;
   const auto behind = unsettled_.lower_bound(dot);
   if (behind != unsettled_.end() && behind->first == dot) return;
-  const std::shared_ptr<KeyUnsettled> updates = of_key(key);
+  const std::shared_ptr<KeyUnsettled> updates = find_or_add(key);
   updates->add(++last_entered_);
   if (spare_.empty()) {
     unsettled_.emplace_hint(behind, dot, Unsettled{last_entered_, updates, stamp});
@@ -57,7 +57,7 @@ void Settling::enter(const Dot& dot, KeyView key, crdt::Hlc stamp) {
   bulk_.erase(dot);
 }
 
-std::shared_ptr<KeyUnsettled> Settling::of_key(KeyView key) {
+std::shared_ptr<KeyUnsettled> Settling::find_or_add(KeyView key) {
   if (const auto at = by_key_.find(key); at != by_key_.end()) return at->second;
   if (spare_keys_.empty()) {
     auto made = std::make_shared<KeyUnsettled>(key);

@@ -73,7 +73,7 @@ class Settling {
  private:
   using Place = std::map<Dot, Unsettled>::iterator;
   Place remove(Place at);
-  std::shared_ptr<KeyUnsettled> of_key(KeyView key);
+  std::shared_ptr<KeyUnsettled> find_or_add(KeyView key);
 
   uint64_t& node_count_;
   crdt::DotSet settled_;  // part of the clock

@@ -13,7 +13,7 @@ class UnsettledWatch {
  public:
   // Whether the replica asks now what is settled: 1, 2, 4, 8... seconds after the last update entered,
   // because too few replicas may be up to settle anything. `last_entered` is the number of that update.
-  bool asks(uint64_t last_entered) {
+  bool tick_ask(uint64_t last_entered) {
     if (std::exchange(last_entered_, last_entered) != last_entered) quiet_seconds_ = 0;
     return std::has_single_bit(++quiet_seconds_);
   }
@@ -22,7 +22,7 @@ class UnsettledWatch {
 
   // Whether the replica offers its unsettled updates to the coordinator now: after 4 seconds in which there
   // were always some (`any`), and then every 16 seconds.
-  bool offers(bool any) {
+  bool tick_offer(bool any) {
     unsettled_seconds_ = any ? unsettled_seconds_ + 1 : 0;
     return unsettled_seconds_ % kOfferSeconds == kOfferSeconds / 4;
   }

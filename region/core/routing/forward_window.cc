@@ -4,7 +4,7 @@
 
 namespace atolldb::region {
 
-bool ForwardWindow::may_turn(Instant now) {
+bool ForwardWindow::try_turn(Instant now) {
   if (in_flight_.empty()) return true;
   if (!awaited_since_) awaited_since_ = now;
   return false;

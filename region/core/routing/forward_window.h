@@ -19,9 +19,9 @@ class ForwardWindow {
   static constexpr Duration kAwaitedMax = Duration::seconds(1);
 
   // Whether a request may go to `to` now. If not, the window remembers that one waits.
-  bool may_send(NodeNumber to, Instant now) { return (!returned_ && to_ == to) || may_turn(now); }
+  bool try_send(NodeNumber to, Instant now) { return (!returned_ && to_ == to) || try_turn(now); }
   // Whether a request may be carried out elsewhere, for nothing is in flight. If not, likewise.
-  bool may_turn(Instant now);
+  bool try_turn(Instant now);
   void note_sent(NodeNumber to, uint64_t token);
   // A request waits for all answers, though it could have been sent.
   void note_awaited(Instant now) { awaited_since_ = now; }

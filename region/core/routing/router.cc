@@ -50,7 +50,7 @@ PartitionId partition_of(const Placement& placement, const Request& request) {
 }  // namespace
 
 // True: the client was told why.
-bool Router::is_refused(const ReplyTo& to, const Request& request) const {
+bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) const {
   const auto refuse = [&](Errc code, std::string message) {
     reject(node_, work_, to, code, std::move(message));
     return true;
@@ -99,7 +99,7 @@ bool Router::is_refused(const ReplyTo& to, const Request& request) const {
 
 // Until every node knows deadlines, no key has one, and others may not understand what is asked of them.
 // True: the request is answered.
-bool Router::is_without_deadlines(const ReplyTo& to, Request& request) const {
+bool Router::answer_without_ttls(const ReplyTo& to, Request& request) const {
   const bool known = node_.forms.agreed >= kFormsDeadlines || !node_.held.deadlines.empty();
   if (known || request.expiry.gives_deadline()) return false;
   request.expiry = {};
@@ -119,8 +119,8 @@ void Router::handle(const ReplyTo& to, Request&& request) {
     return reject(node_, work_, to, Errc::unavailable,
                   "this node is starting, and has not heard yet whether its cluster supports TTLs and "
                   "databases other than 0; try again");
-  if (is_without_deadlines(to, request)) return;
-  if (is_refused(to, request)) return;
+  if (answer_without_ttls(to, request)) return;
+  if (refuse_if_unacceptable(to, request)) return;
   const uint32_t deadline_ms =
       std::min(request.deadline_ms == 0 ? default_deadline_ms(request) : request.deadline_ms, kDeadlineMaxMs);
   Job job;
@@ -220,7 +220,7 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   }
   if (job.unsure && !coordinator.can_tell(*job.request.id)) return Placed::nobody;
   if (const auto window = windows_.find(job.partition);
-      window != windows_.end() && !job.request.forwarded && !window->second.may_turn(node_.now.monotonic))
+      window != windows_.end() && !job.request.forwarded && !window->second.try_turn(node_.now.monotonic))
     return Placed::nobody;
   if (job.unsure) unsure_.note_decided(job);  // if it is handed back, it is undecided anew
   job.to.unsure = job.unsure;
@@ -239,7 +239,7 @@ Placed Router::place_again(Job& job) {
 Placed Router::forward(Job& job, NodeNumber to) {
   ensure(to != node_.self && !job.request.forwarded, "a request is forwarded once, to another node");
   ForwardWindow& window = windows_[job.partition];
-  if (!window.may_send(to, node_.now.monotonic)) return Placed::nobody;
+  if (!window.try_send(to, node_.now.monotonic)) return Placed::nobody;
   if (takes_request_id(job.request.op) && !job.request.id) {
     job.request.id = known_.make_id(job.partition, job.renamed);
     job.request.attempt = 1;

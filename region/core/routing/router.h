@@ -55,8 +55,8 @@ class Router {
   size_t in_work() const { return parked_.size() + forwarded_.size() + unsure_.size() + work_.load.waiting; }
 
  private:
-  bool is_refused(const ReplyTo& to, const Request& request) const;
-  bool is_without_deadlines(const ReplyTo& to, Request& request) const;
+  bool refuse_if_unacceptable(const ReplyTo& to, const Request& request) const;
+  bool answer_without_ttls(const ReplyTo& to, Request& request) const;
   void answer_locally(const Job& job);
 
   // -- on the way to the coordinator

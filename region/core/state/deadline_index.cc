@@ -35,7 +35,7 @@ void DeadlineIndex::drain(storage::Batch& batch) {
   noted_.clear();
 }
 
-bool DeadlineIndex::find(PartitionId partition) {
+bool DeadlineIndex::reload(PartitionId partition) {
   first_.erase(partition);
   due(partition, 0, 1);
   return first_of(partition) != crdt::kNever;

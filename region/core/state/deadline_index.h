@@ -23,8 +23,8 @@ class DeadlineIndex {
   void note(BytesView prefix, uint64_t at_ms);
   void drain(storage::Batch& batch);
 
-  // At recovery. Whether the partition has any entry.
-  bool find(PartitionId partition);
+  // Reads the partition's first entry from the store again, and returns whether there is one.
+  bool reload(PartitionId partition);
   // A time at or before that of the partition's first entry, or crdt::kNever if it has none.
   uint64_t first_of(PartitionId partition) const;
 
