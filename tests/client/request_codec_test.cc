@@ -202,6 +202,16 @@ TEST_CASE("request codec: an unknown operation, only its own request is lost", "
   CHECK_FALSE(is_known(Op{0}));
 }
 
+TEST_CASE("operations: those of version 0.4, keep their numbers and the names of their metrics", "[client]") {
+  std::string found;
+  for (uint8_t number = 1; number <= 51; ++number) found += std::string(info_of(Op{number}).name) + " ";
+  CHECK(found ==
+        "ping get set del add sadd srem smembers sismember scard route hset hget hdel hgetall hadd hlen "
+        "siblings set_context type smismember hmget sample append setrange getdel spop sreplace expire getex "
+        "other inspect status digest scan keys conflicts drop_lost restore script other script_read "
+        "script_alone find_scripts forget_scripts transaction transaction_read cut heal file watch ");
+}
+
 TEST_CASE("request codec: another protocol version, both are named (G14)", "[client]") {
   const Error request = error_of(decode_requests(frame_of(3, 42, 1) + '\0'));
   CHECK(request.code == Errc::version);

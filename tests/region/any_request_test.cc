@@ -48,3 +48,31 @@ TEST_CASE("requests: any operation with any arguments, is answered or refused wi
     }
   }
 }
+
+TEST_CASE("requests: a count of arguments that the table forbids, is refused and writes nothing",
+          "[region]") {
+  World world(one_region(1));
+  start(world);
+  const NodeNumber node = world.node(0, 0);
+  const auto refusal = [&](Op op, size_t count, region::Condition condition = {}) {
+    region::Request request;
+    request.op = op;
+    request.key = Key("k");
+    request.args.assign(count, "1");
+    request.condition = condition;
+    const region::Response response = world.call(node, std::move(request));
+    CHECK(response.outcome == region::Outcome::rejected);
+    CHECK(response.code == Errc::invalid);
+    return response.message;
+  };
+  CHECK(refusal(Op::hset, 0) == "fields and values come in pairs; found 0 arguments");
+  CHECK(refusal(Op::hset, 3) == "fields and values come in pairs; found 3 arguments");
+  CHECK(refusal(Op::hset, 1, region::Condition::absent).starts_with("a condition speaks of one field"));
+  CHECK(refusal(Op::hadd, 0) == "an increment names one field; found 0 arguments");
+  CHECK(refusal(Op::hadd, 2) == "an increment names one field; found 2 arguments");
+  CHECK(refusal(Op::set_context, 3).ends_with("found 3 arguments"));
+  CHECK(refusal(Op::drop_lost, 0) == "lost values are dropped by their ids");
+  CHECK(refusal(Op::restore, 0).starts_with("a conflict is restored by its id"));
+  CHECK(refusal(Op::sadd, 1, region::Condition::absent) == "operation 6 takes no condition");
+  CHECK_FALSE(call(world, node, Op::type, "k").found);
+}

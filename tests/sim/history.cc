@@ -5,59 +5,6 @@
 
 namespace atolldb::sim {
 
-std::string name_of(region::Op op) {
-  switch (op) {
-    case region::Op::get:
-      return "get";
-    case region::Op::set:
-      return "set";
-    case region::Op::restore:
-      return "restore";
-    case region::Op::del:
-      return "del";
-    case region::Op::add:
-      return "add";
-    case region::Op::sadd:
-      return "sadd";
-    case region::Op::srem:
-      return "srem";
-    case region::Op::smembers:
-      return "smembers";
-    case region::Op::sismember:
-      return "sismember";
-    case region::Op::scard:
-      return "scard";
-    case region::Op::expire:
-      return "expire";
-    case region::Op::type:
-      return "type";
-    case region::Op::hset:
-      return "hset";
-    case region::Op::hget:
-      return "hget";
-    case region::Op::hdel:
-      return "hdel";
-    case region::Op::spop:
-      return "spop";
-    case region::Op::keys:
-      return "keys";
-    case region::Op::conflicts:
-      return "conflicts";
-    case region::Op::scan:
-      return "scan";
-    case region::Op::script:
-      return "script";
-    case region::Op::script_read:
-      return "script_read";
-    case region::Op::transaction:
-      return "transaction";
-    case region::Op::transaction_read:
-      return "transaction_read";
-    default:
-      return "op" + std::to_string(static_cast<int>(op));
-  }
-}
-
 namespace {
 std::string seconds(Instant at) {
   char text[32];
@@ -110,7 +57,7 @@ std::string answer(const Operation& o) {
 std::string describe(const Operation& o) {
   std::string out = seconds(o.invoked) + " to " + (o.answered ? seconds(o.returned) : "          -") + "  #" +
                     std::to_string(o.id) + " client " + std::to_string(o.client) + " in r" +
-                    std::to_string(o.region) + ": " + name_of(o.op) + " " + o.key;
+                    std::to_string(o.region) + ": " + region::info_of(o.op).name + " " + o.key;
   if (o.op == region::Op::set || o.op == region::Op::restore) out += " '" + shortened(o.value) + "'";
   if (o.condition != region::Condition::none) out += o.condition == region::Condition::absent ? " NX" : " XX";
   if (o.op == region::Op::add) out += " " + std::to_string(o.amount);

@@ -69,7 +69,6 @@ constexpr bool walks_over_keys(region::Op op) {
   return op == region::Op::keys || op == region::Op::conflicts || op == region::Op::scan;
 }
 
-std::string name_of(region::Op op);
 // "12.345678 c3@r1 set r0 'v7' -> done": one line for a trace.
 std::string describe(const Operation& operation);
 

@@ -395,7 +395,7 @@ void World::deliver(uint32_t i, uint32_t from, BytesView frame) {
 void World::deliver(uint32_t i, Request&& request) {
   note(static_cast<uint64_t>(now_.ns) ^ request.correlation << 40);
   request.request.correlation = request.correlation;
-  const std::string event = "a request: " + name_of(request.request.op);
+  const std::string event = std::string("a request: ") + region::info_of(request.request.op).name;
   call(i, [&](node::Engine& engine) {
     engine.handle_request(now_for(i), {request.client},
                           *region::Access().admit({}, std::move(request.request)));
