@@ -2,25 +2,16 @@
 
 #include <algorithm>
 #include <map>
-#include <memory>
-#include <nlohmann/json.hpp>
-#include <stdexcept>
 
 #include "crdt/deltas/delta.h"
 #include "region/core/formats/message.h"
-#include "tests/sim/world.h"
+#include "tests/sim/stage.h"
 #include "wan/core/message.h"
 
 namespace atolldb::sim {
 namespace {
 
-// The first comparison comes a minute after the start, and a gap is reported ten seconds later.
-constexpr Duration kRepairedWithin = Duration::seconds(90);
 constexpr std::string_view kRight = "value: right", kWrong = "value: wrong";
-
-void expect(bool holds, const char* what) {
-  if (!holds) throw std::runtime_error(what);
-}
 
 // What a frame carries, as far as these runs care.
 class FrameContents final : region::MessageHandler, wan::MessageHandler {
@@ -53,78 +44,14 @@ class FrameContents final : region::MessageHandler, wan::MessageHandler {
   }
 };
 
-class Stage {
- public:
-  Stage(uint64_t seed, uint32_t regions, uint32_t nodes) : world(options(seed, regions, nodes)), dice(seed) {
-    world.start_all();
-    expect(world.run_until([this] { return world.serving(); }, Duration::seconds(30)), "nobody serves");
-    world.run_for(Duration::seconds(3));
-  }
-
-  region::Response call(uint32_t machine, region::Request&& request) {
-    const auto answer = std::make_shared<std::optional<region::Response>>();
-    world.request(machine, std::move(request), [answer](const region::Response* response) {
-      if (response != nullptr) *answer = *response;
-    });
-    world.run_until([&] { return answer->has_value(); }, Duration::seconds(10), Duration::millis(1));
-    expect(answer->has_value() && (*answer)->outcome == region::Outcome::done, "a request has failed");
-    return **answer;
-  }
-  // Returns the machine that coordinates the key.
-  uint32_t set(uint32_t machine, const Bytes& key, BytesView value) {
-    region::Request request;
-    request.op = region::Op::set;
-    request.key = key;
-    request.value = Bytes(value);
-    return world.machine(call(machine, std::move(request)).node);
-  }
-  size_t holders(const Bytes& key, BytesView value) {
-    size_t count = 0;
-    for (uint32_t i = 0; i < world.machines(); ++i) {
-      const auto found = nlohmann::json::parse(world.ask(i, region::Op::inspect, key));
-      count += found.value("value", "") == value ? 1 : 0;
-    }
-    return count;
-  }
-  // The sum of a figure in the status of all nodes.
-  uint64_t total(const char* field) {
-    uint64_t sum = 0;
-    for (uint32_t i = 0; i < world.machines(); ++i)
-      sum += nlohmann::json::parse(world.ask(i, region::Op::status))[field].get<uint64_t>();
-    return sum;
-  }
-  bool wait(const std::function<bool()>& condition, Duration limit = kRepairedWithin) {
-    return world.run_until(condition, limit, Duration::seconds(2));
-  }
-  void send(uint32_t from, uint32_t to, Bytes frame) {
-    world.at(world.now(), [this, from, to, bytes = std::move(frame)]() mutable {
-      world.network().send(world.now(), from, to, std::move(bytes));
-    });
-  }
-  void expect_reported_and_repaired() {
-    expect(wait([this] { return world.converged(); }), "the replicas stay different");
-    for (uint32_t i = 0; i < world.machines(); ++i) expect(world.running(i), "a node has stopped");
-    expect(total("differences_found") > 0, "the difference was not counted");
-    expect(wait([this] { return total("partitions_differing") + total("partitions_lacking") == 0; },
-                Duration::seconds(20)),
-           "the report does not end");
-  }
-
-  World world;
-  Prng dice;
-
- private:
-  static WorldOptions options(uint64_t seed, uint32_t regions, uint32_t nodes) {
-    WorldOptions out;
-    out.seed = seed;
-    out.regions = regions;
-    out.nodes = out.zones = out.n = nodes;
-    out.r = out.w = nodes / 2 + 1;
-    out.partitions = 2;
-    out.keep_facts = false;
-    return out;
-  }
-};
+void expect_reported_and_repaired(Stage& at) {
+  expect(at.wait([&] { return at.world.converged(); }), "the replicas stay different");
+  for (uint32_t i = 0; i < at.world.machines(); ++i) expect(at.world.running(i), "a node has stopped");
+  expect(at.total("differences_found") > 0, "the difference was not counted");
+  expect(at.wait([&] { return at.total("partitions_differing") + at.total("partitions_lacking") == 0; },
+                 Duration::seconds(20)),
+         "the report does not end");
+}
 
 // Frames with the update of `key` do not reach the victims, who seem to acknowledge the update all the same.
 void lose_and_acknowledge(Stage& at, const Bytes& key, const std::function<bool(uint32_t)>& is_victim) {
@@ -177,14 +104,14 @@ void region_lacks_update(uint64_t seed) {
     return at.holders("k", kRight) == at.world.machines();
   };
   expect(at.wait(has_arrived), "the region never gets the update");
-  at.expect_reported_and_repaired();
+  expect_reported_and_repaired(at);
 }
 
 void replica_lacks_update(uint64_t seed) {
   Stage at(seed, 1, 3);
   const uint32_t victim = some_follower(at, "k");
   lose_and_acknowledge(at, "k", [&](uint32_t to) { return to == victim; });
-  at.expect_reported_and_repaired();
+  expect_reported_and_repaired(at);
   expect(at.holders("k", kRight) == at.world.machines(), "the update is lost");
 }
 
@@ -197,7 +124,7 @@ void replica_has_other_rows(uint64_t seed) {
   at.world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
     return from == victim && FrameContents(frame).asks_for_leaf && ++requests == 1;
   };
-  at.expect_reported_and_repaired();
+  expect_reported_and_repaired(at);
   expect(at.holders("k", kRight) == at.world.machines(), "the minority has won");
   expect(at.total("leaves_mended") == 1, "a replica of the majority has replaced its rows");
 }
@@ -205,7 +132,7 @@ void replica_has_other_rows(uint64_t seed) {
 void region_has_other_rows(uint64_t seed, uint32_t regions) {
   Stage at(seed, regions, 3);
   alter_value(at, "k", [&](uint32_t to) { return at.world.region_of(to) == 1; });
-  at.expect_reported_and_repaired();
+  expect_reported_and_repaired(at);
   expect(regions == 2 || at.holders("k", kRight) == at.world.machines(), "the minority has won");
   expect(at.total("leaves_mended") == 3, "both sides have replaced their rows");
 }
@@ -279,12 +206,7 @@ std::vector<std::string> planted_runs() {
 std::optional<std::string> run_planted(std::string_view name, uint64_t seed) {
   const auto run = all_planted().find(name);
   ensure(run != all_planted().end(), "a planted run has one of the listed names");
-  try {
-    run->second(seed);
-  } catch (const std::runtime_error& wrong) {
-    return wrong.what();
-  }
-  return std::nullopt;
+  return what_fails([&] { run->second(seed); });
 }
 
 }  // namespace atolldb::sim
