@@ -2,9 +2,9 @@
 """Executable specification of detours (rule 26 of docs/internals/replication.md).
 
 Nodes of several regions send each other a data frame in every step, over directed links that may be cut or slow. A run
-changes the network a few times. After each change it waits, and then checks which frames arrive and which way they took.
-Detours carry no state of the data, so a wrong route costs time and nothing else; the model therefore checks progress,
-and that no frame is relayed which must not be.
+changes the network a few times. After each change it waits, and then checks which frames arrive and which way they
+took. The other protocols tolerate lost and late frames, so a wrong route costs time and nothing else. The model
+therefore checks progress, and that no frame is relayed which must not be.
 """
 import argparse
 import itertools
@@ -75,7 +75,8 @@ class Cluster:
 
     # --- what a node knows
     def knows(self, node: Node, peer: int) -> bool:
-        return peer in node.paths and ((node.number, peer) not in self.gone or self.off == "regions that left are refused")
+        has_left = (node.number, peer) in self.gone and self.off != "regions that left are refused"
+        return peer in node.paths and not has_left
 
     def is_silent(self, node: Node, peer: int) -> bool:
         return self.now - node.paths[peer].heard >= PATIENCE
@@ -235,7 +236,7 @@ def change_links(cluster: Cluster, dice: random.Random) -> None:
 
 def slow_down_a_leg(cluster: Cluster, dice: random.Random) -> None:
     def routes() -> list[tuple[int, int, int]]:
-        return [(node.number, path.via, b) for node in cluster.nodes for b, path in node.paths.items() if path.via is not None]
+        return [(a, via, b) for a, b in cluster.pairs if (via := cluster.nodes[a].paths[b].via) is not None]
 
     before = routes()
     if not before:
@@ -268,7 +269,8 @@ def restart_a_node(cluster: Cluster, dice: random.Random) -> None:
 def give_up_a_region(cluster: Cluster, dice: random.Random) -> None:
     """One region knows that another one has left, and the rest of the cluster does not know it yet."""
     ours, theirs = dice.sample(sorted({node.region for node in cluster.nodes}), 2)
-    cluster.gone = {(a, b) for a, b in cluster.pairs if (cluster.nodes[a].region, cluster.nodes[b].region) == (ours, theirs)}
+    region = [node.region for node in cluster.nodes]
+    cluster.gone = {(a, b) for a, b in cluster.pairs if (region[a], region[b]) == (ours, theirs)}
     cluster.cut = {(b, a) for a, b in cluster.gone} | cluster.gone
     cluster.run(SETTLES)
     cluster.check()
