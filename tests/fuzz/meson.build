@@ -1,3 +1,7 @@
+# The parser alone, because the library that holds it has the whole daemon.
+zmtp_parser_dep = declare_dependency(dependencies: [sodium_dep, zmq_dep],
+  sources: files('../../region/io/net/zmtp_curve.cc', '../../region/io/net/zmtp_session.cc', '../../wan/io/curve_keys.cc'))
+
 # Targets for libFuzzer, which only clang has: tests/fuzz/run builds them in a folder of their own (-Dfuzz=true). Here
 # they read the inputs that are kept.
 fuzz_targets = {
@@ -8,6 +12,7 @@ fuzz_targets = {
   'lua': [script_dep],
   'users': [access_rules_dep],
   'certificate': [tls_dep],
+  'zmtp': [zmtp_parser_dep],
 }
 
 foreach name, deps : fuzz_targets
