@@ -102,7 +102,7 @@ class Installed(unittest.TestCase):
             with open(header) as file:
                 for line in file:
                     if line.startswith("#include"):
-                        self.assertRegex(line, r"^#include <(atoll/[a-z0-9_/]+\.h|[a-z_0-9]+)>\n$", header)
+                        self.assertRegex(line, r"^#include <(atoll/[a-z0-9_/]+\.(h|def)|[a-z_0-9]+)>\n$", header)
                     self.assertNotRegex(line, r"# *define ensure", header)
 
     def test_each_export_is_part_of_the_interface(self):
