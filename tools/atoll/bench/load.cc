@@ -162,13 +162,14 @@ void Load::run_schedule() {
   prctl(PR_SET_TIMERSLACK, 1);  // of this thread, in nanoseconds: wake when asked to, not 50 us later
   const Instant begin = monotonic_now();
   const double period_ns = 1e9 / config_.rate;
-  for (uint64_t i = 0; !enough();) {
+  for (uint64_t i = 0; !stopping_;) {
     const Instant due = begin + Duration::nanos(static_cast<int64_t>(static_cast<double>(i) * period_ns));
     const Instant now = monotonic_now();
     if (due > now) {
       sleep_for(std::min(std::max(due - now, Duration::micros(50)), kPacerStep));
       continue;
     }
+    if (enough()) break;  // Each call counts one request.
     ++i;
     const size_t part = workload_.pick();
     auto* flight = new Flight{due, static_cast<uint32_t>(part)};
