@@ -30,6 +30,8 @@ using region::Outcome;
 using region::Request;
 using region::Response;
 
+constexpr uint32_t kHangAfterMs = 60'000;  // No request takes this long on any machine.
+
 // A store of one region behind any number of fake nodes; it counts ids as a coordinator must.
 class TinyStore {
  public:
@@ -82,6 +84,7 @@ struct Region {
     }
   }
   std::unique_ptr<Client> client(Options options = {.region = "eu"}) {
+    options.deadline_ms = kHangAfterMs;
     auto opened = Client::open(topology, options);
     REQUIRE(opened);
     return std::move(*opened);
@@ -155,17 +158,28 @@ TEST_CASE("client: many requests under way, batched in frames and all answered",
   const auto client = region.client();
   constexpr int kRequests = 20'000;
   std::atomic<int> done{0};
-  std::binary_semaphore all{0};
+  std::binary_semaphore all{0}, held{0}, submitted{0};
+  // The client's thread waits meanwhile. Otherwise the size of a batch would depend on which thread is
+  // faster.
+  REQUIRE(client->send(Request{.op = Op::ping, .deadline_ms = kHangAfterMs}, [&](Response&&) {
+    held.release();
+    submitted.acquire();
+  }));
+  held.acquire();
+  int taken = 0;
   for (int i = 0; i < kRequests; ++i) {
     Request request;
+    request.deadline_ms = kHangAfterMs;
     request.op = Op::add;
     request.key = "k" + std::to_string(i % 100);
     request.amount = 1;
-    REQUIRE(client->send(std::move(request), [&](Response&& response) {
+    taken += client->send(std::move(request), [&](Response&& response) {
       if (response.outcome != Outcome::done) FAIL_CHECK(response.message);
       if (++done == kRequests) all.release();
-    }));
+    });
   }
+  submitted.release();
+  REQUIRE(taken == kRequests);
   all.acquire();
   uint64_t frames = 0;
   for (const auto& node : region.nodes) frames += node->frames();
@@ -197,6 +211,7 @@ TEST_CASE("client: a batch of more than may be under way, each key answered", "[
 TEST_CASE("client: a batch without room for one, rejected as busy", "[client]") {
   Options options{.region = "eu"};
   options.in_flight_max = 1;
+  options.deadline_ms = kHangAfterMs;
   auto client = Client::open(small_cluster(1), options);
   REQUIRE(client);
   auto first = (*client)->start(calls::get("k"));  // nobody answers it
@@ -313,17 +328,17 @@ TEST_CASE("client: no name server answers for one node, the others are asked", "
   region.topology.nodes[0].client.host = NameServer::kUnanswered;
   auto names = std::make_unique<NameServer>();
   const auto client = region.client();
-  const auto ping = [&](uint16_t node) {
+  const auto ping = [&](uint16_t node, uint32_t deadline_ms) {
     auto answered = std::make_shared<std::promise<Outcome>>();
     auto outcome = answered->get_future();
-    REQUIRE(client->send(Request{.op = Op::ping, .deadline_ms = 3'000},
+    REQUIRE(client->send(Request{.op = Op::ping, .deadline_ms = deadline_ms},
                          Target{NodeNumber{node}, std::nullopt},
                          [answered](Response&& response) { answered->set_value(response.outcome); }));
     return outcome;
   };
-  auto unknown = ping(1);
+  auto unknown = ping(1, 3'000);
   while (!names->asked()) std::this_thread::yield();
-  const Outcome known = ping(2).get();
+  const Outcome known = ping(2, kHangAfterMs).get();
   names.reset();  // or whoever asks would hold up the end of this test
   CHECK(known == Outcome::done);
   CHECK(unknown.get() == Outcome::rejected);

@@ -7,6 +7,7 @@ import os
 import shutil
 import subprocess
 import tempfile
+import time
 import unittest
 
 from toy import ATOLL, WithToyCluster
@@ -203,7 +204,6 @@ class Commands(WithToyCluster):
     def test_status_of_a_node_that_is_down(self):
         self.tell("stop us-2")
         status, out, err = self.atoll("status")
-        self.tell("start us-2")
         self.assertEqual(status, 1)
         self.assertRegex(out, r"\nus-2 +us +NO\n")
         self.assertIn("is the node running?", err)
@@ -216,14 +216,13 @@ class Commands(WithToyCluster):
     def test_digest_of_nodes_that_differ(self):
         self.tell("differ ap-3")
         status, out, err = self.atoll("digest", "--wait", "0.6")
-        self.tell("agree ap-3")
         self.assertEqual(status, 1)
         self.assertIn("us: equal\nap: different: 1 of 2 partitions\noverall: different: 1 of 2 partitions\n", out)
-        self.assertIn("after 0 s: different", err)
+        self.assertRegex(err, r"after \d+ s: different")
 
     def test_digest_waits_until_nodes_agree(self):
         self.tell("differ ap-3")
-        waiting = subprocess.Popen([ATOLL, "digest", "--wait", "30", "--json"], stdout=subprocess.PIPE,
+        waiting = subprocess.Popen([ATOLL, "digest", "--wait", "600", "--json"], stdout=subprocess.PIPE,
                                    stderr=subprocess.PIPE, text=True, cwd=self.dir)
         self.assertIn("different", waiting.stderr.readline())
         self.tell("agree ap-3")
@@ -234,7 +233,6 @@ class Commands(WithToyCluster):
     def test_digest_without_a_node_is_not_equal(self):
         self.tell("stop eu-1")
         status, out, _ = self.atoll("digest")
-        self.tell("start eu-1")
         self.assertEqual(status, 1)
         self.assertIn("eu: different: no answer from eu-1", out)
 
@@ -251,7 +249,6 @@ class Commands(WithToyCluster):
         self.tell("differ us-1")
         status, out, _ = self.atoll("inspect", "shown")
         report = json.loads(self.atoll("inspect", "shown", "--json")[1])
-        self.tell("agree us-1")
         self.assertEqual(status, 1)
         self.assertIn("DIFFERENT: 2 versions", out)
         self.assertRegex(out, r"\nus-1 +us +B ")
@@ -260,7 +257,8 @@ class Commands(WithToyCluster):
 
     def test_bench_closed_loop(self):
         status, out, err = self.atoll("bench", "--requests", "20000", "--warm-up", "0", "--keys", "100", "--json",
-                                      "--mix", "get=40,set=30,incr=20,sadd=10", "--region", "eu", "--fill")
+                                      "--mix", "get=40,set=30,incr=20,sadd=10", "--region", "eu", "--fill",
+                                      "--deadline", "60000")
         self.assertEqual(status, 0, err + out)
         report = json.loads(out)
         self.assertEqual(report["all"]["done"], 20000)
@@ -272,15 +270,25 @@ class Commands(WithToyCluster):
         self.assertLessEqual(latency["p50"], latency["p99"])
         self.assertGreater(report["cpu_us_per_operation"], 0)
 
-    def test_bench_open_loop(self):
-        status, out, err = self.atoll("bench", "--rate", "1000", "--seconds", "1", "--warm-up", "0.2", "--keys", "100",
-                                      "--distribution", "zipf", "--region", "all", "--json")
+    def open_loop(self, *options):
+        """Returns the report of 1,000 requests a second in each region, and how long the command took."""
+        began = time.monotonic()
+        status, out, err = self.atoll("bench", "--rate", "1000", "--keys", "100", "--distribution", "zipf", "--region",
+                                      "all", "--deadline", "60000", "--json", *options)
         self.assertEqual(status, 0, err + out)
-        report = json.loads(out)
+        return json.loads(out), time.monotonic() - began
+
+    def test_bench_open_loop_keeps_to_its_rate(self):
+        report, seconds = self.open_loop("--requests", "500", "--warm-up", "0")
         self.assertEqual(report["loop"], "open")
         self.assertEqual(set(report["regions"]), {"eu", "us", "ap"})
-        self.assertGreater(report["all"]["done"], 1500)
-        self.assertLess(report["all"]["done"], 4500)
+        self.assertEqual(report["all"]["done"], 3 * 500)
+        self.assertGreaterEqual(seconds, 0.499)
+
+    def test_bench_open_loop_leaves_out_its_warm_up(self):
+        report, seconds = self.open_loop("--seconds", "0.5", "--warm-up", "0.5")
+        self.assertGreaterEqual(seconds, 1)
+        self.assertTrue(0 < report["all"]["done"] <= 3 * 1000 * (seconds - 0.5) + 3, (report["all"], seconds))
 
     def test_bench_with_a_wrong_mix(self):
         status, out, err = self.atoll("bench", "--mix", "get=1,fetch=2")

@@ -32,7 +32,7 @@ struct Heard : Links::Handler {
 struct Router {
   explicit Router(const std::string& at = "127.0.0.1")
       : context(zmq_ctx_new()), socket(zmq_socket(context, ZMQ_ROUTER)), host(at) {
-    const int few = 1, patience_ms = 10'000, zero = 0, ipv6 = at.starts_with('[') ? 1 : 0;
+    const int few = 1, patience_ms = 60'000, zero = 0, ipv6 = at.starts_with('[') ? 1 : 0;
     zmq_setsockopt(socket, ZMQ_IPV6, &ipv6, sizeof ipv6);
     zmq_setsockopt(socket, ZMQ_RCVHWM, &few, sizeof few);
     zmq_setsockopt(socket, ZMQ_RCVTIMEO, &patience_ms, sizeof patience_ms);

@@ -119,10 +119,8 @@ class Shell(WithToyCluster):
     def test_the_region_in_use_is_asked(self):
         for node in ("eu-1", "eu-2", "eu-3"):
             self.tell("stop " + node)
-        eu, us = (self.pipe("use " + place, "set k v --deadline 300") for place in ("eu", "us"))
+        eu, us = self.pipe("use eu", "set k v --deadline 300"), self.pipe("use us", "set k v")
         elsewhere = self.pipe("use eu", "set k v --region us", "set k v --node ap-2", "use any", "set k v")
-        for node in ("eu-1", "eu-2", "eu-3"):
-            self.tell("start " + node)
         self.assertEqual(us, (0, "OK\n", ""))
         self.assertEqual(eu[:2], (1, ""))
         self.assertIn("eu-", eu[2])

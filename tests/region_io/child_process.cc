@@ -18,7 +18,7 @@ extern char** environ;
 namespace atolldb::testing {
 namespace {
 
-constexpr Duration kPatience = Duration::seconds(20);
+constexpr Duration kPatience = Duration::seconds(60);
 
 Instant now() {
   const auto since = std::chrono::steady_clock::now().time_since_epoch();

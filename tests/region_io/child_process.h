@@ -20,12 +20,12 @@ class ChildProcess {
   ChildProcess& operator=(const ChildProcess&) = delete;
 
   void send_signal(int number);
-  // Reads standard error until a line contains `text` or the process closes it. False: it did not come in 20
+  // Reads standard error until a line contains `text` or the process closes it. False: it did not come in 60
   // s.
   bool wait_for_line(const std::string& text);
-  // Waits for the end. The exit status; nothing: a signal ended it, or it did not end in 20 s.
+  // Waits for the end. The exit status; nothing: a signal ended it, or it did not end in 60 s.
   std::optional<int> wait();
-  // Waits for the end without reading. False: it did not end in 20 s.
+  // Waits for the end without reading. False: it did not end in 60 s.
   bool ends_unread() const;
   Duration cpu() const;                                  // that it has used so far
   const std::string& output() const { return output_; }  // standard error as far as it was read

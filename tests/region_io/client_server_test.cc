@@ -44,7 +44,7 @@ class Server {
 
   // Takes requests, and what clients have been sent, until the condition holds.
   bool eventually(const std::vector<TestClient*>& clients, const std::function<bool()>& condition) {
-    const Instant end = monotonic_now() + Duration::seconds(20);
+    const Instant end = monotonic_now() + wan::kHangAfter;
     while (true) {
       while (server->receive(monotonic_now(), 16, requests)) continue;
       server->flush(monotonic_now());

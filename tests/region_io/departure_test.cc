@@ -37,7 +37,7 @@ struct Asking {
   }
   // Until everybody who runs was asked, and has answered.
   std::optional<Revision> answer() {
-    const Instant end = monotonic_now() + Duration::seconds(20);
+    const Instant end = monotonic_now() + wan::kHangAfter;
     std::optional<Revision> left;
     while (!left && inquiry->next_deadline(monotonic_now()) != Instant::never() && monotonic_now() < end) {
       for (auto& [server, revision] : servers) {

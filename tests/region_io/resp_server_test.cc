@@ -31,7 +31,7 @@ struct Rig {
   }
 
   bool eventually(const std::function<bool()>& holds) {
-    const Instant end = system_now().monotonic + Duration::seconds(20);
+    const Instant end = system_now().monotonic + wan::kHangAfter;
     while (system_now().monotonic < end) {
       pollfd news{server->fd(), POLLIN, 0};
       poll(&news, 1, 1);  // conditions may depend on what the clients see, too

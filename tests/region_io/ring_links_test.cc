@@ -55,9 +55,9 @@ class Member {
   std::unique_ptr<RingLinks> links_;
 };
 
-// Drives the members until the condition holds; false when it does not within 20 seconds.
+// Drives the members until the condition holds; false when it does not within kHangAfter.
 bool eventually(const std::vector<Member*>& members, const std::function<bool()>& condition) {
-  const Instant end = monotonic_now() + Duration::seconds(60);
+  const Instant end = monotonic_now() + wan::kHangAfter;
   while (true) {
     for (Member* member : members) member->pump();
     if (condition()) return true;
@@ -246,17 +246,24 @@ TEST_CASE(
   Member a(cluster, 1);
   a.pump();
   const uint16_t port = cluster.topology.nodes[0].ring.port;
-  std::vector<TcpClient> strangers;
-  for (int i = 0; i < 200; ++i) strangers.emplace_back(port, i % 10 == 0 ? "GET / HTTP/1.1\r\n\r\n" : "");
-  Member b(cluster, 2);
-  REQUIRE(connected(a, b));
-  REQUIRE(b.send(a, "hello"));
-  REQUIRE(eventually({&a, &b}, [&] { return !a.received.empty(); }));
   const auto closed = [](const auto& one) { return one.closed_by_peer(); };
-  CHECK_FALSE(std::ranges::all_of(strangers, closed));  // they were there all the time
-  CHECK(eventually({&a, &b}, [&] { return std::ranges::all_of(strangers, closed); }));
-  CHECK(a.links().stats().refused == strangers.size());
-  CHECK(b.up(a));
+  size_t all_strangers = 0;
+  // The strangers are closed after 3 s. If the machine has taken that long, they have not been in the way.
+  for (bool in_the_way = false; !in_the_way;) {
+    REQUIRE(all_strangers < 2'000);
+    std::vector<TcpClient> strangers;
+    for (int i = 0; i < 200; ++i) strangers.emplace_back(port, i % 10 == 0 ? "GET / HTTP/1.1\r\n\r\n" : "");
+    all_strangers += strangers.size();
+    a.received.clear();
+    Member b(cluster, 2);
+    REQUIRE(connected(a, b));
+    REQUIRE(b.send(a, "hello"));
+    REQUIRE(eventually({&a, &b}, [&] { return !a.received.empty(); }));
+    in_the_way = !std::ranges::all_of(strangers, closed);
+    CHECK(eventually({&a, &b}, [&] { return std::ranges::all_of(strangers, closed); }));
+    CHECK(a.links().stats().refused == all_strangers);
+    CHECK(b.up(a));
+  }
 }
 
 TEST_CASE("ring links: node that connects again and again keeps a few connections at most", "[region]") {

@@ -33,7 +33,7 @@ using region::TestClient;
 using wan::monotonic_now;
 
 bool eventually(TestClient& client, const std::function<bool()>& condition) {
-  const Instant end = monotonic_now() + Duration::seconds(20);
+  const Instant end = monotonic_now() + wan::kHangAfter;
   while (true) {
     client.wait();
     client.take();
@@ -58,7 +58,7 @@ Bytes ask(TestClient& client, Op op, Bytes key = {}, Bytes value = {}) {
 
 // Asks what the node has heard until it contains `text`.
 bool hears(TestClient& client, const std::string& text) {
-  const Instant end = monotonic_now() + Duration::seconds(20);
+  const Instant end = monotonic_now() + wan::kHangAfter;
   Bytes heard;
   do {
     heard = ask(client, Op::inspect);
@@ -122,7 +122,7 @@ TEST_CASE("daemon shell: address of IPv6, every port listens there", "[region]")
 
 // What the port says to a connection that it does not take; "" where it says nothing.
 std::string refusal_of(int fd) {
-  const timeval patience{20, 0};
+  const timeval patience{wan::kHangAfter.as_millis() / 1000, 0};
   setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
   char text[64];
   const ssize_t size = recv(fd, text, sizeof text, 0);
@@ -161,13 +161,15 @@ TEST_CASE("daemon shell: SIGTERM, answers what waits, exit 0", "[region]") {
   ask(client, Op::ping);
   client.send({request(77, Op::get, "k")});
   client.send({request(78, Op::ping)});  // answered: the one before it has been taken
-  REQUIRE(eventually(client, [&] { return client.responses.back().correlation == 78; }));
+  const auto is_answered = [&](uint64_t correlation) {
+    return std::ranges::count(client.responses, correlation, &region::Response::correlation) == 1;
+  };
+  REQUIRE(eventually(client, [&] { return is_answered(78); }));
   process->send_signal(SIGTERM);
   CHECK(process->wait() == 0);
   CHECK_THAT(process->output(), Catch::Contains("stopping") && Catch::Contains("signal=SIGTERM"));
   CHECK_THAT(process->output(), Catch::Contains("stopped") && Catch::Contains("drained=yes"));
-  client.take();
-  CHECK(client.responses.back().correlation == 77);
+  CHECK(eventually(client, [&] { return is_answered(77); }));
 }
 
 TEST_CASE("daemon shell: work that never ends, SIGTERM ends in five seconds, a second one at once",
@@ -225,8 +227,7 @@ TEST_CASE(
   REQUIRE(eventually(client, [&] { return client.responses.size() == 2; }));
   CHECK(ask(client, Op::ping) == "draining");  // it still says so to everybody who asks
   CHECK(process->wait() == 6);
-  client.take();
-  CHECK(client.responses.back().correlation == 0);
+  CHECK(eventually(client, [&] { return client.responses.back().correlation == 0; }));
   CHECK(client.responses.back().code == Errc::version);
   CHECK_THAT(process->output(), Catch::Contains("has left the cluster") && Catch::Contains("number 7"));
   auto again = rig.start(1);

@@ -38,7 +38,7 @@ Bytes zmtp_greeting(Bytes mechanism = "NULL") {
 Bytes zmtp_handshake() { return zmtp_greeting() + zmtp_frame(4, "\5READY\13Socket-Type\0\0\0\6DEALER"s); }
 
 bool comes_true(const std::function<bool()>& condition) {
-  const Instant end = wan::monotonic_now() + Duration::seconds(20);
+  const Instant end = wan::monotonic_now() + wan::kHangAfter;
   while (!condition()) {
     if (wan::monotonic_now() > end) return false;
     poll(nullptr, 0, 1);

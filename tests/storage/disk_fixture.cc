@@ -39,7 +39,7 @@ std::unique_ptr<DiskStore> must_recover(const DiskStoreOptions& options, std::ve
 Events wait_events(Store& store) {
   store.flush();
   pollfd waited{store.event_fd(), POLLIN, 0};
-  REQUIRE(::poll(&waited, 1, 30'000) == 1);
+  REQUIRE(::poll(&waited, 1, 60'000) == 1);
   return store.poll();
 }
 

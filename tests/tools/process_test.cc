@@ -40,20 +40,20 @@ std::string content_of(const std::string& path) {
 
 TEST_CASE("process: started, runs in a session of its own, ends by a signal", "[tools]") {
   const ProcessFiles scratch;
-  const auto process = spawn_detached({{"/bin/sleep", "60"}, scratch.file("log")});
+  const auto process = spawn_detached({{"/bin/sleep", "600"}, scratch.file("log")});
   REQUIRE(process);
   CHECK(is_running(*process));
   CHECK(getsid(process->pid) != getsid(0));
   CHECK_FALSE(wait_until_gone(*process, Duration::millis(1)));
   CHECK(*send_signal(*process, SIGKILL));
-  CHECK(wait_until_gone(*process, Duration::seconds(10)));
+  CHECK(wait_until_gone(*process, Duration::seconds(60)));
   CHECK_FALSE(is_running(*process));
   CHECK_FALSE(*send_signal(*process, SIGKILL));
 }
 
 TEST_CASE("process: killed and not gone yet, told from one that goes on", "[tools]") {
   const ProcessFiles scratch;
-  const auto process = spawn_detached({{"/bin/sleep", "60"}, scratch.file("log")});
+  const auto process = spawn_detached({{"/bin/sleep", "600"}, scratch.file("log")});
   REQUIRE(process);
   CHECK_FALSE(is_killed(*process));
   // Stops it on its way out, as gigabytes of memory would.
@@ -63,12 +63,12 @@ TEST_CASE("process: killed and not gone yet, told from one that goes on", "[tool
   CHECK(is_running(*process));
   CHECK(is_killed(*process));
   ptrace(PTRACE_DETACH, process->pid, nullptr, nullptr);
-  CHECK(wait_until_gone(*process, Duration::seconds(10)));
+  CHECK(wait_until_gone(*process, Duration::seconds(60)));
 }
 
 TEST_CASE("process: same pid with another start time, is somebody else", "[tools]") {
   const ProcessFiles scratch;
-  const auto process = spawn_detached({{"/bin/sleep", "60"}, scratch.file("log")});
+  const auto process = spawn_detached({{"/bin/sleep", "600"}, scratch.file("log")});
   REQUIRE(process);
   ProcessId other = *process;
   ++other.start_ticks;
@@ -84,7 +84,7 @@ TEST_CASE("process: its output, appended to the log", "[tools]") {
   for (const char* word : {"one", "two"}) {
     const auto process = spawn_detached({{"/bin/echo", word}, scratch.file("log")});
     REQUIRE(process);
-    REQUIRE(wait_until_gone(*process, Duration::seconds(10)));
+    REQUIRE(wait_until_gone(*process, Duration::seconds(60)));
   }
   CHECK(content_of(scratch.file("log")) == "one\ntwo\n");
 }

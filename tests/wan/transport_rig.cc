@@ -119,7 +119,7 @@ bool eventually(const std::vector<Process*>& processes, const std::function<bool
   std::vector<pollfd> fds;
   for (const auto* process : processes)
     for (const int fd : process->transport_->poll_fds()) fds.push_back({fd, POLLIN, 0});
-  const Instant end = monotonic_now() + Duration::seconds(20);
+  const Instant end = monotonic_now() + kHangAfter;
   while (true) {
     for (auto* process : processes) process->pump();
     if (condition()) return true;

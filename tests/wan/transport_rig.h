@@ -22,6 +22,9 @@ KeyPair make_keys();
 
 Instant monotonic_now();
 
+// The limit of every wait for an event. Only a hang exceeds it.
+inline constexpr Duration kHangAfter = Duration::seconds(60);
+
 class CapturingLog final : public EventLog {
  public:
   void write(LogLevel level, std::string_view line) override;
@@ -65,7 +68,7 @@ class Process {
   std::unique_ptr<Transport> transport_;
 };
 
-// Drives the processes until the condition holds; false when it does not within 20 seconds.
+// Drives the processes until the condition holds; false when it does not within kHangAfter.
 bool eventually(const std::vector<Process*>& processes, const std::function<bool()>& condition);
 
 // A peer that is not bound by our code: a bare DEALER with any keys and any bytes.

@@ -494,8 +494,9 @@ TEST_CASE("transport: delayed link, frames wait their time, in order, and those 
   const Instant sent = monotonic_now();
   for (int i = 0; i < 10; ++i) REQUIRE(a.send(b, numbered(i)));
   REQUIRE(a.send(c, "near"));
+  const Instant all_sent = monotonic_now();
   CHECK(a.transport().next_deadline() >= sent + Duration::millis(60));
-  CHECK(a.transport().next_deadline() < sent + Duration::seconds(10));
+  CHECK(a.transport().next_deadline() <= all_sent + Duration::millis(60));
   REQUIRE(eventually({&a, &b, &c}, [&] { return !c.received.empty(); }));
   REQUIRE(eventually({&a, &b, &c}, [&] { return b.received.size() == 10; }));
   CHECK(monotonic_now() - sent >= Duration::millis(60));
