@@ -60,6 +60,9 @@ def main():
         print("%-12s %6d done, %5d failed, p50 %7.1f ms, p99 %7.1f ms" % (
             name, all_of_it["done"], all_of_it["rejected"] + all_of_it["unknown"], latency["p50"] / 1e3,
             latency["p99"] / 1e3))
+    print("catching up / cut: done %.2f, p50 %.2f, p99 %.2f" % (
+        after["done"] / max(1, before["done"]),
+        *(after["latency_us"][rank] / max(1, before["latency_us"][rank]) for rank in ("p50", "p99"))))
 
 
 if __name__ == "__main__":
