@@ -11,7 +11,7 @@ import subprocess
 import unittest
 import urllib.request
 
-from cluster import Cluster, ClusterTest, Failed, main, wait_until
+from cluster import Cluster, ClusterTest, Failed, long_only, main, wait_until
 from small_disk import SmallDisk
 
 RULES = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "tools", "alerts.yml")
@@ -95,6 +95,7 @@ class AlertsTest(ClusterTest):
             cluster.heal()
             prometheus.wait_ended(*expected)
 
+    @long_only
     def test_a_disk_fills_up(self):
         expected = [("AtollDiskFillsUp", "eu-1"), ("AtollDiskFull", "eu-1")]
         with Cluster(regions="eu", memtable_bytes=1 << 20) as cluster, Prometheus(cluster) as prometheus:

@@ -6,7 +6,8 @@
         load.wait(200, "eu")
         result = load.finish()
 
-The programs come from the environment: ATOLL (atolld lies beside it) and CLUSTER_LOAD."""
+The programs come from the environment: ATOLL (atolld lies beside it) and CLUSTER_LOAD. The suite long sets
+ATOLL_CLUSTER_LONG, which adds the slowest cases and runs the others at their full size."""
 
 import json
 import os
@@ -20,11 +21,14 @@ import time
 import unittest
 
 import ports
+from resp_client import Error
 
 ATOLL = os.environ.get("ATOLL", "build/atoll")
 CLUSTER_LOAD = os.environ.get("CLUSTER_LOAD", "build/tests/cluster/cluster_load")
 LOG_LINES_SHOWN = 40
-WAIT_SECONDS_MAX = 120
+WAIT_SECONDS_MAX = 120  # Only a hang exceeds this limit.
+COMMAND_SECONDS_MAX = 300  # A topology change takes a minute on any machine.
+LONG_RUN = "ATOLL_CLUSTER_LONG" in os.environ
 STALL_MS = 1000  # less than a node waits before it takes a silent peer for dead
 
 
@@ -38,9 +42,12 @@ class Failed(AssertionError):
 
 class Cluster:
     def __init__(self, regions="eu,us,ap", nodes=3, wan_delay="5ms", environment=None, secure=False, program=ATOLL,
-                 **defaults):
+                 partitions=None, **defaults):
         """`environment`: what the nodes have in theirs on top. `secure`: with a user and certificates. `defaults`: what the topology's section of that name is
-        to say instead. `program`: the `atoll` that runs commands, and starts the `atolld` beside it."""
+        to say instead. `program`: the `atoll` that runs commands, and starts the `atolld` beside it.
+        `partitions`: how many the cluster has outside the suite long. A node moves at most four a second."""
+        if partitions and not LONG_RUN:
+            defaults["partitions"] = partitions
         self.program = program
         self.regions, self.nodes, self.wan_delay, self.defaults = regions.split(","), nodes, wan_delay, defaults
         self.environment, self.ports = {**os.environ, **(environment or {})}, None
@@ -84,6 +91,9 @@ class Cluster:
             file.write(text)
         for region in self.regions:
             self.kill(region)
+        if "partitions" in self.defaults:  # The number is fixed for the life of a data directory.
+            for node in self.names():
+                self.wipe(node)
         self.dev("up")
 
     def _remove(self):
@@ -114,7 +124,7 @@ class Cluster:
 
     # ---- commands
 
-    def run(self, *args, check=True, timeout=90, env=None):
+    def run(self, *args, check=True, timeout=COMMAND_SECONDS_MAX, env=None):
         result = subprocess.run([self.program, *args], capture_output=True, text=True, timeout=timeout, errors="replace",
                                 env=env)
         if check and result.returncode != 0:
@@ -154,6 +164,12 @@ class Cluster:
 
     def start(self, target):
         return self.dev("start", target)
+
+    def wipe(self, node):
+        """Removes everything but the key from the data directory of a stopped node."""
+        for name in set(os.listdir(self.node_dir(node))) - {"node.key"}:
+            path = os.path.join(self.node_dir(node), name)
+            (shutil.rmtree if os.path.isdir(path) else os.remove)(path)
 
     def cut(self, a, b):
         return self.dev("cut", a, b)
@@ -206,6 +222,10 @@ class Load:
         """Until that many more writes are acknowledged in each of the loads (none named: in all)."""
         self._tell("wait", str(count), *loads)
 
+    def hurry(self, *loads):
+        """Until the next wait for them ends, each session of these loads always has a write in flight."""
+        self._tell("hurry", *loads)
+
     def wait_rejected(self, count, *loads):
         """The same for writes that are rejected."""
         self._tell("rejected", str(count), *loads)
@@ -239,6 +259,27 @@ def wait_until(what, holds):
     raise Failed("waited {} s in vain: {}".format(WAIT_SECONDS_MAX, what))
 
 
+def timed_out(reply):
+    """Whether a Redis reply says that the request's timeout expired, or that its partition changed its coordinator."""
+    return isinstance(reply, Error) and reply.args[0].startswith(("TIMEOUT", "UNKNOWN", "UNAVAILABLE"))
+
+
+def insist(client, *words):
+    """Repeats an idempotent Redis command until it does not time out, and returns its reply."""
+    reply = None
+
+    def answered():
+        nonlocal reply
+        reply = client.call(*words)
+        return not timed_out(reply)
+
+    wait_until("{} does not time out".format(words[0]), answered)
+    return reply
+
+
+long_only = unittest.skipUnless(LONG_RUN, "runs in the suite long")
+
+
 def rounds(default):
     """How often the tests that repeat a fault do so: ATOLL_CLUSTER_ROUNDS overrides."""
     return int(os.environ.get("ATOLL_CLUSTER_ROUNDS", default))
@@ -269,3 +310,47 @@ class ClusterTest(unittest.TestCase):
                 self.assertEqual(told["rejected"], 0, told["reasons"])
             else:
                 self.assertEqual(told["reasons"], {}, load)
+
+
+class SharedClusterTest(ClusterTest):
+    """The tests of a class share one cluster, but never one in which a test has failed. That test may have left a cut
+    link, a stopped node, or a leader election that is still going on, so the next test gets a new cluster."""
+
+    regions, nodes = "eu", 3
+    cluster = None
+    any_failed = False
+
+    @classmethod
+    def prepare(cls):
+        """Runs for each new cluster."""
+
+    @classmethod
+    def discard_cluster(cls, show_logs=False):
+        if cls.cluster is not None:
+            cluster, cls.cluster = cls.cluster, None
+            cluster.__exit__(Failed if show_logs else None, None, None)
+
+    @classmethod
+    def tearDownClass(cls):
+        cls.discard_cluster()
+
+    def setUp(self):
+        if self.cluster is None:
+            type(self).cluster = Cluster(regions=self.regions, nodes=self.nodes).__enter__()
+            self.prepare()
+        self.began = time.time()
+
+    def run(self, result=None):
+        faults_before = len(result.failures) + len(result.errors)
+        self.overloads_cluster = False  # A test sets this if it may pass although nodes have suspected each other.
+        super().run(result)
+        failed = len(result.failures) + len(result.errors) > faults_before
+        type(self).any_failed |= failed
+        if failed or self.overloads_cluster:
+            self.discard_cluster(show_logs=failed)
+        return result
+
+    def assert_ttl(self, left, seconds):
+        """`left` remains of a TTL of `seconds` that this test has set. A second is allowed for rounding."""
+        self.assertLessEqual(left, seconds)
+        self.assertGreaterEqual(left, seconds - (time.time() - self.began) - 1)

@@ -6,6 +6,7 @@
 // Standard input, a line each:            standard output:
 //   start                                   "ok": the writing begins
 //   wait COUNT [LOAD...]                    "ok" once each has COUNT more acknowledged writes, or "late"
+//   hurry [LOAD...]                         "ok": they do not rest until the next wait for them has ended
 //   rejected COUNT [LOAD...]                the same for writes that were rejected
 //   end LOAD...                             "ok" once they have stopped writing; it is judged all the same
 //   placed                                  "ok" once the first of each preference list coordinates
@@ -72,6 +73,10 @@ std::optional<bool> obey(const topology::Topology& topology, Loads& loads, const
     for (const auto& load : loads) load->start();
     return true;
   }
+  if (verb == "hurry") {
+    for (RegionLoad* load : named(loads, words)) load->set_hurried(true);
+    return true;
+  }
   if (verb != "end") return std::nullopt;
   for (RegionLoad* load : named(loads, words)) load->stop();
   return true;
@@ -136,7 +141,8 @@ int run(int argc, char** argv) {
       break;
     }
     const auto done = obey(*topology, loads, verb, words);
-    if (!done) return fail("found '" + line + "', expected start, wait, rejected, end, placed or stop");
+    if (!done)
+      return fail("found '" + line + "', expected start, hurry, wait, rejected, end, placed or stop");
     std::cout << (*done ? "ok" : "late") << std::endl;
   }
   for (const auto& load : loads) load->stop();

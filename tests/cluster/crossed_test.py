@@ -2,7 +2,8 @@
 """Random combinations of what was built feature by feature: databases, deadlines, conflicts, sessions, large values,
 dead regions, every door. Each key's result is worked out by hand (crossed_model.py) and compared with what doors show.
 
-ATOLL_CROSSED_SEED draws the same combinations again, ATOLL_CROSSED_SECONDS says for how long new ones are drawn."""
+ATOLL_CROSSED_SEED draws the same combinations again, ATOLL_CROSSED_SECONDS says for how long new ones are drawn
+after the first two rounds, of which one cuts the link and one kills a region."""
 
 import os
 import random
@@ -10,14 +11,16 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import LONG_RUN, Cluster, ClusterTest, main, wait_until
 from crossed_combination import Combination, Wrong, draw_names
 from crossed_conflicts import Conflicts, Settling
 from crossed_doors import DOORS, RedisDoor
 from newcomer import Newcomer
 
 SEED = int(os.environ.get("ATOLL_CROSSED_SEED", random.randrange(1 << 32)))
-SECONDS = float(os.environ.get("ATOLL_CROSSED_SECONDS", 45))
+SECONDS = float(os.environ.get("ATOLL_CROSSED_SECONDS", 120 if LONG_RUN else 0))
+ROUNDS_MIN = 2
+NAMES_MAX = None if LONG_RUN else 30  # in a round
 AT_ONCE = 8
 DATABASES = 16
 OF_THE_CLUSTER = b"atoll:topology:"  # keys of database 0, in which nodes agree on a topology file
@@ -25,12 +28,12 @@ SHOWN = 5  # of the combinations that went wrong
 
 
 class Round:
-    """Some hundred combinations that share a cut link."""
+    """Combinations that share a cut link."""
 
     def __init__(self, test, number):
         self.test, self.cluster, self.number = test, test.cluster, number
         self.draw = random.Random("{}/{}".format(SEED, number))
-        names = draw_names(self.draw, number)
+        names = draw_names(self.draw, number)[:NAMES_MAX]
         # The same name in several databases: each is the other's neighbour, and must not notice.
         self.all = [Combination(self.cluster, "{}/{}/{}/{}".format(SEED, number, i, database), database, name)
                     for i, name in enumerate(names)
@@ -152,7 +155,7 @@ class Crossed(ClusterTest):
                 probe.close()
                 self.change_the_ring()
                 end = time.monotonic() + SECONDS
-                while time.monotonic() < end:
+                while number < ROUNDS_MIN or time.monotonic() < end:
                     began = time.monotonic()
                     round_ = Round(self, number)
                     round_.run()

@@ -3,7 +3,9 @@
 
 import json
 
-from cluster import Cluster, ClusterTest, main
+from cluster import LONG_RUN, Cluster, ClusterTest, main
+
+BACKLOG_KEYS = 40_000 if LONG_RUN else 4_000
 
 
 class Cut(ClusterTest):
@@ -43,19 +45,21 @@ class Cut(ClusterTest):
             self.assertEqual(cluster.atoll("get", "--region", "us", "there"), "only")
 
     def test_a_region_catches_up_and_answers_hazard_79(self):
-        """What another region brings after a long cut does not keep clients waiting (hazard 79)."""
-        bench = ["bench", "-t", None, "--value-size", "1000", "--keys", "40000", "--json"]
+        """Every request is answered while the regions exchange their backlogs. tests/bench/catch_up.py measures how
+        long the requests wait, and tests/region/streams_room_test.cc checks the bound that keeps this time short."""
         with Cluster(regions="eu,us") as cluster:
-            bench[2] = cluster.topology
+            def bench(*options):
+                return json.loads(cluster.atoll("bench", "--value-size", "1000", "--keys", str(BACKLOG_KEYS), "--json",
+                                                "--warm-up", "0", "--deadline", "240000", *options))["all"]
+
             cluster.cut("eu", "us")
             for region in ("eu", "us"):
-                cluster.run(*bench, "--region", region, "--mix", "set=1", "--in-flight", "128", "--fill", "--requests", "1")
+                bench("--region", region, "--mix", "get=1", "--fill", "--requests", "1")
             cluster.heal()
-            done = cluster.run(*bench, "--region", "eu", "--mix", "get=50,set=50", "--rate", "200", "--seconds", "10",
-                               "--warm-up", "0", "--deadline", "2000", check=False)
-            answers = json.loads(done.stdout)["all"]
-            print(answers, flush=True)
-            self.assertLess(answers["rejected"] + answers["unknown"], answers["done"] / 5)
+            # The client repeats reads and increments, so not even a leader election makes one of them fail.
+            answers = bench("--region", "eu", "--mix", "get=50,incr=50", "--in-flight", "8", "--requests", "500")
+            self.assertEqual((answers["done"], answers["rejected"], answers["unknown"]), (500, 0, 0))
+            cluster.atoll("digest", "--wait", "240")
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ Mounts a small tmpfs, and is skipped where that is not allowed."""
 import contextlib
 import json
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import Cluster, ClusterTest, long_only, main, wait_until
 from small_disk import SmallDisk
 
 
@@ -60,6 +60,7 @@ class DiskFull(ClusterTest):
                 self.assert_refused_for_room(result["loads"][large])
                 cluster.kill("eu-1")
 
+    @long_only
     def test_all_nodes_of_a_region_hazard_28_g1_g9(self):
         """Nobody is left to take writes there: they are refused, reads go on, and so does the other region."""
         small, large = "eu,deadline_ms=1000", "eu,bytes=65536,deadline_ms=1000"

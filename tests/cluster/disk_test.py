@@ -7,7 +7,7 @@ import shutil
 import subprocess
 
 import cluster as harness
-from cluster import Cluster, ClusterTest, main
+from cluster import Cluster, ClusterTest, long_only, main
 
 ATOLLD = os.path.join(os.path.dirname(harness.ATOLL), "atolld")
 # The harness's own files of a node; what remains is what the daemon has written.
@@ -42,6 +42,7 @@ class Disk(ClusterTest):
             load.wait(200)
             self.assert_untouched(load.finish(), "us")
 
+    @long_only
     def test_rolled_back_twice_to_the_same_copy_hazard_41_g12(self):
         """The same start of the same disk, once more: its actors must differ all the same."""
         with Cluster(regions="eu,us") as cluster, cluster.load() as load:

@@ -14,7 +14,7 @@ import time
 
 import redis
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import WAIT_SECONDS_MAX, Cluster, ClusterTest, main, wait_until
 
 HTTP_OFFSET = 1000  # from a node's Redis port
 AT_ONCE_ENCRYPTED, AT_ONCE_PLAIN = 400, 1200
@@ -64,12 +64,12 @@ class EncryptedTest(ClusterTest):
         return context
 
     def connect(self, certificate=None, context=None):
-        plain = socket.create_connection(("127.0.0.1", self.port), timeout=30)
+        plain = socket.create_connection(("127.0.0.1", self.port), timeout=WAIT_SECONDS_MAX)
         return (context or self.context(certificate)).wrap_socket(plain, server_hostname="localhost")
 
     def redis(self, **more):
         return redis.Redis(host="127.0.0.1", port=self.port, ssl=True, ssl_ca_certs=self.path("tls.pem"),
-                           socket_timeout=30, **more)
+                           socket_timeout=WAIT_SECONDS_MAX, **more)
 
     def run_client(self, *words):
         done = subprocess.run(words, capture_output=True, text=True, timeout=60)
@@ -97,8 +97,7 @@ class EncryptedTest(ClusterTest):
             for look in (self.look_at_redis, self.look_at_http, self.look_at_refusals, self.look_at_sizes,
                          self.look_at_large_bodies, self.look_at_clients_at_once, self.look_at_client_expiry,
                          self.look_at_renewal, self.look_at_a_start, self.look_at_tls_1_2, self.look_at_the_limit):
-                with self.subTest(look.__name__):
-                    look()
+                look()  # Each step builds on the state that the steps before it have left.
 
     def look_at_redis(self):
         self.assertEqual(self.redis_cli("--user", "dev", "--pass", self.password(), "--no-auth-warning", "set",
@@ -129,7 +128,7 @@ class EncryptedTest(ClusterTest):
 
     def look_at_large_bodies(self):
         for headers in ({}, {"Authorization": "Basic " + base64.b64encode(b"dev:wrong").decode()}):
-            web = http.client.HTTPConnection("127.0.0.1", self.port + HTTP_OFFSET, timeout=30)
+            web = http.client.HTTPConnection("127.0.0.1", self.port + HTTP_OFFSET, timeout=WAIT_SECONDS_MAX)
             with contextlib.closing(web):
                 begun = time.monotonic()
                 web.request("PUT", "/v1/kv/k", b"x" * 200_000, headers)
@@ -144,7 +143,7 @@ class EncryptedTest(ClusterTest):
         auth, context = "AUTH dev {}\r\n".format(self.password()).encode(), self.blind()
         with contextlib.ExitStack() as stack:
             def connect():
-                return stack.enter_context(socket.create_connection(("127.0.0.1", self.port), timeout=30))
+                return stack.enter_context(socket.create_connection(("127.0.0.1", self.port), timeout=WAIT_SECONDS_MAX))
 
             clients = [(connect(), ssl.MemoryBIO(), ssl.MemoryBIO()) for _ in range(AT_ONCE_ENCRYPTED)]
             sessions = [context.wrap_bio(incoming, outgoing) for _, incoming, outgoing in clients]
@@ -228,7 +227,7 @@ class EncryptedTest(ClusterTest):
         self.cluster.kill("eu-1")
         resource.setrlimit(resource.RLIMIT_NOFILE, (FEW_DESCRIPTORS, FEW_DESCRIPTORS))
         self.cluster.start("eu-1")
-        begun = [socket.create_connection(("127.0.0.1", self.port), timeout=30) for _ in range(HALF_HANDSHAKES)]
+        begun = [socket.create_connection(("127.0.0.1", self.port), WAIT_SECONDS_MAX) for _ in range(HALF_HANDSHAKES)]
         try:
             for connection in begun:
                 connection.sendall(BEGUN)

@@ -9,19 +9,18 @@ import subprocess
 
 import library_errors
 import npm
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import SharedClusterTest, main, wait_until
 from resp_client import Client
 
 DAY = 24 * 60 * 60  # how long connect-redis keeps a session whose cookie has no deadline
 
 
-class ExpiryNodeTest(ClusterTest):
+class ExpiryNodeTest(SharedClusterTest):
+    regions = "eu,us"
     folder = ""  # where the libraries are
 
     @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster(regions="eu,us", nodes=3)
-        cls.cluster.__enter__()
+    def prepare(cls):
         cls.eu, cls.us = (cls.cluster.base_port + 100 * i + 1 for i in range(2))
         cls.written = []  # library, database and name of each value that is to outlive its region
         for port in (cls.eu, cls.us):
@@ -30,10 +29,6 @@ class ExpiryNodeTest(ClusterTest):
                 wait_until("deadlines and databases are taken",
                            lambda: client.call("SET", "first", "v", "EX", 1) == "OK")
                 wait_until("it expires", lambda: client.call("DBSIZE") == 0)
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.cluster.__exit__(None, None, None)
 
     def node(self, library, port, database, *words):
         url = "redis://127.0.0.1:{}{}".format(port, "/%d" % database if database else "")
@@ -55,8 +50,7 @@ class ExpiryNodeTest(ClusterTest):
             wait_until("us has the value", lambda: self.node(library, self.us, database, "get", name) == "tea")
             for client in (eu, us):
                 wait_until("the short one expires", lambda: set(client.call("KEYS", "*")) == before | keys)
-                left = client.call("TTL", *keys)
-                self.assertTrue(0 <= (seconds or DAY) - left < 60, left)
+                self.assert_ttl(client.call("TTL", *keys), seconds or DAY)
         self.written.append((library, database, name))
 
     def test_1_connect_redis(self):
@@ -81,7 +75,7 @@ class ExpiryNodeTest(ClusterTest):
     def test_9_the_region_is_gone(self):
         """Runs last."""
         self.cluster.kill("eu")
-        self.assertNotEqual(self.written, [])
+        self.assertTrue(self.written or self.any_failed)
         for library, database, name in self.written:
             self.assertEqual(self.node(library, self.us, database, "get", name), "tea", library)
 

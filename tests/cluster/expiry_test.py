@@ -9,7 +9,7 @@ import shutil
 import subprocess
 import unittest
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import SharedClusterTest, main, wait_until
 from resp_client import Client
 
 try:
@@ -45,18 +45,15 @@ NODE_MODULES = "/usr/share/nodejs"  # Debian's
 HAS_NODE_REDIS = shutil.which("node") is not None and os.path.exists(NODE_MODULES + "/redis")
 
 
-class ExpiryTest(ClusterTest):
+class ExpiryTest(SharedClusterTest):
+    regions = "eu,us"
+
     @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster(regions="eu,us", nodes=3)
-        cls.cluster.__enter__()
+    def prepare(cls):
+        cls.survivors = []  # For each value that must outlive eu: a function that reads it in us, and the value.
         cls.eu, cls.us = (cls.cluster.base_port + 100 * i + 1 for i in range(2))
         first = ["redis-cli", "-e", "-p", str(cls.eu), "SET", "first", "v", "EX", "1"]
         wait_until("deadlines are taken", lambda: subprocess.run(first, capture_output=True).returncode == 0)
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.cluster.__exit__(None, None, None)
 
     @unittest.skipIf(redis is None, "python3-redis is not installed")
     def test_1_redis_py(self):
@@ -68,12 +65,13 @@ class ExpiryTest(ClusterTest):
         self.assertEqual(eu.incr("tries"), 2)
         wait_until("us has the counter", lambda: us.get("tries") == "2")
         for region in (eu, us):
-            self.assertTrue(590 < region.ttl("tries") <= 600)
+            self.assert_ttl(region.ttl("tries"), 600)
         wait_until("us has the other key", lambda: us.exists("long"))
         self.assertEqual(us.getex("long", persist=True), "v")
         wait_until("eu hears of that", lambda: eu.ttl("long") == -1)
         wait_until("it expires", lambda: eu.get("short") is None and us.get("short") is None)
         self.assertEqual((eu.ttl("short"), us.exists("short")), (-2, 0))
+        self.survivors.append((lambda: us.get("tries"), "2"))
 
     @unittest.skipIf(django_redis is None, "python3-django-redis is not installed")
     def test_2_django(self):
@@ -87,9 +85,10 @@ class ExpiryTest(ClusterTest):
         from django.core.cache import caches
 
         cache = caches["default"]
-        cache.set("foo", "value", timeout=25)
-        self.assertEqual((cache.get("foo"), 20 < cache.ttl("foo") <= 25), ("value", True))
-        self.assertTrue(cache.expire("foo", timeout=100))
+        cache.set("foo", "value", timeout=2500)
+        self.assertEqual(cache.get("foo"), "value")
+        self.assert_ttl(cache.ttl("foo"), 2500)
+        self.assertTrue(cache.expire("foo", timeout=1000))
         self.assertTrue(cache.persist("foo"))
         self.assertIsNone(cache.ttl("foo"))
         session = SessionStore()
@@ -97,7 +96,7 @@ class ExpiryTest(ClusterTest):
         session.save()
         key = session.cache_key_prefix + session.session_key
         wait_until("us has the session", lambda: caches["us"].get(key) == {"cart": "tea"})
-        self.__class__.django_session = key
+        self.survivors.append((lambda: caches["us"].get(key), {"cart": "tea"}))
 
     @unittest.skipIf(flask_session is None, "python3-flask-session is not installed")
     def test_3_flask(self):
@@ -132,13 +131,16 @@ class ExpiryTest(ClusterTest):
             # Asked before, PHP would write an empty one over it.
             wait_until("us has the session", lambda: us.call("DBSIZE") == 1)
         self.assertEqual(self.php(self.us, "read"), "tea")
+        self.survivors.append((lambda: self.php(self.us, "read"), "tea"))
 
     def test_5_the_atoll_command(self):
         def said(*words):
             return self.cluster.atoll(*words).strip()
         self.assertEqual(said("set", "short", "v", "--expires-in", "1s"), "OK")
         self.assertEqual(said("set", "tea", "hot", "--expires-in", "10m"), "OK")
-        self.assertRegex(said("ttl", "tea"), r"^(600\.000|59\d\.\d{3}) s$")
+        left = said("ttl", "tea")
+        self.assertRegex(left, r"^\d+\.\d{3} s$")
+        self.assert_ttl(float(left.split()[0]), 600)
         self.assertEqual(said("expire", "tea", "2h"), "OK")
         self.assertIn("expires 20", said("inspect", "tea"))
         self.assertEqual(said("persist", "tea"), "OK")
@@ -157,23 +159,21 @@ class ExpiryTest(ClusterTest):
         self.assertEqual(self.node_redis(self.eu, "set", "node", "tea", {"EX": 600}), "OK")
         self.assertEqual(self.node_redis(self.eu, "set", "node:short", "v", {"EX": 1}), "OK")
         wait_until("us has the value", lambda: self.node_redis(self.us, "get", "node") == "tea")
-        self.assertTrue(540 < self.node_redis(self.us, "ttl", "node") <= 600)
+        self.assert_ttl(self.node_redis(self.us, "ttl", "node"), 600)
         wait_until("it expires", lambda: self.node_redis(self.us, "exists", "node:short") == 0)
         self.assertEqual(self.cluster.atoll("get", "node", "--database", "1"), "tea")
         self.assertEqual(self.cluster.atoll("get", "node", check=False), "")
+        self.survivors.append((lambda: self.node_redis(self.us, "get", "node"), "tea"))
 
     def test_9_the_region_is_gone(self):
         """Runs last."""
-        self.cluster.kill("eu")
-        if redis is not None:
-            self.assertEqual(redis.Redis(port=self.us, decode_responses=True).get("tries"), "2")
-        if django_redis is not None:
-            from django.core.cache import caches
-            self.assertEqual(caches["us"].get(self.django_session), {"cart": "tea"})
-        if shutil.which("php"):
-            self.assertEqual(self.php(self.us, "read"), "tea")
-        if HAS_NODE_REDIS:
-            self.assertEqual(self.node_redis(self.us, "get", "node"), "tea")
+        with Client(self.eu) as eu, Client(self.us) as us:
+            self.assertEqual(eu.call("SET", "last", "v", "EX", 600), "OK")
+            wait_until("us has the value", lambda: us.call("GET", "last") == b"v")
+            self.cluster.kill("eu")
+            self.assert_ttl(us.call("TTL", "last"), 600)
+        for read, value in self.survivors:
+            self.assertEqual(read(), value)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,8 @@ import http.client
 import json
 import socket
 
+from cluster import WAIT_SECONDS_MAX, wait_until
+
 
 class Answer:
     def __init__(self, status, headers, body):
@@ -20,7 +22,7 @@ class Node:
         self.port, self.seen = port, seen
 
     def call(self, method, target, body=None, headers=None):
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=WAIT_SECONDS_MAX)
         try:
             connection.request(method, target, body, headers or {})
             response = connection.getresponse()
@@ -30,13 +32,25 @@ class Node:
         self.seen.append((method, target.split("?")[0], answer.status))
         return answer
 
+    def insist(self, method, target, body=None):
+        """Repeats an idempotent call until the node neither is busy nor lets it time out."""
+        answer = None
+
+        def answered():
+            nonlocal answer
+            answer = self.call(method, target, body)
+            return answer.status not in (503, 504)
+
+        wait_until("{} {} is answered".format(method, target), answered)
+        return answer
+
     def get(self, target, **headers):
         return self.call("GET", target, headers=headers)
 
     def put(self, target, body=b"", headers=None):
         return self.call("PUT", target, body, headers)
 
-    def raw(self, data, shut=False, timeout=30):
+    def raw(self, data, shut=False, timeout=WAIT_SECONDS_MAX):
         """Sends the bytes as they are, and returns all that comes back until the other end closes."""
         with socket.create_connection(("127.0.0.1", self.port), timeout=timeout) as connection:
             connection.sendall(data)

@@ -3,20 +3,21 @@
 describes it all."""
 
 import base64
+import contextlib
 import email.utils
 import http.client
 import json
 import os
 import re
+import select
 import shutil
 import socket
 import struct
 import subprocess
 import threading
 import time
-import unittest
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import LONG_RUN, WAIT_SECONDS_MAX, Cluster, ClusterTest, SharedClusterTest, main, wait_until
 from http_conflicts import ConflictCalls
 from http_metrics import MetricsPage
 from http_node import Node, status_of
@@ -42,19 +43,15 @@ def resident_bytes(pid):
         return int(file.read().split()[1]) * os.sysconf("SC_PAGESIZE")
 
 
-class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
+class HttpTest(ConflictCalls, MetricsPage, SharedClusterTest):
+    regions = "eu,us"
+    seen = []  # The calls of all tests, whichever cluster they had.
+
     @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster(regions="eu,us", nodes=3)
-        cls.cluster.__enter__()
-        cls.seen = []
+    def prepare(cls):
         base = cls.cluster.base_port + HTTP_PORT_OFFSET - 1
         cls.eu, cls.eu2 = Node(base + 1, cls.seen), Node(base + 2, cls.seen)
         cls.us = Node(base + REGION_PORTS + 1, cls.seen)
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.cluster.__exit__(None, None, None)
 
     def test_zz_the_document_describes_what_was_seen(self):
         """The last one by its name: it compares what all the others have called with docs/openapi.json."""
@@ -77,7 +74,8 @@ class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
             called.add((method, path))
         methods = {(method.upper(), path) for path, operations in document["paths"].items() for method in operations
                    if method != "parameters"}
-        self.assertEqual(methods - called, set(), "described, and called by no test")
+        if not self.any_failed:  # A test that has failed did not make all of its calls.
+            self.assertEqual(methods - called, set(), "described, and called by no test")
         for path, operations in document["paths"].items():
             target = re.sub(r"\{\w+\}", "documented", path)
             allowed = self.eu.call("PATCH", target).headers["Allow"].replace("GET, HEAD", "GET").split(", ")
@@ -140,17 +138,17 @@ class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
         path, expiry = "/v1/kv/short", "/v1/expiry/short"
 
         def is_taken():
-            return self.eu.put(path, b"v", {"Atoll-Expires-In": "1.5"}).status == 204
+            return self.eu.put(path, b"v", {"Atoll-Expires-In": "1500.5"}).status == 204
         wait_until("every node knows deadlines", is_taken)
         answer = self.eu.get(path)
         self.assertEqual(answer.body, b"v")
-        self.assertTrue(0 < float(answer.headers["Atoll-Expires-In"]) <= 1.5)
+        self.assert_ttl(float(answer.headers["Atoll-Expires-In"]), 1500.5)
         self.assertEqual(self.eu.call("PUT", expiry, None, {"Atoll-Expires-In": "600"}).status, 204)
         told = json.loads(self.eu.get(expiry).body)
-        self.assertTrue(590_000 < told["expires_in_ms"] <= 600_000)
-        self.assertTrue(abs(told["expires_ms"] - 1000 * time.time() - 600_000) < 10_000)
+        self.assert_ttl(told["expires_in_ms"] / 1000, 600)
+        self.assertTrue(self.began - 1 <= told["expires_ms"] / 1000 - 600 <= time.time() + 1, told)
         self.assertEqual(self.eu.put(path, b"w", {"Atoll-Expires-In": "keep"}).status, 204)
-        self.assertTrue(json.loads(self.eu.get(expiry).body)["expires_in_ms"] > 590_000)
+        self.assertEqual(json.loads(self.eu.get(expiry).body)["expires_ms"], told["expires_ms"])
         self.assertEqual(self.eu.call("DELETE", expiry).status, 204)
         self.assertEqual(json.loads(self.eu.get(expiry).body), {"expires_in_ms": None, "expires_ms": None})
         self.assert_error(self.eu.call("DELETE", expiry), 404, "not_found")
@@ -166,7 +164,7 @@ class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
         self.assertEqual(self.eu.put("/v1/kv/quorum?w=3", b"x").status, 204)
         answer = self.eu.get("/v1/kv/quorum?r=3")
         self.assertEqual((answer.body, answer.headers["Atoll-Stale"]), (b"x", None))
-        answer = self.eu.get("/v1/kv/quorum?local=true&deadline_ms=2000")
+        answer = self.eu.get("/v1/kv/quorum?local=true&deadline_ms=60000")
         self.assertEqual((answer.body, answer.headers["Atoll-Stale"]), (b"x", "true"))
         self.assert_error(self.eu.put("/v1/kv/quorum?local=true", b"y"), 400, "invalid")
         self.assert_error(self.eu.get("/v1/kv/quorum?r=4"), 400, "invalid")
@@ -405,11 +403,10 @@ class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
 
     def test_a_body_that_is_too_large(self):
         value = b"v" * BODY_MAX
-        # 504: on a machine with much else to do, peers may take who is busy with 16 MiB for gone.
-        answers = (self.eu.put("/v1/kv/large", value).status for _ in range(3))
-        self.assertEqual(next((status for status in answers if status != 504), 504), 204)
-        self.assertEqual(self.eu.get("/v1/kv/large").body, value)
-        self.eu.call("DELETE", "/v1/kv/large")
+        self.overloads_cluster = True  # On a busy machine, peers may suspect a node that is working on 16 MiB.
+        self.assertEqual(self.eu.insist("PUT", "/v1/kv/large", value).status, 204)
+        self.assertTrue(self.eu.insist("GET", "/v1/kv/large").body == value)
+        self.eu.insist("DELETE", "/v1/kv/large")
         self.assert_error(self.eu.put("/v1/kv/large", value + b"v"), 413, "too_large")
         head = b"PUT /v1/kv/large HTTP/1.1\r\nHost: x\r\n"
         for length in (b"17000000", b"99999999999999999"):
@@ -418,7 +415,7 @@ class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
         chunks = b"".join(b"100000\r\n" + b"c" * (1 << 20) + b"\r\n" for _ in range(17))
         refused = self.eu.raw(head + b"Transfer-Encoding: chunked\r\n\r\n" + chunks + b"0\r\n\r\n")
         self.assertEqual(status_of(refused), 413)
-        self.assert_error(self.eu.get("/v1/kv/large"), 404, "not_found")
+        self.assert_error(self.eu.insist("GET", "/v1/kv/large"), 404, "not_found")
 
     def test_bodies_in_chunks_and_bodies_without_their_end(self):
         put = b"PUT /v1/kv/nonsense HTTP/1.1\r\nHost: x\r\n"
@@ -443,7 +440,7 @@ class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
             self.assertEqual(self.eu.get("/v1/kv/kept").body, b"kept", data)
 
     def test_a_client_that_waits_to_be_told_to_go_on(self):
-        with socket.create_connection(("127.0.0.1", self.eu.port), timeout=30) as connection:
+        with socket.create_connection(("127.0.0.1", self.eu.port), timeout=WAIT_SECONDS_MAX) as connection:
             connection.sendall(b"PUT /v1/kv/asked HTTP/1.1\r\nHost: x\r\nExpect: 100-Continue\r\nContent-Length: 5\r\n\r\n")
             self.assertEqual(connection.recv(1 << 16), b"HTTP/1.1 100 Continue\r\n\r\n")
             connection.sendall(b"hello")
@@ -458,44 +455,52 @@ class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
 
     # ---- clients that do not play along
 
+    def slow_clients(self, stack, data, count):
+        """Returns connections that have sent `data` and then neither send nor read."""
+        connections = [stack.enter_context(socket.socket()) for _ in range(count)]
+        for connection in connections:
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+            connection.settimeout(WAIT_SECONDS_MAX)
+            connection.connect(("127.0.0.1", self.eu.port))
+            connection.sendall(data)
+        return connections
+
     def test_slow_clients_hurt_only_themselves(self):
-        self.eu.put("/v1/kv/slow", b"v" * (8 << 20))
-        pid, slow = self.pid("eu-1"), []
-        self.eu.get("/v1/kv/slow")
+        """tests/bench/slow_http.py measures how long the other clients wait."""
+        self.overloads_cluster = True
+        self.eu.insist("PUT", "/v1/kv/slow", b"v" * (8 << 20))
+        self.eu.insist("GET", "/v1/kv/slow")
+        pid = self.pid("eu-1")
         before = resident_bytes(pid)
-        head = b"PUT /v1/kv/slowly HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n"
-        try:
-            for i in range(200):  # half a head, half a body, an answer that is not read
-                connection = socket.socket()
-                connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-                connection.connect(("127.0.0.1", self.eu.port))
-                connection.sendall((b"GET /v1/kv/", head + b"x", b"GET /v1/kv/slow HTTP/1.1\r\nHost: x\r\n\r\n")[i % 3])
-                slow.append(connection)
-            for _ in range(20):
+        halves = b"GET /v1/kv/", b"PUT /v1/kv/slowly HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\nx"
+
+        def others_are_served_first():
+            """The node ends half a request after 10 s. If the machine has taken that long, the test tries again."""
+            with contextlib.ExitStack() as stack:
+                slow = [self.slow_clients(stack, half, 67) for half in halves]
                 self.assertEqual(self.eu.get("/healthz").status, 200)
-            slow[1].settimeout(0)
-            with self.assertRaises(BlockingIOError, msg="the calls waited for the end of the slow ones"):
-                slow[1].recv(1)
-            told = self.eu.get("/metrics").body.decode()
-            self.assertGreater(float(re.search(r'atoll_connections{door="http"} (\d+)', told).group(1)), 100)
-            wait_until("a small value is served beside them", lambda: self.eu.get("/v1/kv/none").status in (404, 503))
-            grown = resident_bytes(pid) - before
-            print("200 slow clients: {} MiB more".format(grown >> 20))
-            self.assertLess(grown, 256 << 20)
-            # A body whose end does not come is told so; so is a head.
-            for connection, status in ((slow[0], 408), (slow[1], 408)):
-                connection.settimeout(30)
-                self.assertEqual(status_of(connection.recv(1 << 16)), status)
-        finally:
-            for connection in slow:
-                connection.close()
-        self.assert_error(self.eu.get("/v1/kv/slowly"), 404, "not_found")
+                self.assertEqual(self.eu.insist("GET", "/v1/kv/none").status, 404)
+                connections = self.figures()['atoll_connections{door="http"}']
+                if select.select(sum(slow, []), [], [], 0)[0]:
+                    return False
+                self.assertGreater(connections, 2 * 67)
+                grown = resident_bytes(pid) - before
+                print("200 slow clients: {} MiB more".format(grown >> 20))
+                self.assertLess(grown, 256 << 20)
+                if LONG_RUN:  # tests/region_io/http_server_test.cc shows the same with shorter limits.
+                    self.assertEqual([status_of(same[0].recv(1 << 16)) for same in slow], [408, 408])
+                return True
+
+        with contextlib.ExitStack() as unread:
+            self.slow_clients(unread, b"GET /v1/kv/slow HTTP/1.1\r\nHost: x\r\n\r\n", 66)
+            wait_until("others are served before the slow clients are ended", others_are_served_first)
+        self.assert_error(self.eu.insist("GET", "/v1/kv/slowly"), 404, "not_found")
 
     def test_more_connections_than_a_node_takes(self):
         many = []
         try:
             for _ in range(600):
-                many.append(socket.create_connection(("127.0.0.1", self.eu2.port), timeout=30))
+                many.append(socket.create_connection(("127.0.0.1", self.eu2.port), timeout=WAIT_SECONDS_MAX))
             refused = many[-1].recv(1 << 16)
             self.assertEqual(status_of(refused), 503)
             self.assertIn(b"Retry-After: 1\r\n", refused)
@@ -508,7 +513,7 @@ class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
 
     def test_a_client_that_resets(self):
         for _ in range(50):
-            connection = socket.create_connection(("127.0.0.1", self.eu.port), timeout=30)
+            connection = socket.create_connection(("127.0.0.1", self.eu.port), timeout=WAIT_SECONDS_MAX)
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             connection.sendall(b"GET /v1/status HTTP/1.1\r\nHost: x\r\n\r\n")
             connection.close()
@@ -518,7 +523,7 @@ class HttpTest(ConflictCalls, MetricsPage, ClusterTest):
         failures = []
 
         def add():
-            connection = http.client.HTTPConnection("127.0.0.1", self.eu.port, timeout=60)
+            connection = http.client.HTTPConnection("127.0.0.1", self.eu.port, timeout=WAIT_SECONDS_MAX)
             try:
                 for _ in range(25):
                     connection.request("POST", "/v1/counter/busy")
@@ -560,7 +565,7 @@ class LossTest(ClusterTest):
             self.assertIn(answer.status, (503, 504), answer.body)
             self.assertEqual(node.get("/healthz").status, 200)
             self.assertEqual(node.get("/v1/kv/k?local=true").headers["Atoll-Stale"], "true")
-            waiting = [threading.Thread(target=node.get, args=("/v1/kv/k?deadline_ms=20000",)) for _ in range(40)]
+            waiting = [threading.Thread(target=node.get, args=("/v1/kv/k?deadline_ms=60000",)) for _ in range(40)]
             for thread in waiting:
                 thread.start()
             wait_until("they wait", lambda: json.loads(node.get("/v1/status").body)["in_work"] >= 32)

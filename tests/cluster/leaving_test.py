@@ -3,16 +3,14 @@
 
 import os
 import re
-import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
-from cluster import ATOLL, Cluster, ClusterTest, main
+from cluster import ATOLL, WAIT_SECONDS_MAX, Cluster, ClusterTest, main
 from resp_client import Client
 
 LEFT = 6  # the exit code of a node that has left
-WITHIN = 30  # seconds: it ends within twelve
 
 
 def take_away(cluster, node):
@@ -41,13 +39,13 @@ class Leaving(ClusterTest):
     def run_again(self, cluster, node):
         """As a service manager does, with the file that lies on the machine; returns what the node logged last."""
         done = subprocess.run([os.path.join(os.path.dirname(ATOLL), "atolld"), "--topology", cluster.topology, "--node",
-                               node, "--data", cluster.node_dir(node)], stderr=subprocess.PIPE, timeout=WITHIN,
-                              universal_newlines=True)
+                               node, "--data", cluster.node_dir(node)], stderr=subprocess.PIPE, text=True,
+                              timeout=WAIT_SECONDS_MAX)
         self.assertEqual(done.returncode, LEFT, done.stderr)
         return done.stderr.splitlines()[-1]
 
     def test_clients_notice_nothing(self):
-        with Cluster(regions="eu", nodes=4) as cluster, cluster.load() as load:
+        with Cluster(regions="eu", nodes=4, partitions=32) as cluster, cluster.load() as load:
             load.wait(200)
             with ThreadPoolExecutor() as pool:
                 counting = pool.submit(count_until_closed, cluster.base_port + 4)
@@ -61,16 +59,11 @@ class Leaving(ClusterTest):
             self.assertIn("has left the cluster", self.run_again(cluster, "eu-4"))
 
     def test_a_dead_node_that_comes_back(self):
-        with Cluster(regions="eu", nodes=4) as cluster:
+        with Cluster(regions="eu", nodes=4, partitions=32) as cluster:
             cluster.kill("eu-4")
             take_away(cluster, "eu-4")
             self.assertIn("has left the cluster", self.run_again(cluster, "eu-4"))
-            for name in os.listdir(cluster.node_dir("eu-4")):
-                path = os.path.join(cluster.node_dir("eu-4"), name)
-                if os.path.isdir(path):
-                    shutil.rmtree(path)
-                elif name != "node.key":
-                    os.remove(path)
+            cluster.wipe("eu-4")
             self.assertIn("has left the cluster", self.run_again(cluster, "eu-4"))
 
 

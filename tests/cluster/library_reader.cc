@@ -20,6 +20,7 @@ namespace {
 using std::chrono::steady_clock;
 
 constexpr int kKeys = 64;
+constexpr uint32_t kTimeoutMs = 60'000;  // Only a hang exceeds it.
 
 struct Told {
   std::mutex mutex;
@@ -60,7 +61,8 @@ int run(int argc, char** argv) {
   }
   const auto topology = topology::load(argv[1]);
   ensure(topology.has_value(), "the test's topology can be read");
-  const auto client = Client::open(*topology, {.region = argv[2], .any_region = true});
+  const auto client =
+      Client::open(*topology, {.region = argv[2], .any_region = true, .deadline_ms = kTimeoutMs});
   ensure(client.has_value(), "the test's region exists");
   Told told;
   std::atomic<bool> end{false};

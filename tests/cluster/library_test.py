@@ -7,10 +7,11 @@ import os
 import signal
 import subprocess
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import Cluster, ClusterTest, Failed, main, wait_until
 
 READER = os.environ.get("LIBRARY_READER", "build/tests/cluster/library_reader")
 CONFLICTS = os.environ.get("LIBRARY_CONFLICTS", "build/tests/cluster/library_conflicts")
+READS = 50
 
 
 class Reader:
@@ -33,19 +34,24 @@ class Reader:
         self.process.stdin.flush()
         return json.loads(self.process.stdout.readline())
 
-    def until(self, what, holds):
-        """What happened until a report for which `holds` is true; the last report and the longest read of all."""
-        longest, failed, reports = 0, 0, []
+    def wait_for_reads(self, what, avoided=None):
+        """Waits for READS new reads in a row that the region `avoided` has not answered. Returns the regions that have
+        answered them. No read may fail meanwhile."""
+        reports, row = [self.since_then()], []
 
-        def ask():
-            nonlocal longest, failed
-            report = self.since_then()
-            reports.append(report)
-            longest, failed = max(longest, report["longest_ms"]), failed + report["failed"]
-            return holds(report)
+        def enough():
+            reports.append(self.since_then())
+            row.append(reports[-1])
+            if avoided in reports[-1]["regions"]:
+                row.clear()
+            return sum(report["reads"] for report in row) > READS
 
-        wait_until(what, ask)
-        return reports[-1], longest, failed
+        wait_until(what, enough)
+        print("{}: the longest read took {:.0f} ms".format(what, max(report["longest_ms"] for report in reports)))
+        errors = [report["last_error"] for report in reports if report["failed"]]
+        if errors:
+            raise Failed("{}: reads failed: {}".format(what, errors))
+        return {region for report in row for region in report["regions"]}
 
 
 class LibraryTest(ClusterTest):
@@ -57,39 +63,27 @@ class LibraryTest(ClusterTest):
         with Cluster(regions="eu,us") as cluster, Reader(cluster.topology, "eu") as reader:
             for i in range(64):
                 cluster.atoll("set", "--region", "eu", "key:%d" % i, "v")
-            reader.until("reads flow", lambda report: report["reads"] > 50)
+            reader.wait_for_reads("reads flow")
             pid = self.pid(cluster, "eu-1")
             os.kill(pid, signal.SIGSTOP)
             try:
-                _, longest, failed = reader.until("reads flow again", lambda report: report["reads"] > 50)
+                reader.wait_for_reads("a node stands still")
             finally:
                 os.kill(pid, signal.SIGCONT)
-            print("a node stood still: the longest read took {:.0f} ms".format(longest), flush=True)
-            self.assertEqual(failed, 0)
 
     def test_a_node_that_is_killed(self):
         with Cluster(regions="eu,us") as cluster, Reader(cluster.topology, "eu") as reader:
-            reader.until("reads flow", lambda report: report["reads"] > 50)
+            reader.wait_for_reads("reads flow")
             cluster.kill("eu-1")
-            _, longest, failed = reader.until("reads flow again", lambda report: report["reads"] > 50)
-            print("a node was killed: the longest read took {:.0f} ms".format(longest), flush=True)
-            self.assertEqual(failed, 0)
+            reader.wait_for_reads("a node is killed")
 
     def test_its_region_dies_and_comes_back(self):
         with Cluster(regions="eu,us") as cluster, Reader(cluster.topology, "eu") as reader:
-            report, _, _ = reader.until("reads flow", lambda report: report["reads"] > 50)
-            self.assertEqual(set(report["regions"]), {"eu"})
+            self.assertEqual(reader.wait_for_reads("reads flow"), {"eu"})
             cluster.kill("eu")
-            report, longest, failed = reader.until("the next region answers",
-                                                   lambda report: report["reads"] > 50 and "eu" not in report["regions"])
-            print("a region was killed: the longest read took {:.0f} ms".format(longest), flush=True)
-            self.assertEqual(failed, 0, report["last_error"])
-            self.assertEqual(set(report["regions"]), {"us"})
+            self.assertEqual(reader.wait_for_reads("the next region answers", avoided="eu"), {"us"})
             cluster.start("eu")
-            report, longest, failed = reader.until("home again",
-                                                   lambda report: report["reads"] > 50 and "us" not in report["regions"])
-            print("it came back: the longest read took {:.0f} ms".format(longest), flush=True)
-            self.assertEqual(failed, 0, report["last_error"])
+            self.assertEqual(reader.wait_for_reads("the first region answers again", avoided="us"), {"eu"})
 
     def test_conflicts_are_found_and_put_right_g4(self):
         with Cluster(regions="eu,us", nodes=1) as cluster:

@@ -14,7 +14,7 @@ import subprocess
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster, ClusterTest, Failed, wait_until
+from cluster import Failed, SharedClusterTest, wait_until
 from resp_client import Client
 
 LONG = 600  # seconds that no test outlasts
@@ -62,18 +62,15 @@ def wait_for_scripts(cluster):
                        lambda: client.call("EVAL", "return redis.call('SET', KEYS[1], 1, 'EX', 1)", 1, node) == "OK")
 
 
-class LockChecks(ClusterTest):
-    regions, nodes = "eu", 3
-
+class LockChecks(SharedClusterTest):
     @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster(regions=cls.regions, nodes=cls.nodes).__enter__()
-        cls.addClassCleanup(cls.cluster.__exit__, None, None, None)
+    def prepare(cls):
         cls.ports = [cls.cluster.port(node) for node in cls.cluster.names()]
         wait_for_scripts(cls.cluster)
 
     def setUp(self):
         """Every library has to load its scripts by itself."""
+        super().setUp()
         self.assertEqual(self.ask("SCRIPT", "FLUSH"), "OK")
 
     def ask(self, *words):
@@ -95,7 +92,7 @@ class LockChecks(ClusterTest):
         keys = self.keys_of(name)
         self.assertNotEqual(keys, [])
         for key in keys:
-            self.assertIn(self.ask("TTL", key), range(seconds - 60, seconds + 1), key)
+            self.assert_ttl(self.ask("TTL", key), seconds)
 
     def check_lock(self, clients, extends=True):
         self.check_release(clients)
@@ -114,7 +111,8 @@ class LockChecks(ClusterTest):
     def check_expiry(self, clients, extends):
         """A holder whose lease has ended can neither extend nor release the lock of the next holder."""
         name, (late, holder, other) = fresh_name(), clients
-        self.assertIs(late.acquire(name, 1), True)
+        # Redlock gives a lock up if acquiring it took longer than its lease.
+        wait_until("the first holder has the lock", lambda: late.acquire(name, 1))
         wait_until("the lease ends", lambda: holder.acquire(name, LONG))
         if extends:
             self.assertIs(holder.extend(name, 2 * LONG), True)

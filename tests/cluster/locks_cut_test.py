@@ -54,7 +54,7 @@ class LocksCutTest(LockChecks):
 
     def test_neither_release_nor_extension_crosses_a_cut(self):
         released, extended, (eu, us) = fresh_name(), fresh_name(), self.redis_py()
-        self.assertEqual([eu.acquire(released, LONG), eu.acquire(extended, 10)], [True, True])
+        self.assertEqual([eu.acquire(released, LONG), eu.acquire(extended, 60)], [True, True])
         with self.cut():
             self.assertEqual([eu.release(released), eu.extend(extended, LONG)], [True, True])
             self.assertIs(us.acquire(released, LONG), False)

@@ -8,14 +8,14 @@ import shutil
 import subprocess
 from contextlib import closing
 
-from cluster import ATOLL, Cluster, ClusterTest, main, wait_until
+from cluster import ATOLL, WAIT_SECONDS_MAX, Cluster, ClusterTest, main, wait_until
 from newcomer import Newcomer
 from resp_client import Client
 
 
 class Members(ClusterTest):
     def test_changes_under_load(self):
-        with Cluster(regions="eu", nodes=3) as cluster:
+        with Cluster(regions="eu", nodes=3, partitions=32) as cluster:
             drill = ["drill", "members", "--dir", cluster.dir, "--json", "--rest", "1", "--megabytes", "2"]
             if "ATOLL_CLUSTER_ROUNDS" not in os.environ:
                 drill += ["--only", "replace a dead one"]
@@ -52,10 +52,10 @@ class Members(ClusterTest):
                                   stderr=subprocess.PIPE, text=True) as first:
                 wait_until("the change is told of", lambda: "partitions are on their way" in cluster.atoll("status"))
                 fourth.topology("apply", "--undo")
-                told = first.communicate(timeout=60)[1]
+                told = first.communicate(timeout=WAIT_SECONDS_MAX)[1]
             self.assertEqual(first.returncode, 1, told)
             self.assertIn("the nodes use another topology file since", told)
-            self.assertNotEqual(fourth.process.wait(timeout=30), 0)  # it is not needed any more
+            self.assertNotEqual(fourth.process.wait(timeout=WAIT_SECONDS_MAX), 0)  # it is not needed any more
 
             fourth.start()
             wait_until("eu-4 may come back", lambda: "The nodes will take this file: " in fourth.plan())
@@ -65,7 +65,7 @@ class Members(ClusterTest):
             self.refuse_what_forgets_the_fourth(cluster)
             fourth.topology("apply", "--undo", "--no-wait")
             fourth.topology("apply", "--resume")
-            self.assertNotEqual(fourth.process.wait(timeout=30), 0)
+            self.assertNotEqual(fourth.process.wait(timeout=WAIT_SECONDS_MAX), 0)
             self.assertNotIn("topology", cluster.atoll("status"))
 
     def test_a_node_that_was_down_is_started_with_the_newest_file(self):

@@ -22,6 +22,8 @@ cluster_environment.set('LIBRARY_CONFLICTS', library_conflicts.full_path())
 # Loaded before the sanitizers' own library, which it must not need.
 slow_disk = shared_module('slow_disk', 'slow_disk.cc', override_options: ['b_sanitize=none'])
 cluster_environment.set('SLOW_DISK', slow_disk.full_path())
+full_size_environment = cluster_environment
+full_size_environment.set('ATOLL_CLUSTER_LONG', '1')
 # The longest tests start first.
 priority = 100
 foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_kill', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
@@ -37,6 +39,16 @@ foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_ki
     priority: name != 'resp_bounds' ? priority : -10,
     timeout: 600)
   priority += -2
+endforeach
+
+# These files have cases that only the suite long runs, or runs at their full size (cluster.py: LONG_RUN).
+foreach name : ['ways_out', 'crossed', 'leaving', 'members', 'disk_full', 'cut', 'disk', 'node_kill', 'alerts', 'http', 'redis_clients']
+  test('cluster ' + name.replace('_', ' ') + ', full size', python,
+    args: [files(name + '_test.py')],
+    env: full_size_environment,
+    depends: [atoll_exe, atolld_exe, cluster_load, hiredis_client],
+    suite: 'long',
+    timeout: 600)
 endforeach
 
 # The same faults as often as it takes to meet the rare moments.

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """kill -9 of single nodes during load: every acknowledged write is on every node afterwards (G1, G3, G4)."""
 
-from cluster import Cluster, ClusterTest, main
+from cluster import LONG_RUN, Cluster, ClusterTest, long_only, main
 
 
 class NodeKill(ClusterTest):
@@ -13,6 +13,7 @@ class NodeKill(ClusterTest):
         with Cluster(regions="eu,us", nodes=4) as cluster:
             with cluster.load("us", coordinator, replica, without, forwarded, placed=True) as load:
                 load.wait(200)
+                load.hurry(coordinator, forwarded)  # The kill meets their writes, however late it comes.
                 cluster.kill("eu-1")
                 load.wait(200, "us", coordinator, replica, without)
                 cluster.start("eu-1")
@@ -22,6 +23,7 @@ class NodeKill(ClusterTest):
         for touched in (coordinator, forwarded):
             self.assertGreater(result["loads"][touched]["unknown"], 0, "the kill met no write of " + touched)
 
+    @long_only
     def test_one_node_in_every_region_at_once(self):
         with Cluster() as cluster, cluster.load() as load:
             load.wait(100)
@@ -35,7 +37,7 @@ class NodeKill(ClusterTest):
 
     def test_the_same_node_again_and_again(self):
         with Cluster(regions="eu,us") as cluster, cluster.load() as load:
-            for _ in range(5):
+            for _ in range(5 if LONG_RUN else 2):
                 load.wait(100, "eu")
                 cluster.kill("eu-2")
                 cluster.start("eu-2")

@@ -4,7 +4,7 @@ acknowledged is missing anywhere, and no stream between regions is lost or begin
 
 import threading
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import Cluster, ClusterTest, main, timed_out, wait_until
 from resp_client import Client, Error
 
 MEMTABLE_BYTES = 1 << 20  # two of them hold less than the writers have under way: they fill up on any disk
@@ -18,9 +18,10 @@ class Writer(threading.Thread):
     def __init__(self, name, port, stop):
         super().__init__()
         self.label, self.port, self.stop, self.acknowledged, self.busy, self.other = name, port, stop, {}, 0, []
+        self.unsure = {}  # For each key, the values whose writes have timed out since the last acknowledged one.
 
     def run(self):
-        with Client(self.port, timeout=100) as client:
+        with Client(self.port) as client:
             for number in range(ROUNDS_MAX):
                 if number >= ROUNDS_MIN and self.stop.is_set():
                     return
@@ -29,7 +30,9 @@ class Writer(threading.Thread):
                 for key, value in writes:
                     answer = client.read()
                     if answer == "OK":
-                        self.acknowledged[key] = value
+                        self.acknowledged[key], self.unsure[key] = value, []
+                    elif timed_out(answer):
+                        self.unsure.setdefault(key, []).append(value)
                     elif isinstance(answer, Error) and answer.args[0].startswith("BUSY "):
                         self.busy += 1  # nothing has happened
                     else:
@@ -62,12 +65,13 @@ class OverloadTest(ClusterTest):
                 writer.join()
             for writer in writers:
                 self.assertEqual(writer.other, [], writer.label)
+                self.assertTrue(writer.acknowledged, writer.label)
             wait_until("the others have caught up", lambda: all(region["lag_entries"] == 0 for _, region in regions()))
             for node, port in ports.items():
                 with Client(port) as client:
                     for writer in writers:
                         for key, value in writer.acknowledged.items():
-                            self.assertEqual(client.call("GET", key), value, (node, key))
+                            self.assertTrue(client.call("GET", key) in [value, *writer.unsure[key]], (node, key))
             self.assertEqual(losses(), before)
             print("figures: slowed {}, busy {}, streams stalled {}".format(
                 cluster.status("eu-1")["slowed"], sum(writer.busy for writer in writers),

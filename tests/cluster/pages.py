@@ -13,7 +13,7 @@ import sys
 import tempfile
 import unittest
 
-from cluster import ATOLL
+from cluster import ATOLL, wait_until
 from ports import free_ports
 
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
@@ -100,9 +100,17 @@ class PageTest(unittest.TestCase):
         return text.replace("atoll dev up", "atoll dev up" + options)
 
     def run_command(self, command, typed, expected):
-        done = subprocess.run(["bash", "-c", self.here(command)], cwd=self.dir, capture_output=True, text=True,
-                              timeout=SECONDS_MAX, env=self.environment,
-                              input="".join(self.here(line) + "\n" for line in typed))
+        done = None
+
+        def in_time():
+            """On a busy machine, a reply can miss a short --deadline. A command that has done nothing is repeated."""
+            nonlocal done
+            done = subprocess.run(["bash", "-c", self.here(command)], cwd=self.dir, capture_output=True, text=True,
+                                  timeout=SECONDS_MAX, env=self.environment,
+                                  input="".join(self.here(line) + "\n" for line in typed))
+            return "--deadline" not in command or "nothing was done (timeout)" not in done.stdout + done.stderr
+
+        wait_until(command + " is answered in time", in_time)
         print("$ " + command, flush=True)
         shown = done.stdout if done.stdout.endswith("\n") or not done.stdout else done.stdout + "\n"
         shown = re.sub(r"(?m)^\(\d+\.\d+s\)\n", "", shown)  # redis-cli prints the duration of slow commands.

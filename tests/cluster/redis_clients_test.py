@@ -8,7 +8,7 @@ import subprocess
 import unittest
 
 import library_errors
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import LONG_RUN, SharedClusterTest, main, wait_until
 
 try:
     import redis
@@ -18,16 +18,12 @@ except ImportError:
 HIREDIS_CLIENT = os.environ.get("HIREDIS_CLIENT", "build/tests/cluster/hiredis_client")
 
 
-class RedisClientsTest(ClusterTest):
-    @classmethod
-    def setUpClass(cls):
-        cls.cluster = Cluster(regions="eu,us", nodes=3)
-        cls.cluster.__enter__()
-        cls.ports = {region: cls.cluster.base_port + 100 * i + 1 for i, region in enumerate(("eu", "us"))}
+class RedisClientsTest(SharedClusterTest):
+    regions = "eu,us"
 
     @classmethod
-    def tearDownClass(cls):
-        cls.cluster.__exit__(None, None, None)
+    def prepare(cls):
+        cls.ports = {region: cls.cluster.base_port + 100 * i + 1 for i, region in enumerate(("eu", "us"))}
 
     def run_program(self, *args):
         if shutil.which(args[0]) is None:
@@ -42,7 +38,7 @@ class RedisClientsTest(ClusterTest):
             self.skipTest("redis-benchmark is not installed")
         for _ in range(5):
             result = subprocess.run(["redis-benchmark", *args], capture_output=True, text=True, timeout=120)
-            if not re.search("Error from server: UN(KNOWN|AVAILABLE) ", result.stdout + result.stderr):
+            if not re.search("Error from server: (UNKNOWN|UNAVAILABLE|TIMEOUT) ", result.stdout + result.stderr):
                 break
         self.assertEqual(result.returncode, 0, result.stdout + result.stderr)
         return result.stdout
@@ -57,9 +53,11 @@ class RedisClientsTest(ClusterTest):
             self.assertIn("atoll.siblings", self.run_program(*cli, "COMMAND", "LIST"))
 
     def test_redis_benchmark(self):
+        self.overloads_cluster = True
+        requests = "5000" if LONG_RUN else "1600"
         for port in self.ports.values():
             for test in ("set", "get", "incr", "sadd", "spop", "mset", "hset"):
-                out = self.benchmark("-p", str(port), "-t", test, "-P", "16", "-n", "5000", "-q", "-d", "100")
+                out = self.benchmark("-p", str(port), "-t", test, "-P", "16", "-n", requests, "-q", "-d", "100")
                 self.assertNotIn("Error", out)
                 self.assertIn(test.upper(), out)
 

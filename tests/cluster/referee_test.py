@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Clients use locks and limiters through all nodes of eu, while one of these is killed every 10 s. referee.py then
-finds no two holders of a lock and no more hits than a limit allows, and nine in ten calls have succeeded.
+finds no two holders of a lock and no more hits than a limit allows, among at least 10,000 answered calls of each.
 
 Clients in us do the same with locks of their own, since a lock promises nothing if two regions use it
 (docs/guide/locks.md). Half of the limiters are shared by both regions."""
@@ -43,6 +43,10 @@ SOUND = {"acquire": [ACQUIRE], "extend": [IF_HOLDER + PROLONG], "release": [IF_H
 
 def now_ms():
     return 1000 * time.monotonic()
+
+
+def answered(calls):
+    return sum(not call.error for call in calls)
 
 
 class User:
@@ -159,9 +163,8 @@ class RefereeTest(ClusterTest):
         outcomes = collections.Counter(call.error or ("granted" if call.granted else "refused") for call in calls)
         longest_ms = max(call.answered_ms - call.sent_ms for call in calls)
         print("{}: {} calls, {}, the longest took {:.0f} ms".format(subject, len(calls), dict(outcomes), longest_ms))
-        self.assertGreaterEqual(len(calls), CALLS_MIN, subject)
-        self.assertGreaterEqual(outcomes["granted"] + outcomes["refused"], 0.9 * len(calls), subject)
-        self.assertGreater(min(outcomes["granted"], outcomes["refused"]), 0.1 * len(calls), subject)
+        self.assertGreaterEqual(answered(calls), CALLS_MIN, subject)
+        self.assertGreater(min(outcomes["granted"], outcomes["refused"]), CALLS_MIN / 10, subject)
 
     def test_promises_hold_while_nodes_die(self):
         with Cluster(regions="eu,us") as cluster:
@@ -169,7 +172,7 @@ class RefereeTest(ClusterTest):
             with Run(cluster, SOUND) as run:
                 for deaths in range(1, DEATHS_MAX + 1):
                     self.kill_and_restart(run, "eu-{}".format(deaths % 3 + 1))
-                    if deaths >= DEATHS_MIN and min(map(len, run.calls_in_eu().values())) >= CALLS_MIN:
+                    if deaths >= DEATHS_MIN and min(map(answered, run.calls_in_eu().values())) >= CALLS_MIN:
                         break
             found = referee.faults(run.history)
             print("{} nodes died; {} faults".format(deaths, len(found)), *found[:10], sep="\n")

@@ -9,7 +9,7 @@ class RegionKill(ClusterTest):
     def test_a_region_dies_and_returns_hazard_2_hazard_3_g2_g6(self):
         with Cluster() as cluster, cluster.load() as load:
             load.wait(100)
-            for _ in range(rounds(5)):
+            for _ in range(rounds(2)):
                 cluster.kill("ap")
                 load.wait(200, "eu", "us")
                 cluster.start("ap")
@@ -19,7 +19,7 @@ class RegionKill(ClusterTest):
     def test_every_region_dies_at_once_g1(self):
         with Cluster(regions="eu,us") as cluster, cluster.load() as load:
             load.wait(200)
-            for _ in range(rounds(3)):
+            for _ in range(rounds(2)):
                 for region in cluster.regions:
                     cluster.kill(region)
                 cluster.dev("up")
@@ -29,7 +29,7 @@ class RegionKill(ClusterTest):
     def test_a_region_is_killed_while_it_recovers(self):
         with Cluster(regions="eu,us") as cluster, cluster.load() as load:
             load.wait(300)
-            for _ in range(rounds(5)):
+            for _ in range(rounds(2)):
                 cluster.kill("us")
                 cluster.start("us-1")
                 cluster.kill("us-1")

@@ -9,7 +9,7 @@ import resource
 import socket
 import threading
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import SharedClusterTest, insist, main, timed_out, wait_until
 from resp_client import Client, Error
 
 MIB = 1 << 20
@@ -17,21 +17,20 @@ HTTP_PORT_OFFSET = 1001  # of the first node
 KEEPALIVE_TIMER = 2  # in /proc/net/tcp
 
 
-class RespBoundsTest(ClusterTest):
+class RespBoundsTest(SharedClusterTest):
+    nodes = 1
+
     @classmethod
     def setUpClass(cls):
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(4096, hard), hard))
-        cls.stack = contextlib.ExitStack()
-        cls.cluster = cls.stack.enter_context(Cluster(regions="eu", nodes=1))
+
+    @classmethod
+    def prepare(cls):
         cls.port = cls.cluster.base_port + 1
         with Client(cls.port) as client:
             info = client.call("INFO", "server").decode()
         cls.pid = int(next(line.split(":")[1] for line in info.splitlines() if line.startswith("process_id:")))
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.stack.close()
 
     def memory(self):
         """Of its own, in bytes: without LMDB's map."""
@@ -59,10 +58,10 @@ class RespBoundsTest(ClusterTest):
             yield [stack.enter_context(Client(self.port)) for _ in range(count)]
 
     def serve_somebody_else(self):
-        with Client(self.port, timeout=100) as client:
+        with Client(self.port) as client:
             for i in range(200):
-                self.assertEqual(client.call("SET", "other", i), "OK")
-                self.assertEqual(client.call("GET", "other"), b"%d" % i)
+                self.assertEqual(insist(client, "SET", "other", i), "OK")
+                self.assertEqual(insist(client, "GET", "other"), b"%d" % i)
 
     def assert_grown_less(self, before, most, what):
         grown = self.memory() - before
@@ -99,7 +98,7 @@ class RespBoundsTest(ClusterTest):
 
     def test_large_values_that_nobody_reads_hazard_60(self):
         with Client(self.port) as client:
-            self.assertEqual(client.call("SET", "huge", b"v" * (16 * MIB)), "OK")
+            self.assertEqual(insist(client, "SET", "huge", b"v" * (16 * MIB)), "OK")
         with self.clients(60) as clients, self.peak_below(768 * MIB, "60 clients that ask for 64 MiB each and read nothing"):
             for client in clients:
                 client.raw(Client.encode("GET", "huge") * 4)
@@ -118,8 +117,6 @@ class RespBoundsTest(ClusterTest):
         before = self.memory()
         answers = []
         with self.clients(40) as clients:
-            for client in clients:
-                client.socket.settimeout(50)
             threads = [threading.Thread(target=lambda c=c: (c.raw(command * 4), answers.extend(c.read() for _ in range(4))))
                        for c in clients]
             for thread in threads:
@@ -129,7 +126,7 @@ class RespBoundsTest(ClusterTest):
                 thread.join()
         self.assertEqual(len(answers), 160)
         for answer in answers:
-            if isinstance(answer, Error):
+            if isinstance(answer, Error) and not timed_out(answer):
                 self.assertRegex(answer.args[0], "^BUSY ")
         self.assert_grown_less(before, 768 * MIB, "40 clients that write 32 MiB each")
 
@@ -144,7 +141,7 @@ class RespBoundsTest(ClusterTest):
             answers = [client.read() for client in clients]
         self.assertIn(0, answers)
         for answer in answers:
-            if isinstance(answer, Error):
+            if isinstance(answer, Error) and not timed_out(answer):
                 self.assertRegex(answer.args[0], "^BUSY ")
         self.assert_grown_less(before, 384 * MIB, "20 clients with commands of 100,000 keys")
 

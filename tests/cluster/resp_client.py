@@ -14,7 +14,7 @@ class Error(Exception):
 
 
 class Client:
-    def __init__(self, port, timeout=20):
+    def __init__(self, port, timeout=120):
         self.socket = socket.create_connection(("127.0.0.1", port), timeout=timeout)
         self.file = self.socket.makefile("rb")
 

@@ -10,22 +10,16 @@ import resource
 import socket
 import threading
 
-from cluster import Cluster, ClusterTest, main
+from cluster import SharedClusterTest, insist, main, wait_until
 from resp_client import Client, Error
 
 RING_PORTS = 4000
 
 
-class RespStrangeTest(ClusterTest):
+class RespStrangeTest(SharedClusterTest):
     @classmethod
-    def setUpClass(cls):
-        cls.stack = contextlib.ExitStack()
-        cls.cluster = cls.stack.enter_context(Cluster(regions="eu", nodes=3))
+    def prepare(cls):
         cls.ports = [cls.cluster.base_port + j for j in (1, 2, 3)]
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.stack.close()
 
     def test_half_closed(self):
         """Who has sent everything and says so gets all answers, as from Redis: printf ... | nc."""
@@ -59,7 +53,7 @@ class RespStrangeTest(ClusterTest):
 
     def test_everything_is_sent_before_the_first_answer_is_read(self):
         value, count = b"v" * 1000, 100000
-        with Client(self.ports[0], timeout=25) as client:
+        with Client(self.ports[0]) as client:
             client.socket.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1 << 16)
             self.assertEqual(client.call("SET", "read:late", value), "OK")
             client.raw(Client.encode("GET", "read:late") * count)
@@ -147,7 +141,7 @@ class RespStrangeTest(ClusterTest):
 
     def test_keys_of_one_partition_are_set_at_once(self):
         keys = self.keys_of_one_partition(3)
-        done = threading.Event()
+        done, found = threading.Event(), []
 
         def write():
             with Client(self.ports[1]) as client:
@@ -160,34 +154,29 @@ class RespStrangeTest(ClusterTest):
         writer.start()
         try:
             with Client(self.ports[2]) as client:
-                found = [client.call("MGET", *keys) for _ in range(2000)]
+                def read_more():
+                    found.extend(insist(client, "MGET", *keys) for _ in range(2000))
+                    return len({str(values) for values in found}) > 100
+
+                wait_until("the reads have met 100 writes", read_more)
         finally:
             done.set()
             writer.join()
-        self.assertGreater(len({str(values) for values in found}), 100)
         self.assertEqual([values for values in found if len(set(values)) > 1], [])
 
-    @staticmethod
-    def insist(client, *words):
-        """On a machine with much else to do, peers take who is busy with 16 MiB for gone, and another one takes over."""
-        for _ in range(5):
-            found = client.call(*words)
-            if not isinstance(found, Error) or not found.args[0].startswith(("UNKNOWN", "UNAVAILABLE", "TIMEOUT")):
-                break
-        return found
-
     def test_large_values_hazard_56(self):
+        self.overloads_cluster = True  # On a busy machine, peers may suspect a node that is working on 16 MiB.
         value = random.Random(1).randbytes(16 << 20)
         with Client(self.ports[0]) as client, Client(self.ports[2]) as other:
-            self.assertEqual(self.insist(client, "SET", "large", value), "OK")
-            found = self.insist(other, "GET", "large")
+            self.assertEqual(insist(client, "SET", "large", value), "OK")
+            found = insist(other, "GET", "large")
             self.assertTrue(found == value, str(found)[:200])
-            self.assertEqual(client.call("STRLEN", "large"), len(value))
+            self.assertEqual(insist(client, "STRLEN", "large"), len(value))
             found = client.call("SET", "large", value + b"1")
             self.assertTrue(found.args[0].startswith("TOOLARGE a value of"), found)
             for words in (("APPEND", "large", "1"), ("SETRANGE", "large", 16 << 20, "1"), ("SETRANGE", "k", 2**63 - 1, "1")):
-                self.assertIn("TOOLARGE string exceeds maximum allowed size", client.call(*words).args[0])
-            self.assertEqual(client.call("STRLEN", "large"), len(value))
+                self.assertIn("TOOLARGE string exceeds maximum allowed size", insist(client, *words).args[0])
+            self.assertEqual(insist(client, "STRLEN", "large"), len(value))
 
 
 if __name__ == "__main__":

@@ -12,7 +12,7 @@ import tempfile
 import time
 import unittest
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
 from ports import free_ports
 from resp_client import Client, Error
 
@@ -31,7 +31,7 @@ class Redis:
         self.process = subprocess.Popen(["redis-server", "--port", str(self.port), "--save", "", "--dir", self.dir,
                                          "--databases", "16"],
                                         stdout=subprocess.DEVNULL)
-        deadline = time.monotonic() + 20
+        deadline = time.monotonic() + WAIT_SECONDS_MAX
         while True:
             try:
                 with Client(self.port) as client:
@@ -429,18 +429,13 @@ def random_command(prng):
         ("HVALS", key), ("HSTRLEN", key, field), ("KEYS", "*"), ("DBSIZE",)])]
 
 
-class RespTest(ClusterTest):
+class RespTest(SharedClusterTest):
     @classmethod
-    def setUpClass(cls):
-        cls.stack = contextlib.ExitStack()
-        cls.cluster = cls.stack.enter_context(Cluster(regions="eu", nodes=3))
+    def prepare(cls):
         cls.ports = [cls.cluster.base_port + j for j in (1, 2, 3)]
 
-    @classmethod
-    def tearDownClass(cls):
-        cls.stack.close()
-
     def setUp(self):
+        super().setUp()
         with Client(self.ports[0]) as client:
             self.assertEqual(client.call("FLUSHALL"), "OK")
 

@@ -6,7 +6,7 @@ import hashlib
 import http.client
 import json
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
 from resp_client import Client, Error
 from resp_test import Redis
 from session_test import HTTP_PORTS
@@ -49,10 +49,11 @@ def digest(text):
     return hashlib.sha1(text.encode()).hexdigest()
 
 
-class ScriptsTest(ClusterTest):
+class ScriptsTest(SharedClusterTest):
+    regions = "eu,us"
+
     @classmethod
-    def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(regions="eu,us", nodes=3))
+    def prepare(cls):
         with Client(cls.cluster.base_port + 1) as client:
             wait_until("the nodes take deadlines", lambda: client.call("SET", "ready", 1, "EX", 1) == "OK")
 
@@ -127,7 +128,7 @@ class ScriptsTest(ClusterTest):
     def test_other_doors_read_and_replace_a_value_and_its_sum(self):
         self.client("eu-1").call("EVAL", "redis.call('set', KEYS[1], 100) redis.call('incr', KEYS[1])", 1, "doors")
         self.assertEqual(self.cluster.atoll("get", "doors", "--region", "eu"), "101")
-        door = http.client.HTTPConnection("127.0.0.1", self.cluster.port("eu-2") + HTTP_PORTS, timeout=20)
+        door = http.client.HTTPConnection("127.0.0.1", self.cluster.port("eu-2") + HTTP_PORTS, timeout=WAIT_SECONDS_MAX)
         self.addCleanup(door.close)
         door.request("GET", "/v1/kv/doors?siblings=true")
         siblings = json.load(door.getresponse())

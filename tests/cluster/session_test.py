@@ -4,11 +4,10 @@
 import http.client
 import os
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import WAIT_SECONDS_MAX, Cluster, ClusterTest, main, wait_until
 from resp_client import Client, Error
 
 REGION_PORTS, HTTP_PORTS = 100, 1000
-DEADLINE_SECONDS = 20
 
 
 class Sessions(ClusterTest):
@@ -22,7 +21,7 @@ class Sessions(ClusterTest):
 
     def http(self, method, region, target, token=None, body=None):
         port = self.cluster.base_port + HTTP_PORTS + REGION_PORTS * region + 1
-        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=DEADLINE_SECONDS)
+        connection = http.client.HTTPConnection("127.0.0.1", port, timeout=WAIT_SECONDS_MAX)
         connection.request(method, target, body=body, headers={} if token is None else {"Atoll-Session": token})
         answer = connection.getresponse()
         body = answer.read()

@@ -4,16 +4,16 @@
 
 import os
 import re
+import select
 import shutil
 import subprocess
 import tempfile
-import time
 import unittest
 
-from cluster import ATOLL, main, wait_until
+from cluster import ATOLL, WAIT_SECONDS_MAX, main, wait_until
 
 NODES = 4
-REFUSED_WITHIN = 5  # seconds
+NO_TIMEOUT = ("--deadline", "600000")  # A command that waits for this timeout exceeds WAIT_SECONDS_MAX.
 LEFT = 6  # the exit code of a node that has left
 # No other test listens at addresses of this process, so that every port is free.
 HOST = "127.{}.{}".format(100 + os.getpid() % 100, os.getpid() // 100 % 250) + ".{}"
@@ -57,7 +57,7 @@ secrets = [{shop}]
 
 
 def run(*command, **environment):
-    return subprocess.run([ATOLL, *command], capture_output=True, text=True, timeout=90,
+    return subprocess.run([ATOLL, *command], capture_output=True, text=True, timeout=WAIT_SECONDS_MAX,
                           env={**os.environ, **environment})
 
 
@@ -129,13 +129,17 @@ class SignedIn(unittest.TestCase):
         return run(verb, "-t", self.topology, *(["--key", self.path(key + ".key")] if key else []), *words,
                    **environment)
 
-    def refused(self, why, *words, **more):
-        """At once, and not at the deadline."""
-        begin = time.monotonic()
-        done = self.atoll(*words, **more)
+    def refused(self, why, verb, *words, **more):
+        """The command does not wait for its timeout. `status` has no such option, and prints each node's refusal."""
+        done = self.atoll(verb, *words, *(() if verb == "status" else NO_TIMEOUT), **more)
         self.assertEqual(done.returncode, 1, done)
         self.assertRegex(done.stderr, why)
-        self.assertLess(time.monotonic() - begin, REFUSED_WITHIN)
+
+    def restore_users(self):
+        self.set_users(self.public["shop"])
+        for node in self.nodes:  # The user `store`, which may read "motd", is gone.
+            wait_until(node + " has the first users again",
+                       lambda: "forbidden" in self.atoll("get", "motd", "--node", node, key="shop").stderr)
 
     def test_a_user(self):
         self.assertEqual(self.atoll("set", "shop:1", "apples", key="shop").stderr, "")
@@ -166,18 +170,18 @@ class SignedIn(unittest.TestCase):
     def test_a_removed_key(self):
         """An open connection is refused, too: the shell keeps one."""
         fresh = self.make_key("fresh")
+        self.addCleanup(self.restore_users)
         self.set_users(self.public["shop"], fresh)
         wait_until("the new key counts", lambda: self.atoll("set", "shop:2", "x", key="fresh").returncode == 0)
         with subprocess.Popen([ATOLL, "shell", "-t", self.topology, "--key", self.path("fresh.key")], text=True,
                               stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as shell:
             def hears(key, expected):
-                begin, answer = time.monotonic(), ""
-                while not re.search(expected, answer):
-                    self.assertLess(time.monotonic() - begin, REFUSED_WITHIN, answer)
-                    time.sleep(0.1)
-                    shell.stdin.write("get {}\n".format(key))
-                    shell.stdin.flush()
-                    answer = shell.stdout.readline()
+                def is_answer():
+                    print("get", key, *NO_TIMEOUT, file=shell.stdin, flush=True)
+                    assert select.select([shell.stdout], [], [], WAIT_SECONDS_MAX)[0], "the shell does not answer"
+                    return re.search(expected, shell.stdout.readline())
+
+                wait_until("the shell answers " + expected, is_answer)
 
             hears("shop:2", "^x$")
             self.set_users(self.public["shop"], fresh, name="store", read='"motd"')
@@ -201,7 +205,7 @@ class SignedIn(unittest.TestCase):
         self.write(after, "".join(one for one in sections if '"eu-4"' not in one))
         applied = run("topology", "apply", "-t", self.topology, "--key", self.path("ops.key"), after)
         self.assertEqual(applied.returncode, 0, applied)
-        self.assertEqual(self.start("eu-4").wait(timeout=30), LEFT)
+        self.assertEqual(self.start("eu-4").wait(timeout=WAIT_SECONDS_MAX), LEFT)
 
 
 if __name__ == "__main__":

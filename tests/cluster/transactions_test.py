@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import redis
 from beaker.cache import Cache
 from beaker.session import Session
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import SharedClusterTest, main, wait_until
 from resp_client import Client
 from resp_test import Redis
 
@@ -40,10 +40,11 @@ def wait_for_watch(cluster):
             wait_until(node + " takes WATCH", lambda: client.call("WATCH", "key") == "OK")
 
 
-class TransactionsTest(ClusterTest):
+class TransactionsTest(SharedClusterTest):
+    regions = "eu,us"
+
     @classmethod
-    def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(Cluster(regions="eu,us", nodes=3))
+    def prepare(cls):
         wait_for_watch(cls.cluster)
 
     def client(self, node):

@@ -10,7 +10,7 @@ import socket
 import threading
 import time
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import WAIT_SECONDS_MAX, Cluster, ClusterTest, main, timed_out, wait_until
 from resp_client import Client, Error
 
 HTTP_OFFSET = 1000  # from a node's Redis port
@@ -63,7 +63,7 @@ class Program(threading.Thread):
     def take(self, answer):
         if not isinstance(answer, Error) or str(answer).startswith("COUNTED"):
             self.done += 1
-        elif str(answer).startswith(("UNAVAILABLE", "UNKNOWN")):  # a takeover is under way: clients ask again
+        elif timed_out(answer):  # a takeover is under way: clients ask again
             self.unsure += 1
         else:
             self.errors.append(str(answer))
@@ -79,7 +79,7 @@ class Program(threading.Thread):
 
 class UsersTest(ClusterTest):
     def call(self, path, method="GET", body=None, user=None, headers=None):
-        connection = http.client.HTTPConnection("127.0.0.1", self.ports[0] + HTTP_OFFSET, timeout=20)
+        connection = http.client.HTTPConnection("127.0.0.1", self.ports[0] + HTTP_OFFSET, timeout=WAIT_SECONDS_MAX)
         headers = dict(headers or {})
         if user is not None:
             headers["Authorization"] = "Basic " + base64.b64encode(":".join(user).encode()).decode()

@@ -5,7 +5,7 @@ import os
 import re
 import subprocess
 
-from cluster import ATOLL, Cluster, ClusterTest, main, wait_until
+from cluster import ATOLL, WAIT_SECONDS_MAX, Cluster, ClusterTest, main, wait_until
 from newcomer import Newcomer
 
 
@@ -17,11 +17,16 @@ class WaysOut(ClusterTest):
         """Also where somebody does not answer."""
         return cluster.atoll("status", check=False)
 
+    def wait_until_begun(self, cluster, change):
+        """Nodes move partitions at a fixed rate, so a very slow machine may not look before the change is over."""
+        wait_until("the change has begun",
+                   lambda: "partitions are on their way" in self.status(cluster) or change.poll() is not None)
+
     def wait_for_vote(self, cluster, node):
         wait_until(node + " has a vote", lambda: cluster.status(node).get("standing") == "vote")
 
     def test_every_copy_is_wanted_and_one_machine_is_dead(self):
-        with Cluster(regions="eu", nodes=3) as cluster:
+        with Cluster(regions="eu", nodes=3, partitions=64) as cluster:
             every = os.path.join(cluster.root, "every.toml")
             with open(cluster.topology) as source, open(every, "w") as target:
                 target.write(re.sub(r"(?m)^r = 2", "r = 1", re.sub(r"(?m)^w = 2", "w = 3", source.read())))
@@ -38,34 +43,34 @@ class WaysOut(ClusterTest):
             self.assertIn("eu-1: it answers", answers.stderr)
             with subprocess.Popen([ATOLL, "topology", "apply", "-t", every, cluster.topology, "--dead",
                                    "eu-3"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as change:
-                wait_until("the change has begun", lambda: "partitions are on their way" in self.status(cluster))
+                self.wait_until_begun(cluster, change)
                 cluster.start("eu-3")  # somebody did not know
                 self.wait_for_vote(cluster, "eu-3")
-                self.assertEqual(change.wait(timeout=90), 0)
+                self.assertEqual(change.wait(timeout=WAIT_SECONDS_MAX), 0)
             cluster.atoll("set", "after", "2")
             self.assertEqual(cluster.atoll("get", "before"), "1")
             cluster.kill("eu-1")
             self.assertEqual(cluster.atoll("get", "after"), "2")
 
     def test_a_second_machine_dies_while_the_first_is_replaced(self):
-        with Cluster(regions="eu", nodes=4) as cluster, Newcomer(cluster, 5) as fifth:
+        with Cluster(regions="eu", nodes=4, partitions=64) as cluster, Newcomer(cluster, 5) as fifth:
             fifth.leave_out("eu-1")
             fifth.start()
             wait_until("eu-5 waits for its file", lambda: "The nodes will take this file: " in fifth.plan())
             cluster.atoll("set", "before", "1")
             with subprocess.Popen([ATOLL, "topology", "apply", "-t", cluster.topology, fifth.file],
                                   stderr=subprocess.PIPE, text=True) as first:
-                wait_until("the change is told of", lambda: "partitions are on their way" in self.status(cluster))
+                self.wait_until_begun(cluster, first)
                 cluster.kill("eu-4")
                 wait_until("eu-4 is waited for", lambda: "eu-4 does not answer" in self.status(cluster))
                 fifth.topology("apply", "--resume", "--dead", "eu-4")
-                self.assertEqual(first.wait(timeout=60), 0)
+                self.assertEqual(first.wait(timeout=WAIT_SECONDS_MAX), 0)
             fifth.leave_out("eu-4")
             fifth.topology("apply", fifth.file)
             self.assertEqual(cluster.run("get", "-t", fifth.file, "before").stdout.strip(), "1")
 
     def test_a_node_comes_while_a_region_is_dead(self):
-        with Cluster(regions="eu,us,ap", nodes=3) as cluster, Newcomer(cluster) as fourth:
+        with Cluster(regions="eu,us,ap", nodes=3, partitions=16) as cluster, Newcomer(cluster) as fourth:
             cluster.kill("ap")
             fourth.start()
             wait_until("eu-4 waits for its file", lambda: "The nodes will take this file: " in fourth.plan())

@@ -8,7 +8,7 @@ def call(client, name, *words)
   client.pipelined { |pipeline| words.each { |one| call(pipeline, *one) } }
 end
 
-client = Redis.new(port: ARGV[1].to_i)
+client = Redis.new(port: ARGV[1].to_i, timeout: 60)
 JSON.parse($stdin.read).each do |one|
   puts call(client, *one).to_s
 rescue Redis::BaseError => e
