@@ -20,7 +20,7 @@ client_dep = declare_dependency(link_with: client_lib, include_directories: root
 abi = '0.3'  # the version that changed it last
 # What applications link: the same code with all rooms below it, shared and static, headers and atoll.pc.
 atoll_libraries = both_libraries('atoll',
-  link_whole: [client_lib, request_lib, topology_lib, crdt_lib, crdt_with_canaries_lib, crdt_forms_lib],
+  link_whole: [client_lib, request_lib, topology_lib, crdt_lib, crdt_with_canaries_lib],
   dependencies: [zmq_dep, xxhash_dep, tomlplusplus_dep, threads_dep],
   link_args: '-Wl,--version-script=' + meson.current_source_dir() / 'libatoll.map',
   link_depends: 'libatoll.map',

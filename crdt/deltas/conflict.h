@@ -14,17 +14,9 @@
 
 namespace atolldb::crdt {
 
-// On the wire: never renumber.
-enum class Hidden : uint8_t {
-  value = 1,    // of a string or a field
-  added = 2,    // the sum of increments, in decimal
-  element = 3,  // of a set
-  set = 4,      // a whole set behind a value of another type, which stands
-  map = 5,      // likewise
-};
-
 struct Conflict {
   bool lost = false;
+  RowTag row{};  // the tag of the row that holds or held the value; its data type restores the conflict
   Hidden what = Hidden::value;
   std::optional<Bytes> field;  // of a map, that holds the value
   Bytes value;                 // none of a whole set or map

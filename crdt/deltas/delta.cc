@@ -1,9 +1,9 @@
 #include "crdt/deltas/delta.h"
 
 #include <algorithm>
-#include <map>
 
 #include "crdt/deltas/delta_codec.h"
+#include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
 
@@ -65,26 +65,6 @@ void keep_timers(const Part& from, const Delta& other, const Part& part, std::ve
   }
 }
 
-// Of each actor the latest add before these that is none of them.
-std::vector<Dot> after_of(const Part& a, const Part& b, const DotSet& dots) {
-  std::map<Actor, uint64_t> latest;
-  for (const Part* part : {&a, &b})
-    for (const Dot& dot : part->after)
-      if (!dots.contains(dot)) latest[dot.actor] = std::max(latest[dot.actor], dot.counter);
-  std::vector<Dot> out;
-  for (const auto& [actor, counter] : latest) out.push_back({actor, counter});
-  return out;
-}
-
-// The latest add before these that is none of them; a replica that has it has the ones before it.
-uint64_t after_add_of(const Part& a, const Part& b, const DotSet& dots) {
-  uint64_t out = 0;
-  for (const Part* part : {&a, &b})
-    if (part->after_add > 0 && !dots.contains({actor_of(part->name), part->after_add}))
-      out = std::max(out, part->after_add);
-  return out;
-}
-
 Part coalesce_parts(const Delta& first, const Part& p, const Delta& second, const Part& q, Contexts& contexts,
                     const DotSet& dots) {
   Part out;
@@ -95,23 +75,10 @@ Part coalesce_parts(const Delta& first, const Part& p, const Delta& second, cons
   keep_timers(q, first, p, out.timers);
   if (!out.timers.empty())
     std::erase_if(out.live, [&](const Live& l) { return find(out.timers, l.dot) != nullptr; });
-  if (p.name.tag == RowTag::total && out.live.size() > 1)
-    out.live.erase(out.live.begin(), out.live.end() - 1);
-  if (p.name.tag == RowTag::field) {
-    out.baselines = p.baselines;
-    join_baselines(out.baselines, q.baselines);
-    join_totals(out.live, out.baselines);
-    out.after = after_of(p, q, dots);
-  }
+  row_type(p.name.tag).coalesce(p, q, dots, out);
   if (!out.live.empty()) out.subject = p.subject.empty() ? q.subject : p.subject;
   out.context = contexts.of(p.context, q.context);
   out.extra = join(p.extra, q.extra);
-  out.baseline = later(p.baseline, q.baseline);
-  if (p.name.tag == RowTag::total) {
-    if (out.baseline && !out.live.empty() && out.live.front().dot.counter <= out.baseline->counter)
-      out.live.clear();
-    out.after_add = after_add_of(p, q, dots);
-  }
   return out;
 }
 
@@ -122,6 +89,19 @@ Part moved(const Part& part, uint32_t context) {
 }
 
 }  // namespace
+
+void let_stand(Part& part, const Dot& dot) {
+  if (find(part.live, dot) == nullptr) insert_sorted(part.live, {.dot = dot, .standing = true});
+}
+
+void sort_parts(std::vector<Part>& parts) {
+  std::sort(parts.begin(), parts.end(), [](const Part& a, const Part& b) { return a.name < b.name; });
+}
+
+Part* find_part(Delta& delta, const RowName& name) {
+  const auto at = std::ranges::find(delta.parts, name, &Part::name);
+  return at == delta.parts.end() ? nullptr : &*at;
+}
 
 uint64_t first_after_add(const std::vector<Part>& parts) {
   for (const Part& part : parts)

@@ -33,6 +33,9 @@ struct Delta {
   Dot dot() const;
 };
 
+// Returns the delta's part for a row, or nullptr. The parts need not be sorted.
+Part* find_part(Delta& delta, const RowName& name);
+
 // One canonical, versioned MessagePack value (docs/internals/formats/delta.md). decode validates everything,
 // with limits taken from the bytes at hand. Errc::version, Errc::corrupt, Errc::too_large.
 Bytes encode(const Delta& delta, DotForm contexts = DotForm::plain);

@@ -7,6 +7,7 @@
 #include "crdt/encoding/packed_dots.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/rows/row_codec.h"
+#include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
 
@@ -17,80 +18,6 @@ namespace {
 constexpr uint64_t kDeltaVersionPlain = 1, kDeltaVersionDatabase = 2, kDeltaVersion = 3;
 constexpr size_t kDeltaFields =
     5;  // version, key, dots, contexts, parts; behind them `after`, where there is one
-
-bool has_id(RowTag tag) { return tag != RowTag::header && tag != RowTag::string; }
-
-size_t fields_of(RowTag tag) {
-  switch (tag) {
-    case RowTag::header:
-      return 3;
-    case RowTag::string:
-      return 4;
-    case RowTag::total:
-      return 7;
-    case RowTag::element:
-    case RowTag::journal:
-      return 5;
-    case RowTag::field:
-      return 7;
-  }
-  return 0;
-}
-
-// An element or field that is there names its row by itself; its id is left out.
-void write_id(Writer& writer, const Part& part) {
-  if (is_item(part.name.tag) && !part.live.empty()) return writer.nil();
-  const size_t size = part.name.tag == RowTag::total ? kActorBytes : sizeof(RowId);
-  writer.bin({part.name.id.data(), size});
-}
-
-void read_id(Reader& reader, RowName& name) {
-  if (is_item(name.tag) && reader.try_nil()) return;
-  const size_t size = name.tag == RowTag::total ? kActorBytes : sizeof(RowId);
-  const BytesView id = reader.bin();
-  if (id.size() != size) return reader.fail("a row's id of another size than its tag asks for");
-  std::copy(id.begin(), id.end(), name.id.begin());
-}
-
-// An element part's live list comes after its id, so the id is taken from the element where it was left out.
-void read_element(Reader& reader, Part& part, bool named) {
-  if (named) {
-    if (reader.array() != 0) reader.fail("an element that is there names its row by itself");
-    return;
-  }
-  Reader ahead = reader;
-  ahead.array();
-  part.name = element_row(ahead.bin(kElementBytesMax));
-  part.live = read_subject(reader, part.name, part.subject);
-  if (part.live.empty()) reader.fail("an element without a name");
-}
-
-void read_field(Reader& reader, Part& part, bool named) {
-  if (!named) {
-    Reader ahead = reader;
-    ahead.array();
-    part.name = field_row(ahead.bin(kElementBytesMax));
-  }
-  part.live = read_field_part(reader, part.name, part.subject);
-  if (named != part.live.empty()) reader.fail("a field that is there names its row by itself");
-  const size_t after = reader.array();
-  for (size_t i = 0; i < after && reader.ok(); ++i) {
-    part.after.push_back(read_dot(reader));
-    if (i > 0 && part.after[i].actor <= part.after[i - 1].actor) reader.fail("adds out of order");
-  }
-  part.baselines = read_baselines(reader);
-}
-
-void write_context(Writer& writer, const Part& part) {
-  writer.uint(part.context == Part::kNoContext ? 0 : uint64_t{part.context} + 1);
-  write(writer, part.extra);
-}
-
-void read_context(Reader& reader, size_t contexts, Part& part) {
-  const uint64_t context = reader.uint(contexts);
-  if (context > 0) part.context = static_cast<uint32_t>(context - 1);
-  part.extra = read_dot_set(reader);
-}
 
 bool has_deadlines(const Part& part) { return Deadlines(part.live, part.timers).any(); }
 
@@ -116,74 +43,62 @@ void read_parts(Reader& reader, Delta& delta) {
 
 }  // namespace
 
+void write_id(Writer& writer, const RowName& name, size_t size) { writer.bin({name.id.data(), size}); }
+
+void read_id(Reader& reader, RowName& name, size_t size) {
+  const BytesView id = reader.bin();
+  if (id.size() != size) return reader.fail("a row's id of another size than its tag asks for");
+  std::copy(id.begin(), id.end(), name.id.begin());
+}
+
+void write_hashed_id(Writer& writer, const Part& part) {
+  part.live.empty() ? write_id(writer, part.name) : writer.nil();
+}
+
+bool read_hashed_id(Reader& reader, Part& part) {
+  if (reader.try_nil()) return false;
+  read_id(reader, part.name);
+  return true;
+}
+
+void finish_hashed_id(Reader& reader, bool has_id, Part& part) {
+  if (has_id != part.live.empty()) return reader.fail("an item has either an id or live dots");
+  if (!has_id) part.name.id = hashed_id(part.subject);
+}
+
+void write_context(Writer& writer, const Part& part) {
+  writer.uint(part.context == Part::kNoContext ? 0 : uint64_t{part.context} + 1);
+  write(writer, part.extra);
+}
+
+void read_context(Reader& reader, size_t contexts, Part& part) {
+  const uint64_t context = reader.uint(contexts);
+  if (context > 0) part.context = static_cast<uint32_t>(context - 1);
+  part.extra = read_dot_set(reader);
+}
+
 void write(Writer& writer, const Part& part) {
+  const RowType& type = row_type(part.name.tag);
   const Deadlines deadlines(part.live, part.timers);
   const bool dated = deadlines.any();
-  writer.array(fields_of(part.name.tag) + (dated ? 1 : 0));
+  writer.array(type.format.part_fields + (dated ? 1 : 0));
   writer.uint(static_cast<uint64_t>(part.name.tag));
-  if (has_id(part.name.tag)) write_id(writer, part);
-  write_context(writer, part);
-  switch (part.name.tag) {
-    case RowTag::header:
-      break;
-    case RowTag::string:
-      write_siblings(writer, part.live);
-      break;
-    case RowTag::total:
-      writer.uint(part.after_add);
-      write_total(writer, part.live);
-      write(writer, part.baseline);
-      break;
-    case RowTag::element:
-    case RowTag::journal:
-      write_subject(writer, part.subject, part.live);
-      break;
-    case RowTag::field:
-      write_field_part(writer, part.subject, part.live);
-      writer.array(part.after.size());
-      for (const Dot& dot : part.after) write(writer, dot);
-      write(writer, part.baselines);
-      break;
-  }
+  type.write_part(writer, part);
   if (dated) deadlines.write(writer);
 }
 
 Part read_part(Reader& reader, size_t contexts) {
   Part part;
   const size_t fields = reader.array();
-  const uint64_t tag = reader.uint(static_cast<uint64_t>(RowTag::field));
+  const uint64_t tag = reader.uint(static_cast<uint64_t>(kLastRowTag));
   part.name.tag = RowTag{static_cast<uint8_t>(tag)};
-  const size_t fields_plain = fields_of(part.name.tag);
-  if (tag == 0 || (fields != fields_plain && fields != fields_plain + 1)) {
+  const RowType* type = is_row_tag(tag) ? &row_type(part.name.tag) : nullptr;
+  const size_t fields_plain = type != nullptr ? type->format.part_fields : 0;
+  if (type == nullptr || (fields != fields_plain && fields != fields_plain + 1)) {
     reader.fail("a part of no known kind");
     return part;
   }
-  const bool named = !(is_item(part.name.tag) && reader.rest().starts_with('\xc0'));
-  if (has_id(part.name.tag)) read_id(reader, part.name);
-  read_context(reader, contexts, part);
-  switch (part.name.tag) {
-    case RowTag::header:
-      break;
-    case RowTag::string:
-      part.live = read_siblings(reader, true);
-      break;
-    case RowTag::total:
-      part.after_add = reader.uint(kDotCounterMax);
-      part.live = read_total(reader, actor_of(part.name));
-      part.baseline = read_baseline(reader);
-      if (!part.live.empty() && part.after_add >= part.live.front().dot.counter)
-        reader.fail("an add comes behind an earlier one");
-      break;
-    case RowTag::element:
-      read_element(reader, part, named);
-      break;
-    case RowTag::journal:
-      part.live = read_subject(reader, part.name, part.subject);
-      break;
-    case RowTag::field:
-      read_field(reader, part, named);
-      break;
-  }
+  type->read_part(reader, contexts, part);
   if (fields > fields_plain) {
     const BytesView deadlines = reader.value();
     read_deadlines(reader, deadlines, part.name.tag, part.live, part.timers);

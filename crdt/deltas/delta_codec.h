@@ -10,6 +10,23 @@ void write(Writer& writer, const Part& part);
 // `contexts`: how many there are to refer to.
 Part read_part(Reader& reader, size_t contexts);
 
+// -- The fields from which a RowType composes its parts
+
+// The first `size` bytes of the row's id. The other bytes are zero.
+void write_id(Writer& writer, const RowName& name, size_t size = sizeof(RowId));
+void read_id(Reader& reader, RowName& name, size_t size = sizeof(RowId));
+
+// The id of an item that is hashed_id() of its subject. A part with live dots has nil in place of the id.
+void write_hashed_id(Writer& writer, const Part& part);
+// Returns whether the part has an id. The caller passes that to finish_hashed_id() when it has read the
+// subject and the live dots.
+bool read_hashed_id(Reader& reader, Part& part);
+void finish_hashed_id(Reader& reader, bool has_id, Part& part);
+
+// Two fields: the index of the part's context, and the dots that the part has seen beyond that context.
+void write_context(Writer& writer, const Part& part);
+void read_context(Reader& reader, size_t contexts, Part& part);
+
 // What a delta's after_add is: that of the first of its totals that has one.
 uint64_t first_after_add(const std::vector<Part>& parts);
 

@@ -25,10 +25,15 @@ struct Part {
   Bytes subject;                     // as in Row
   std::optional<Baseline> baseline;  // of a total
   uint64_t after_add = 0;  // of a total: counter of the same actor's add before it; 0: none that still counts
-  Baselines baselines;     // of a field
-  std::vector<Dot> after;  // of a field: its actors' adds before these, where they still count; sorted
+  Baselines baselines;     // of an item
+  std::vector<Dot> after;  // of an item: its actors' adds before these, where they still count; sorted
   std::vector<Timer> timers;  // of a string; those that it leaves standing are named in `live`
   friend bool operator==(const Part&, const Part&) = default;
 };
+
+// Makes the part keep a dot of its row, unless the part names that dot already.
+void let_stand(Part& part, const Dot& dot);
+// Sorts parts into row order, which a delta requires.
+void sort_parts(std::vector<Part>& parts);
 
 }  // namespace atolldb::crdt

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "crdt/base/canary.h"
 #include "crdt/deltas/delta_codec.h"
 #include "crdt/replica/replica_impl.h"
 
@@ -11,7 +10,7 @@ namespace atolldb::crdt {
 Draft::Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sharing, Meter meter)
     : replica_(replica),
       key_(key),
-      prefix_(replica.locate(key).prefix),
+      stored_(replica, key_),
       dot_(dot),
       sharing_(sharing),
       meter_(std::move(meter)) {
@@ -34,11 +33,12 @@ void Draft::begin() {
   data_->dated_ = replica_.dated_;
   data_->counts_.lay_over(replica_);
   data_->set_time(replica_.time());
+  const Bytes& prefix = stored_.prefix();
   const auto& waiting = replica_.waiting_.rows();
-  for (auto at = waiting.lower_bound(prefix_); at != waiting.end() && at->first.starts_with(prefix_); ++at)
+  for (auto at = waiting.lower_bound(prefix); at != waiting.end() && at->first.starts_with(prefix); ++at)
     data_->waiting_.wait(at->first, at->second);
-  if (const Sweep* sweep = replica_.sweep_of(prefix_)) {
-    data_->sweeps_.emplace(prefix_, *sweep);
+  if (const Sweep* sweep = replica_.sweep_of(prefix)) {
+    data_->sweeps_.emplace(prefix, *sweep);
     data_->live_names_ = sweep->live ? sweep->live->size() : 0;
   }
 }
@@ -117,28 +117,26 @@ void Draft::replace(const Delta& delta) {
     if (part.name.tag == RowTag::string) value = find(part.live, delta.dot());
   passed_ = passed();
   begin();
-  auto again =
-      value != nullptr ? data_->set(key_, value->value, dot_, value->hlc) : data_->del(key_, dot_, {});
-  std::optional<Delta>& made = again->delta;
-  if (!made) return;
-  data_->date(*made, value != nullptr ? value->until_ms : kNever, false);
-  apply(*made);
+  KeyState key(*data_, key_, KeyState::to_write);
+  if (value == nullptr && key.type() == Type::none) return;
+  Delta again = key.remove_all(dot_);
+  if (value != nullptr)
+    insert_sorted(find_part(again, string_row())->live,
+                  {.dot = dot_, .hlc = value->hlc, .value = value->value});
+  data_->remember(std::move(key));
+  data_->date(again, value != nullptr ? value->until_ms : kNever, false);
+  apply(again);
 }
 
 // -- the update
 
-Row Draft::stored(const RowName& name) const {
-  Bytes bytes;
-  return replica_.rows_.get(row_key(prefix_, name), bytes) ? decode_stored(name, bytes) : Row{};
-}
-
 // Nobody else hears of adds that a later write of the draft has voided, so a baseline names the total as it
 // was before them.
 std::optional<Baseline> Draft::before_own_adds(const RowName& name) const {
-  const Row row = stored(name);
+  const Row row = stored_.stored(name);
   for (const Live& l : row.live)
     if (l.is_total() && l.dot.actor == dot_.actor) return Baseline{l.dot.counter, l.sum};
-  return name.tag == RowTag::total ? row.baseline : baseline_of(row.baselines, dot_.actor);
+  return is_item(name.tag) ? baseline_of(row.baselines, dot_.actor) : row.baseline;
 }
 
 Part Draft::part_for(const Part& seen) const {
@@ -152,7 +150,7 @@ Part Draft::part_for(const Part& seen) const {
   if (std::erase_if(part.baselines, of_own_add) > 0)
     if (const auto before = before_own_adds(part.name)) join_baseline(part.baselines, dot_.actor, *before);
 
-  Row row = data_->hold({key_, prefix_, 0}, part.name).row;
+  Row row = data_->hold({key_, stored_.prefix(), 0}, part.name).row;
   const auto let_stand = [&](const Dot& dot) {
     const bool is_seen = part.extra.contains(dot) || (part.context == 0 && replica_.clock_.contains(dot));
     if (is_seen && part.name.tag == RowTag::string) insert_sorted(part.live, {.dot = dot, .standing = true});
@@ -173,45 +171,6 @@ Part Draft::part_for(const Part& seen) const {
   return part;
 }
 
-// A row cannot hold a value and a timer under one dot, so the value takes the timer's deadline and its role
-// (Live::timed). Where not all nodes know that role, the update's own total takes the deadline, too. Timers
-// that the draft's has taken over from stay, since they are about values that are under way.
-void Draft::give_timer_to_value(Part& string, Part* total) const {
-  const auto value = std::ranges::find_if(string.live, [this](const Live& l) { return is_own(l.dot); });
-  if (value == string.live.end() || string.timers.empty()) return;
-  const Timer timer = std::move(string.timers.front());
-  string.timers.clear();
-  value->until_ms = timer.until_ms;
-  value->timed = sharing_ == DotSharing::within_rows;
-  if (total != nullptr && !value->timed)
-    for (Live& l : total->live) l.until_ms = timer.until_ms;
-  if (timer.names.size() == 1) return;
-  for (const Timer& before : stored(string_row()).timers)
-    if (std::ranges::find_first_of(before.names, timer.names) != before.names.end() &&
-        find(string.live, before.dot) == nullptr)
-      insert_sorted(string.live, {.dot = before.dot, .standing = true});
-}
-
-// Looks for a value and a total that may not share their dot. A total counts from 0 without a value, too.
-// True: the sum had to become part of the value.
-bool Draft::unite(std::vector<Live>& values, std::vector<Live>& totals, bool may_share) const {
-  const auto value =
-      std::ranges::find_if(values, [this](const Live& l) { return is_own(l.dot) && !l.is_total(); });
-  const auto total = std::ranges::find_if(totals, &Live::is_total);
-  if (value == values.end() || total == totals.end()) return false;
-  const std::optional<int64_t> number = parse_integer(value->value);
-  ensure(number.has_value(), "increments go to numbers");
-  const bool faulty = canary(Canary::script_sum_in_value);
-  if (may_share && !faulty) return false;
-  if (number == 0 && !faulty) {
-    values.erase(value);
-    return false;
-  }
-  value->value = to_decimal(number.value_or(0) + total->sum);
-  totals.erase(total);
-  return true;
-}
-
 std::optional<Draft::Update> Draft::update(const Dot& dot) {
   if (writes_ == 0) return std::nullopt;
   Update out;
@@ -221,17 +180,11 @@ std::optional<Draft::Update> Draft::update(const Dot& dot) {
   delta.contexts.push_back(
       replica_.clock_);  // also where no part refers to it: takeovers ask what it had seen
   delta.parts.reserve(seen_.size());
-  Part *string = nullptr, *total = nullptr;
-  for (const auto& [name, seen] : seen_) {
-    Part& part = delta.parts.emplace_back(part_for(seen));
-    if (name.tag == RowTag::string) string = &part;
-    if (name == total_row(dot_.actor)) total = &part;
-    if (name.tag == RowTag::field && unite(part.live, part.live, sharing_ == DotSharing::within_rows))
+  for (const auto& [name, seen] : seen_) delta.parts.push_back(part_for(seen));
+  const DraftWrites writes{stored_, dot_, sharing_};
+  for (Part& part : delta.parts)
+    if (type_of(part.name.tag) != Type::none && data_type(part.name.tag).share_dot(writes, part, delta.parts))
       out.sum_in_value = true;
-  }
-  if (string != nullptr) give_timer_to_value(*string, total);
-  if (string != nullptr && total != nullptr && unite(string->live, total->live, sharing_ != DotSharing::none))
-    out.sum_in_value = true;
   for (Part& part : delta.parts) {
     for (Live& l : part.live) {
       if (!is_own(l.dot)) continue;

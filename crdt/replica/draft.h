@@ -11,17 +11,11 @@
 #include <memory>
 #include <optional>
 
+#include "crdt/replica/data_type.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/changed_rows.h"
 
 namespace atolldb::crdt {
-
-// Which writes of one update every node can read under the same dot. The draft folds the others into one.
-enum class DotSharing : uint8_t {
-  none,
-  between_rows,  // a string's value and its total
-  within_rows,   // also a field's value and its total, and a string's value and its timer
-};
 
 class Draft final : private Rows {
  public:
@@ -64,15 +58,12 @@ class Draft final : private Rows {
 
   void begin();
   bool is_own(const Dot& dot) const { return dot.actor == dot_.actor && dot.counter >= dot_.counter; }
-  Row stored(const RowName& name) const;
   std::optional<Baseline> before_own_adds(const RowName& name) const;
   Part part_for(const Part& seen) const;
-  void give_timer_to_value(Part& string, Part* total) const;
-  bool unite(std::vector<Live>& values, std::vector<Live>& totals, bool may_share) const;
 
   const Replica& replica_;
   const Key key_;
-  const Bytes prefix_;
+  const KeyRows stored_;  // the key in `replica_`
   const Dot dot_;
   const DotSharing sharing_;
   const Meter meter_;

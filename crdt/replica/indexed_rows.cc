@@ -4,7 +4,6 @@
 #include <iterator>
 
 #include "crdt/deltas/delta.h"
-#include "crdt/replica/replica_impl.h"
 
 namespace atolldb::crdt {
 
@@ -104,8 +103,8 @@ void IndexedRows::note_clear(BytesView prefix, const Delta& clear) {
 }
 
 void IndexedRows::walk_items(BytesView prefix, const Visitor& visit) {
-  for (const RowTag tag : {RowTag::element, RowTag::field})
-    walk(tag_begin(prefix, tag), item_end(prefix, tag), visit);
+  for (const Collection& collection : kCollections)
+    walk(tag_begin(prefix, collection.tag), tag_end(prefix, collection.tag), visit);
 }
 
 void IndexedRows::build(BytesView prefix) {

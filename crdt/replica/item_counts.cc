@@ -111,7 +111,7 @@ size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& 
       if (replica.rows_.get(key, bytes) && !visit(key, bytes)) break;
     }
   } else {
-    replica.rows_.walk_live(prefix, from, item_end(prefix, tag_of(collection)), std::cref(visit));
+    replica.rows_.walk_live(prefix, from, tag_end(prefix, tag_of(collection)), std::cref(visit));
   }
   if (stopped) return work;
   count.stage = Stage::complete;
@@ -150,8 +150,8 @@ void ItemCounts::note_change(const Replica& replica, const Change& change) {
 }
 
 void ItemCounts::note_clear(BytesView prefix) {
-  for (const RowTag tag : {RowTag::element, RowTag::field})
-    if (const Bytes collection = tag_begin(prefix, tag); base_ != nullptr || counts_.contains(collection))
+  for (const Collection& one : kCollections)
+    if (const Bytes collection = tag_begin(prefix, one.tag); base_ != nullptr || counts_.contains(collection))
       restart(collection);
 }
 
@@ -219,7 +219,7 @@ size_t ItemCounts::survey(const Replica& replica, size_t rows_max) {
     const BytesView collection = collection_of(key);
     if (is_item(tag_of(collection)) && is_sample(key)) {
       begin_count(collection);
-      survey_from_ = item_end(prefix_of(collection), tag_of(collection));
+      survey_from_ = tag_end(prefix_of(collection), tag_of(collection));
     } else if (work >= rows_max) {
       survey_from_ = Bytes(key) + '\0';
     }

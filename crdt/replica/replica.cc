@@ -77,8 +77,6 @@ Replica::Replica(PartitionId partition, const Placement& placement, Rows& rows, 
 Replica::Replica(Replica&&) noexcept = default;
 Replica::~Replica() = default;
 
-PartitionId Replica::partition() const { return partition_; }
-const DotSet& Replica::clock() const { return clock_; }
 Digest Replica::digest() const { return root_; }
 Digest Replica::leaf(uint32_t leaf) const { return leaves_.at(leaf); }
 
@@ -207,31 +205,22 @@ void Replica::reset() {
 }
 
 Replica::At Replica::locate(KeyView key) const {
-  const KeyPlace place = placement_.place(key);
-  ensure(place.partition == partition_, "a key is handed to its own partition");
+  const KeyPlace place = place_of(key);
   return {key, key_prefix(place, key), placement_.leaf_of(place.hash)};
 }
 
-std::optional<Row> Replica::get(const Bytes& row_key, const RowName& name) const {
+// A row that is not stored is empty.
+Row Replica::stored(BytesView prefix, const RowName& name) const {
   Bytes bytes;
-  if (!rows_.get(row_key, bytes)) return std::nullopt;
-  Row row = decode_stored(name, bytes);
-  strip(BytesView(row_key).substr(0, row_key.size() - 1 - sizeof name.id), name, row);
-  return row;
+  return rows_.get(row_key(prefix, name), bytes) ? decode_stored(name, bytes) : Row{};
 }
 
-Row decode_stored(const RowName& name, BytesView bytes) {
-  Result<Row> row = decode_row(name, bytes);
-  ensure(row.has_value(), "the store hands out rows as they were put");
-  return std::move(row).value();
-}
-
-Error wrong_type() { return {Errc::wrong_type, "Operation against a key holding the wrong kind of value"}; }
-
-Status check_key(KeyView key) {
-  if (key.size() <= kKeyBytesMax) return ok();
-  return {Errc::too_large, "a key of " + std::to_string(key.size()) + " bytes, at most " +
-                               std::to_string(kKeyBytesMax) + " are allowed"};
+// Visits the rows of the range that retain a context.
+void Replica::walk_waiting(const Bytes& begin, const Bytes& end, const Rows::Visitor& visit) const {
+  Bytes bytes;
+  const auto& waiting = waiting_.rows();
+  for (auto row = waiting.lower_bound(begin); row != waiting.end() && row->first < end; ++row)
+    if (rows_.get(row->first, bytes) && !visit(row->first, bytes)) return;
 }
 
 }  // namespace atolldb::crdt

@@ -1,7 +1,8 @@
 #pragma once
-// One replica's data of one partition: a clock and the rows it speaks of. The data model of
-// docs/internals/data-model.md (its executable form is tests/model/data_model.py, class Replica); every rule
-// named there is kept here and nowhere else.
+// One replica's data of one partition: a version vector and its rows. It implements what all data types have
+// in common in docs/internals/data-model.md (whose executable form is tests/model/data_model.py, class
+// Replica). The operations of each type are in crdt/types, and the replica reaches the types through DataType
+// alone.
 //
 // Writes come in two steps: a mutator looks at the rows and returns a Delta (delta mutators, Almeida et al.,
 // 2018), which changes nothing; apply() merges a delta, own or foreign. Deltas may be applied in any order,
@@ -28,7 +29,9 @@
 #include "crdt/encoding/digest.h"
 #include "crdt/encoding/leaf_check.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/replica/inspection.h"
 #include "crdt/replica/item_counts.h"
+#include "crdt/replica/mutation.h"
 #include "crdt/rows/lifetimes.h"
 #include "crdt/rows/rows.h"
 #include "crdt/rows/sweeps.h"
@@ -36,64 +39,8 @@
 
 namespace atolldb::crdt {
 
-// In the order in which a plain read looks for them, where concurrent creation gave a key several.
-enum class Type : uint8_t { none = 0, string = 1, set = 2, map = 3 };
-
-// What a plain read shows.
-struct Shown {
-  Type type = Type::none;
-  Bytes value;  // of a string; a sum is its decimal digits
-  uint32_t hidden =
-      0;  // siblings and values of other types behind what is shown; of a collection, types alone
-  uint64_t until_ms = kNever;  // of a string
-};
-
-// All that one replica holds of a key: for `inspect` and the multi-value view.
-struct Sibling {
-  Dot dot;
-  Hlc hlc;
-  Bytes value;
-  uint64_t until_ms = kNever;  // the deadline that it was written under
-};
-struct RunningTotal {
-  Dot dot;               // of its last add
-  uint64_t started = 0;  // the counter it started at
-  std::string sum;       // decimal, up to 128 bits
-  uint64_t baseline_counter = 0;
-  std::string baseline;  // decimal; empty = none
-};
-struct InspectedField {
-  Bytes name;
-  std::vector<Sibling> siblings;  // winner first
-  std::vector<RunningTotal> totals;
-};
-struct Overwritten : Sibling {
-  std::optional<Bytes> field;  // of a map: which one held it
-};
-struct Inspection {
-  Type type = Type::none;
-  std::vector<Sibling> siblings;  // winner first
-  std::vector<RunningTotal> totals;
-  std::vector<std::pair<Bytes, std::vector<Dot>>> elements;  // at most `elements_max`
-  uint64_t element_count = 0;
-  std::vector<InspectedField> fields;  // at most `elements_max`
-  uint64_t field_count = 0;
-  std::vector<Overwritten> journal;              // values that were overwritten unseen
-  std::vector<std::pair<Dot, uint64_t>> timers;  // what gives deadlines to the key, and which
-  DotSet context;                                // kept contexts of the key's rows together
-};
-
-// What a mutator found. No delta: there is nothing to do (DEL of an absent key), and the answer is a read.
-struct Mutation {
-  std::optional<Delta> delta;
-  int64_t count = 0;   // elements or fields added or removed, keys deleted
-  Bytes value;         // of an add: the new sum in decimal
-  bool found = false;  // where the update was asked for what was there: there was something
-  std::vector<Bytes> values;
-  // The deadline that the written value brings along. Nothing: it has none of its own.
-  std::optional<uint64_t> until_ms;
-};
-
+class KeyState;
+struct HeldRow;
 struct Units;  // of an exchange's chunk, decoded
 
 class Replica {
@@ -105,8 +52,15 @@ class Replica {
   Replica(Replica&&) noexcept;
   ~Replica();
 
-  PartitionId partition() const;
-  const DotSet& clock() const;
+  PartitionId partition() const { return partition_; }
+  const DotSet& clock() const { return clock_; }
+  const Placement& placement() const { return placement_; }
+  // Requires: the key is of this partition.
+  KeyPlace place_of(KeyView key) const {
+    const KeyPlace place = placement_.place(key);
+    ensure(place.partition == partition_, "a key is handed to its own partition");
+    return place;
+  }
 
   // State that is kept beside the rows at a checkpoint (clock and tree leaves), and back. Errc::corrupt,
   // Errc::version.
@@ -125,42 +79,11 @@ class Replica {
   // first row that shows something decides; Type::none: this one shows nothing. Nothing: only type() can
   // tell. Requires: the key's rows before this one have been asked about.
   std::optional<Type> type_by(const RowKeyParts& row, BytesView bytes);
-  Result<Shown> read(KeyView key);  // Errc::overflow: the sum leaves 64 bits
-  // Members in row order, at most `limit`, from `after` (a row id that an earlier call returned; empty = from
-  // the start).
-  struct Members {
-    std::vector<Bytes> elements;
-    Bytes next;  // empty: that was all
-  };
-  // Errc::wrong_type. No more than `limit`, nor once they have `bytes_max` together.
-  Result<Members> members(KeyView key, BytesView after, size_t limit, size_t bytes_max = 8u << 20);
-  Result<bool> contains(KeyView key, BytesView element);
-  // Fields of a map with what a read of each shows, in row order; at most `limit`, and no more once their
-  // names and values have `bytes_max` together. Errc::wrong_type; Errc::overflow: a field's sum leaves 64
-  // bits.
-  struct Fields {
-    std::vector<std::pair<Bytes, Bytes>> fields;
-    Bytes next;  // empty: that was all
-  };
-  Result<Fields> fields(KeyView key, BytesView after, size_t limit, size_t bytes_max);
-  // Both take constant time, unless some items have expired (item_counts.h). Errc::wrong_type.
-  Result<uint64_t> count_fields(KeyView key);
-  Result<uint64_t> count_members(KeyView key);
-  // Nothing: there is no such field.
-  Result<std::optional<Bytes>> field(KeyView key, BytesView field);
-  // The multi-value view of a string: every sibling, what was added on top, and the context that names them.
-  struct Siblings {
-    std::vector<Bytes> values;      // winner first, as they were set
-    std::optional<Bytes> added;     // decimal: what counts of the adds; nothing: there are none
-    bool set = false, map = false;  // values of other types that stand behind
-    NamedContext context;
-  };
-  Result<Siblings> siblings(KeyView key);  // Errc::wrong_type
-  Result<Siblings> siblings_of_field(KeyView key, BytesView field);
-  Inspection inspect(KeyView key, size_t elements_max);
+  // Lists at most `items_max` items of each collection.
+  Inspection inspect(KeyView key, size_t items_max);
 
   // -- conflicts (conflict.h). They are named by their place: string_row() for all behind the value of the
-  // key, a field's row, or journal_place().
+  // key, an item's row, or journal_place().
   bool in_conflict(KeyView key, const RowName& place) const;
   std::vector<Conflict> conflicts(KeyView key, const RowName& place) const;
   // The places where there are some, between two row keys (empty: the partition's beginning and end), as far
@@ -172,31 +95,10 @@ class Replica {
   };
   ConflictPlaces find_conflicts(BytesView from, BytesView to, size_t rows_max) const;
 
-  // -- writing: each returns the delta that the update is. `dot` is fresh, `hlc` its stamp. Sizes are checked
-  // here (Errc::too_large), types as ATOLL's section 3 (Errc::wrong_type), numbers (Errc::invalid,
-  // Errc::overflow).
-  Result<Mutation> set(KeyView key, BytesView value, const Dot& dot, Hlc hlc);
+  // -- writing: each returns the delta that the update is. `dot` is fresh, `hlc` its stamp. Errc::too_large.
+  // Removes everything that this replica holds of the key.
   Result<Mutation> del(KeyView key, const Dot& dot, Hlc hlc);
-  Result<Mutation> add(KeyView key, int64_t amount, const Dot& dot, Hlc hlc);
-  Result<Mutation> sadd(KeyView key, const std::vector<BytesView>& elements, const Dot& dot, Hlc hlc);
-  // The key is this set and nothing else, whatever it was: a clear and the adds in one update.
-  Result<Mutation> sreplace(KeyView key, const std::vector<BytesView>& elements, const Dot& dot, Hlc hlc);
-  Result<Mutation> srem(KeyView key, const std::vector<BytesView>& elements, const Dot& dot, Hlc hlc);
-  // A set over the siblings that `named` lists (live dots; of a total its start and sum); the rest is left
-  // standing.
-  Result<Mutation> set_with_context(KeyView key, BytesView value, const NamedContext& named, const Dot& dot,
-                                    Hlc hlc);
-
-  // Fields of a map, each like a string: a later value for the same field in one call stands.
-  using FieldValue = std::pair<BytesView, BytesView>;
-  Result<Mutation> hset(KeyView key, const std::vector<FieldValue>& fields, const Dot& dot, Hlc hlc);
-  // Over the values of the field that `named` lists.
-  Result<Mutation> hset_with_context(KeyView key, const FieldValue& field, const NamedContext& named,
-                                     const Dot& dot, Hlc hlc);
-  Result<Mutation> hdel(KeyView key, const std::vector<BytesView>& fields, const Dot& dot, Hlc hlc);
-  Result<Mutation> hadd(KeyView key, BytesView field, int64_t amount, const Dot& dot, Hlc hlc);
-
-  // Every element of a set, or field of a map, that this replica holds, in one update.
+  // Removes every item of the key that this replica holds. Errc::wrong_type if the key has a value.
   Result<Mutation> clear(KeyView key, const Dot& dot, Hlc hlc);
   // Removes these records of the key's journal, on every replica that this update reaches.
   Result<Mutation> expire(KeyView key, const std::vector<RowName>& records, const Dot& dot, Hlc hlc);
@@ -207,6 +109,8 @@ class Replica {
   // of another type stands there.
   Result<Mutation> write_back(KeyView key, const Conflict& conflict, const Dot& shown, const Dot& dot,
                               Hlc hlc);
+  // A mutator passes what it has read of its key, so that the merge of its delta need not read that again.
+  void remember(KeyState&& key);
   // Of a delta that a mutator has just returned: where it writes something down, and the key then has more
   // than kJournalRecordsMax records or kJournalBytesMax, it removes the oldest ones, too. How many. Records
   // are counted now and then: there may be some dozens more.
@@ -253,39 +157,22 @@ class Replica {
   // -- merging
   // False: every dot of it was known and nothing changed. The caller has checked ready().
   bool apply(const Delta& delta);
-  // -- a SET over a key that is one plain string, or nothing: the same as set() and apply(), and quicker
-
-  struct PlainPlace {
-    KeyPlace key;
-    Bytes prefix;                  // of the key's rows
-    std::optional<Digest> before;  // of the row that is there; nothing: there is none
-  };
-  // Nothing: the key is something else, or this is no time for it.
-  std::optional<PlainPlace> plain_place(KeyView key) const;
-  // The row that is left, which the caller writes with the update.
-  struct PlainRow {
-    Bytes key, row;
-  };
-  // Makes the update, and merges it but for its row. Returns it encoded. Requires: nothing has changed since
-  // plain_place().
-  Bytes set_plain(PlainPlace&& at, KeyView key, BytesView value, const Dot& dot, Hlc hlc, DotForm form,
-                  PlainRow& row);
-
-  // The update of a plain SET, as another replica has made it. The views borrow from its bytes.
-  struct PlainDelta {
-    KeyView key;
-    Dot dot;
-    BytesView context, live;
-  };
-  static std::optional<PlainDelta> read_plain(BytesView delta);
-  // Its place here, mostly without a look at the row. `before`: as the other replica has found it. Nothing:
-  // that one had not seen exactly what this one has, and the delta is to be merged.
-  std::optional<PlainPlace> plain_place(const PlainDelta& delta, const std::optional<Digest>& before) const;
-  // Merges it but for its row. Requires: nothing has changed since plain_place().
-  PlainRow enter_plain(PlainPlace&& at, BytesView live, const Dot& dot);
-
   // Rule 13: an add joins only behind the same actor's add before it.
   bool ready(const Delta& delta) const;
+
+  // -- short paths, on which a data type replaces one row without building a delta
+  // Whether they may be taken. Exchanges, clears in steps and repairs must be told what changes, and a row's
+  // retained context may void the update.
+  bool is_quiet() const {
+    return scans_.empty() && !pull_ && sweeps_.empty() && waiting_.empty() && !any_ahead();
+  }
+  void walk_stored(BytesView from, BytesView to, const Rows::Visitor& visit) const {
+    rows_.walk(from, to, visit);
+  }
+  // Merges the update `dot`, which changes one row's digest from `before` to `after`. The caller stores the
+  // row. Requires: is_quiet(), and the row is no item, and has neither deadlines nor baselines.
+  void apply_row(const KeyPlace& key, BytesView row_key, const std::optional<Digest>& before,
+                 const Digest& after, const Dot& dot);
 
   // -- clears in steps: whether rows lie here that a clear has excluded already, and the next so many of
   // them. Nothing shows the difference, but digests: they still count such rows.
@@ -372,10 +259,10 @@ class Replica {
  private:
   friend class Draft;  // copies what this knows of one key
   friend class ItemCounts;
+  friend class KeyRows;  // these two are how data types read a replica
+  friend class KeyState;
 
-  struct At;    // a key, placed
-  struct Held;  // a row, read to be changed
-  struct View;
+  struct At;  // a key, placed
   class AnyTime;
   struct Remembered;  // what a plain operation needs to know of a key
   struct Pull {
@@ -393,78 +280,35 @@ class Replica {
   };
 
   At locate(KeyView key) const;
-  std::optional<Row> get(const Bytes& row_key, const RowName& name) const;
-  static Held held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write);
-  View view(const At& at, bool to_write) const;
-  void remember(At&& at, View&& view);
-  bool any_live(const At& at, RowTag tag) const;
-  std::vector<Conflict> hidden_of_key(const At& at) const;
-  Dot any_item(const At& at, RowTag tag) const;
-  void tell_shown(const At& at, std::vector<Conflict>& lost) const;
-  void walk_records(const At& at, const std::function<bool(JournalRecord&&, const Row&)>& visit) const;
-  Part over_field(const RowName& name, const Row& row, const View& view) const;
-  Part over_field_siblings(const RowName& name, const Row& row, const View& view) const;
-
-  // -- mutators (replica_string.cc, replica_set.cc, replica_map.cc)
-  DotSet uncovered(const DotSet& context, const std::vector<Live>& live) const;
-  Part seen_part(const RowName& name, const Row& row, const DotSet& excluded) const;
-  Delta begin_delta(const At& at, const Dot& dot) const;
-  void clear_parts(const At& at, const View& view, const Dot& dot, Delta& delta) const;
-  void walk_waiting(const Bytes& begin, const Bytes& end,
-                    const std::function<bool(BytesView key, BytesView bytes)>& visit) const;
-  Delta over_siblings(const At& at, const View& view, const Dot& dot, std::vector<Live> live) const;
-  Delta over_string(const At& at, const View& view, const Dot& dot, std::vector<Live> live) const;
-  Delta plain(const At& at, const View& view, const Dot& dot, std::vector<Live> live) const;
+  Row stored(BytesView prefix, const RowName& name) const;
+  void walk_waiting(const Bytes& begin, const Bytes& end, const Rows::Visitor& visit) const;
 
   // -- deadlines (replica_expiry.cc)
+  void enter_key(BytesView prefix, const Row& string) const;
   Lifetimes& lifetimes(BytesView prefix) const;
   bool strip(BytesView prefix, const RowName& name, Row& row) const;
-  void enter_time(const At& at, View& view) const;
-  bool holds_items(BytesView prefix, RowTag tag) const;
-  Row stored_string(const At& at) const;
-  uint64_t deadline_shown(const At& at, const View& view) const;
-  void leave_timers(const At& at, Part& string) const;
-  void clear_expired(const At& at, const View& view, Delta& delta) const;
-  void leave_timers_of_rest(const At& at, const View& view, Delta& delta) const;
-  void keep_timers(const Row& string, const std::vector<Dot>& replaced, bool ends, Delta& delta) const;
-  void remove_rows(const At& at, RowTag tag, size_t rows_max, Expired& out, Delta& delta) const;
-  void remove_items(const At& at, const View& view, size_t rows_max, Expired& out, Delta& delta) const;
-  void note_deadline(const At& at, const Held& held);
-
-  // -- conflicts that are put right (replica_restore.cc)
-  void forget(const At& at, const std::vector<RowName>& records, Delta& delta) const;
-  std::vector<Part> unseen(const At& at, const Conflict& conflict, const Dot& shown, const Dot& dot) const;
-  Result<Mutation> write_back_value(KeyView key, const Conflict& conflict, const Dot& shown, const Dot& dot,
-                                    Hlc hlc);
-  Result<Mutation> write_back_sum(KeyView key, const Conflict& lost, const Dot& dot, Hlc hlc);
-  Result<Mutation> uncover_sum(KeyView key, const Conflict& conflict, const Dot& shown, const Dot& dot);
-  Result<Mutation> uncover(KeyView key, const Conflict& conflict, const Dot& shown, const Dot& dot);
+  void note_deadline(const At& at, const HeldRow& held);
 
   // -- merging (replica_merge.cc)
   using Test = std::function<bool(const Dot&)>;
-  static void merge_timers(Held& held, const Part& part, const Test& has_seen, const Test& is_gone);
+  static void merge_timers(HeldRow& held, const Part& part, const Test& has_seen, const Test& is_gone);
   const DotSet& retained() const;
   bool has_arrived(const At& at, const RowName& name) const;
-  Held hold(const At& at, const RowName& name) const;
-  std::vector<Held> hold_rows(const At& at, const std::vector<Part>& parts,
-                              const std::vector<DotSet>& contexts, const std::vector<DotSet>& rests,
-                              bool whole);
+  HeldRow hold(const At& at, const RowName& name) const;
+  std::vector<HeldRow> hold_rows(const At& at, const std::vector<Part>& parts,
+                                 const std::vector<DotSet>& contexts, const std::vector<DotSet>& rests,
+                                 bool whole);
   enum class ItemsHeld : uint8_t { all, live, none };
-  ItemsHeld walk_to_clear(const At& at, std::vector<Held>& out);
-  void merge(const At& at, Held& held, const Part& part, const std::vector<DotSet>& contexts,
+  ItemsHeld walk_to_clear(const At& at, std::vector<HeldRow>& out);
+  void merge(const At& at, HeldRow& held, const Part& part, const std::vector<DotSet>& contexts,
              const std::vector<DotSet>& rests, const DotSet* excluded) const;
   void merge_key(KeyView key, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
                  const DotSet* joins);
-  uint64_t count_live(BytesView prefix, RowTag tag) const;
-  void store(const At& at, Held& held);
+  void store(const At& at, HeldRow& held);
   void account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
                const std::optional<Digest>& after);
   void note_item(BytesView prefix, const RowName& name, bool was_stored, const Row& row);
   void settle(const DotSet& covered);
-
-  // -- plain strings (replica_plain.cc)
-  bool is_plain_time() const;
-  bool is_clock(BytesView encoded) const;
 
   // -- rows and digests (replica_leaves.cc)
   void tell_checks(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
@@ -474,8 +318,6 @@ class Replica {
   // -- clears in steps (replica_sweep.cc)
   const Sweep* sweep_of(BytesView prefix) const;
   bool strip_cleared(BytesView prefix, const RowName& name, Row& row) const;
-  void walk_items(BytesView prefix, RowTag tag, BytesView from,
-                  const std::function<bool(BytesView key, BytesView bytes)>& visit) const;
   bool any_ahead() const;
   void note_ahead(uint32_t leaf, const std::vector<Part>& parts);
   void begin_sweep(const At& at, const Part& header, const std::vector<DotSet>& contexts, bool whole);

@@ -1,192 +1,115 @@
-// Conflicts of a key, by the places where they can be: behind the value of the key, behind that of a field,
-// and in the journal.
+// Lists and restores the conflicts of a key. They have three kinds of places: behind the key's value, behind
+// the value of an item, and in the journal. This file handles the conflicts between types, and leaves the
+// conflicts within a type to that type.
 #include <algorithm>
 
+#include "crdt/replica/data_type.h"
+#include "crdt/replica/journal.h"
 #include "crdt/replica/replica_impl.h"
 
 namespace atolldb::crdt {
 
 namespace {
 
-constexpr size_t kRowsOfAKey = 4;  // that are looked at before its fields
+constexpr size_t kRowsOfAKey = 4;  // what find_conflicts() charges for the beginning of a key
 
-// The value that a register shows, or nothing if its sum leaves 64 bits.
-Bytes shown_of(const Register& shown) {
-  const Result<Bytes> value = shown.value();
-  return value ? *value : Bytes();
+// Returns an update that wrote one of the collection's items.
+Dot any_item(const KeyRows& key, RowTag tag) {
+  Dot out;
+  const auto first = [&](BytesView row_key, BytesView bytes) {
+    if (!holds_live(bytes)) return true;
+    out = decode_stored(name_in(row_key), bytes).live.front().dot;
+    return false;
+  };
+  key.walk_items(tag, {}, std::cref(first));
+  return out;
 }
 
-void name_winner(const Register& shown, Conflict& out) {
-  if (shown.winner == nullptr) return;
-  out.shown_dot = shown.winner->dot;
-  out.shown_hlc = shown.winner->hlc;
-}
-
-// All adds behind a text are one conflict.
-void add_hidden(const std::vector<const Live*>& live, const Register& shown,
-                const std::optional<Bytes>& field, std::vector<Conflict>& out) {
-  std::optional<size_t> sum;
-  for (const Live* l : live) {
-    if (shown.shows(*l)) continue;
-    if (l->is_total() && sum) {
-      out[*sum].by.push_back(l->dot);
-      continue;
-    }
-    if (l->is_total()) sum = out.size();
-    Conflict one;
-    one.what = l->is_total() ? Hidden::added : Hidden::value;
-    one.field = field;
-    one.value = l->is_total() ? to_decimal(shown.sum) : l->value;
-    one.dot = l->dot;
-    one.hlc = l->hlc;
-    one.until_ms = l->until_ms;
-    one.shown = shown_of(shown);
-    name_winner(shown, one);
-    out.push_back(std::move(one));
-  }
-}
-
-Conflict lost(JournalRecord&& record, const Row& row) {
-  Conflict out;
-  out.lost = true;
-  out.what = record.type == RowTag::total     ? Hidden::added
-             : record.type == RowTag::element ? Hidden::element
-                                              : Hidden::value;
-  out.field = std::move(record.field);
-  out.value = record.type == RowTag::total ? to_decimal(record.sum) : std::move(record.value);
-  out.dot = record.loser;
-  out.hlc = record.hlc;
-  for (const Live& l : row.live) {
-    out.by.push_back(l.dot);
-    out.until_ms = l.until_ms;  // each has that of the value
+std::vector<Conflict> conflicts_of_key(const KeyState& key) {
+  std::vector<Conflict> out = value_type().list_conflicts(key);
+  for (const Collection& collection : kCollections) {
+    if (!key.hides(collection)) continue;
+    Conflict whole{.row = collection.tag, .what = collection.hidden, .dot = any_item(key, collection.tag)};
+    if (const Collection* shown = find_collection(&Collection::type, key.type()))
+      whole.shown_dot = any_item(key, shown->tag);
+    else
+      value_type().describe_shown(key, whole);
+    out.push_back(std::move(whole));
   }
   return out;
+}
+
+// A collection is shown again once the value and the collections before it are removed.
+Result<Mutation> uncover(const KeyState& key, const Collection& hidden, const WriteBack& request) {
+  Delta delta = key.remove_value(request.dot);
+  key.leave_timers(*find_part(delta, string_row()));  // they apply to what is shown afterwards
+  std::ranges::move(value_type().journal_unseen(key, request), std::back_inserter(delta.parts));
+  size_t items = 0;
+  for (const Collection& before : kCollections) {
+    if (before.tag >= hidden.tag || !key.holds(before)) continue;
+    const CollectionType& type = collection_type(before.tag);
+    const auto remove = [&](BytesView row_key, BytesView bytes) {
+      if (!holds_live(bytes)) return true;
+      const RowName name = name_in(row_key);
+      delta.parts.push_back(type.remove_row(key, name, decode_stored(name, bytes), request.dot, delta.parts));
+      return ++items <= kStoredMembersMax;
+    };
+    key.walk_items(before.tag, {}, std::cref(remove));
+    if (items > kStoredMembersMax)
+      return {Errc::too_large, std::string("a ") + before.name + " with more than " +
+                                   std::to_string(kStoredMembersMax) + " members stands before the " +
+                                   hidden.name + ": remove its members first"};
+  }
+  sort_parts(delta.parts);
+  return Mutation{std::move(delta), 1, {}};
 }
 
 }  // namespace
 
-std::vector<Conflict> written_down(const Delta& delta) {
-  std::vector<Conflict> out;
-  for (const Part& part : delta.parts) {
-    if (part.name.tag != RowTag::journal || part.live.empty()) continue;
-    Result<JournalRecord> record = decode_journal_record(part.subject);
-    if (!record || is_mark(*record) || never_counted(*record, part.live)) continue;
-    record->value.clear();
-    Row row;
-    row.live = part.live;
-    out.push_back(lost(std::move(*record), row));
-  }
-  return out;
-}
-
-// An update that wrote one of the collection's items.
-Dot Replica::any_item(const At& at, RowTag tag) const {
-  Dot out;
-  const auto first = [&](BytesView key, BytesView bytes) {
-    if (!holds_live(bytes)) return true;
-    out = decode_stored(parse_row_key(key)->name, bytes).live.front().dot;
-    return false;
-  };
-  walk_items(at.prefix, tag, {}, std::cref(first));
-  return out;
-}
-
-std::vector<Conflict> Replica::hidden_of_key(const At& at) const {
-  std::vector<Conflict> out;
-  const View view = this->view(at, false);
-  const Type type = view.type();
-  if (type == Type::none) return out;
-  const Register shown = view.string_register();
-  std::vector<const Live*> live;
-  for (const Live& l : view.string.row.live) live.push_back(&l);
-  for (const Held& total : view.totals)
-    for (const Live& l : total.row.live) live.push_back(&l);
-  add_hidden(live, shown, std::nullopt, out);
-  for (Conflict& one : out)
-    if (one.what == Hidden::value) one.dot = view.loser(*view.string.row.find(one.dot));
-  const bool fields = view.fields || (view.elements && any_live(at, RowTag::field));
-  const auto add_whole = [&](Hidden what) {
-    Conflict one;
-    one.what = what;
-    one.dot = any_item(at, what == Hidden::set ? RowTag::element : RowTag::field);
-    if (type == Type::string) one.shown = shown_of(shown);
-    name_winner(shown, one);
-    if (type == Type::set) one.shown_dot = any_item(at, RowTag::element);
-    out.push_back(std::move(one));
-  };
-  if (view.elements && type != Type::set) add_whole(Hidden::set);
-  if (fields && type != Type::map) add_whole(Hidden::map);
-  return out;
-}
-
 std::vector<Conflict> Replica::conflicts(KeyView key, const RowName& place) const {
+  if (place.tag == RowTag::string) return conflicts_of_key(KeyState(*this, key, KeyState::to_read));
   std::vector<Conflict> out;
-  const At at = locate(key);
-  if (place.tag == RowTag::string) return hidden_of_key(at);
-  if (place.tag == RowTag::field) {
-    const auto row = get(row_key(at.prefix, place), place);
-    if (!row || row->live.empty()) return out;
-    std::vector<const Live*> live;
-    for (const Live& l : row->live) live.push_back(&l);
-    add_hidden(live, register_of(*row), row->subject, out);
-    for (Conflict& one : out)
-      if (one.what == Hidden::value) one.dot = loser_among(row->live, *row->find(one.dot));
-    return out;
+  const KeyRows rows(*this, key);
+  if (is_item(place.tag)) {
+    const std::optional<Row> item = rows.get(place);
+    return item && !item->live.empty() ? collection_type(place.tag).list_conflicts(*item) : out;
   }
-  walk_records(at, [&](JournalRecord&& record, const Row& row) {
-    out.push_back(lost(std::move(record), row));
+  walk_journal(rows, [&](JournalRecord&& record, const Row& row) {
+    if (is_loss(record, row.live)) out.push_back(lost_conflict(std::move(record), row.live));
     return true;
   });
-  if (!out.empty()) tell_shown(at, out);
+  if (out.empty()) return out;
+  const KeyState state(*this, key, KeyState::to_read);
+  for (Conflict& lost : out) data_type(lost.row).describe_shown(state, lost);
   return out;
 }
 
-// Adds to each lost value what stands in its place now.
-void Replica::tell_shown(const At& at, std::vector<Conflict>& lost) const {
-  const View view = this->view(at, false);
-  const Register of_key = view.string_register();
-  for (Conflict& one : lost) {
-    std::optional<Row> row;
-    if (one.field) row = get(row_key(at.prefix, field_row(*one.field)), field_row(*one.field));
-    const Register shown = !one.field ? of_key : row ? register_of(*row) : Register();
-    if (shown.empty()) continue;
-    one.shown = shown_of(shown);
-    name_winner(shown, one);
-  }
-}
-
-// Visits the records that are there, until `visit` returns false.
-void Replica::walk_records(const At& at,
-                           const std::function<bool(JournalRecord&&, const Row&)>& visit) const {
-  const auto look = [&](BytesView key_of_row, BytesView bytes) {
-    if (!holds_live(bytes)) return true;
-    const RowName name = parse_row_key(key_of_row)->name;
-    Row row = decode_stored(name, bytes);
-    if (dated_ && strip(at.prefix, name, row) && row.live.empty()) return true;
-    Result<JournalRecord> record = decode_journal_record(row.subject);
-    ensure(record.has_value(), "a stored journal record was validated");
-    return is_mark(*record) || never_counted(*record, row.live) || visit(std::move(*record), row);
-  };
-  rows_.walk(tag_begin(at.prefix, RowTag::journal), tag_begin(at.prefix, RowTag::field), std::cref(look));
-}
-
-// Counts expired values, too: a deadline may be taken back.
+// Expired values count, too, because their expiry time may still be extended.
 bool Replica::in_conflict(KeyView key, const RowName& place) const {
   const AnyTime any(*this);
-  const At at = locate(key);
   if (place.tag == RowTag::string) {
-    const View view = this->view(at, false);
-    const int types = (view.has_string() ? 1 : 0) + (view.elements ? 1 : 0) +
-                      (view.fields || (view.elements && any_live(at, RowTag::field)) ? 1 : 0);
-    return types > 1 || (view.has_string() && view.string_register().hidden() > 0);
+    const KeyState state(*this, key, KeyState::to_read);
+    return std::ranges::any_of(kCollections, [&](const Collection& one) { return state.hides(one); }) ||
+           (state.has_value() && value_type().in_conflict(state));
   }
-  if (place.tag == RowTag::field) {
-    const auto row = get(row_key(at.prefix, place), place);
-    return row && !row->live.empty() && register_of(*row).hidden() > 0;
+  const KeyRows rows(*this, key);
+  if (is_item(place.tag)) {
+    const std::optional<Row> item = rows.get(place);
+    return item && !item->live.empty() && collection_type(place.tag).in_conflict(*item);
   }
   bool found = false;
-  walk_records(at, [&](JournalRecord&&, const Row&) { return !(found = true); });
+  walk_journal(rows,
+               [&](JournalRecord&& record, const Row& row) { return !(found = is_loss(record, row.live)); });
   return found;
+}
+
+Result<Mutation> Replica::write_back(KeyView key, const Conflict& conflict, const Dot& shown, const Dot& dot,
+                                     Hlc hlc) {
+  if (Status checked = check_key(key); !checked) return checked.error();
+  const WriteBack request{key, conflict, shown, dot, hlc};
+  if (const Collection* hidden = find_collection(&Collection::hidden, conflict.what))
+    return uncover(KeyState(*this, key, KeyState::to_read), *hidden, request);
+  return data_type(conflict.row).write_back(*this, request);
 }
 
 size_t Replica::largest_register(const Delta& delta) const {
@@ -198,15 +121,18 @@ size_t Replica::largest_register(const Delta& delta) const {
     if (value == part.live.end()) continue;
     size_t bytes = value->value.size();
     if (std::ranges::any_of(part.live, is_standing))
-      if (const auto row = get(row_key(locate(delta.key).prefix, part.name), part.name))
+      if (const auto row = KeyRows(*this, delta.key).get(part.name))
         for (const Live& l : row->live) bytes += find(part.live, l.dot) != nullptr ? l.value.size() : 0;
     largest = std::max(largest, bytes);
   }
   return largest;
 }
 
-// Looks at the beginning of each key, and at every field.
+// Looks at the beginning of each key, and at every item behind the key's journal. All items with values lie
+// there.
 Replica::ConflictPlaces Replica::find_conflicts(BytesView from, BytesView to, size_t rows_max) const {
+  static_assert(std::ranges::none_of(
+      kCollections, [](const Collection& one) { return one.has_values && one.tag < RowTag::journal; }));
   ConflictPlaces out;
   const Bytes end = to.empty() ? partition_end(partition_) : Bytes(to);
   out.next = from.empty() ? partition_begin(partition_) : Bytes(from);
@@ -226,25 +152,27 @@ Replica::ConflictPlaces Replica::find_conflicts(BytesView from, BytesView to, si
       out.next.clear();
       return out;
     }
-    if (tag != RowTag::field) {
+    // A key whose first row has the last tag has neither a second type nor a journal.
+    if (const Bytes behind_journal = tag_end(prefix, RowTag::journal);
+        tag != kLastRowTag && out.next < behind_journal) {
       for (const RowName& place : {string_row(), journal_place()})
         if (in_conflict(key, place)) out.places.emplace_back(key, place);
-      out.next = tag_begin(prefix, RowTag::field);
+      out.next = behind_journal;
       out.looked_at += kRowsOfAKey;
       continue;
     }
-    const Bytes behind = key_end(prefix);
-    Bytes rest;
+    const CollectionType& items = collection_type(tag);
+    Bytes behind = tag_end(prefix, tag), rest;
     const auto visit = [&](BytesView row_key, BytesView bytes) {
       if (out.looked_at++ >= rows_max) {
         rest = row_key;
         return false;
       }
-      if (is_plain_field(bytes)) return true;
-      const RowName name = parse_row_key(row_key)->name;
+      if (items.is_plain(bytes)) return true;
+      const RowName name = name_in(row_key);
       Row row = decode_stored(name, bytes);
       strip_cleared(prefix, name, row);
-      if (!row.live.empty() && register_of(row).hidden() > 0) out.places.emplace_back(key, name);
+      if (!row.live.empty() && items.in_conflict(row)) out.places.emplace_back(key, name);
       return true;
     };
     rows_.walk(out.next, behind, std::cref(visit));

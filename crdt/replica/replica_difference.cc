@@ -128,9 +128,9 @@ void Replica::drop_late(BytesView cursor, BytesView next) {
 
 void Replica::drop_late(uint32_t leaf, const DotSet& late) {
   const auto is_late = [&](const auto& one) { return late.contains(one.dot); };
-  std::vector<Held> changed;
+  std::vector<HeldRow> changed;
   const auto look = [&](BytesView key, BytesView bytes) {
-    Held held = held_row(*parse_row_key(key), key, bytes, true);
+    HeldRow held = held_row(*parse_row_key(key), key, bytes, true);
     const size_t gone = std::erase_if(held.row.live, is_late) + std::erase_if(held.row.timers, is_late);
     if (gone == 0) return true;
     held.changed = true;
@@ -141,7 +141,7 @@ void Replica::drop_late(uint32_t leaf, const DotSet& late) {
   walk_leaf(leaf, std::cref(look));
   if (changed.empty()) return;
   remembered_.reset();
-  for (Held& held : changed) {
+  for (HeldRow& held : changed) {
     const RowKeyParts parts = *parse_row_key(held.row_key);
     store({parts.key, Bytes(parts.prefix), leaf}, held);
   }

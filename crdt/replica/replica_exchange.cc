@@ -67,8 +67,9 @@ class ChunkBuilder {
     size_ += standing.empty() ? bytes.size() : standing.size() * kDotBytes;
     rows.push_back({name, standing.empty() ? Bytes(bytes) : Bytes(), std::move(standing)});
   }
-  // Of what kind the item is that the next chunk begins with, where this one ends inside a key.
-  std::optional<RowTag> stopped_at() const { return stopped_at_; }
+  // Whether the chunk ends inside a key, and the next chunk begins with an item before the key's journal
+  // rows.
+  bool stopped_before_journal() const { return stopped_at_ && *stopped_at_ < RowTag::journal; }
   const Bytes& prefix() const { return prefix_; }
   // Where the chunk ends, when it is not the last.
   Bytes next() const { return stopped_at_ ? row_key(prefix_, *last_item_) : key_end(prefix_); }
@@ -207,9 +208,9 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
   if (inside_key(cursor)) {  // the key's unit comes along again
     const std::optional<RowKeyParts> at = parse_row_key(cursor);
     chunk.begin_key(at->prefix, at->key);
-    rows_.walk(at->prefix, tag_begin(at->prefix, RowTag::element), std::cref(append));
-    if (at->name.tag == RowTag::field)  // its journal rows are behind the cursor
-      rows_.walk(tag_begin(at->prefix, RowTag::journal), tag_begin(at->prefix, RowTag::field),
+    rows_.walk(at->prefix, items_begin(at->prefix), std::cref(append));
+    if (at->name.tag > RowTag::journal)  // its journal rows are behind the cursor
+      rows_.walk(tag_begin(at->prefix, RowTag::journal), tag_end(at->prefix, RowTag::journal),
                  std::cref(append));
   }
   bool all = true;
@@ -230,8 +231,8 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
     if (!all) break;
     check.pass(span.end, leaves_);
   }
-  if (chunk.stopped_at() == RowTag::element)  // its journal rows lie behind its elements
-    rows_.walk(tag_begin(chunk.prefix(), RowTag::journal), tag_begin(chunk.prefix(), RowTag::field),
+  if (chunk.stopped_before_journal())
+    rows_.walk(tag_begin(chunk.prefix(), RowTag::journal), tag_end(chunk.prefix(), RowTag::journal),
                std::cref(append));
   Bytes next = all ? Bytes() : chunk.next();
   const auto take_back = [&](BytesView key, BytesView bytes) {
@@ -267,12 +268,12 @@ std::vector<Bytes> Replica::own_rows(BytesView cursor, BytesView next) {
     return true;
   };
   const auto take_journal = [&](BytesView prefix) {
-    rows_.walk(tag_begin(prefix, RowTag::journal), tag_begin(prefix, RowTag::field), std::cref(take));
+    rows_.walk(tag_begin(prefix, RowTag::journal), tag_end(prefix, RowTag::journal), std::cref(take));
   };
   // A key's other items are not walked: it may have millions, and as many chunks end inside it.
   if (inside_key(cursor)) {
     const BytesView prefix = parse_row_key(cursor)->prefix;
-    rows_.walk(prefix, tag_begin(prefix, RowTag::element), std::cref(take));
+    rows_.walk(prefix, items_begin(prefix), std::cref(take));
     take_journal(prefix);
   }
   const bool ends_inside = inside_key(next);
@@ -369,8 +370,8 @@ Status Replica::repair(BytesView bytes) {
       held.push_back(parse_row_key(row_key)->name);
       return true;
     };
-    rows_.walk(at.prefix, tag_begin(at.prefix, RowTag::element), std::cref(visit));
-    rows_.walk(tag_begin(at.prefix, RowTag::journal), tag_begin(at.prefix, RowTag::field), std::cref(visit));
+    rows_.walk(at.prefix, items_begin(at.prefix), std::cref(visit));
+    rows_.walk(tag_begin(at.prefix, RowTag::journal), tag_end(at.prefix, RowTag::journal), std::cref(visit));
     std::vector<Part> parts = parts_of(std::move(key));
     add_absent(held, parts);
     merge_key(name, contexts, parts, nullptr);

@@ -1,7 +1,8 @@
 // The conflict journal: how its records go. They come with the updates that overwrite something unseen
-// (replica_string.cc).
+// (DataType::remove_row).
 #include <algorithm>
 
+#include "crdt/replica/journal.h"
 #include "crdt/replica/replica_impl.h"
 
 namespace atolldb::crdt {
@@ -27,22 +28,12 @@ bool is_newer(const Told& a, const Told& b) {
 }
 }  // namespace
 
-// A remove like any other.
-void Replica::forget(const At& at, const std::vector<RowName>& records, Delta& delta) const {
-  for (const RowName& name : records) {
-    const std::optional<Row> row = get(row_key(at.prefix, name), name);
-    if (!row || row->live.empty()) continue;
-    if (delta.contexts.empty()) delta.contexts.push_back(clock_);
-    delta.parts.push_back(seen_part(name, *row, {}));
-  }
-}
-
 Result<Mutation> Replica::expire(KeyView key, const std::vector<RowName>& records, const Dot& dot, Hlc) {
   if (Status checked = check_key(key); !checked) return checked.error();
-  const At at = locate(key);
+  const KeyRows rows(*this, key);
   Mutation out;
-  Delta delta = begin_delta(at, dot);
-  forget(at, records, delta);
+  Delta delta = rows.begin_delta(dot);
+  remove_records(rows, records, delta);
   out.count = static_cast<int64_t>(delta.parts.size());
   if (out.count == 0) return out;
   sort_parts(delta.parts);
@@ -60,30 +51,28 @@ size_t Replica::bound_journal(Delta& delta) const {
   // Large values have to fit an exchange's frame together with what is here of them.
   const bool much = records >= kManyRecords || bytes >= kManyBytes || written >= kLargeValue;
   if (!much && (records == 0 || !counts_now(delta.dot()))) return 0;
-  const At at = locate(delta.key);
-  std::vector<Told> strings, others;
+  const KeyRows key(*this, delta.key);
+  std::vector<Told> stamped, others;
   const auto visit = [&](BytesView row_key, BytesView row_bytes) {
     const RowName name = parse_row_key(row_key)->name;
     const auto by_name = [](const Part& part, const RowName& other) { return part.name < other; };
     const auto same = std::lower_bound(delta.parts.begin(), delta.parts.end(), name, by_name);
     const Row row = decode_stored(name, row_bytes);
     if (row.live.empty() || (same != delta.parts.end() && same->name == name)) return true;
-    const Result<JournalRecord> record = decode_journal_record(row.subject);
-    ensure(record.has_value(), "journal rows hold journal records");
-    (record->hlc == Hlc{} ? others : strings).push_back({record->hlc, record->loser, row_bytes.size(), name});
+    const JournalRecord record = stored_record(row);
+    (record.hlc == Hlc{} ? others : stamped).push_back({record.hlc, record.loser, row_bytes.size(), name});
     ++records, bytes += row_bytes.size();
     return true;
   };
-  rows_.walk(tag_begin(at.prefix, RowTag::journal), tag_begin(at.prefix, RowTag::field), std::cref(visit));
-  std::sort(strings.begin(), strings.end(), is_newer);
+  key.walk_stored(RowTag::journal, std::cref(visit));
+  std::sort(stamped.begin(), stamped.end(), is_newer);
   std::sort(others.begin(), others.end(), is_newer);
   size_t gone = 0;
   while ((records > kJournalRecordsMax || bytes > kJournalBytesMax) && gone < kGoneAtOnceMax &&
-         strings.size() + others.size() > 0) {
-    std::vector<Told>& more = strings.size() >= others.size() ? strings : others;
+         stamped.size() + others.size() > 0) {
+    std::vector<Told>& more = stamped.size() >= others.size() ? stamped : others;
     const Told& oldest = more.back();
-    if (const auto row = get(row_key(at.prefix, oldest.name), oldest.name))
-      delta.parts.push_back(seen_part(oldest.name, *row, {}));
+    if (const auto row = key.get(oldest.name)) delta.parts.push_back(key.seen_part(oldest.name, *row));
     --records, bytes -= oldest.bytes;
     more.pop_back();
     ++gone;

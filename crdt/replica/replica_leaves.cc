@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "crdt/replica/replica_impl.h"
+#include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
 
@@ -12,6 +13,14 @@ void Replica::account(uint32_t leaf, BytesView row_key, const std::optional<Dige
   if (before) leaves_[leaf] -= *before, root_ -= *before;
   if (after) leaves_[leaf] += *after, root_ += *after;
   tell_checks(leaf, row_key, before, after);
+}
+
+void Replica::apply_row(const KeyPlace& key, BytesView row_key, const std::optional<Digest>& before,
+                        const Digest& after, const Dot& dot) {
+  account(placement_.leaf_of(key.hash), row_key, before, after);
+  clock_.insert(dot);
+  remembered_.reset();
+  time_.prefix.clear();
 }
 
 void Replica::tell_checks(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
@@ -37,8 +46,7 @@ Replica::Checked Replica::check(size_t rows_max, size_t bytes_max) {
     ensure(row.has_value(), "the store holds row keys");
     const uint32_t leaf = placement_.leaf_of(row->place.hash);
     check_.show(leaf, digest_of_row(key, row->name.tag, bytes), leaves_);
-    if (row->name.tag == RowTag::total ? !holds_live(bytes)
-                                       : row->name.tag == RowTag::field && !is_plain_field(bytes))
+    if (row_type(row->name.tag).may_hold_old_baselines(bytes))
       if (const uint64_t old = old_baselines(decode_stored(row->name, bytes)); old != 0) {
         rows_.note_old_baselines(key, old);
         if (!idle_known_) idle_[leaf] += idle_sum(key, old);
@@ -144,7 +152,8 @@ bool Replica::mend(uint32_t leaf, const DotSet& clock, bool whole,
   for (Theirs& one : theirs) {
     if (enough && !one.missing) continue;
     // As a merge would: what the other one had seen, and does not hold, is void here when it comes.
-    if (one.name.tag != RowTag::header && one.name.tag != RowTag::total) one.row.context.join(unseen);
+    if (one.name.tag != RowTag::header && row_type(one.name.tag).format.keeps_context)
+      one.row.context.join(unseen);
     one.row.context.subtract(retained());
     for (const Live& l : one.row.live) one.row.context.erase(l.dot);
     if (one.row.empty()) continue;

@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/replica_impl.h"
+#include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
 
@@ -40,16 +41,6 @@ bool stands_in(const Part& part, const Live& l) {
   return named != nullptr && (named->standing || find_like(part.live, l) != nullptr);
 }
 
-// Totals join by the larger counter, baselines void up to theirs. True: something went.
-bool join_totals(Row& row) {
-  const size_t before = row.live.size();
-  if (row.live.size() > 1) row.live.erase(row.live.begin(), row.live.end() - 1);
-  if (row.baseline && !row.live.empty() && row.live.front().dot.counter <= row.baseline->counter)
-    row.live.clear();
-  row.context.clear();
-  return row.live.size() != before;
-}
-
 }  // namespace
 
 // What contexts in rows are stripped of: while scans run, only what the clock from before the first of them
@@ -67,8 +58,8 @@ bool Replica::has_arrived(const At& at, const RowName& name) const {
   return at.prefix <= pull_->cursor;
 }
 
-Replica::Held Replica::hold(const At& at, const RowName& name) const {
-  Held held;
+HeldRow Replica::hold(const At& at, const RowName& name) const {
+  HeldRow held;
   held.name = name;
   held.row_key = row_key(at.prefix, name);
   Bytes bytes;
@@ -83,8 +74,8 @@ Replica::Held Replica::hold(const At& at, const RowName& name) const {
   return held;
 }
 
-Replica::Held Replica::held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write) {
-  Held held;
+HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write) {
+  HeldRow held;
   held.name = parts.name;
   held.present = true;
   held.row = decode_stored(parts.name, bytes);
@@ -100,7 +91,7 @@ Replica::Held Replica::held_row(const RowKeyParts& parts, BytesView row_key, Byt
 // Holds the rows before the items, and the items that a clear changes. If those are too many, it holds none
 // of them, and the clear goes on in steps. Where it meets a row without a live dot, it holds the live ones
 // alone.
-Replica::ItemsHeld Replica::walk_to_clear(const At& at, std::vector<Held>& out) {
+Replica::ItemsHeld Replica::walk_to_clear(const At& at, std::vector<HeldRow>& out) {
   size_t items = 0, before = 0;
   bool at_journal = false;  // its rows are stepped over
   bool at_idle = false;
@@ -118,12 +109,12 @@ Replica::ItemsHeld Replica::walk_to_clear(const At& at, std::vector<Held>& out) 
     return true;
   };
   if (sweep_of(at.prefix) != nullptr) {
-    rows_.walk(at.prefix, tag_begin(at.prefix, RowTag::element), std::cref(visit));
+    rows_.walk(at.prefix, items_begin(at.prefix), std::cref(visit));
     return ItemsHeld::none;
   }
   const Bytes end = key_end(at.prefix);
   rows_.walk(at.prefix, end, std::cref(visit));
-  if (at_journal) rows_.walk(tag_begin(at.prefix, RowTag::field), end, std::cref(visit));
+  if (at_journal) rows_.walk(tag_end(at.prefix, RowTag::journal), end, std::cref(visit));
   const ItemsHeld held = at_idle ? ItemsHeld::live : ItemsHeld::all;
   if (held == ItemsHeld::live) {
     out.resize(before);
@@ -131,8 +122,9 @@ Replica::ItemsHeld Replica::walk_to_clear(const At& at, std::vector<Held>& out) 
     const auto visit_live = [&](BytesView key, BytesView bytes) {
       return !holds_live(bytes) || visit(key, bytes);
     };
-    for (const RowTag tag : {RowTag::element, RowTag::field})
-      rows_.walk_live(at.prefix, tag_begin(at.prefix, tag), item_end(at.prefix, tag), std::cref(visit_live));
+    for (const Collection& one : kCollections)
+      rows_.walk_live(at.prefix, tag_begin(at.prefix, one.tag), tag_end(at.prefix, one.tag),
+                      std::cref(visit_live));
   }
   if (items <= cleared_at_once_max_) return held;
   out.resize(before);
@@ -142,10 +134,10 @@ Replica::ItemsHeld Replica::walk_to_clear(const At& at, std::vector<Held>& out) 
 // The rows that these parts may change, in order. A clear may change every element and field, and then they
 // and the rows before them are walked; of a write of this replica its mutator has just read the rows before
 // the items. Rows that are not there and stay so are left out.
-std::vector<Replica::Held> Replica::hold_rows(const At& at, const std::vector<Part>& parts,
-                                              const std::vector<DotSet>& contexts,
-                                              const std::vector<DotSet>& rests, bool whole) {
-  std::vector<Held> out;
+std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& parts,
+                                        const std::vector<DotSet>& contexts, const std::vector<DotSet>& rests,
+                                        bool whole) {
+  std::vector<HeldRow> out;
   bool clears = !parts.empty() && parts.front().name.tag == RowTag::header && !adds_nothing(parts.front());
   bool knows_strings = false, knows_items = false;
   if (remembered_ && remembered_->prefix == at.prefix && !(clears && remembered_->item_rows)) {
@@ -166,11 +158,11 @@ std::vector<Replica::Held> Replica::hold_rows(const At& at, const std::vector<Pa
   // Rows are appended in the order of the parts, and sorted among those that are held already at the end.
   const auto first_added = static_cast<ptrdiff_t>(out.size());
   const auto add = [&](const RowName& name, bool to_stay) {
-    if (std::ranges::binary_search(out.begin(), out.begin() + first_added, name, {}, &Held::name)) return;
+    if (std::ranges::binary_search(out.begin(), out.begin() + first_added, name, {}, &HeldRow::name)) return;
     if (!out.empty() && out.back().name == name) return;
     const bool known = is_item(name.tag) ? knows_items : name.tag != RowTag::journal && knows_strings;
     if (known && !to_stay) return;
-    Held absent;
+    HeldRow absent;
     absent.name = name;
     absent.row_key = row_key(at.prefix, name);
     out.push_back(known ? std::move(absent) : hold(at, name));
@@ -178,13 +170,13 @@ std::vector<Replica::Held> Replica::hold_rows(const At& at, const std::vector<Pa
   if (!clears && std::ranges::any_of(parts, [](const Part& part) { return is_item(part.name.tag); }))
     add(header_row(), true);
   for (const Part& part : parts) add(part.name, !leaves_nothing(part, rests));
-  const auto by_name = [](const Held& a, const Held& b) { return a.name < b.name; };
+  const auto by_name = [](const HeldRow& a, const HeldRow& b) { return a.name < b.name; };
   if (!std::ranges::is_sorted(out, by_name)) std::ranges::sort(out, by_name);
   return out;
 }
 
 // Merges timers by the rules for live dots.
-void Replica::merge_timers(Held& held, const Part& part, const Test& has_seen, const Test& is_gone) {
+void Replica::merge_timers(HeldRow& held, const Part& part, const Test& has_seen, const Test& is_gone) {
   std::vector<Timer>& timers = held.row.timers;
   const auto stands = [&](const Dot& dot) {
     return find(part.live, dot) != nullptr || find(part.timers, dot) != nullptr;
@@ -200,7 +192,7 @@ void Replica::merge_timers(Held& held, const Part& part, const Test& has_seen, c
   }
 }
 
-void Replica::merge(const At& at, Held& held, const Part& part, const std::vector<DotSet>& contexts,
+void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::vector<DotSet>& contexts,
                     const std::vector<DotSet>& rests, const DotSet* excluded) const {
   Row& row = held.row;
   const Seen seen = seen_of(part, contexts);
@@ -233,18 +225,10 @@ void Replica::merge(const At& at, Held& held, const Part& part, const std::vecto
     row.subject = part.subject;
     held.changed = true;
   }
-  if (join_baselines(row.baselines, part.baselines)) held.changed = true;
-  if (part.name.tag == RowTag::field && join_totals(row.live, row.baselines)) held.changed = true;
+  const RowType& type = row_type(part.name.tag);
+  if (type.merge(part, row)) held.changed = true;
   if (row.live.empty()) row.subject.clear();
-  const std::optional<Baseline> baseline = later(row.baseline, part.baseline);
-  if (baseline != row.baseline) {
-    row.baseline = baseline;
-    held.changed = true;
-  }
-  if (part.name.tag == RowTag::total) {
-    if (join_totals(row)) held.changed = true;
-    return;
-  }
+  if (!type.format.keeps_context) return;
   const DotSet* rest = part.context == Part::kNoContext ? nullptr : &rests[part.context];
   if ((rest == nullptr || rest->empty()) && part.extra.empty()) return;
   DotSet context = rest == nullptr ? part.extra : join(*rest, part.extra);
@@ -261,10 +245,10 @@ void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const 
   std::vector<DotSet> rests(contexts.size());
   for (size_t i = 0; i < contexts.size(); ++i)
     if (!retained().covers(contexts[i])) rests[i] = minus(contexts[i], retained());
-  std::vector<Held> rows = hold_rows(at, parts, contexts, rests, joins != nullptr);
+  std::vector<HeldRow> rows = hold_rows(at, parts, contexts, rests, joins != nullptr);
 
   auto held = rows.begin();
-  const Held* header = !rows.empty() && rows.front().name.tag == RowTag::header ? &rows.front() : nullptr;
+  const HeldRow* header = !rows.empty() && rows.front().name.tag == RowTag::header ? &rows.front() : nullptr;
   for (const Part& part : parts) {
     while (held != rows.end() && held->name < part.name) ++held;
     const bool excludes = is_item(part.name.tag) && header != nullptr && !canary(Canary::clear_by_element);
@@ -272,7 +256,7 @@ void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const 
       merge(at, *held, part, contexts, rests, excludes ? &header->row.context : nullptr);
     if (part.name.tag != RowTag::header || adds_nothing(part)) continue;
     const Seen seen = seen_of(part, contexts);
-    for (Held& row : rows) {  // the items of a cleared collection go; a field's totals by its own part
+    for (HeldRow& row : rows) {  // the items of a cleared collection go; a field's totals by its own part
       if (!is_item(row.name.tag)) continue;
       std::erase_if(row.row.live, [&](const Live& l) {
         if (l.is_total() || !seen.contains(l.dot)) return false;
@@ -288,10 +272,10 @@ void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const 
     clock_.join(*joins);
   else
     note_ahead(at.leaf, parts);
-  for (Held& row : rows) store(at, row);
+  for (HeldRow& row : rows) store(at, row);
 }
 
-void Replica::store(const At& at, Held& held) {
+void Replica::store(const At& at, HeldRow& held) {
   Row& row = held.row;
   if (!row.context.empty()) row.context.subtract(retained());
   if (!held.changed && row.context == held.context_before) return;
@@ -334,7 +318,7 @@ void Replica::drop_baselines(BytesView row_key, uint64_t which) {
   const std::optional<RowKeyParts> parts = parse_row_key(row_key);
   ensure(parts.has_value(), "baselines are noted with their row key");
   const At at{parts->key, Bytes(parts->prefix), placement_.leaf_of(parts->place.hash)};
-  Held held = hold(at, parts->name);
+  HeldRow held = hold(at, parts->name);
   if (!held.present || held.old_baselines != which) return;
   remembered_.reset();
   drop_old_baselines(held.row);
@@ -349,7 +333,7 @@ void Replica::settle(const DotSet& covered) {
     const std::optional<RowKeyParts> parts = parse_row_key(key);
     ensure(parts.has_value(), "rows wait under their row key");
     At at{parts->key, Bytes(parts->prefix), placement_.leaf_of(parts->place.hash)};
-    Held held = hold(at, parts->name);
+    HeldRow held = hold(at, parts->name);
     if (!held.present) continue;
     store(at, held);
     if (held.row.context == held.context_before && !held.row.context.empty())

@@ -25,10 +25,6 @@ bool Sweep::strip(const RowName& name, Row& row) const {
   return true;
 }
 
-Bytes item_end(BytesView prefix, RowTag tag) {
-  return tag == RowTag::element ? tag_begin(prefix, RowTag::journal) : key_end(prefix);
-}
-
 const Sweep* Replica::sweep_of(BytesView prefix) const {
   if (sweeps_.empty()) return nullptr;
   const auto at = sweeps_.find(prefix);
@@ -40,34 +36,6 @@ bool Replica::strip_cleared(BytesView prefix, const RowName& name, Row& row) con
   if (sweeps_.empty() || canary(Canary::cleared_row_shown)) return false;
   const Sweep* sweep = sweep_of(prefix);
   return sweep != nullptr && sweep->strip(name, row);
-}
-
-// The elements or fields behind `from` (empty: all) as they count. Rows without a live dot may be skipped.
-// The visitor must not change rows.
-void Replica::walk_items(BytesView prefix, RowTag tag, BytesView from,
-                         const std::function<bool(BytesView, BytesView)>& visit) const {
-  const Bytes begin = from.empty() ? tag_begin(prefix, tag) : Bytes(from);
-  const Bytes end = item_end(prefix, tag);
-  const Sweep* sweep = sweep_of(prefix);
-  if (sweep == nullptr && !dated_) return rows_.walk_live(prefix, begin, end, visit);
-  if (dated_ && lifetimes(prefix).items_are_over()) {
-    if (holds_items(prefix, tag)) time_.passed = std::max(time_.passed, *lifetimes(prefix).of_items());
-    return;
-  }
-  const bool plain = sweep == nullptr && (!dated_ || !lifetimes(prefix).of_items());
-  const auto visit_counting = [&](BytesView key, BytesView bytes) {
-    if (plain && !is_dated(bytes)) return visit(key, bytes);
-    const RowName name = parse_row_key(key)->name;
-    Row row = decode_stored(name, bytes);
-    if (!strip(prefix, name, row)) return visit(key, bytes);
-    return row.empty() || visit(key, encode(row, name));
-  };
-  if (sweep == nullptr || !sweep->live) return rows_.walk_live(prefix, begin, end, std::cref(visit_counting));
-  Bytes bytes;
-  for (auto at = sweep->live->lower_bound({tag, {}}); at != sweep->live->end() && at->tag == tag; ++at) {
-    const Bytes key = row_key(prefix, *at);
-    if (key >= begin && rows_.get(key, bytes) && !visit_counting(key, bytes)) return;
-  }
 }
 
 // Whether a row may hold a dot that the clock does not cover: then a clear must look at all of them.
@@ -129,7 +97,7 @@ void Replica::sweep(size_t rows_max) {
   const Bytes& prefix = it->first;
   Sweep& sweep = it->second;
   At at{{}, prefix, 0};
-  std::vector<Held> cleared;
+  std::vector<HeldRow> cleared;
   size_t looked_at = 0;
   Bytes last;
   const auto visit = [&](BytesView key, BytesView bytes) {
@@ -139,17 +107,17 @@ void Replica::sweep(size_t rows_max) {
     const std::optional<RowKeyParts> parts = parse_row_key(key);
     ensure(parts.has_value(), "the store holds row keys");
     at.leaf = placement_.leaf_of(parts->place.hash);
-    Held held = held_row(*parts, key, bytes, true);
+    HeldRow held = held_row(*parts, key, bytes, true);
     held.changed = sweep.strip(held.name, held.row);
     if (held.changed) cleared.push_back(std::move(held));
     return true;
   };
-  for (const RowTag tag : {RowTag::element, RowTag::field}) {
-    const Bytes begin = tag_begin(prefix, tag), end = item_end(prefix, tag);
+  for (const Collection& collection : kCollections) {
+    const Bytes begin = tag_begin(prefix, collection.tag), end = tag_end(prefix, collection.tag);
     const Bytes from = sweep.cursor < begin ? begin : sweep.cursor + '\0';
     if (from < end && looked_at < rows_max) rows_.walk(from, end, std::cref(visit));
   }
-  for (Held& held : cleared) store(at, held);
+  for (HeldRow& held : cleared) store(at, held);
   sweep.cursor = std::move(last);
   if (looked_at == rows_max && !canary(Canary::sweep_ends_early)) return;
   sweep.cursor.clear();

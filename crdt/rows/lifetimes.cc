@@ -96,10 +96,10 @@ bool Lifetimes::strip(const RowName& name, Row& row, const DotSet& clock) {
     const Baseline observed{l.dot.counter, l.sum};
     if (!l.is_total())
       note_seen(l.dot);
-    else if (name.tag == RowTag::total)
-      row.baseline = later(row.baseline, observed);
-    else
+    else if (is_item(name.tag))
       join_baseline(row.baselines, l.dot.actor, observed);
+    else
+      row.baseline = later(row.baseline, observed);
     return changed = true;
   };
   std::erase_if(row.live, has_expired);

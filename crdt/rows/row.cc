@@ -6,6 +6,7 @@
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/sizes.h"
 #include "crdt/rows/row_codec.h"
+#include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
 
@@ -14,57 +15,11 @@ namespace {
 // Version 2 has deadlines or timers. Rows without are written in version 1.
 constexpr uint64_t kRowVersionPlain = 1, kRowVersion = 2;
 constexpr size_t kRowFields = 5;  // version, deadlines, live, baseline, context
-constexpr char kEmptyArray = '\x90';
-
-void write_live(Writer& writer, const Row& row, RowTag tag) {
-  switch (tag) {
-    case RowTag::header:
-      return writer.array(0);
-    case RowTag::string:
-      return write_siblings(writer, row.live);
-    case RowTag::total:
-      return write_total(writer, row.live);
-    case RowTag::element:
-    case RowTag::journal:
-      return write_subject(writer, row.subject, row.live);
-    case RowTag::field:
-      return write_field(writer, row.subject, row.live, row.baselines);
-  }
-}
-
-void read_live(Reader& reader, const RowName& name, Row& row) {
-  switch (name.tag) {
-    case RowTag::header:
-      if (reader.array() != 0) reader.fail("a header has no live dots");
-      break;
-    case RowTag::string:
-      row.live = read_siblings(reader, false);
-      break;
-    case RowTag::total:
-      row.live = read_total(reader, actor_of(name));
-      break;
-    case RowTag::element:
-    case RowTag::journal:
-      row.live = read_subject(reader, name, row.subject);
-      break;
-    case RowTag::field:
-      row.live = read_field(reader, name, row.subject, row.baselines);
-      break;
-  }
-}
-
-// Passes over what stands before a row's live dots.
-void pass_head(Reader& reader) {
-  reader.array_of(kRowFields);
-  if (reader.uint() == kRowVersionPlain)
-    reader.uint();
-  else
-    reader.skip();
-}
+constexpr char kEmptyArray = '\x90', kNil = '\xc0';
 
 RowLayout layout_of(BytesView bytes) {
   Reader reader(bytes);
-  pass_head(reader);
+  skip_to_live(reader);
   RowLayout out;
   out.live = reader.offset();
   reader.skip();
@@ -75,18 +30,15 @@ RowLayout layout_of(BytesView bytes) {
   return out;
 }
 
-// Whether the baseline behind a live total lowers what counts of it.
-bool bears(BytesView live_and_baseline) {
-  Reader reader(live_and_baseline);
-  reader.array_of(3);
-  reader.uint();
-  const uint64_t started = reader.uint();
-  reader.int128();
-  const std::optional<Baseline> baseline = read_baseline(reader);
-  return baseline && started <= baseline->counter;
-}
-
 }  // namespace
+
+void skip_to_live(Reader& reader) {
+  reader.array_of(kRowFields);
+  if (reader.uint() == kRowVersionPlain)
+    reader.uint();
+  else
+    reader.skip();
+}
 
 std::optional<Baseline> later(const std::optional<Baseline>& a, const std::optional<Baseline>& b) {
   if (!a) return b;
@@ -143,23 +95,6 @@ uint64_t old_baselines(const Row& row) {
   return out;
 }
 
-bool join_totals(std::vector<Live>& live, const Baselines& baselines) {
-  const auto void_total = [&](const Live& l) {
-    if (!l.is_total()) return false;
-    const std::optional<Baseline> baseline = baseline_of(baselines, l.dot.actor);
-    if (baseline && l.dot.counter <= baseline->counter) return true;
-    return std::any_of(live.begin(), live.end(), [&](const Live& other) {
-      return other.is_total() && other.dot.actor == l.dot.actor && other.dot.counter > l.dot.counter;
-    });
-  };
-  std::vector<Dot> gone;
-  for (const Live& l : live)
-    if (void_total(l)) gone.push_back(l.dot);
-  return std::erase_if(live, [&](const Live& l) {
-           return l.is_total() && std::find(gone.begin(), gone.end(), l.dot) != gone.end();
-         }) > 0;
-}
-
 const Live* find(const std::vector<Live>& live, const Dot& dot) {
   const auto it =
       std::lower_bound(live.begin(), live.end(), dot, [](const Live& l, const Dot& d) { return l.dot < d; });
@@ -213,12 +148,10 @@ Bytes encode(const Row& row, const RowName& name, RowLayout* layout) {
   }
   RowLayout at;
   at.live = out.size();
-  write_live(writer, row, name.tag);
+  const RowType& type = row_type(name.tag);
+  type.write_live(writer, row);
   at.baseline = out.size();
-  if (name.tag == RowTag::field)
-    write_idle_baselines(writer, row.live, row.baselines);
-  else
-    write(writer, row.baseline);
+  type.write_baselines(writer, row);
   at.context = out.size();
   write(writer, row.context);
   if (layout != nullptr) *layout = at;
@@ -232,30 +165,31 @@ Result<Row> decode_row(const RowName& name, BytesView bytes) {
   if (reader.ok() && version != kRowVersionPlain && version != kRowVersion)
     return {Errc::version, "row: version " + std::to_string(version) + ", expected 1 or 2"};
   if (fields != kRowFields) reader.fail("a row has 5 fields");
+  const RowType& type = row_type(name.tag);
   Row row;
   if (version == kRowVersionPlain) {
     if (reader.uint() != 0) reader.fail("a deadline in version 1");
-    read_live(reader, name, row);
+    type.read_live(reader, name, row);
   } else {
     const BytesView deadlines = reader.value();
-    read_live(reader, name, row);
+    type.read_live(reader, name, row);
     read_deadlines(reader, deadlines, name.tag, row.live, row.timers);
   }
-  if (name.tag == RowTag::field)
-    read_idle_baselines(reader, row.live, row.baselines);
-  else
-    row.baseline = read_baseline(reader);
-  if (row.baseline && name.tag != RowTag::total) reader.fail("only totals have baselines");
-  if (row.baseline && !row.live.empty() && row.live.front().dot.counter <= row.baseline->counter)
-    reader.fail("a total that its baseline has voided");
+  type.read_baselines(reader, row);
   row.context = read_dot_set(reader);
   if (!reader.done()) return reader.error("row");
   return row;
 }
 
+Row decode_stored(const RowName& name, BytesView bytes) {
+  Result<Row> row = decode_row(name, bytes);
+  ensure(row.has_value(), "the store hands out rows as they were put");
+  return std::move(row).value();
+}
+
 bool holds_live(BytesView bytes) {
   Reader reader(bytes);
-  pass_head(reader);
+  skip_to_live(reader);
   ensure(reader.ok(), "only rows that were written by encode() are looked into");
   return !reader.rest().starts_with(kEmptyArray);
 }
@@ -284,25 +218,14 @@ uint64_t latest_deadline(BytesView bytes) {
   return timers > 0 ? 0 : latest;
 }
 
-bool is_plain_field(BytesView bytes) {
-  if (is_dated(bytes)) return false;
-  Reader reader(bytes);
-  pass_head(reader);
-  if (reader.array() != 3) return false;  // no live dot
-  reader.skip();                          // the name
-  const bool one = reader.array() == 3;   // of a sibling: dot, stamp, value
-  for (int i = 0; one && i < 3; ++i) reader.skip();
-  const bool plain = one && reader.array() == 0 && reader.try_nil();  // totals, idle baselines
-  return plain && reader.rest() == BytesView(&kEmptyArray, 1);
-}
-
 std::optional<Digest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes) {
   return digest_of_row(row_key, tag, bytes, layout_of(bytes));
 }
 
 std::optional<Digest> digest_of_row(BytesView row_key, RowTag tag, BytesView bytes, const RowLayout& at) {
   if (bytes[at.live] == kEmptyArray && !is_dated(bytes)) return std::nullopt;
-  if (tag == RowTag::total && bears(bytes.substr(at.live, at.context - at.live)))
+  if (bytes[at.baseline] != kNil &&
+      row_type(tag).digests_baselines(bytes.substr(at.live, at.context - at.live)))
     return hash_of(row_key, bytes.substr(0, at.context));
   return hash_of(row_key, bytes.substr(0, at.baseline));
 }

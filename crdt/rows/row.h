@@ -2,6 +2,8 @@
 // One row: the live dots that it holds with what they say, the baseline of a total, and the part of contexts
 // that its replica's clock does not cover yet (DottedDB's fill and strip). A delta's parts and an exchange's
 // units are made of the same pieces.
+//
+// Every data type builds its rows from these pieces, and encodes those that it uses (row_type.h).
 
 #include <cstdint>
 #include <optional>
@@ -61,7 +63,7 @@ struct Baseline {
 // Baselines join by the larger observed counter.
 std::optional<Baseline> later(const std::optional<Baseline>& a, const std::optional<Baseline>& b);
 
-// A field's row holds the totals of all actors, and their baselines; sorted by actor.
+// An item's row may hold the totals of all actors, and their baselines; sorted by actor.
 struct ActorBaseline {
   Actor actor;
   Baseline baseline;
@@ -72,9 +74,6 @@ std::optional<Baseline> baseline_of(const Baselines& baselines, const Actor& act
 // Actor by actor. True: something changed.
 bool join_baseline(Baselines& into, const Actor& actor, const Baseline& baseline);
 bool join_baselines(Baselines& into, const Baselines& from);
-// A field's totals join as rows of totals do: of each actor the one with the larger counter stays, unless its
-// baseline voids it. True: something went.
-bool join_totals(std::vector<Live>& live, const Baselines& baselines);
 
 struct Row;
 // Names the row's baselines that bear on no total; 0: there are none. Others have another number.
@@ -83,13 +82,14 @@ void drop_old_baselines(Row& row);
 
 // A value that was overwritten unseen, as its journal row's subject holds it.
 struct JournalRecord {
-  RowTag type = RowTag::string;  // what it is: a string's or field's sibling, a total or an element
+  RowTag row{};   // the tag of the row that held the value, whose RowType encodes the record
+  RowTag type{};  // the same, unless such rows hold several kinds of values
   Dot loser;
   Hlc hlc;                     // of a string
   Bytes value;                 // of a string or an element
   uint64_t started = 0;        // of a total
   Int128 sum = 0;              // of a total
-  std::optional<Bytes> field;  // of a map's: the name of the field that held the sibling or the total
+  std::optional<Bytes> field;  // the name of the item that held the value, if items have values
   uint64_t until_ms = kNever;  // the deadline of the value, kept beside the record and not in it
   friend bool operator==(const JournalRecord&, const JournalRecord&) = default;
 };
@@ -99,9 +99,9 @@ RowName name_of(const JournalRecord& record);
 
 struct Row {
   std::vector<Live> live;  // sorted by dot
-  Bytes subject;  // an element, an encoded journal record or a field's name; empty where no dot is live
+  Bytes subject;           // the name of an item, or an encoded journal record; empty where no dot is live
   std::optional<Baseline> baseline;  // of a row of a total
-  Baselines baselines;               // of a field
+  Baselines baselines;               // of an item
   DotSet context;  // dots that are void in this row and that the replica's clock does not cover yet
   std::vector<Timer> timers;  // of a string row; sorted by dot
 
@@ -130,6 +130,8 @@ struct RowLayout {
 // name. Errc::version, Errc::corrupt.
 Bytes encode(const Row& row, const RowName& name, RowLayout* layout = nullptr);
 Result<Row> decode_row(const RowName& name, BytesView bytes);
+// Decodes a row that the store has handed out. Its checksum has been checked, so it must be readable.
+Row decode_stored(const RowName& name, BytesView bytes);
 
 // Whether an encoded row has a deadline or timer, without decoding it. Requires: `bytes` is a row.
 constexpr bool is_dated(BytesView bytes) { return bytes[1] != 1; }
@@ -140,10 +142,6 @@ bool holds_live(BytesView bytes);
 // The latest deadline of its values (kNever: one has none). 0: it has timers, or no value. Requires: `bytes`
 // is a row with a deadline or timer.
 uint64_t latest_deadline(BytesView bytes);
-
-// Whether an encoded field holds one sibling and nothing else: no totals, no baselines, no context, no
-// deadline. Requires: `bytes` is a field's row.
-bool is_plain_field(BytesView bytes);
 
 // What digests cover of an encoded row: its live dots, without context, and without a baseline that bears on
 // no live total (rule 12). Nothing: neither a live dot nor a timer. Requires: `bytes` is a row of that name.

@@ -1,7 +1,7 @@
 #pragma once
 // The pieces that rows and the parts of deltas have in common on the wire (docs/internals/formats/row.md).
 
-#include <optional>
+#include <utility>
 #include <vector>
 
 #include "crdt/encoding/codec.h"
@@ -33,33 +33,22 @@ class Deadlines {
 void read_deadlines(Reader& reader, BytesView bytes, RowTag tag, std::vector<Live>& live,
                     std::vector<Timer>& timers);
 
-// Siblings: dot, HLC and value of each, or the dot and two nils where it is named as left standing.
-void write_siblings(Writer& writer, const std::vector<Live>& live);
-std::vector<Live> read_siblings(Reader& reader, bool standing_allowed);
+// Moves a reader from the beginning of an encoded row to the row's live dots.
+void skip_to_live(Reader& reader);
 
-// A total: nothing, or counter, the counter it started at, and sum.
-void write_total(Writer& writer, const std::vector<Live>& live);
-std::vector<Live> read_total(Reader& reader, const Actor& actor);
+// Appends a dot that was read. The reader fails if the dots are not in their canonical order.
+inline void append_in_order(Reader& reader, std::vector<Live>& live, Live&& item) {
+  if (!live.empty() && item.dot <= live.back().dot) reader.fail("dots out of order");
+  live.push_back(std::move(item));
+}
 
-// An element or a journal record: nothing, or the subject and its dots.
+// Live dots that say nothing but the row's subject: an empty array, or the subject and the dots. The caller
+// checks that the subject belongs in the row.
 void write_subject(Writer& writer, BytesView subject, const std::vector<Live>& live);
-std::vector<Live> read_subject(Reader& reader, const RowName& name, Bytes& subject);
+std::vector<Live> read_subject(Reader& reader, Bytes& subject);
 
-// A field in a row: nothing, or its name, its siblings, and of each actor that has a total actor, counter,
-// start, sum and the baseline that bears on it (digests cover it, so that it stands here).
-void write_field(Writer& writer, BytesView name, const std::vector<Live>& live, const Baselines& baselines);
-std::vector<Live> read_field(Reader& reader, const RowName& row, Bytes& name, Baselines& baselines);
-// The baselines of a field's row that bear on no live total; read_idle_baselines adds to those that do.
-void write_idle_baselines(Writer& writer, const std::vector<Live>& live, const Baselines& baselines);
-void read_idle_baselines(Reader& reader, const std::vector<Live>& live, Baselines& baselines);
-
-// A field in a delta's part: nothing, or its name, siblings, and totals without baselines.
-void write_field_part(Writer& writer, BytesView name, const std::vector<Live>& live);
-std::vector<Live> read_field_part(Reader& reader, const RowName& row, Bytes& name);
-void write(Writer& writer, const Baselines& baselines);
-Baselines read_baselines(Reader& reader);
-
-void write(Writer& writer, const std::optional<Baseline>& baseline);
-std::optional<Baseline> read_baseline(Reader& reader);
+// Reasons for which readers of several row types fail.
+inline constexpr const char* kForeignSubject = "a subject that is not its row's";
+inline constexpr const char* kUnknownRecord = "a journal record of no known type";
 
 }  // namespace atolldb::crdt

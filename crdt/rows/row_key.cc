@@ -22,14 +22,6 @@ void append_big_endian(Bytes& out, uint64_t value, int width) {
   out.append(bytes, static_cast<size_t>(width));
 }
 
-template <size_t kSize>
-RowId padded(const std::array<char, kSize>& packed) {
-  static_assert(kSize <= sizeof(RowId));
-  RowId id{};
-  std::copy(packed.begin(), packed.end(), id.begin());
-  return id;
-}
-
 Bytes with_behind(BytesView prefix, char last) {
   Bytes out;
   out.reserve(prefix.size() + 1);
@@ -49,19 +41,9 @@ RowId id_of(const XXH128_hash_t& hash) {
 
 }  // namespace
 
-RowName header_row() { return {RowTag::header, {}}; }
-RowName string_row() { return {RowTag::string, {}}; }
-RowName journal_place() { return {RowTag::journal, {}}; }
-RowName total_row(const Actor& actor) { return {RowTag::total, padded(pack(actor))}; }
-RowName journal_row(const Dot& loser) { return {RowTag::journal, padded(pack(loser))}; }
+RowId hashed_id(BytesView item) { return id_of(XXH3_128bits(item.data(), item.size())); }
 
-RowName element_row(BytesView element) {
-  return {RowTag::element, id_of(XXH3_128bits(element.data(), element.size()))};
-}
-
-RowName field_row(BytesView field) {
-  return {RowTag::field, id_of(XXH3_128bits(field.data(), field.size()))};
-}
+RowName journal_row(const Dot& loser) { return {RowTag::journal, padded_id(pack(loser))}; }
 
 RowName journal_row(const Dot& loser, BytesView item) {
   const auto packed = pack(loser);
@@ -85,6 +67,13 @@ Bytes key_prefix(const KeyPlace& place, KeyView key) {
 Bytes key_end(BytesView prefix) { return with_behind(prefix, '\xff'); }
 
 Bytes tag_begin(BytesView prefix, RowTag tag) { return with_behind(prefix, static_cast<char>(tag)); }
+
+Bytes tag_end(BytesView prefix, RowTag tag) {
+  if (tag == kLastRowTag) return key_end(prefix);
+  return with_behind(prefix, static_cast<char>(static_cast<uint8_t>(tag) + 1));
+}
+
+Bytes items_begin(BytesView prefix) { return tag_begin(prefix, kCollections.front().tag); }
 
 Bytes row_key(BytesView prefix, const RowName& name) {
   Bytes out;
@@ -128,7 +117,7 @@ std::optional<RowKeyParts> parse_row_key(BytesView row_key) {
   const size_t key_size = key_size_of(database_and_size), prefix_size = kBeforeKey + key_size;
   if (key_size > kKeyBytesMax || row_key.size() != prefix_size + kAfterKey) return out;
   const auto tag = static_cast<uint8_t>(row_key[prefix_size]);
-  if (tag < static_cast<uint8_t>(RowTag::header) || tag > static_cast<uint8_t>(RowTag::field)) return out;
+  if (!is_row_tag(tag)) return out;
   RowKeyParts& parts = out.emplace();
   parts.place = {partition_of(row_key), read_big_endian(row_key.substr(2, 8))};
   parts.prefix = row_key.substr(0, prefix_size);
@@ -136,6 +125,14 @@ std::optional<RowKeyParts> parse_row_key(BytesView row_key) {
   parts.name.tag = RowTag{tag};
   std::memcpy(parts.name.id.data(), row_key.data() + prefix_size + 1, sizeof(RowId));
   return out;
+}
+
+RowName name_in(BytesView row_key) {
+  ensure(row_key.size() >= kBeforeKey + kAfterKey, "the store holds row keys");
+  const char* tag = row_key.data() + row_key.size() - kAfterKey;
+  RowName name{static_cast<RowTag>(*tag), {}};
+  std::memcpy(name.id.data(), tag + 1, sizeof(RowId));
+  return name;
 }
 
 }  // namespace atolldb::crdt

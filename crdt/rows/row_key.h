@@ -8,6 +8,7 @@
 // Row order is tree order: partitions, then hashes, then keys. Within a key the tags put what a point read
 // needs first. The store appends a chunk number of its own.
 
+#include <algorithm>
 #include <array>
 #include <compare>
 #include <cstdint>
@@ -19,23 +20,22 @@
 #include "crdt/base/key.h"
 #include "crdt/base/placement.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/rows/catalog.h"
 
 namespace atolldb::crdt {
 
-// On disk and on the wire: never renumber.
-enum class RowTag : uint8_t {
-  header = 1,   // what a clear has excluded; id zero
-  string = 2,   // the siblings of a string; id zero
-  total = 3,    // one actor's running total and its baseline; id: the actor packed, 6 zero bytes
-  element = 4,  // one element of a set; id: XXH3-128 of the element, big-endian
-  journal = 5,  // a value that was overwritten unseen; id: its dot packed, or see journal_row()
-  field = 6,    // one field of a map: siblings and totals; id: XXH3-128 of the field's name, big-endian
-};
-
 using RowId = std::array<char, 16>;
 
-// Whether such rows are a collection's items: as many as it has, each a unit of its own in exchanges.
-constexpr bool is_item(RowTag tag) { return tag == RowTag::element || tag == RowTag::field; }
+// The id of an item that is named by its bytes: their XXH3-128, big-endian.
+RowId hashed_id(BytesView item);
+// The id of a row that is named by a packed actor or dot.
+template <size_t kSize>
+RowId padded_id(const std::array<char, kSize>& packed) {
+  static_assert(kSize <= sizeof(RowId));
+  RowId id{};
+  std::copy(packed.begin(), packed.end(), id.begin());
+  return id;
+}
 
 // A row within its key. Ordered as row keys are: as bytes.
 struct RowName {
@@ -48,11 +48,8 @@ struct RowName {
   }
 };
 
-RowName header_row();
-RowName string_row();
-RowName total_row(const Actor& actor);
-RowName element_row(BytesView element);
-RowName field_row(BytesView field);
+constexpr RowName header_row() { return {RowTag::header, {}}; }
+constexpr RowName string_row() { return {RowTag::string, {}}; }
 // Of a string's sibling or total. One update may add many elements or set many fields, so that of theirs the
 // id is XXH3-128 of the element or of the field's name, seeded with the dot's XXH3-64.
 RowName journal_row(const Dot& loser);
@@ -60,15 +57,18 @@ RowName journal_row(const Dot& loser, BytesView item);
 // The key's length, from the two bytes before it.
 constexpr size_t key_size_of(uint64_t database_and_size) { return database_and_size & 0xfff; }
 // Where all journal records of a key begin.
-RowName journal_place();
+constexpr RowName journal_place() { return {RowTag::journal, {}}; }
 // Of a total's name.
 Actor actor_of(const RowName& total);
 
 // What all rows of a key begin with. All of them lie from the prefix up to key_end(prefix).
 Bytes key_prefix(const KeyPlace& place, KeyView key);
 Bytes key_end(BytesView prefix);
-// Where the rows of one tag begin.
+// Where the rows of one tag begin and end.
 Bytes tag_begin(BytesView prefix, RowTag tag);
+Bytes tag_end(BytesView prefix, RowTag tag);
+// Where the rows of the first collection begin. The rows before them are the header and the key's value.
+Bytes items_begin(BytesView prefix);
 Bytes row_key(BytesView prefix, const RowName& name);
 
 // All rows of a partition: partition_begin <= row key < partition_end.
@@ -88,5 +88,7 @@ struct RowKeyParts {
 };
 // The views borrow from `row_key`. Nothing: it is no row key.
 std::optional<RowKeyParts> parse_row_key(BytesView row_key);
+// The name in a row key that the store has handed out.
+RowName name_in(BytesView row_key);
 
 }  // namespace atolldb::crdt

@@ -4,6 +4,7 @@
 
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
 
@@ -50,18 +51,7 @@ Row read_standing(Reader& reader) {
 }
 
 bool is_name(const RowName& name) {
-  switch (name.tag) {
-    case RowTag::header:
-    case RowTag::string:
-      return name.id == RowId{};
-    case RowTag::total:
-      return name == total_row(actor_of(name));
-    case RowTag::field:
-    case RowTag::element:
-    case RowTag::journal:
-      return true;
-  }
-  return false;
+  return is_row_tag(static_cast<uint64_t>(name.tag)) && row_type(name.tag).is_valid(name);
 }
 
 // The first row that cannot be read decides the error; `failed` is set then.
@@ -71,7 +61,7 @@ std::vector<NamedRow> read_rows(Reader& reader, bool elements, bool may_stand, s
   if (fields % 3 != 0) reader.fail("a row of a unit has three fields");
   for (size_t i = 0; i < fields && reader.ok() && !failed; i += 3) {
     NamedRow item;
-    item.name.tag = RowTag{static_cast<uint8_t>(reader.uint(static_cast<uint64_t>(RowTag::field)))};
+    item.name.tag = RowTag{static_cast<uint8_t>(reader.uint(static_cast<uint64_t>(kLastRowTag)))};
     const BytesView id = reader.bin();
     if (id.size() != sizeof(RowId)) reader.fail("a row's id has 16 bytes");
     if (!reader.ok()) break;

@@ -4,9 +4,9 @@ region_forms_lib = static_library('region_forms',
   'formats/record_codec.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [crdt_forms_dep])
+  dependencies: [crdt_dep])
 region_forms_dep = declare_dependency(link_with: region_forms_lib, include_directories: root_inc,
-  dependencies: [crdt_forms_dep])
+  dependencies: [crdt_dep])
 
 # The files that hold canaries, apart: tests/canaries compiles all of these once more, and takes none from here.
 region_core_with_canaries = files(

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "crdt/rows/row_key.h"
+#include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/node/departures.h"
@@ -179,7 +180,7 @@ class Engine::Impl {
           break;
         }
         steps.left -= std::min(steps.left, kEntriesOfRead);
-        const auto shown = partition->data().read(*key);
+        const auto shown = crdt::strings::read(partition->data(), *key);
         const bool wanted = key->database() == request.key.database();
         if (wanted && (!shown || shown->type != crdt::Type::none))
           response.values.push_back(std::move(*key).bytes());

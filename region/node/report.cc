@@ -6,6 +6,8 @@
 #include "crdt/base/base64.h"
 #include "crdt/base/utf8.h"
 #include "crdt/encoding/digest.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/strings/strings.h"
 #include "region/request/request_conflict.h"
 #include "topology/known_nodes.h"
 
@@ -59,20 +61,6 @@ json clock_json(const crdt::DotSet& clock) {
     out[to_string(entry.actor)] = counters;
   }
   return out;
-}
-
-const char* type_name(crdt::Type type) {
-  switch (type) {
-    case crdt::Type::none:
-      return "none";
-    case crdt::Type::string:
-      return "string";
-    case crdt::Type::set:
-      return "set";
-    case crdt::Type::map:
-      return "map";
-  }
-  return "none";
 }
 
 // Nodes that run with another topology file or version of the program than this one.
@@ -327,9 +315,9 @@ std::string inspect_json(region::Node& node, KeyView key) {
   if (!out["replica"].get<bool>()) return out.dump();
   if (partition->data().dated()) partition->tell_time();
   const crdt::Inspection found = partition->data().inspect(key, kInspectElementsMax);
-  out["type"] = type_name(found.type);
+  out["type"] = crdt::name_of(found.type);
   if (found.type == crdt::Type::string) {
-    if (auto shown = partition->data().read(key))
+    if (auto shown = crdt::strings::read(partition->data(), key))
       put_bytes(out, "value", shown->value);
     else
       out["error"] = shown.error().message;
@@ -349,7 +337,7 @@ std::string inspect_json(region::Node& node, KeyView key) {
   out["fields"] = json::array();
   for (const auto& field : found.fields) {
     json item = field_json(field);
-    if (const auto shown = partition->data().field(key, field.name); shown && *shown)
+    if (const auto shown = crdt::maps::get(partition->data(), key, field.name); shown && *shown)
       put_bytes(item, "value", **shown);
     out["fields"].push_back(std::move(item));
   }

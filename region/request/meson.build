@@ -10,5 +10,5 @@ request_lib = static_library('request',
   'request_revision.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [crdt_forms_dep])
-request_dep = declare_dependency(link_with: request_lib, include_directories: root_inc, dependencies: [crdt_forms_dep])
+  dependencies: [crdt_dep])
+request_dep = declare_dependency(link_with: request_lib, include_directories: root_inc, dependencies: [crdt_dep])

@@ -102,19 +102,11 @@ Request restore(const ConflictEntry& conflict, bool told) {
 }
 
 const char* kind_of(crdt::Hidden what, bool in_field) {
-  switch (what) {
-    case crdt::Hidden::value:
-      return in_field ? "field" : "string";
-    case crdt::Hidden::added:
-      return in_field ? "field sum" : "sum";
-    case crdt::Hidden::element:
-      return "element";
-    case crdt::Hidden::set:
-      return "set";
-    case crdt::Hidden::map:
-      return "map";
-  }
-  return "?";
+  if (what == crdt::Hidden::value) return in_field ? "field" : "string";
+  if (what == crdt::Hidden::added) return in_field ? "field sum" : "sum";
+  if (what == crdt::Hidden::element) return "element";
+  const crdt::Collection* whole = crdt::find_collection(&crdt::Collection::hidden, what);
+  return whole != nullptr ? whole->name : "?";
 }
 
 std::set<std::string> regions_of(const ConflictEntry& entry,

@@ -17,6 +17,9 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/replica/replica.h"
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/bench/report.h"
 #include "tests/command_line.h"
 #include "tests/crdt/map_rows.h"
@@ -127,14 +130,14 @@ struct Streams {
 Streams make_streams() {
   const Bytes value(kValueBytes, 'v');
   const auto set = [&](Replica& replica, uint64_t n, const Dot& dot, Hlc hlc) {
-    return replica.set(key_of(n), value, dot, hlc);
+    return strings::set(replica, key_of(n), value, dot, hlc);
   };
   Streams out;
   out.sets = make_stream(set, [&](Replica& replica, uint64_t n, uint64_t, const Dot& dot, Hlc hlc) {
-    return replica.set(key_of(n), value, dot, hlc);
+    return strings::set(replica, key_of(n), value, dot, hlc);
   });
   const auto add = [](Replica& replica, uint64_t n, const Dot& dot, Hlc hlc) {
-    return replica.add(key_of(n), 1, dot, hlc);
+    return counters::add(replica, key_of(n), 1, dot, hlc);
   };
   out.adds = make_stream(add, [&](Replica& replica, uint64_t n, uint64_t, const Dot& dot, Hlc hlc) {
     return add(replica, n, dot, hlc);
@@ -142,7 +145,7 @@ Streams make_streams() {
   const auto sadd = [](Replica& replica, uint64_t n, const Dot& dot, Hlc hlc) {
     const Bytes element =
         "element:" + std::to_string(raw(dot.actor.node)) + ":" + std::to_string(dot.counter);
-    return replica.sadd(key_of(n % 10), {element}, dot, hlc);
+    return sets::add(replica, key_of(n % 10), {element}, dot, hlc);
   };
   out.elements = make_stream(sadd, [&](Replica& replica, uint64_t n, uint64_t, const Dot& dot, Hlc hlc) {
     return sadd(replica, n, dot, hlc);

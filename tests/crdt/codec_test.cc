@@ -7,6 +7,9 @@
 #include "crdt/deltas/context_codec.h"
 #include "crdt/encoding/wire.h"
 #include "crdt/rows/units_codec.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/hex.h"
 #include "tests/crdt/site.h"
 
@@ -48,8 +51,8 @@ std::vector<Delta> samples() {
   keep(b.clear("m"));
   Site d(4), e(5);
   const Dot first = d.dot(), second = e.dot();
-  const Mutation dated = keep(d.dated(d.replica.set("t", "1", first, d.hlc()), 5'000));
-  keep(e.dated(e.replica.hset("t", {{"f", "1"}}, second, e.hlc()), 6'000));
+  const Mutation dated = keep(d.dated(strings::set(d.replica, "t", "1", first, d.hlc()), 5'000));
+  keep(e.dated(maps::set(e.replica, "t", {{"f", "1"}}, second, e.hlc()), 6'000));
   const Mutation timer = keep(d.expire("t", 7'000));
   keep(e.expire("t", kNever));
   e.take(dated);
@@ -237,7 +240,7 @@ TEST_CASE("context: flipped, cut, of another key or version, refused or another 
   const Mutation other = b.set("k", "1");
   a.add("k", -5);
   a.take(other);
-  const auto siblings = a.replica.siblings("k");
+  const auto siblings = strings::siblings(a.replica, "k");
   REQUIRE(siblings);
   REQUIRE(siblings->values == std::vector<Bytes>{"1"});
   REQUIRE(siblings->added == Bytes("-5"));

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "crdt/types/maps/maps.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;

@@ -5,6 +5,8 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/replica/draft.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
 #include "tests/crdt/site.h"
 
 namespace atolldb::crdt {
@@ -34,15 +36,15 @@ void restart(Replica& replica, bool with_counts) {
 // Requires that the set "k" has so many members, and returns the rows that were read to tell.
 uint64_t rows_to_count(Site& site, uint64_t expected) {
   const uint64_t before = site.rows.visited;
-  REQUIRE(*site.replica.count_members("k") == expected);
+  REQUIRE(*sets::count(site.replica, "k") == expected);
   return site.rows.visited - before;
 }
 
 void require_counts_of_walks(Replica& replica) {
-  if (const auto members = replica.members("k", {}, SIZE_MAX))
-    REQUIRE(*replica.count_members("k") == members->elements.size());
-  if (const auto fields = replica.fields("k", {}, SIZE_MAX, SIZE_MAX))
-    REQUIRE(*replica.count_fields("k") == fields->fields.size());
+  if (const auto members = sets::members(replica, "k", {}, SIZE_MAX))
+    REQUIRE(*sets::count(replica, "k") == members->elements.size());
+  if (const auto fields = maps::fields(replica, "k", {}, SIZE_MAX, SIZE_MAX))
+    REQUIRE(*maps::count(replica, "k") == fields->fields.size());
 }
 
 // Makes one write of the key "k" at random. It is mostly a write of a set, or mostly of a map.
@@ -50,7 +52,7 @@ std::optional<Delta> any_write(Replica& replica, Prng& random, const Dot& dot, b
   const Hlc hlc = Hlc::from_wall(replica.time());
   const std::vector<Bytes> items =
       numbers(random.below(200), 1 + random.below(random.chance(1, 2) ? 4 : 120));
-  std::vector<Replica::FieldValue> fields;
+  std::vector<maps::FieldValue> fields;
   fields.reserve(items.size());
   for (const Bytes& item : items) fields.emplace_back(item, "1");
   if (random.chance(1, 30)) of_map = !of_map;
@@ -60,11 +62,11 @@ std::optional<Delta> any_write(Replica& replica, Prng& random, const Dot& dot, b
       gives_deadline
           ? replica.set_deadline("k", kind == 0 ? kNever : replica.time() + 1 + random.below(60), dot, hlc)
       : kind == 3 ? replica.del("k", dot, hlc)
-      : kind < 8  ? (of_map ? replica.hdel("k", views_of(items), dot, hlc)
-                            : replica.srem("k", views_of(items), dot, hlc))
-      : !of_map   ? replica.sadd("k", views_of(items), dot, hlc)
-      : kind < 12 ? replica.hadd("k", items[0], 1, dot, hlc)
-                  : replica.hset("k", fields, dot, hlc);
+      : kind < 8  ? (of_map ? maps::remove(replica, "k", views_of(items), dot, hlc)
+                            : sets::remove(replica, "k", views_of(items), dot, hlc))
+      : !of_map   ? sets::add(replica, "k", views_of(items), dot, hlc)
+      : kind < 12 ? maps::add(replica, "k", items[0], 1, dot, hlc)
+                  : maps::set(replica, "k", fields, dot, hlc);
   if (!made || !made->delta) return std::nullopt;
   if (!gives_deadline) replica.date(*made->delta, std::nullopt, false);
   return std::move(made->delta);
@@ -158,7 +160,7 @@ TEST_CASE("counts: a set grows, is counted in the background, and no read walks 
       site.replica.set_time(round * 100);
       site.expire("k", round * 100 + 150);
       const Dot dot = site.dot();
-      site.dated(site.replica.sadd("k", {std::to_string(round)}, dot, site.hlc()), round * 100 + 150);
+      site.dated(sets::add(site.replica, "k", {std::to_string(round)}, dot, site.hlc()), round * 100 + 150);
       CHECK(rows_to_count(site, 1'550 + round) < kFewRows);
     }
     site.replica.set_time(450);
@@ -175,8 +177,8 @@ TEST_CASE("counts: a set grows, is counted in the background, and no read walks 
     Draft draft(site.replica, "k", site.dot(), DotSharing::between_rows,
                 [](BytesView, bool) { return true; });
     const uint64_t before = site.rows.visited;
-    draft.apply(*draft.data().sadd("k", {"new", "100"}, draft.next_dot(), {})->delta);
-    CHECK(*draft.data().count_members("k") == 1'551);
+    draft.apply(*sets::add(draft.data(), "k", {"new", "100"}, draft.next_dot(), {})->delta);
+    CHECK(*sets::count(draft.data(), "k") == 1'551);
     CHECK(site.rows.visited - before < kFewRows);
     CHECK(rows_to_count(site, 1'550) < kFewRows);
   }
@@ -223,7 +225,7 @@ TEST_CASE("counts: more collections are large than a replica keeps counts for, i
   const std::vector<Bytes> members = numbers(0, ItemCounts::kCountedFrom);
   for (const Bytes& key : numbers(0, ItemCounts::kCountsMax)) {
     site.sadd(key, views_of(members));
-    REQUIRE(*site.replica.count_members(key) == members.size());
+    REQUIRE(*sets::count(site.replica, key) == members.size());
   }
   CHECK(site.replica.encode_counts().size() < 1'000);
   CHECK(rows_to_count(site, 300) < kFewRows);

@@ -2,6 +2,8 @@
 #include <catch2/catch.hpp>
 
 #include "crdt/deltas/context_codec.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -12,26 +14,26 @@ TEST_CASE("databases: a key is set in one, the others do not have it, nor does a
   Site a(1), b(2);
   const auto set = [&](uint8_t database, BytesView value) {
     const Dot dot = a.dot();
-    return a.run(a.replica.set(KeyView("k", database), value, dot, a.hlc()));
+    return a.run(strings::set(a.replica, KeyView("k", database), value, dot, a.hlc()));
   };
   const Mutation zero = set(0, "zero"), seven = set(7, "seven");
   for (const Mutation* one : {&zero, &seven}) REQUIRE(b.replica.apply(*decode_delta(encode(*one->delta))));
   for (Site* site : {&a, &b}) {
-    CHECK(site->replica.read("k")->value == "zero");
-    CHECK(site->replica.read(KeyView("k", 7))->value == "seven");
+    CHECK(strings::read(site->replica, "k")->value == "zero");
+    CHECK(strings::read(site->replica, KeyView("k", 7))->value == "seven");
     CHECK(site->replica.type(KeyView("k", 8)) == Type::none);
   }
   const Dot dot = a.dot();
   a.run(a.replica.del("k", dot, a.hlc()));
   CHECK(a.replica.type("k") == Type::none);
-  CHECK(a.replica.read(KeyView("k", 7))->value == "seven");
+  CHECK(strings::read(a.replica, KeyView("k", 7))->value == "seven");
 }
 
 TEST_CASE("databases: an exchange brings the keys of all", "[crdt]") {
   Site a(1), b(2);
   for (uint8_t database = 0; database < kDatabases; ++database) {
     const Dot dot = a.dot();
-    a.run(a.replica.sadd(KeyView("k", database), {"x", std::to_string(database)}, dot, a.hlc()));
+    a.run(sets::add(a.replica, KeyView("k", database), {"x", std::to_string(database)}, dot, a.hlc()));
   }
   const Replica::Scan scan = a.replica.begin_scan();
   b.replica.begin_pull(scan.clock);
@@ -44,7 +46,7 @@ TEST_CASE("databases: an exchange brings the keys of all", "[crdt]") {
   a.replica.end_scan(scan.number);
   CHECK(b.replica.digest() == a.replica.digest());
   for (uint8_t database = 0; database < kDatabases; ++database)
-    CHECK(b.replica.contains(KeyView("k", database), std::to_string(database)).value());
+    CHECK(sets::contains(b.replica, KeyView("k", database), std::to_string(database)).value());
 }
 
 TEST_CASE("databases: a context names values of one, another refuses it", "[crdt]") {

@@ -2,6 +2,7 @@
 // tests/model/difference_model.py says what each part of the rule is for.
 #include <catch2/catch.hpp>
 
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -47,7 +48,7 @@ TEST_CASE("difference: a few of many keys differ, little travels", "[crdt]") {
   REQUIRE(differ(a, b) < 6'000);  // 6 leaves of some 8 keys, of which most are only named
   require_equal(a, b);
   REQUIRE(b.get("key300") == "new");
-  REQUIRE_FALSE(b.replica.read("key1")->type == Type::string);
+  REQUIRE_FALSE(strings::read(b.replica, "key1")->type == Type::string);
   REQUIRE(differ(a, b) < 100);
 }
 
@@ -86,7 +87,7 @@ TEST_CASE(
     b.replica.begin_pull(scan.clock, compared);
     REQUIRE(*b.replica.receive({}, a.replica.scan(scan.number, {}, 1000)));
     a.replica.end_scan(scan.number);
-    REQUIRE(b.replica.read("late")->type == Type::none);
+    REQUIRE(strings::read(b.replica, "late")->type == Type::none);
     REQUIRE(b.get("own") == "v");
     a.take(own);
     require_equal(a, b);
@@ -115,7 +116,7 @@ TEST_CASE("difference: a delete came before what it deletes, the receiver hears 
   REQUIRE(a.replica.digest() == b.replica.digest());
   differ(a, b);
   b.take(set);
-  REQUIRE(b.replica.read("k")->type == Type::none);
+  REQUIRE(strings::read(b.replica, "k")->type == Type::none);
 }
 
 TEST_CASE("difference: a replica from an older state, compares once all rows are checked", "[crdt]") {

@@ -2,6 +2,8 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -39,7 +41,7 @@ TEST_CASE("exchange: a void dot reaches the sender before its row is read, and t
   REQUIRE(*b.replica.receive({}, a.replica.scan(scan.number, {}, 1000)));
   a.replica.end_scan(scan.number);
   b.take(set);
-  REQUIRE(b.replica.read("k")->type == Type::none);
+  REQUIRE(strings::read(b.replica, "k")->type == Type::none);
   REQUIRE(a.rows.rows.empty());
 }
 
@@ -55,10 +57,10 @@ TEST_CASE("exchange: a removed dot arrives behind the cursor, stays removed (haz
   const Replica::Chunk first = a.replica.scan(scan.number, {}, 1);
   REQUIRE_FALSE(*b.replica.receive({}, first));
   b.take(set);
-  REQUIRE(b.replica.read(keys[0])->type == Type::none);
+  REQUIRE(strings::read(b.replica, keys[0])->type == Type::none);
   REQUIRE(*b.replica.receive(first.next, a.replica.scan(scan.number, first.next, 1000)));
   a.replica.end_scan(scan.number);
-  REQUIRE(b.replica.read(keys[0])->type == Type::none);
+  REQUIRE(strings::read(b.replica, keys[0])->type == Type::none);
   REQUIRE(b.replica.digest() == a.replica.digest());
 }
 
@@ -155,10 +157,10 @@ TEST_CASE("exchange: rows that only the receiver holds, removed where the sender
   b.set("own", "v");
   b.sadd("set", {"mine"});
   exchange(a, b, 1);
-  REQUIRE(b.replica.read("removed")->type == Type::none);
-  REQUIRE_FALSE(*b.replica.contains("set", "p"));
-  REQUIRE(*b.replica.contains("set", "q"));
-  REQUIRE(*b.replica.contains("set", "mine"));
+  REQUIRE(strings::read(b.replica, "removed")->type == Type::none);
+  REQUIRE_FALSE(*sets::contains(b.replica, "set", "p"));
+  REQUIRE(*sets::contains(b.replica, "set", "q"));
+  REQUIRE(*sets::contains(b.replica, "set", "mine"));
   REQUIRE(b.get("own") == "v");
 }
 
@@ -179,7 +181,7 @@ TEST_CASE("exchange: two scans overlap, rows keep what the earlier one does not 
   REQUIRE(a.rows.rows.empty());
   for (Site* site : {&b, &c}) {
     site->take(set);
-    REQUIRE(site->replica.read("k")->type == Type::none);
+    REQUIRE(strings::read(site->replica, "k")->type == Type::none);
   }
 }
 

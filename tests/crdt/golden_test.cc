@@ -13,6 +13,8 @@
 
 #include "crdt/deltas/context_codec.h"
 #include "crdt/rows/units_codec.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/hex.h"
 #include "tests/crdt/site.h"
 
@@ -57,7 +59,7 @@ std::vector<Sample> golden_samples() {
   const Mutation other = keep("set-concurrent", b.set("k", "x"));
   const Mutation add = keep("add", a.add("k", -7));
   const Mutation again = keep("add-again", a.add("k", 9));
-  const NamedContext context = a.replica.siblings("k")->context;
+  const NamedContext context = strings::siblings(a.replica, "k")->context;
   b.take(again);  // ahead of the set and of the first add
   const Mutation resolve = keep("set-with-context", b.set_with_context("k", "y", a.named("k")));
   c.take(resolve);  // what it superseded has not come yet: contexts wait
@@ -108,7 +110,7 @@ std::vector<Sample> golden_samples() {
   // A key of another database.
   Site h(8);
   const Dot dot = h.dot();
-  keep("database", h.run(h.replica.set(KeyView("k", 15), "v", dot, h.hlc())));
+  keep("database", h.run(strings::set(h.replica, KeyView("k", 15), "v", dot, h.hlc())));
   add_rows(h, "database", out);
   out.push_back({"units", "database", units_of(h)});
 
@@ -116,8 +118,8 @@ std::vector<Sample> golden_samples() {
   Site i(9), j(10);
   const Dot of_string = i.dot(), of_map = i.dot();
   const Mutation dated =
-      keep("set-with-deadline", i.dated(i.replica.set("k", "v", of_string, i.hlc()), 5'000));
-  keep("hset-with-deadline", i.dated(i.replica.hset("m", {{"f", "1"}}, of_map, i.hlc()), 6'000));
+      keep("set-with-deadline", i.dated(strings::set(i.replica, "k", "v", of_string, i.hlc()), 5'000));
+  keep("hset-with-deadline", i.dated(maps::set(i.replica, "m", {{"f", "1"}}, of_map, i.hlc()), 6'000));
   keep("expire", i.expire("k", 7'000));
   keep("expire-of-a-map", i.expire("m", 8'000));
   keep("persist", i.expire("k", kNever));

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/records_of.h"
 #include "tests/crdt/site.h"
 
@@ -31,11 +33,12 @@ void in_every_order(std::vector<Mutation> sent, const Check& check) {
 TEST_CASE("hazard 5: an element added on both sides and removed on one, the unseen add survives", "[crdt]") {
   Site a(1), b(2);
   const Mutation add_a = a.sadd("s", {"x"}), add_b = b.sadd("s", {"x"}), remove = a.srem("s", {"x"});
-  in_every_order({add_a, add_b, remove}, [](Site& site) { REQUIRE(*site.replica.contains("s", "x")); });
+  in_every_order({add_a, add_b, remove},
+                 [](Site& site) { REQUIRE(*sets::contains(site.replica, "s", "x")); });
   b.take(add_a);
   const Mutation remove_both = b.srem("s", {"x"});
   in_every_order({add_a, add_b, remove, remove_both},
-                 [](Site& site) { REQUIRE_FALSE(*site.replica.contains("s", "x")); });
+                 [](Site& site) { REQUIRE_FALSE(*sets::contains(site.replica, "s", "x")); });
 }
 
 TEST_CASE("hazard 6: seven writers interleave, at most seven siblings", "[crdt]") {
@@ -55,7 +58,7 @@ TEST_CASE("hazard 10: equal stamps, the same winner in every order", "[crdt]") {
   Site a(1), b(2), c(3);
   in_every_order({a.set("k", "a"), b.set("k", "b"), c.set("k", "c")}, [](Site& site) {
     REQUIRE(site.get("k") == "c");
-    REQUIRE(site.replica.read("k")->hidden == 2);
+    REQUIRE(strings::read(site.replica, "k")->hidden == 2);
   });
 }
 
@@ -75,7 +78,7 @@ TEST_CASE("hazard 12: adds behind a winner that is no number, journalled when ov
   const Mutation add = a.add("k", 5), text = b.set("k", "text");
   b.take(add);
   REQUIRE(b.get("k") == "text");
-  REQUIRE(b.replica.read("k")->hidden == 1);
+  REQUIRE(strings::read(b.replica, "k")->hidden == 1);
   const Mutation over = b.set("k", "more");
   in_every_order({add, text, over}, [](Site& site) {
     REQUIRE(site.get("k") == "more");
@@ -116,15 +119,15 @@ TEST_CASE("hazard 49: a clear after adds that were seen in part, only those go",
   const Dot dot = b.dot();
   const Mutation clear = b.run(b.replica.clear("s", dot, b.hlc()));
   in_every_order({one, two, clear}, [](Site& site) {
-    REQUIRE_FALSE(*site.replica.contains("s", "seen"));
-    REQUIRE(*site.replica.contains("s", "unseen"));
+    REQUIRE_FALSE(*sets::contains(site.replica, "s", "seen"));
+    REQUIRE(*sets::contains(site.replica, "s", "unseen"));
   });
 }
 
 TEST_CASE("G5: a write that has seen another wins over it, whatever its stamp", "[crdt]") {
   Site ahead(1), behind(2);
   const Dot d1 = ahead.dot();
-  const Mutation early = ahead.run(ahead.replica.set("k", "early", d1, Hlc{1'000'000}));
+  const Mutation early = ahead.run(strings::set(ahead.replica, "k", "early", d1, Hlc{1'000'000}));
   behind.take(early);
   const Mutation late = behind.set("k", "late");
   in_every_order({early, late}, [](Site& site) { REQUIRE(site.get("k") == "late"); });
@@ -135,8 +138,8 @@ TEST_CASE("string and set at one key: both kept, one shown, the hidden one journ
   Site a(1), b(2);
   const Mutation add = a.sadd("k", {"x", "y"}), set = b.set("k", "text");
   b.take(add);
-  REQUIRE(b.replica.read("k")->type == Type::string);
-  REQUIRE(b.replica.read("k")->hidden == 1);
+  REQUIRE(strings::read(b.replica, "k")->type == Type::string);
+  REQUIRE(strings::read(b.replica, "k")->hidden == 1);
   const Mutation over = b.set("k", "more");
   in_every_order({add, set, over}, [](Site& site) {
     REQUIRE(site.get("k") == "more");

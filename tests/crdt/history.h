@@ -9,6 +9,10 @@
 #include <string>
 #include <vector>
 
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
 
 namespace atolldb::crdt {
@@ -43,24 +47,24 @@ struct History {
     if (kind == Kind::mixed) kind = kKinds[*rc::gen::inRange(0, 3)];
     const int choice = *rc::gen::inRange(0, 6);
     if (kind == Kind::set) {
-      if (choice < 2) return replica.sadd("k", {"a", "b"}, dot, hlc);
-      if (choice == 2) return replica.sadd("k", {"b"}, dot, hlc);
-      if (choice == 3) return replica.srem("k", {"a"}, dot, hlc);
+      if (choice < 2) return sets::add(replica, "k", {"a", "b"}, dot, hlc);
+      if (choice == 2) return sets::add(replica, "k", {"b"}, dot, hlc);
+      if (choice == 3) return sets::remove(replica, "k", {"a"}, dot, hlc);
       if (choice == 4) return replica.clear("k", dot, hlc);
       return replica.del("k", dot, hlc);
     }
     if (kind == Kind::map) {
-      if (choice == 0) return replica.hset("k", {{"a", "1"}, {"b", "x"}}, dot, hlc);
-      if (choice == 1) return replica.hset("k", {{"a", "x"}}, dot, hlc);
-      if (choice == 2) return replica.hdel("k", {"a", "b"}, dot, hlc);
+      if (choice == 0) return maps::set(replica, "k", {{"a", "1"}, {"b", "x"}}, dot, hlc);
+      if (choice == 1) return maps::set(replica, "k", {{"a", "x"}}, dot, hlc);
+      if (choice == 2) return maps::remove(replica, "k", {"a", "b"}, dot, hlc);
       if (choice == 3) return replica.clear("k", dot, hlc);
-      return replica.hadd("k", "a", choice == 4 ? 5 : -3, dot, hlc);
+      return maps::add(replica, "k", "a", choice == 4 ? 5 : -3, dot, hlc);
     }
-    if (choice == 0) return replica.set("k", "1", dot, hlc);
-    if (choice == 1) return replica.set("k", "x", dot, hlc);
+    if (choice == 0) return strings::set(replica, "k", "1", dot, hlc);
+    if (choice == 1) return strings::set(replica, "k", "x", dot, hlc);
     if (choice == 2) return replica.del("k", dot, hlc);
-    if (choice == 3) return replica.set_with_context("k", "2", site.named("k"), dot, hlc);
-    return replica.add("k", choice == 4 ? 5 : -3, dot, hlc);
+    if (choice == 3) return strings::set_with_context(replica, "k", "2", site.named("k"), dot, hlc);
+    return counters::add(replica, "k", choice == 4 ? 5 : -3, dot, hlc);
   }
 };
 

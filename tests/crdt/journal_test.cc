@@ -1,6 +1,7 @@
 // The bounds of what one key can gather: its conflict journal, and values that nobody resolves.
 #include <catch2/catch.hpp>
 
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -16,7 +17,7 @@ void conflict(Site& here, Site& there, const Bytes& loser, const Bytes& winner) 
   here.set("k", winner);
   here.take(theirs);
   const Dot dot = here.dot();
-  Result<Mutation> over = here.replica.set("k", "over both", dot, here.hlc());
+  Result<Mutation> over = strings::set(here.replica, "k", "over both", dot, here.hlc());
   REQUIRE(over);
   here.replica.bound_journal(*over->delta);
   REQUIRE(here.replica.apply(*over->delta));
@@ -63,7 +64,8 @@ TEST_CASE(
   const NamedContext old = site.named("k");
   const auto write = [&](const NamedContext& context, size_t bytes) {
     const Dot dot = site.dot();
-    Result<Mutation> found = site.replica.set_with_context("k", Bytes(bytes, 'v'), context, dot, site.hlc());
+    Result<Mutation> found =
+        strings::set_with_context(site.replica, "k", Bytes(bytes, 'v'), context, dot, site.hlc());
     if (!found) REQUIRE(found.error().code == Errc::too_large);
     if (found) REQUIRE(site.replica.apply(*found->delta));
     return found.has_value();

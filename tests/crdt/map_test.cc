@@ -5,6 +5,10 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/rows/row.h"
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -25,9 +29,9 @@ TEST_CASE("map: fields set, counted and deleted, each for itself", "[crdt]") {
   REQUIRE(a.hset("m", {{"g", "y"}}).count == 0);
   REQUIRE(a.hdel("m", {"f", "absent"}).count == 1);
   REQUIRE(a.fields("m") == Map{{"g", "y"}, {"n", "-1"}});
-  REQUIRE(*a.replica.field("m", "g") == Bytes("y"));
-  REQUIRE_FALSE(a.replica.field("m", "f")->has_value());
-  REQUIRE(a.replica.read("m")->type == Type::map);
+  REQUIRE(*maps::get(a.replica, "m", "g") == Bytes("y"));
+  REQUIRE_FALSE(maps::get(a.replica, "m", "f")->has_value());
+  REQUIRE(strings::read(a.replica, "m")->type == Type::map);
   REQUIRE_FALSE(a.hdel("m", {"f"}).delta);
 }
 
@@ -49,7 +53,7 @@ TEST_CASE("map: deleted whole while fields are set and counted, what was unseen 
   for (const Mutation* m : {&set, &add}) b.take(*m);
   const Mutation gone = b.del("m");
   REQUIRE(gone.count == 1);
-  REQUIRE(b.replica.read("m")->type == Type::none);
+  REQUIRE(strings::read(b.replica, "m")->type == Type::none);
   const Mutation again = a.hset("m", {{"g", "y"}});
   const Mutation more = a.hadd("m", "n", 3);  // a total that the delete had seen in part
   for (const Mutation* m : {&again, &more}) b.take(*m);
@@ -79,12 +83,12 @@ TEST_CASE("map: a header that came without its fields, excludes no increment", "
   d.take(add);
   e.take(add);
   e.take(over);
-  REQUIRE(*d.replica.field("m", counter) == Bytes("15"));
-  REQUIRE(*e.replica.field("m", counter) == Bytes("15"));
+  REQUIRE(*maps::get(d.replica, "m", counter) == Bytes("15"));
+  REQUIRE(*maps::get(e.replica, "m", counter) == Bytes("15"));
   for (Site* site : {&d, &e}) {
     site->take(set);
     site->take(gone);
-    REQUIRE(*site->replica.field("m", counter) == Bytes("5"));
+    REQUIRE(*maps::get(site->replica, "m", counter) == Bytes("5"));
   }
 }
 
@@ -122,18 +126,18 @@ TEST_CASE("map: other types and numbers, refused as Redis does", "[crdt]") {
   a.hset("m", {{"f", "word"}, {"big", "9223372036854775807"}});
   const Dot dot{a.actor, a.counter + 1};
   for (const char* key : {"s", "e"}) {
-    REQUIRE(a.replica.hset(key, {{"f", "1"}}, dot, {}).error().code == Errc::wrong_type);
-    REQUIRE(a.replica.hadd(key, "f", 1, dot, {}).error().code == Errc::wrong_type);
-    REQUIRE(a.replica.hdel(key, {"f"}, dot, {}).error().code == Errc::wrong_type);
-    REQUIRE(a.replica.field(key, "f").error().code == Errc::wrong_type);
-    REQUIRE(a.replica.fields(key, {}, 1, 1).error().code == Errc::wrong_type);
+    REQUIRE(maps::set(a.replica, key, {{"f", "1"}}, dot, {}).error().code == Errc::wrong_type);
+    REQUIRE(maps::add(a.replica, key, "f", 1, dot, {}).error().code == Errc::wrong_type);
+    REQUIRE(maps::remove(a.replica, key, {"f"}, dot, {}).error().code == Errc::wrong_type);
+    REQUIRE(maps::get(a.replica, key, "f").error().code == Errc::wrong_type);
+    REQUIRE(maps::fields(a.replica, key, {}, 1, 1).error().code == Errc::wrong_type);
   }
-  REQUIRE(a.replica.add("m", 1, dot, {}).error().code == Errc::wrong_type);
-  REQUIRE(a.replica.sadd("m", {"x"}, dot, {}).error().code == Errc::wrong_type);
-  REQUIRE(a.replica.contains("m", "x").error().code == Errc::wrong_type);
-  REQUIRE(a.replica.hadd("m", "f", 1, dot, {}).error().code == Errc::invalid);
-  REQUIRE(a.replica.hadd("m", "big", 1, dot, {}).error().code == Errc::overflow);
-  REQUIRE(a.replica.hset("m", {{Bytes(kElementBytesMax + 1, 'f'), ""}}, dot, {}).error().code ==
+  REQUIRE(counters::add(a.replica, "m", 1, dot, {}).error().code == Errc::wrong_type);
+  REQUIRE(sets::add(a.replica, "m", {"x"}, dot, {}).error().code == Errc::wrong_type);
+  REQUIRE(sets::contains(a.replica, "m", "x").error().code == Errc::wrong_type);
+  REQUIRE(maps::add(a.replica, "m", "f", 1, dot, {}).error().code == Errc::invalid);
+  REQUIRE(maps::add(a.replica, "m", "big", 1, dot, {}).error().code == Errc::overflow);
+  REQUIRE(maps::set(a.replica, "m", {{Bytes(kElementBytesMax + 1, 'f'), ""}}, dot, {}).error().code ==
           Errc::too_large);
 }
 
@@ -143,8 +147,8 @@ TEST_CASE("map: a sum that concurrent adds took out of 64 bits, an error that na
   b.take(base);
   const Mutation mine = a.hadd("m", "n", 7), theirs = b.hadd("m", "n", 7);
   a.take(theirs);
-  REQUIRE(a.replica.field("m", "n").error().code == Errc::overflow);
-  const auto all = a.replica.fields("m", {}, 10, 100);
+  REQUIRE(maps::get(a.replica, "m", "n").error().code == Errc::overflow);
+  const auto all = maps::fields(a.replica, "m", {}, 10, 100);
   REQUIRE(all.error().code == Errc::overflow);
   REQUIRE(all.error().message.find("\"n\"") != std::string::npos);
 }
@@ -157,7 +161,7 @@ TEST_CASE("map: read page by page, every field once, whatever ends a page", "[cr
     Bytes cursor;
     size_t pages = 0;
     do {
-      const auto page = a.replica.fields("m", cursor, limit, bytes_max);
+      const auto page = maps::fields(a.replica, "m", cursor, limit, bytes_max);
       REQUIRE(page);
       REQUIRE(page->fields.size() <= limit);
       for (const auto& [field, value] : page->fields) REQUIRE(seen.emplace(field, value).second);
@@ -167,7 +171,7 @@ TEST_CASE("map: read page by page, every field once, whatever ends a page", "[cr
     REQUIRE(seen.size() == 50);
     REQUIRE(pages > 5);
   }
-  REQUIRE(a.replica.fields("m", "short", 1, 1).error().code == Errc::invalid);
+  REQUIRE(maps::fields(a.replica, "m", "short", 1, 1).error().code == Errc::invalid);
 }
 
 TEST_CASE("types: given to one key at the same time, all kept in the order string, set, map", "[crdt]") {
@@ -176,17 +180,17 @@ TEST_CASE("types: given to one key at the same time, all kept in the order strin
   const Mutation set = b.sadd("k", {"e"});
   const Mutation map = c.hset("k", {{"f", "v"}});
   REQUIRE(c.take(set));
-  REQUIRE(c.replica.read("k")->type == Type::set);
-  REQUIRE(c.replica.read("k")->hidden == 1);
-  REQUIRE(c.replica.field("k", "f").error().code == Errc::wrong_type);
+  REQUIRE(strings::read(c.replica, "k")->type == Type::set);
+  REQUIRE(strings::read(c.replica, "k")->hidden == 1);
+  REQUIRE(maps::get(c.replica, "k", "f").error().code == Errc::wrong_type);
   REQUIRE(c.take(string));
-  REQUIRE(c.replica.read("k")->type == Type::string);
-  REQUIRE(c.replica.read("k")->value == "x");
-  REQUIRE(c.replica.read("k")->hidden == 2);
+  REQUIRE(strings::read(c.replica, "k")->type == Type::string);
+  REQUIRE(strings::read(c.replica, "k")->value == "x");
+  REQUIRE(strings::read(c.replica, "k")->hidden == 2);
 
   // SET replaces any type; what it had not been shown goes to the journal.
   c.set("k", "y");
-  REQUIRE(c.replica.read("k")->hidden == 0);
+  REQUIRE(strings::read(c.replica, "k")->hidden == 0);
   REQUIRE(c.journal("k") == std::vector<Bytes>{"e", "v"});
   const Inspection all = c.replica.inspect("k", 10);
   REQUIRE(all.elements.empty());
@@ -198,9 +202,9 @@ TEST_CASE("types: the shown one removed, the one behind it shows", "[crdt]") {
   const Mutation set = a.sadd("k", {"e"});
   const Mutation map = b.hset("k", {{"f", "v"}});
   a.take(map);
-  REQUIRE(a.replica.read("k")->type == Type::set);
+  REQUIRE(strings::read(a.replica, "k")->type == Type::set);
   a.srem("k", {"e"});
-  REQUIRE(a.replica.read("k")->type == Type::map);
+  REQUIRE(strings::read(a.replica, "k")->type == Type::map);
   REQUIRE(a.fields("k") == Map{{"f", "v"}});
   REQUIRE(a.journal("k").empty());
 }
@@ -211,7 +215,7 @@ TEST_CASE("types: a shown collection cleared, the one behind it goes to the jour
   const Mutation map = b.hset("k", {{"f", "v"}});
   a.take(map);
   REQUIRE(a.clear("k").delta);
-  REQUIRE(a.replica.read("k")->type == Type::none);
+  REQUIRE(strings::read(a.replica, "k")->type == Type::none);
   REQUIRE(a.journal("k") == std::vector<Bytes>{"v"});
 }
 
@@ -224,9 +228,9 @@ TEST_CASE("types: a key with many journal records, its map is found behind them"
     a.set("k", "d");
   }
   a.del("k");
-  REQUIRE(a.replica.read("k")->type == Type::none);
+  REQUIRE(strings::read(a.replica, "k")->type == Type::none);
   a.hset("k", {{"f", "v"}, {"g", "w"}});
-  REQUIRE(a.replica.read("k")->type == Type::map);
+  REQUIRE(strings::read(a.replica, "k")->type == Type::map);
   REQUIRE(a.fields("k") == Map{{"f", "v"}, {"g", "w"}});
   REQUIRE(a.journal("k").size() == 20);
   Site c(3);
@@ -254,12 +258,12 @@ struct FieldAndKey : Site {
     if (kind < 4) {
       note(set_with_context("k", value, seen.first));
       const Dot next = dot();
-      return note(run(replica.hset_with_context("m", {"f", value}, seen.second, next, hlc())));
+      return note(run(maps::set_with_context(replica, "m", {"f", value}, seen.second, next, hlc())));
     }
     if (get("k") != "text") note(add("k", 3)), note(hadd("m", "f", 3));
   }
   Contexts contexts() {
-    return {replica.siblings("k")->context, replica.siblings_of_field("m", "f")->context};
+    return {strings::siblings(replica, "k")->context, maps::siblings(replica, "m", "f")->context};
   }
   std::vector<Bytes> lost(BytesView key) {
     std::vector<Bytes> out;
@@ -268,7 +272,7 @@ struct FieldAndKey : Site {
     return out;
   }
   void require_alike() {
-    const Replica::Siblings of_key = *replica.siblings("k"), of_field = *replica.siblings_of_field("m", "f");
+    const Siblings of_key = *strings::siblings(replica, "k"), of_field = *maps::siblings(replica, "m", "f");
     REQUIRE(of_field.values == of_key.values);
     REQUIRE(of_field.added == of_key.added);
     REQUIRE(lost("m") == lost("k"));
@@ -285,7 +289,7 @@ TEST_CASE("map: a field is set with a context, later increments stay", "[crdt][G
   const NamedContext seen = a.contexts().second;
   a.hadd("m", "f", 3);
   const Dot dot = a.dot();
-  a.run(a.replica.hset_with_context("m", {"f", "100"}, seen, dot, a.hlc()));
+  a.run(maps::set_with_context(a.replica, "m", {"f", "100"}, seen, dot, a.hlc()));
   CHECK(a.fields("m") == Map{{"f", "103"}});
   CHECK(a.lost("m").empty());
 }

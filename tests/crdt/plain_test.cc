@@ -1,10 +1,12 @@
-// The short way of a SET (crdt/replica/replica_plain.cc) beside the long one: the same bytes in deltas and
+// The short way of a SET (crdt/types/strings/plain_set.h) beside the long one: the same bytes in deltas and
 // rows, the same clocks and digests, whatever the key was before.
 
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
 #include "crdt/encoding/codec.h"
+#include "crdt/types/strings/plain_set.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -26,12 +28,12 @@ struct Ways {
   void set(KeyView key, BytesView value, DotForm form = DotForm::plain) {
     const Dot dot = longer.dot();
     const Hlc stamp = longer.hlc();
-    const auto mutation = longer.replica.set(key, value, dot, stamp);
+    const auto mutation = strings::set(longer.replica, key, value, dot, stamp);
     REQUIRE(mutation);
     REQUIRE(longer.replica.apply(*mutation->delta));
     const Bytes expected = encode(*mutation->delta, form);
     REQUIRE(shorter.dot() == dot);
-    auto at = shorter.replica.plain_place(key);
+    auto at = strings::plain_place(shorter.replica, key);
     if (!at) {
       REQUIRE(shorter.replica.apply(*mutation->delta));
       REQUIRE(follower.replica.apply(*mutation->delta));
@@ -39,21 +41,22 @@ struct Ways {
     }
     ++plain;
     const std::optional<Digest> before = at->before;
-    Replica::PlainRow row;
-    const Bytes delta = shorter.replica.set_plain(std::move(*at), key, value, dot, stamp, form, row);
+    strings::PlainRow row;
+    const Bytes delta =
+        strings::set_plain(shorter.replica, std::move(*at), key, value, dot, stamp, form, row);
     shorter.rows.put(row.key, std::move(row.row), false);
     REQUIRE(to_hex_of(delta) == to_hex_of(expected));
-    const auto read = Replica::read_plain(delta);
+    const auto read = strings::read_plain(delta);
     REQUIRE(read);
     CHECK(read->dot == dot);
     CHECK((read->key.bytes() == key.bytes() && read->key.database() == key.database()));
-    auto there = follower.replica.plain_place(*read, before);
+    auto there = strings::plain_place(follower.replica, *read, before);
     if (!there) {
       REQUIRE(follower.replica.apply(*mutation->delta));
       return;
     }
     ++followed;
-    row = follower.replica.enter_plain(std::move(*there), read->live, read->dot);
+    row = strings::enter_plain(follower.replica, std::move(*there), read->live, read->dot);
     follower.rows.put(row.key, std::move(row.row), false);
   }
   static std::string to_hex_of(BytesView bytes) {
@@ -119,7 +122,7 @@ TEST_CASE("plain set: another key of the partition has a deadline, the short way
   Ways ways;
   ways.write([](Site& site) {
     const Dot dot = site.dot();
-    return site.dated(site.replica.set("dated", "v", dot, site.hlc()), 5'000);
+    return site.dated(strings::set(site.replica, "dated", "v", dot, site.hlc()), 5'000);
   });
   ways.set("k", "1");
   ways.set("k", "2");
@@ -133,14 +136,15 @@ TEST_CASE("plain set: another key of the partition has a deadline, the short way
 TEST_CASE("plain set: its follower has seen something else, it looks for itself", "[crdt]") {
   Site one(1), other(1), third(3);
   REQUIRE(other.take(third.set("elsewhere", "v")));
-  auto at = one.replica.plain_place("k");
+  auto at = strings::plain_place(one.replica, "k");
   REQUIRE(at);
   const Dot dot = one.dot();
-  Replica::PlainRow row;
-  const Bytes delta = one.replica.set_plain(std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
-  const auto read = Replica::read_plain(delta);
+  strings::PlainRow row;
+  const Bytes delta =
+      strings::set_plain(one.replica, std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
+  const auto read = strings::read_plain(delta);
   REQUIRE(read);
-  CHECK_FALSE(other.replica.plain_place(*read, std::nullopt));
+  CHECK_FALSE(strings::plain_place(other.replica, *read, std::nullopt));
   CHECK_FALSE(other.replica.clock().contains(dot));
 }
 
@@ -149,13 +153,14 @@ TEST_CASE("plain set: the coordinator has lost the row unnoticed, its follower l
   Site one(1), other(1);
   REQUIRE(other.take(one.set("k", "before")));
   one.rows.rows.clear();
-  auto at = one.replica.plain_place("k");
+  auto at = strings::plain_place(one.replica, "k");
   REQUIRE(at);
   REQUIRE_FALSE(at->before);
   const Dot dot = one.dot();
-  Replica::PlainRow row;
-  const Bytes delta = one.replica.set_plain(std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
-  const auto there = other.replica.plain_place(*Replica::read_plain(delta), std::nullopt);
+  strings::PlainRow row;
+  const Bytes delta =
+      strings::set_plain(one.replica, std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
+  const auto there = strings::plain_place(other.replica, *strings::read_plain(delta), std::nullopt);
   REQUIRE(there);
   CHECK(there->before);
 }
@@ -163,11 +168,11 @@ TEST_CASE("plain set: the coordinator has lost the row unnoticed, its follower l
 TEST_CASE("plain set: deltas of other updates, cut short and foreign bytes, are none", "[crdt]") {
   Site one(1);
   const Bytes whole = encode(*one.set("k", "v").delta);
-  REQUIRE(Replica::read_plain(whole));
+  REQUIRE(strings::read_plain(whole));
   for (size_t size = 0; size < whole.size(); ++size)
-    CHECK_FALSE(Replica::read_plain(BytesView(whole).substr(0, size)));
-  CHECK_FALSE(Replica::read_plain(whole + '\0'));
-  CHECK_FALSE(Replica::read_plain(encode(*one.add("n", 1).delta)));
-  CHECK_FALSE(Replica::read_plain(encode(*one.sadd("s", {"a"}).delta)));
-  CHECK_FALSE(Replica::read_plain(encode(*one.del("k").delta)));
+    CHECK_FALSE(strings::read_plain(BytesView(whole).substr(0, size)));
+  CHECK_FALSE(strings::read_plain(whole + '\0'));
+  CHECK_FALSE(strings::read_plain(encode(*one.add("n", 1).delta)));
+  CHECK_FALSE(strings::read_plain(encode(*one.sadd("s", {"a"}).delta)));
+  CHECK_FALSE(strings::read_plain(encode(*one.del("k").delta)));
 }

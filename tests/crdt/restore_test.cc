@@ -4,6 +4,9 @@
 #include <cstdlib>
 
 #include "crdt/base/prng.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/records_of.h"
 #include "tests/crdt/site.h"
 
@@ -114,8 +117,8 @@ TEST_CASE("restore: a field, a member", "[crdt]") {
   const std::vector<Conflict> lost = at.of("s");
   REQUIRE(lost.size() == 2);
   at.write_back("s", lost.front());
-  CHECK(at.a.replica.contains("s", lost.front().value).value());
-  CHECK_FALSE(at.a.replica.contains("s", lost.back().value).value());
+  CHECK(sets::contains(at.a.replica, "s", lost.front().value).value());
+  CHECK_FALSE(sets::contains(at.a.replica, "s", lost.back().value).value());
   CHECK(at.of("s").size() == 1);
 }
 
@@ -163,7 +166,7 @@ TEST_CASE("restore: a sum that was lost counts once, however often its records c
   at.swap({five}, {text});
   for (Site* site : {&at.a, &at.c}) site->counter += 1000;
   const Mutation over_a = at.a.set("n", "0");
-  REQUIRE(at.b.replica.read("n")->hidden == 1);
+  REQUIRE(strings::read(at.b.replica, "n")->hidden == 1);
   const Mutation over_b = at.b.set("n", "1");  // the same sum is lost there, too
   CHECK(at.only("n").value == "5");
   const Conflict lost = at.only("n");
@@ -218,7 +221,7 @@ TEST_CASE("restore: a set behind a text, a map behind both", "[crdt]") {
   SECTION("the set") {
     at.write_back("k", open[0]);
     CHECK(at.a.replica.type("k") == Type::set);
-    CHECK(at.a.replica.count_members("k").value() == 2);
+    CHECK(sets::count(at.a.replica, "k").value() == 2);
     CHECK(at.only("k").what == Hidden::map);
     at.write_back("k", at.only("k"));
     CHECK(at.of("k").empty());  // the set has been shown
@@ -237,14 +240,14 @@ TEST_CASE("a field's values and their context: what is named goes, later ones st
   Region at;
   at.a.hset("m", {{"f", "1"}});
   REQUIRE(at.a.take(at.b.hset("m", {{"f", "2"}})));
-  const Result<Replica::Siblings> told = at.a.replica.siblings_of_field("m", "f");
+  const Result<Siblings> told = maps::siblings(at.a.replica, "m", "f");
   REQUIRE(told);
   CHECK(told->values == std::vector<Bytes>{"2", "1"});
   REQUIRE(at.a.take(at.c.hset("m", {{"f", "3"}})));
   at.a.counter = 200;
   const Dot dot = at.a.dot();
-  at.a.run(at.a.replica.hset_with_context("m", {"f", "both"}, told->context, dot, at.a.hlc()));
-  const Result<Replica::Siblings> now = at.a.replica.siblings_of_field("m", "f");
+  at.a.run(maps::set_with_context(at.a.replica, "m", {"f", "both"}, told->context, dot, at.a.hlc()));
+  const Result<Siblings> now = maps::siblings(at.a.replica, "m", "f");
   REQUIRE(now);
   CHECK(now->values == std::vector<Bytes>{"both", "3"});
   CHECK(at.of("m").empty());
@@ -285,7 +288,7 @@ TEST_CASE("restore: sums are overwritten and brought back at random, each increm
         if (parse(sites[at].get("n"))) continue;  // it would be shown the sum, and replace it
         sites[at].counter += dice.below(50);      // its stamps may be the later ones
         sent.push_back(sites[at].set("n", "text " + std::to_string(step)));
-      } else if (a.replica.read("n")->type != Type::none && !parse(a.get("n"))) {
+      } else if (strings::read(a.replica, "n")->type != Type::none && !parse(a.get("n"))) {
         a.counter += dice.below(50);
         const std::vector<Conflict> open = a.replica.conflicts("n", string_row());
         const auto sum = std::ranges::find(open, Hidden::added, &Conflict::what);

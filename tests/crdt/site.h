@@ -5,6 +5,10 @@
 #include <vector>
 
 #include "crdt/replica/replica.h"
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/map_rows.h"
 
 namespace atolldb::crdt {
@@ -27,7 +31,7 @@ struct Site {
   }
   Mutation set(BytesView k, BytesView v) {
     const Dot d = dot();
-    return run(replica.set(k, v, d, hlc()));
+    return run(strings::set(replica, k, v, d, hlc()));
   }
   Mutation del(BytesView k) {
     const Dot d = dot();
@@ -35,35 +39,35 @@ struct Site {
   }
   Mutation add(BytesView k, int64_t n) {
     const Dot d = dot();
-    return run(replica.add(k, n, d, hlc()));
+    return run(counters::add(replica, k, n, d, hlc()));
   }
   Mutation sadd(BytesView k, const std::vector<BytesView>& elements) {
     const Dot d = dot();
-    return run(replica.sadd(k, elements, d, hlc()));
+    return run(sets::add(replica, k, elements, d, hlc()));
   }
   Mutation srem(BytesView k, const std::vector<BytesView>& elements) {
     const Dot d = dot();
-    return run(replica.srem(k, elements, d, hlc()));
+    return run(sets::remove(replica, k, elements, d, hlc()));
   }
   Mutation clear(BytesView k) {
     const Dot d = dot();
     return run(replica.clear(k, d, hlc()));
   }
-  Mutation hset(BytesView k, const std::vector<Replica::FieldValue>& fields) {
+  Mutation hset(BytesView k, const std::vector<maps::FieldValue>& fields) {
     const Dot d = dot();
-    return run(replica.hset(k, fields, d, hlc()));
+    return run(maps::set(replica, k, fields, d, hlc()));
   }
   Mutation hdel(BytesView k, const std::vector<BytesView>& fields) {
     const Dot d = dot();
-    return run(replica.hdel(k, fields, d, hlc()));
+    return run(maps::remove(replica, k, fields, d, hlc()));
   }
   Mutation hadd(BytesView k, BytesView field, int64_t n) {
     const Dot d = dot();
-    return run(replica.hadd(k, field, n, d, hlc()));
+    return run(maps::add(replica, k, field, n, d, hlc()));
   }
   Mutation set_with_context(BytesView k, BytesView v, const NamedContext& named) {
     const Dot d = dot();
-    return run(replica.set_with_context(k, v, named, d, hlc()));
+    return run(strings::set_with_context(replica, k, v, named, d, hlc()));
   }
   // With a deadline for what it writes.
   Mutation dated(Result<Mutation> found, uint64_t until_ms) {
@@ -78,11 +82,11 @@ struct Site {
   bool take(const Mutation& from) { return replica.apply(*from.delta); }
 
   std::map<Bytes, Bytes> fields(BytesView k) {
-    const Result<Replica::Fields> page = replica.fields(k, {}, 1000, 1 << 20);
+    const Result<maps::Fields> page = maps::fields(replica, k, {}, 1000, 1 << 20);
     REQUIRE(page);
     return {page->fields.begin(), page->fields.end()};
   }
-  Bytes get(BytesView k) { return replica.read(k)->value; }
+  Bytes get(BytesView k) { return strings::read(replica, k)->value; }
   std::vector<Bytes> siblings(BytesView k) {
     std::vector<Bytes> out;
     for (const Sibling& s : replica.inspect(k, 0).siblings) out.push_back(s.value);

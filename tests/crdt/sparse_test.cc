@@ -5,6 +5,8 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/replica/draft.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -61,7 +63,7 @@ TEST_CASE("sparse keys: a lock is counted and deleted again and again, each roun
     site.hadd("lock", holder, 1);
     site.expire("lock", 30'000);
     REQUIRE(site.replica.life("lock").present);
-    REQUIRE(*site.replica.count_fields("lock") == 1);
+    REQUIRE(*maps::count(site.replica, "lock") == 1);
     REQUIRE(site.fields("lock") == std::map<Bytes, Bytes>{{holder, "1"}});
     return by_del ? site.del("lock") : site.hdel("lock", {holder});
   });
@@ -83,7 +85,7 @@ TEST_CASE("sparse keys: members keep contexts behind a cut link, each round cost
   near.take(far.set("other", "x"));
   require_constant_cost(site, [&](const Bytes& member) {
     site.take(near.sadd("queue", {member}));
-    REQUIRE(*site.replica.count_members("queue") == 1);
+    REQUIRE(*sets::count(site.replica, "queue") == 1);
     Mutation cleared = site.del("queue");
     near.take(cleared);
     return cleared;

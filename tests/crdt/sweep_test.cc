@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -27,7 +29,7 @@ size_t item_rows(const Site& site) {
 }
 
 std::vector<Bytes> members(Site& site, BytesView key) {
-  auto page = site.replica.members(key, {}, 1000);
+  auto page = sets::members(site.replica, key, {}, 1000);
   REQUIRE(page);
   std::sort(page->elements.begin(), page->elements.end());
   return page->elements;
@@ -36,12 +38,12 @@ std::vector<Bytes> members(Site& site, BytesView key) {
 // As every read tells it.
 void require_members(Site& site, BytesView key, const std::vector<Bytes>& expected) {
   REQUIRE(members(site, key) == expected);
-  REQUIRE(*site.replica.count_members(key) == expected.size());
+  REQUIRE(*sets::count(site.replica, key) == expected.size());
   REQUIRE(site.replica.type(key) == (expected.empty() ? Type::none : Type::set));
-  REQUIRE(site.replica.read(key)->type == site.replica.type(key));
+  REQUIRE(strings::read(site.replica, key)->type == site.replica.type(key));
   REQUIRE(site.replica.inspect(key, 100).element_count == expected.size());
-  for (const Bytes& element : expected) REQUIRE(*site.replica.contains(key, element));
-  REQUIRE_FALSE(*site.replica.contains(key, "element0"));
+  for (const Bytes& element : expected) REQUIRE(*sets::contains(site.replica, key, element));
+  REQUIRE_FALSE(*sets::contains(site.replica, key, "element0"));
 }
 
 void finish(Site& site) {
@@ -105,7 +107,7 @@ TEST_CASE("clear in steps: a set of thousands, few of its rows are looked at", "
     REQUIRE(visited(*at, [&] { at->sadd("s", {"new"}); }) < 20);
     REQUIRE(visited(*at, [&] { REQUIRE(at->replica.type("s") == Type::set); }) < 20);
     REQUIRE(visited(*at, [&] { REQUIRE(members(*at, "s") == std::vector<Bytes>{"new"}); }) < 20);
-    REQUIRE(visited(*at, [&] { REQUIRE(*at->replica.count_members("s") == 1); }) < 20);
+    REQUIRE(visited(*at, [&] { REQUIRE(*sets::count(at->replica, "s") == 1); }) < 20);
     REQUIRE(visited(*at, [&] { at->set("s", "v"); }) < 20);
     REQUIRE(visited(*at, [&] { at->replica.sweep(10); }) < 20);
     REQUIRE(at->get("s") == "v");
@@ -272,14 +274,14 @@ TEST_CASE("clear in steps: a set stored over another, as large as may be and no 
   site.sadd("s", views(names(20)));
   const Dot dot = site.dot();
   const std::vector<Bytes> many = names(kStoredMembersMax + 1);
-  const auto refused = site.replica.sreplace("s", views(many), dot, site.hlc());
+  const auto refused = sets::replace(site.replica, "s", views(many), dot, site.hlc());
   REQUIRE(refused.error().code == Errc::too_large);
   REQUIRE(refused.error().message.find("65537 members, at most 65536") != std::string::npos);
   REQUIRE(members(site, "s").size() == 20);
   --site.counter;
   const std::vector<Bytes> stored{"element7", "x", "y"};
   const Dot next = site.dot();
-  REQUIRE(site.run(site.replica.sreplace("s", views(stored), next, site.hlc())).count == 3);
+  REQUIRE(site.run(sets::replace(site.replica, "s", views(stored), next, site.hlc())).count == 3);
   REQUIRE(site.replica.sweeping());
   require_members(site, "s", stored);
   finish(site);

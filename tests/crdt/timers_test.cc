@@ -1,6 +1,9 @@
 // A write supersedes the TTL that it has seen, whatever else is under way (tests/model/EXPIRY.md, rule 6).
 #include <catch2/catch.hpp>
 
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -19,11 +22,13 @@ struct TimedSite : Site {
     replica.date(*found->delta, until_ms, with_context);
     return run(std::move(found));
   }
-  Mutation overwrite(BytesView value) { return complete(replica.set("k", value, dot(), hlc()), kNever); }
+  Mutation overwrite(BytesView value) {
+    return complete(strings::set(replica, "k", value, dot(), hlc()), kNever);
+  }
   Mutation remove() { return complete(replica.del("k", dot(), hlc()), std::nullopt); }
-  Mutation increment() { return complete(replica.add("k", 1, dot(), hlc()), std::nullopt); }
+  Mutation increment() { return complete(counters::add(replica, "k", 1, dot(), hlc()), std::nullopt); }
   Mutation insert(BytesView member) {
-    return complete(replica.sadd("k", {member}, dot(), hlc()), std::nullopt);
+    return complete(sets::add(replica, "k", {member}, dot(), hlc()), std::nullopt);
   }
   Bytes after_deadline() {
     replica.set_time(kOldDeadline + 1);
@@ -60,7 +65,7 @@ TEST_CASE("timers: DEL while an add is under way, the next life of the key has n
   eu.take(late);
   add(eu, "next");
   eu.replica.set_time(kOldDeadline + 1);
-  CHECK((is_set ? *eu.replica.contains("k", "next") : eu.get("k") == "2"));
+  CHECK((is_set ? *sets::contains(eu.replica, "k", "next") : eu.get("k") == "2"));
 }
 
 TEST_CASE("timers: a set is replaced while its clock has a gap, the new members have no TTL", "[crdt][G5]") {
@@ -68,7 +73,7 @@ TEST_CASE("timers: a set is replaced while its clock has a gap, the new members 
   us.take(ap.set("other", "x"));
   eu.take(us.insert("old"));
   eu.take(us.expire("k", kOldDeadline));
-  eu.complete(eu.replica.sreplace("k", {"new"}, eu.dot(), eu.hlc()), kNever);
+  eu.complete(sets::replace(eu.replica, "k", {"new"}, eu.dot(), eu.hlc()), kNever);
   CHECK(eu.replica.life("k").until_ms == kNever);
 }
 
@@ -90,7 +95,7 @@ TEST_CASE("timers: a counter with a TTL is set with a context, later increments 
   eu.expire("k", kOldDeadline);
   const NamedContext seen = eu.named("k");
   if (!names_all) eu.increment();
-  eu.complete(eu.replica.set_with_context("k", "100", seen, eu.dot(), eu.hlc()), kNever, true);
+  eu.complete(strings::set_with_context(eu.replica, "k", "100", seen, eu.dot(), eu.hlc()), kNever, true);
   CHECK(eu.replica.inspect("k", 0).timers.empty() == names_all);
   eu.increment();
   CHECK(eu.after_deadline() == (names_all ? "101" : "102"));

@@ -6,6 +6,10 @@
 
 #include "crdt/rows/row.h"
 #include "crdt/rows/units_codec.h"
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/records_of.h"
 
 namespace atolldb::crdt {
@@ -209,28 +213,29 @@ bool World::write(Site& site, const Action& action) {
   const auto mutate = [&]() -> Result<Mutation> {
     switch (op.kind) {
       case OpKind::set:
-        return site.replica.set(op.key, op.value, dot, hlc);
+        return strings::set(site.replica, op.key, op.value, dot, hlc);
       case OpKind::del:
         return site.replica.del(op.key, dot, hlc);
       case OpKind::add:
-        return site.replica.add(op.key, op.amount, dot, hlc);
+        return counters::add(site.replica, op.key, op.amount, dot, hlc);
       case OpKind::sadd:
-        return site.replica.sadd(op.key, {op.element}, dot, hlc);
+        return sets::add(site.replica, op.key, {op.element}, dot, hlc);
       case OpKind::srem:
-        return site.replica.srem(op.key, {op.element}, dot, hlc);
+        return sets::remove(site.replica, op.key, {op.element}, dot, hlc);
       case OpKind::clear:
         return site.replica.clear(op.key, dot, hlc);
       case OpKind::hset:
-        return site.replica.hset(op.key, {{op.element, op.value}}, dot, hlc);
+        return maps::set(site.replica, op.key, {{op.element, op.value}}, dot, hlc);
       case OpKind::hdel:
-        return site.replica.hdel(op.key, {op.element}, dot, hlc);
+        return maps::remove(site.replica, op.key, {op.element}, dot, hlc);
       case OpKind::hadd:
-        return site.replica.hadd(op.key, op.element, op.amount, dot, hlc);
+        return maps::add(site.replica, op.key, op.element, op.amount, dot, hlc);
       case OpKind::expire:
         return site.replica.expire(op.key, records_of(site.replica, op.key, op.loser), dot, hlc);
       case OpKind::set_context:
         named = contexts_[action.named].shown;
-        return site.replica.set_with_context(op.key, op.value, contexts_[action.named].named, dot, hlc);
+        return strings::set_with_context(site.replica, op.key, op.value, contexts_[action.named].named, dot,
+                                         hlc);
     }
     return {Errc::invalid, "no such operation"};
   };
@@ -451,7 +456,7 @@ void World::stop_exchanges(size_t at) {
 std::string World::view(const Site& site) const {
   std::ostringstream out;
   for (const std::string& key : keys_) {
-    const Result<Shown> shown = const_cast<Site&>(site).replica.read(key);
+    const Result<strings::Shown> shown = strings::read(const_cast<Site&>(site).replica, key);
     if (!shown) fail("a read failed: " + shown.error().message);
     out << key << ": " << static_cast<int>(shown->type) << " " << shown->value;
     const Inspection all = const_cast<Site&>(site).replica.inspect(key, 100);
@@ -471,7 +476,8 @@ std::string World::view(const Site& site) const {
       fields[field.name] = text(dots);
     }
     if (shown->type == Type::map) {
-      const Result<Replica::Fields> values = const_cast<Site&>(site).replica.fields(key, {}, 100, 1 << 20);
+      const Result<maps::Fields> values =
+          maps::fields(const_cast<Site&>(site).replica, key, {}, 100, 1 << 20);
       for (const auto& [field, value] : values->fields) fields[field] += "=" + value;
     }
     for (const auto& [field, what] : fields) out << " ." << field << what;

@@ -7,7 +7,7 @@ zmtp_parser_dep = declare_dependency(dependencies: [sodium_dep, zmq_dep],
 fuzz_targets = {
   'commands': [resp_dep],
   'resp': [resp_dep],
-  'messages': [request_dep, region_forms_dep, wan_forms_dep, crdt_forms_dep],
+  'messages': [request_dep, region_forms_dep, wan_forms_dep, crdt_dep],
   'http': [http_dep, json_dep],
   'lua': [script_dep],
   'users': [access_rules_dep],

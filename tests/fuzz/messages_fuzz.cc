@@ -6,6 +6,8 @@
 #include "crdt/deltas/delta.h"
 #include "crdt/rows/row.h"
 #include "crdt/rows/units_codec.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
 #include "region/core/formats/message.h"
 #include "region/core/formats/record.h"
 #include "region/request/request_codec.h"

@@ -11,6 +11,10 @@
 
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/replica.h"
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/crdt/map_rows.h"
 
 using namespace atolldb;
@@ -49,15 +53,15 @@ Result<Mutation> mutate(Replicas& all, Replica& replica, const std::string& kind
                         std::istream& line, const std::string& until, const Dot& dot, Hlc hlc) {
   std::string arg, more;
   line >> arg >> more;
-  if (kind == "set") return replica.set(key, arg, dot, hlc);
-  if (kind == "set_ctx") return replica.set_with_context(key, arg, all.contexts.at(more), dot, hlc);
+  if (kind == "set") return strings::set(replica, key, arg, dot, hlc);
+  if (kind == "set_ctx") return strings::set_with_context(replica, key, arg, all.contexts.at(more), dot, hlc);
   if (kind == "delete") return replica.del(key, dot, hlc);
-  if (kind == "add") return replica.add(key, std::stoll(arg), dot, hlc);
-  if (kind == "sadd") return replica.sadd(key, {arg}, dot, hlc);
-  if (kind == "srem") return replica.srem(key, {arg}, dot, hlc);
-  if (kind == "hset") return replica.hset(key, {{arg, more}}, dot, hlc);
-  if (kind == "hdel") return replica.hdel(key, {arg}, dot, hlc);
-  if (kind == "hadd") return replica.hadd(key, arg, std::stoll(more), dot, hlc);
+  if (kind == "add") return counters::add(replica, key, std::stoll(arg), dot, hlc);
+  if (kind == "sadd") return sets::add(replica, key, {arg}, dot, hlc);
+  if (kind == "srem") return sets::remove(replica, key, {arg}, dot, hlc);
+  if (kind == "hset") return maps::set(replica, key, {{arg, more}}, dot, hlc);
+  if (kind == "hdel") return maps::remove(replica, key, {arg}, dot, hlc);
+  if (kind == "hadd") return maps::add(replica, key, arg, std::stoll(more), dot, hlc);
   if (kind == "expire") return replica.set_deadline(key, deadline_of(until), dot, hlc);
   return {Errc::invalid, "no such write: " + kind};
 }
@@ -145,18 +149,18 @@ std::string read(Replicas& all, std::istream& line) {
   const Key name{BytesView(key)};
   std::string type = "none", value = "-";
   size_t siblings = 0;
-  const Result<Shown> shown = replica.read(name);
+  const Result<strings::Shown> shown = strings::read(replica, name);
   if (!shown) return "error " + shown.error().message;
   if (shown->type == Type::string) {
     type = "string";
     value = shown->value;
-    siblings = replica.siblings(name)->values.size();
+    siblings = strings::siblings(replica, name)->values.size();
   } else if (shown->type == Type::set) {
     type = "set";
-    value = joined(replica.members(name, {}, 100)->elements);
+    value = joined(sets::members(replica, name, {}, 100)->elements);
   } else if (shown->type == Type::map) {
     type = "map";
-    const Result<Replica::Fields> fields = replica.fields(name, {}, 100, 1 << 20);
+    const Result<maps::Fields> fields = maps::fields(replica, name, {}, 100, 1 << 20);
     std::vector<std::string> words;
     for (const auto& [field, held] : fields->fields) words.push_back(field + "=" + held);
     value = joined(std::move(words));
@@ -204,7 +208,7 @@ std::string answer(Replicas& all, std::istream& line) {
     uint64_t now = 0;
     line >> key >> now >> number;
     all.regions.at(region)->replica.set_time(now);
-    all.contexts[number] = all.regions.at(region)->replica.siblings(Key(BytesView(key)))->context;
+    all.contexts[number] = strings::siblings(all.regions.at(region)->replica, Key(BytesView(key)))->context;
   } else {
     return "error no such step: " + word;
   }

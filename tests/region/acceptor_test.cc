@@ -4,6 +4,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/types/strings/strings.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;
@@ -18,7 +19,7 @@ struct VotingRig : CoordinatorRig {
   // As the coordinator of `by` would send the write of `key`.
   region::Append append(const Epoch& by, const Dot& what, BytesView key) {
     const crdt::Hlc stamp{partition.stamp().value + 1};
-    deltas.push_back(crdt::encode(*partition.data().set(key, "v", what, stamp)->delta));
+    deltas.push_back(crdt::encode(*crdt::strings::set(partition.data(), key, "v", what, stamp)->delta));
     return {partition.id, by, {{stamp, {}, deltas.back(), by, region::Verdict::none, by}}};
   }
   void sync() { node.work.out.open_gates(store.log_end()); }
@@ -53,7 +54,7 @@ TEST_CASE("acceptor: an outcome comes ahead of the update that it has to follow,
           "[region]") {
   VotingRig at;
   const Dot next{at.update.actor, 2};
-  crdt::Delta outcome = *at.partition.data().set("a", "w", next, {})->delta;
+  crdt::Delta outcome = *crdt::strings::set(at.partition.data(), "a", "w", next, {})->delta;
   outcome.after.insert(at.update);
   const Bytes bytes = crdt::encode(outcome);
   region::Append append = at.append(at.first, at.update, "a");
@@ -242,8 +243,9 @@ void take_updates(VotingRig& at, int count, size_t size) {
   for (int i = 1; i <= count; ++i) {
     const Dot what{at.update.actor, static_cast<uint64_t>(i)};
     const crdt::Hlc stamp{at.partition.stamp().value + 1};
-    const Bytes delta =
-        crdt::encode(*at.partition.data().set("k" + std::to_string(i), Bytes(size, 'v'), what, stamp)->delta);
+    const Bytes delta = crdt::encode(
+        *crdt::strings::set(at.partition.data(), "k" + std::to_string(i), Bytes(size, 'v'), what, stamp)
+             ->delta);
     at.acceptor.append(at.second, {at.partition.id, at.first, {{stamp, {}, delta}}});
   }
   REQUIRE(at.partition.data().clock().size() == static_cast<uint64_t>(count));

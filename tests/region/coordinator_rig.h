@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "crdt/deltas/delta.h"
+#include "crdt/types/strings/strings.h"
 #include "region/core/coordinator/quorum.h"
 #include "region/core/formats/message.h"
 #include "region/core/operations/replies.h"
@@ -48,7 +49,7 @@ struct CoordinatorRig : OpenStore {
   void enter(const Dot& update, BytesView key, region::Verdict verdict = region::Verdict::none,
              const Epoch& by = {1, NodeNumber{1}, 1}, BytesView value = "v") {
     const crdt::Hlc stamp{partition.stamp().value + 1};
-    const auto mutation = partition.data().set(key, value, update, stamp);
+    const auto mutation = crdt::strings::set(partition.data(), key, value, update, stamp);
     REQUIRE(mutation.has_value());
     const Bytes delta = crdt::encode(*mutation->delta);
     REQUIRE(partition.merge(by, {stamp, {}, delta, by, verdict, by}, *mutation->delta) ==
@@ -56,7 +57,7 @@ struct CoordinatorRig : OpenStore {
   }
   // An exchange brings an update: rows and a dot, from which nobody knows its key.
   void bring(const Dot& update, BytesView key) {
-    partition.data().apply(*partition.data().set(key, "v", update, {})->delta);
+    partition.data().apply(*crdt::strings::set(partition.data(), key, "v", update, {})->delta);
     partition.recount();
   }
   // Messages of one type that have left since this was last called, with whom they went to. All others are

@@ -4,6 +4,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/types/strings/strings.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;
@@ -76,14 +77,15 @@ TEST_CASE("coordinators: an update from elsewhere enters without one, and is kno
           "[region]") {
   Keeper at;
   const Dot update{{at.second, 1, 1}, 1};
-  const Bytes delta = crdt::encode(*at.own().data().set("a", "v", update, crdt::Hlc{5})->delta);
+  const Bytes delta =
+      crdt::encode(*crdt::strings::set(at.own().data(), "a", "v", update, crdt::Hlc{5})->delta);
   const region::Entry entry{crdt::Hlc{5}, {}, delta, at.epoch, region::Verdict::none, at.epoch};
   CHECK(at.coordinators.enter(PartitionId{0}, entry));
   CHECK(at.own().data().clock().contains(update));
   CHECK(at.coordinators.enter(PartitionId{0}, entry));
   at.fill_disk();
   const Dot later{{at.second, 1, 1}, 2};
-  const Bytes more = crdt::encode(*at.own().data().set("a", "w", later, crdt::Hlc{6})->delta);
+  const Bytes more = crdt::encode(*crdt::strings::set(at.own().data(), "a", "w", later, crdt::Hlc{6})->delta);
   CHECK_FALSE(at.coordinators.enter(PartitionId{0},
                                     {crdt::Hlc{6}, {}, more, at.epoch, region::Verdict::none, at.epoch}));
 }

@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/types/strings/strings.h"
 #include "tests/region/coordinator_rig.h"
 #include "tests/region/node_parts.h"
 
@@ -25,7 +26,8 @@ struct Listener : CoordinatorRig {
   }
   // `from` says that it coordinates under the epoch, and sends a write.
   void take_append(NodeNumber from, const Epoch& by) {
-    const Bytes delta = crdt::encode(*parts.partition().data().set("a", "v", update, crdt::Hlc{5})->delta);
+    const Bytes delta =
+        crdt::encode(*crdt::strings::set(parts.partition().data(), "a", "v", update, crdt::Hlc{5})->delta);
     take(from, region::Append{PartitionId{0}, by, {{crdt::Hlc{5}, {}, delta}}});
   }
   bool has_update() { return parts.partition().data().clock().contains(update); }

@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 #include <optional>
 
+#include "crdt/types/strings/strings.h"
 #include "tests/region/coordinator_rig.h"
 #include "tests/region/node_parts.h"
 #include "tests/region/serving.h"
@@ -26,7 +27,8 @@ struct Mover : CoordinatorRig {
     return *next;
   }
   void write() {
-    const Bytes delta = crdt::encode(*parts.partition().data().set("a", "v", dot, crdt::Hlc{5})->delta);
+    const Bytes delta =
+        crdt::encode(*crdt::strings::set(parts.partition().data(), "a", "v", dot, crdt::Hlc{5})->delta);
     REQUIRE(parts.coordinators.enter(PartitionId{0}, {crdt::Hlc{5}, {}, delta, epoch}));
   }
   // The reason why the file is not adopted, if it is not.

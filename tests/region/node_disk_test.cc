@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/types/strings/strings.h"
 #include "tests/region/coordinator_rig.h"
 #include "tests/region/node_parts.h"
 
@@ -40,7 +41,8 @@ struct Process {
   storage::LogPosition write(uint64_t counter = 1) {
     const storage::LogPosition at = store.log_end();
     const Dot dot{update.actor, counter};
-    const auto mutation = parts.partition().data().set("a", Bytes(10'000, 'v'), dot, crdt::Hlc{5});
+    const auto mutation =
+        crdt::strings::set(parts.partition().data(), "a", Bytes(10'000, 'v'), dot, crdt::Hlc{5});
     const Bytes delta = crdt::encode(*mutation->delta);
     REQUIRE(parts.partition().merge(epoch, {crdt::Hlc{5}, {}, delta}, *mutation->delta) ==
             region::Merged::merged);

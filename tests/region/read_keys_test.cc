@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 #include "tests/region/coordinator_rig.h"
@@ -29,7 +30,7 @@ TEST_CASE("keys: a node holds partitions that it has left, they do not make its 
     region::Partition& partition = *all.at(topology.placement.place(key).partition);
     if (!partition.is_member()) continue;
     const Dot dot{{NodeNumber{1}, 1, 1}, static_cast<uint64_t>(++held)};
-    partition.data().apply(*partition.data().set(key, "v", dot, {})->delta);
+    partition.data().apply(*crdt::strings::set(partition.data(), key, "v", dot, {})->delta);
     storage::Batch batch;
     node.held.rows.drain(batch);
     disk.commit(std::move(batch));

@@ -2,6 +2,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/sets/sets.h"
 #include "region/core/replica/held_partitions.h"
 #include "tests/region/coordinator_rig.h"
 
@@ -27,7 +29,7 @@ struct Kept : CoordinatorRig {
   void begin_clear() {
     std::vector<Bytes> names;
     for (size_t i = 0; i < kElements; ++i) names.push_back(std::to_string(i));
-    merge(*own().data().sadd("s", {names.begin(), names.end()}, {dot.actor, 1}, {})->delta);
+    merge(*crdt::sets::add(own().data(), "s", {names.begin(), names.end()}, {dot.actor, 1}, {})->delta);
     merge(*own().data().clear("s", {dot.actor, 2}, {})->delta);
     REQUIRE(own().data().sweeping());
   }
@@ -69,7 +71,8 @@ TEST_CASE("upkeep: a large set is counted in steps, and its count is kept in the
   Kept at;
   std::vector<Bytes> names(Kept::kElements);
   for (size_t i = 0; i < names.size(); ++i) names[i] = std::to_string(i);
-  at.merge(*at.own().data().sadd("s", {names.begin(), names.end()}, {at.dot.actor, 1}, {})->delta);
+  at.merge(
+      *crdt::sets::add(at.own().data(), "s", {names.begin(), names.end()}, {at.dot.actor, 1}, {})->delta);
   int steps = 0;
   for (at.upkeep.tick(); at.own().data().counting() && steps < 100; ++steps) {
     at.node.now.monotonic = at.upkeep.next_step();
@@ -80,7 +83,7 @@ TEST_CASE("upkeep: a large set is counted in steps, and its count is kept in the
   const Bytes counts = at.own().data().encode_counts();
   REQUIRE(at.own().restore(at.own().encode_state(), 1));
   CHECK(at.own().data().encode_counts() == counts);
-  CHECK(*at.own().data().count_members("s") == Kept::kElements);
+  CHECK(*crdt::sets::count(at.own().data(), "s") == Kept::kElements);
 
   at.node.held.damaged.insert(PartitionId{0});  // a count may have missed the damaged row
   REQUIRE(at.own().restore(at.own().encode_state(), 1));
@@ -115,7 +118,7 @@ TEST_CASE("upkeep: the node keeps more than a million request ids, the oldest ar
     region::RequestId id;
     id.made_ms = i;
     ids.push_back(region::RequestIds::encode(id));
-    at.merge(*at.own().data().add("n", 1, {at.dot.actor, i}, {})->delta, ids.back());
+    at.merge(*crdt::counters::add(at.own().data(), "n", 1, {at.dot.actor, i}, {})->delta, ids.back());
   }
   at.upkeep.forget_surplus_ids();
   CHECK(at.own().request_ids().count() == 3);

@@ -2,6 +2,8 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/strings/strings.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;
@@ -19,7 +21,7 @@ struct VerdictsRig : CoordinatorRig {
     CHECK(entry.judged == now);
     return entry.verdict;
   }
-  crdt::Delta set(BytesView key) { return *partition.data().set(key, "v", fresh, {})->delta; }
+  crdt::Delta set(BytesView key) { return *crdt::strings::set(partition.data(), key, "v", fresh, {})->delta; }
   // Logs a write that waits, and that the takeover of `judged` has let hold.
   void find(const crdt::Delta& delta, const Epoch& judged, Verdict verdict = Verdict::unchanged) {
     const Bytes bytes = crdt::encode(delta);
@@ -54,11 +56,13 @@ TEST_CASE("verdicts: a write with a higher epoch is no rival, both keep their ve
   VerdictsRig at;
   crdt::Delta other = at.set("k");
   Verdict of_other = Verdict::unchanged;
-  crdt::Delta write = *at.partition.data().set("k", "v", at.dot, {})->delta;
+  crdt::Delta write = *crdt::strings::set(at.partition.data(), "k", "v", at.dot, {})->delta;
   SECTION("it is of another key") { other = at.set("other"); }
   SECTION("it has seen the write") { other.contexts.front().insert(at.dot); }
   SECTION("the write has seen it") { write.contexts.front().insert(at.fresh); }
-  SECTION("it has no context") { other = *at.partition.data().add("k", 1, at.fresh, {})->delta; }
+  SECTION("it has no context") {
+    other = *crdt::counters::add(at.partition.data(), "k", 1, at.fresh, {})->delta;
+  }
   SECTION("it is superseded") { of_other = Verdict::superseded; }
   at.find(write, at.epoch);
   at.find(other, at.later, of_other);
@@ -83,7 +87,7 @@ TEST_CASE("verdicts: a write is carried out, the epoch of its verdict has entere
 TEST_CASE("verdicts: an outcome comes under a later epoch of its writer, its conflict is listed",
           "[region]") {
   VerdictsRig at;
-  const crdt::Delta write = *at.partition.data().set("k", "early", at.dot, {})->delta;
+  const crdt::Delta write = *crdt::strings::set(at.partition.data(), "k", "early", at.dot, {})->delta;
   at.enter(at.fresh, "k", Verdict::none, at.later);
   at.partition.settle(at.fresh);
   const Bytes bytes = crdt::encode(write);

@@ -5,6 +5,7 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/deltas/context_codec.h"
+#include "crdt/types/maps/maps.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"

@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/types/sets/sets.h"
 #include "region/resp/dispatch/command.h"
 #include "tests/script/costly.h"
 #include "tests/script/rig.h"
@@ -94,7 +95,7 @@ TEST_CASE("sandbox: a large set is read up to the budget only, and deleted whole
   CHECK(rig.site.rows.visited - before < 2'000);
   CHECK(rig.run("redis.call('del', KEYS[1]) redis.call('sadd', KEYS[1], 'a') return redis.call('scard', "
                 "KEYS[1])") == ":1\r\n");
-  CHECK(*rig.site.replica.count_members("k") == 1);
+  CHECK(*crdt::sets::count(rig.site.replica, "k") == 1);
 }
 
 TEST_CASE("sandbox: a map has many removed or expired fields, a short script works and a loop ends",

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/rows/row_key.h"
+#include "crdt/types/sets/sets.h"
 
 namespace atolldb::sim {
 

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "crdt/rows/row_key.h"
+#include "crdt/types/maps/maps.h"
 #include "tests/sim/dated_key.h"
 #include "tests/sim/script_key.h"
 

@@ -4,6 +4,8 @@
 #include <charconv>
 
 #include "crdt/rows/row_key.h"
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/sets/sets.h"
 
 namespace atolldb::sim {
 

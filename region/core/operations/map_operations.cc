@@ -1,6 +1,8 @@
 // The handlers of maps, and those of siblings, which a string or a field of a map may have.
 
 #include "crdt/deltas/context_codec.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/replies.h"
@@ -21,7 +23,8 @@ BytesView first_arg(const Request& request) {
 size_t fields_of_page(crdt::Replica& data, const Request& request) {
   if (request.amount <= 0 || request.amount >= static_cast<int64_t>(kPageFields)) return kPageFields;
   if (request.args.empty())
-    if (const auto all = data.count_fields(request.key); all && *all <= kWholeFieldsMax) return kPageFields;
+    if (const auto all = crdt::maps::count(data, request.key); all && *all <= kWholeFieldsMax)
+      return kPageFields;
   return static_cast<size_t>(request.amount);
 }
 
@@ -31,16 +34,16 @@ Result<crdt::Mutation> set_field_if(crdt::Replica& data, const Request& request,
   if (request.args.size() != 2)
     return {Errc::invalid, "a condition speaks of one field and its value; found " +
                                std::to_string(request.args.size()) + " arguments"};
-  auto found = data.field(request.key, request.args[0]);
+  auto found = crdt::maps::get(data, request.key, request.args[0]);
   if (!found) return found.error();
   if (!is_met(request.condition, found->has_value())) return crdt::Mutation{};
-  return data.hset(request.key, {{request.args[0], request.args[1]}}, dot, stamp);
+  return crdt::maps::set(data, request.key, {{request.args[0], request.args[1]}}, dot, stamp);
 }
 
 }  // namespace
 
 Response get_field(crdt::Replica& data, const Request& request) {
-  auto value = data.field(request.key, first_arg(request));
+  auto value = crdt::maps::get(data, request.key, first_arg(request));
   if (!value) return rejected(value.error());
   Response response;
   response.found = value->has_value();
@@ -52,7 +55,7 @@ Response get_fields(crdt::Replica& data, const Request& request) {
   Response response;
   size_t size = 0;
   for (const Bytes& field : request.args) {
-    auto value = data.field(request.key, field);
+    auto value = crdt::maps::get(data, request.key, field);
     if (!value) return rejected(value.error());
     response.values.push_back(*value ? kPresent + std::move(**value) : Bytes());
     size += response.values.back().size();
@@ -64,7 +67,8 @@ Response get_fields(crdt::Replica& data, const Request& request) {
 }
 
 Response get_page_of_fields(crdt::Replica& data, const Request& request) {
-  auto page = data.fields(request.key, first_arg(request), fields_of_page(data, request), kPageBytes);
+  auto page =
+      crdt::maps::fields(data, request.key, first_arg(request), fields_of_page(data, request), kPageBytes);
   if (!page) return rejected(page.error());
   Response response;
   for (auto& [field, value] : page->fields) {
@@ -76,7 +80,7 @@ Response get_page_of_fields(crdt::Replica& data, const Request& request) {
 }
 
 Response count_fields(crdt::Replica& data, const Request& request) {
-  auto count = data.count_fields(request.key);
+  auto count = crdt::maps::count(data, request.key);
   if (!count) return rejected(count.error());
   Response response;
   response.number = static_cast<int64_t>(*count);
@@ -86,25 +90,25 @@ Response count_fields(crdt::Replica& data, const Request& request) {
 Result<crdt::Mutation> set_fields(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
   if (has_condition(request)) return set_field_if(data, request, dot, stamp);
-  std::vector<crdt::Replica::FieldValue> fields;
+  std::vector<crdt::maps::FieldValue> fields;
   for (size_t i = 0; i < request.args.size(); i += 2)
     fields.emplace_back(request.args[i], request.args[i + 1]);
-  return data.hset(request.key, fields, dot, stamp);
+  return crdt::maps::set(data, request.key, fields, dot, stamp);
 }
 
 Result<crdt::Mutation> remove_fields(crdt::Replica& data, const Request& request, const Dot& dot,
                                      crdt::Hlc stamp) {
-  return data.hdel(request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+  return crdt::maps::remove(data, request.key, {request.args.begin(), request.args.end()}, dot, stamp);
 }
 
 Result<crdt::Mutation> add_to_field(crdt::Replica& data, const Request& request, const Dot& dot,
                                     crdt::Hlc stamp) {
-  return data.hadd(request.key, request.args[0], request.amount, dot, stamp);
+  return crdt::maps::add(data, request.key, request.args[0], request.amount, dot, stamp);
 }
 
 Response get_siblings(crdt::Replica& data, const Request& request) {
-  auto all = request.args.empty() ? data.siblings(request.key)
-                                  : data.siblings_of_field(request.key, request.args[0]);
+  auto all = request.args.empty() ? crdt::strings::siblings(data, request.key)
+                                  : crdt::maps::siblings(data, request.key, request.args[0]);
   if (!all) return rejected(all.error());
   Response response;
   response.found = !all->values.empty() || all->added;
@@ -114,8 +118,8 @@ Response get_siblings(crdt::Replica& data, const Request& request) {
     response.values.push_back(kSibling + std::move(value));
   }
   if (all->added) response.values.push_back(kAdded + *all->added);
-  if (all->set) response.values.push_back(kTypeBehind + Bytes("set"));
-  if (all->map) response.values.push_back(kTypeBehind + Bytes("map"));
+  for (const crdt::Type type : all->hidden_types)
+    response.values.push_back(kTypeBehind + Bytes(name_of(type)));
   response.value = crdt::encode_context(all->context, request.key);
   if (size > kSiblingsBytes || response.value.size() > crdt::kContextBytesMax)
     return rejected(Errc::too_large, "the siblings have " + std::to_string(size) +
@@ -130,8 +134,9 @@ Result<crdt::Mutation> set_with_context(crdt::Replica& data, const Request& requ
   auto context = crdt::decode_context(request.args[0], request.key);
   if (!context) return context.error();
   if (request.args.size() == 2)
-    return data.hset_with_context(request.key, {request.args[1], request.value}, *context, dot, stamp);
-  return data.set_with_context(request.key, request.value, *context, dot, stamp);
+    return crdt::maps::set_with_context(data, request.key, {request.args[1], request.value}, *context, dot,
+                                        stamp);
+  return crdt::strings::set_with_context(data, request.key, request.value, *context, dot, stamp);
 }
 
 }  // namespace atolldb::region

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 
@@ -33,7 +34,7 @@ Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request
                                      crdt::Hlc stamp) {
   std::optional<Bytes> value;
   if (request.op == Op::getex) {
-    auto shown = data.read(request.key);
+    auto shown = crdt::strings::read(data, request.key);
     if (!shown) return shown.error();
     if (shown->type == crdt::Type::none) return crdt::Mutation{};
     if (shown->type != crdt::Type::string) return {Errc::wrong_type, kWrongType};

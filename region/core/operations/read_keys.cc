@@ -21,20 +21,6 @@ constexpr size_t kPageKeys = 512, kRowsOfLookUp = 16;
 // rest.
 constexpr size_t kPassedRowsMax = 4;
 
-const char* name_of(crdt::Type type) {
-  switch (type) {
-    case crdt::Type::string:
-      return "string";
-    case crdt::Type::set:
-      return "set";
-    case crdt::Type::map:
-      return "map";
-    case crdt::Type::none:
-      break;
-  }
-  return "none";
-}
-
 Bytes encode_place(uint64_t hash) {
   Bytes out;
   append_big_endian(out, hash);

@@ -6,6 +6,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/prng.h"
 #include "crdt/rows/row_key.h"
+#include "crdt/types/sets/sets.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/replies.h"
 
@@ -20,7 +21,7 @@ constexpr size_t kSampleBytes = 16u << 20;  // fits a frame with room to spare
 size_t elements_of_page(crdt::Replica& data, const Request& request) {
   if (request.amount <= 0 || request.amount >= static_cast<int64_t>(kPageElements)) return kPageElements;
   if (request.args.empty())
-    if (const auto all = data.count_members(request.key); all && *all <= kWholeElementsMax)
+    if (const auto all = crdt::sets::count(data, request.key); all && *all <= kWholeElementsMax)
       return kPageElements;
   return static_cast<size_t>(request.amount);
 }
@@ -34,12 +35,12 @@ Result<std::optional<std::vector<Bytes>>> neighbours(crdt::Replica& data, const 
   const auto wanted = static_cast<size_t>(request.amount);
   const BytesView place = request.args[0];
   const size_t among = std::max(wanted, kDrawnAmong);
-  auto behind = data.members(request.key, place, among, kSampleBytes);
+  auto behind = crdt::sets::members(data, request.key, place, among, kSampleBytes);
   if (!behind) return behind.error();
   std::vector<Bytes> out = std::move(behind->elements);
   if (out.size() >= among) return std::optional(std::move(out));
   if (!behind->next.empty()) return out.size() < wanted ? std::nullopt : std::optional(std::move(out));
-  auto before = data.members(request.key, {}, among - out.size(), kSampleBytes);
+  auto before = crdt::sets::members(data, request.key, {}, among - out.size(), kSampleBytes);
   if (!before) return before.error();
   // A set that is taken whole has each member on one side of the place.
   bool all = before->next.empty();
@@ -84,7 +85,7 @@ Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request&
 
 Response get_page_of_members(crdt::Replica& data, const Request& request) {
   const BytesView after = request.args.empty() ? BytesView() : BytesView(request.args[0]);
-  auto page = data.members(request.key, after, elements_of_page(data, request));
+  auto page = crdt::sets::members(data, request.key, after, elements_of_page(data, request));
   if (!page) return rejected(page.error());
   Response response;
   response.values = std::move(page->elements);
@@ -93,8 +94,8 @@ Response get_page_of_members(crdt::Replica& data, const Request& request) {
 }
 
 Response contains_member(crdt::Replica& data, const Request& request) {
-  auto contained =
-      data.contains(request.key, request.args.empty() ? BytesView() : BytesView(request.args[0]));
+  auto contained = crdt::sets::contains(data, request.key,
+                                        request.args.empty() ? BytesView() : BytesView(request.args[0]));
   if (!contained) return rejected(contained.error());
   Response response;
   response.found = *contained;
@@ -104,7 +105,7 @@ Response contains_member(crdt::Replica& data, const Request& request) {
 Response contains_members(crdt::Replica& data, const Request& request) {
   Response response;
   for (const Bytes& element : request.args) {
-    auto contained = data.contains(request.key, element);
+    auto contained = crdt::sets::contains(data, request.key, element);
     if (!contained) return rejected(contained.error());
     response.values.emplace_back(*contained ? "1" : "0");
   }
@@ -112,7 +113,7 @@ Response contains_members(crdt::Replica& data, const Request& request) {
 }
 
 Response count_members(crdt::Replica& data, const Request& request) {
-  auto count = data.count_members(request.key);
+  auto count = crdt::sets::count(data, request.key);
   if (!count) return rejected(count.error());
   Response response;
   response.number = static_cast<int64_t>(*count);
@@ -129,17 +130,17 @@ Response sample_members(crdt::Replica& data, const Request& request) {
 
 Result<crdt::Mutation> add_members(crdt::Replica& data, const Request& request, const Dot& dot,
                                    crdt::Hlc stamp) {
-  return data.sadd(request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+  return crdt::sets::add(data, request.key, {request.args.begin(), request.args.end()}, dot, stamp);
 }
 
 Result<crdt::Mutation> remove_members(crdt::Replica& data, const Request& request, const Dot& dot,
                                       crdt::Hlc stamp) {
-  return data.srem(request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+  return crdt::sets::remove(data, request.key, {request.args.begin(), request.args.end()}, dot, stamp);
 }
 
 Result<crdt::Mutation> replace_members(crdt::Replica& data, const Request& request, const Dot& dot,
                                        crdt::Hlc stamp) {
-  return data.sreplace(request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+  return crdt::sets::replace(data, request.key, {request.args.begin(), request.args.end()}, dot, stamp);
 }
 
 Result<crdt::Mutation> pop_members(crdt::Replica& data, const Request& request, const Dot& dot,
@@ -149,7 +150,7 @@ Result<crdt::Mutation> pop_members(crdt::Replica& data, const Request& request, 
   if (members->empty()) return crdt::Mutation{};
   if (members->size() > kElementsMax)
     return {Errc::too_large, "at most " + std::to_string(kElementsMax) + " members are taken at once"};
-  auto mutation = data.srem(request.key, {members->begin(), members->end()}, dot, stamp);
+  auto mutation = crdt::sets::remove(data, request.key, {members->begin(), members->end()}, dot, stamp);
   if (mutation) mutation->values = std::move(*members);
   return mutation;
 }

@@ -1,6 +1,8 @@
 // The handlers of strings and counters.
 
 #include "crdt/encoding/sizes.h"
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -16,7 +18,7 @@ Error wrong_type() { return {Errc::wrong_type, kWrongType}; }
 
 // What a string command finds: its value, or nothing. Errc::wrong_type: it is something else.
 Result<std::optional<Bytes>> string_at(crdt::Replica& data, KeyView key) {
-  auto shown = data.read(key);
+  auto shown = crdt::strings::read(data, key);
   if (!shown) return shown.error();
   if (shown->type == crdt::Type::none) return std::optional<Bytes>();
   if (shown->type != crdt::Type::string) return wrong_type();
@@ -26,7 +28,7 @@ Result<std::optional<Bytes>> string_at(crdt::Replica& data, KeyView key) {
 // The length that the value will have, and the value.
 Result<Mutation> set_value(crdt::Replica& data, const Request& request, Bytes&& value, const Dot& dot,
                            crdt::Hlc stamp) {
-  auto mutation = data.set(request.key, value, dot, stamp);
+  auto mutation = crdt::strings::set(data, request.key, value, dot, stamp);
   if (mutation) mutation->count = static_cast<int64_t>(value.size());
   return mutation;
 }
@@ -47,7 +49,7 @@ Result<Mutation> set_if(crdt::Replica& data, const Request& request, const Dot& 
   Mutation out;
   const bool present = old.has_value() || (!request.want_old && data.type(request.key) != crdt::Type::none);
   if (is_met(request.condition, present)) {
-    auto mutation = data.set(request.key, request.value, dot, stamp);
+    auto mutation = crdt::strings::set(data, request.key, request.value, dot, stamp);
     if (!mutation) return mutation;
     out = std::move(*mutation);
   }
@@ -59,7 +61,7 @@ Result<Mutation> set_if(crdt::Replica& data, const Request& request, const Dot& 
 }  // namespace
 
 Response get_string(crdt::Replica& data, const Request& request) {
-  auto shown = data.read(request.key);
+  auto shown = crdt::strings::read(data, request.key);
   if (!shown) return rejected(shown.error());
   if (shown->type != crdt::Type::none && shown->type != crdt::Type::string) return rejected(wrong_type());
   Response response;
@@ -72,12 +74,12 @@ Response get_string(crdt::Replica& data, const Request& request) {
 
 Result<Mutation> set_string(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
   if (has_condition(request)) return set_if(data, request, dot, stamp);
-  return data.set(request.key, request.value, dot, stamp);
+  return crdt::strings::set(data, request.key, request.value, dot, stamp);
 }
 
 Result<Mutation> add_to_counter(crdt::Replica& data, const Request& request, const Dot& dot,
                                 crdt::Hlc stamp) {
-  return data.add(request.key, request.amount, dot, stamp);
+  return crdt::counters::add(data, request.key, request.amount, dot, stamp);
 }
 
 Result<Mutation> append_to_string(crdt::Replica& data, const Request& request, const Dot& dot,

@@ -26,7 +26,7 @@ bool may_leave_values(const crdt::Delta& delta) {
     const bool with_context =
         part.name.tag == crdt::RowTag::string
             ? !clears_items(delta)
-            : part.name.tag == crdt::RowTag::field && part.context == crdt::Part::kNoContext;
+            : crdt::is_item_with_value(part.name.tag) && part.context == crdt::Part::kNoContext;
     return with_context && std::ranges::any_of(part.live, is_value);
   });
 }
@@ -99,7 +99,7 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::Delta& delta, 
   look(crdt::string_row());
   if (journals || listed) look(crdt::journal_place());
   for (const crdt::Part& part : delta.parts)
-    if (part.name.tag == crdt::RowTag::field) look(part.name);
+    if (crdt::is_item_with_value(part.name.tag)) look(part.name);
   if (listed && clears_items(delta)) look_at_others(at, delta, batch);
   return out;
 }
@@ -107,7 +107,7 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::Delta& delta, 
 // A delete names no fields.
 void ConflictIndex::look_at_others(const KeyPlace& at, const crdt::Delta& delta, storage::Batch& batch) {
   for (const crdt::RowName& place : places_of(delta.key))
-    if (place.tag == crdt::RowTag::field &&
+    if (crdt::is_item_with_value(place.tag) &&
         std::ranges::find(delta.parts, place, &crdt::Part::name) == delta.parts.end())
       look_at(at, delta.key, place, batch);
 }

@@ -105,7 +105,7 @@ bool Partition::may_enter_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc st
 }
 
 void Partition::log_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key, BytesView delta,
-                          crdt::Replica::PlainRow&& row) {
+                          crdt::strings::PlainRow&& row) {
   storage::Batch batch;
   batch.records.emplace_back().reserve(kRecordFixedBytes + delta.size());
   encode(DeltaRecord{id, epoch, stamp, {}, delta}, batch.records.back());
@@ -124,25 +124,25 @@ std::optional<Partition::PlainSet> Partition::set_plain(const Epoch& epoch, KeyV
                                                         const Dot& dot, crdt::Hlc stamp) {
   if (!may_enter_plain(epoch, dot, stamp, key) || journalled(key) != nullptr || !secure_space(value.size()))
     return std::nullopt;
-  auto at = data_.plain_place(key);
+  auto at = crdt::strings::plain_place(data_, key);
   if (!at || held_.damaged.contains(id)) return std::nullopt;
   PlainSet out{{}, at->before};
-  crdt::Replica::PlainRow row;
-  out.delta = data_.set_plain(std::move(*at), key, value, dot, stamp, node_.dot_form(), row);
+  crdt::strings::PlainRow row;
+  out.delta = crdt::strings::set_plain(data_, std::move(*at), key, value, dot, stamp, node_.dot_form(), row);
   log_plain(epoch, dot, stamp, key, out.delta, std::move(row));
   return out;
 }
 
 std::optional<Dot> Partition::merge_plain(const Epoch& epoch, const Entry& entry,
                                           const std::optional<crdt::Digest>& before) {
-  const auto delta = crdt::Replica::read_plain(entry.delta);
+  const auto delta = crdt::strings::read_plain(entry.delta);
   if (!delta || !may_enter_plain(epoch, delta->dot, entry.stamp, delta->key) ||
       !secure_space(entry.delta.size()))
     return std::nullopt;
-  auto at = data_.plain_place(*delta, before);
+  auto at = crdt::strings::plain_place(data_, *delta, before);
   if (!at || held_.damaged.contains(id)) return std::nullopt;
   log_plain(epoch, delta->dot, entry.stamp, delta->key, entry.delta,
-            data_.enter_plain(std::move(*at), delta->live, delta->dot));
+            crdt::strings::enter_plain(data_, std::move(*at), delta->live, delta->dot));
   return delta->dot;
 }
 

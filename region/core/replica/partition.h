@@ -14,6 +14,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/deltas/delta.h"
 #include "crdt/replica/replica.h"
+#include "crdt/types/strings/plain_set.h"
 #include "region/core/formats/record.h"
 #include "region/core/replica/conditional_writes.h"
 #include "region/core/replica/conflict_index.h"
@@ -336,7 +337,7 @@ class Partition {
   void note_journalled(const crdt::Delta& delta);
   bool may_enter_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key) const;
   void log_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key, BytesView delta,
-                 crdt::Replica::PlainRow&& row);
+                 crdt::strings::PlainRow&& row);
   void keep(const Dot& dot, Pending&& pending);
   bool stands_in_order(const Pending& pending, const crdt::Delta& delta) const;
   bool log_outcome(const Pending& pending, const crdt::Delta& delta);

@@ -60,7 +60,7 @@ void StoreRows::walk(BytesView from, BytesView to, const std::function<bool(Byte
   if (!store_.walk(from, to, visit, canary(Canary::steps_ignored) ? &unbounded : &steps)) met_damage(from);
 }
 
-void StoreRows::write(crdt::Replica::PlainRow&& row, bool named, storage::Batch& batch) {
+void StoreRows::write(crdt::strings::PlainRow&& row, bool named, storage::Batch& batch) {
   ensure(pending_.empty(), "a row that is written alone has nothing before it");
   if (named) forms_ = std::max(forms_, kFormsOfNewRows);
   batch.rows.push_back({std::move(row.key), std::move(row.row), false});

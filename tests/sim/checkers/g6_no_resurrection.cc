@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "crdt/types/sets/sets.h"
 #include "tests/sim/checkers/checker.h"
 
 namespace atolldb::sim {

@@ -13,6 +13,8 @@
 #include <map>
 #include <set>
 
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/sets/sets.h"
 #include "tests/sim/checkers/checker.h"
 #include "tests/sim/checkers/linearizer.h"
 #include "tests/sim/judge.h"

@@ -129,7 +129,7 @@ Result<Request> write_to(Client& client, const ConflictEntry& entry, const std::
   Request request;
   request.key = Key(key, entry.key.database());
   if (entry.until_ms != 0) request.expiry = {region::Expiry::Kind::at, entry.until_ms};
-  if (entry.what == Hidden::set || entry.what == Hidden::map)
+  if (is_collection(entry.what))
     return {Errc::invalid, "a whole " + value_text(entry).substr(2) +
                                " is not copied to another key; without --as it is shown again where it is"};
   if (entry.value.size() < entry.value_bytes)

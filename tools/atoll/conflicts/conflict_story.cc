@@ -84,7 +84,7 @@ std::string story_of_lost(const Topology& topology, const ConflictEntry& entry) 
 }  // namespace
 
 std::string value_text(const ConflictEntry& entry) {
-  if (entry.what == Hidden::set || entry.what == Hidden::map) return "a " + std::string(kind_of(entry));
+  if (is_collection(entry.what)) return "a " + std::string(kind_of(entry));
   const std::string value = word_of(entry.value, entry.value_bytes);
   if (entry.what == Hidden::added) return "increments of " + value;
   return entry.what == Hidden::element ? "the member " + value : value;

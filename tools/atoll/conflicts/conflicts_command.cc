@@ -115,8 +115,7 @@ std::string cut(const std::string& text, size_t characters) {
 }
 
 std::string value_cell(const ConflictEntry& entry) {
-  if (entry.what == Hidden::set || entry.what == Hidden::map)
-    return "(a whole " + std::string(kind_of(entry)) + ")";
+  if (is_collection(entry.what)) return "(a whole " + std::string(kind_of(entry)) + ")";
   return shell_word(entry.value) + (entry.value_bytes > entry.value.size() ? "…" : "");
 }
 

@@ -1,12 +1,10 @@
-// A SET over a key that is one plain string, or nothing. The rules of docs/internals/data-model.md leave one
-// result there: the new value's row, and a delta of two parts that has seen all that its replica has. Both
-// are written as bytes here, the same that set() and apply() come to (tests/crdt/plain_test.cc).
+#include "crdt/types/strings/plain_set.h"
+
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/packed_dots.h"
-#include "crdt/replica/replica_impl.h"
 
-namespace atolldb::crdt {
+namespace atolldb::crdt::strings {
 
 namespace {
 
@@ -43,18 +41,20 @@ Dot read_alone(Reader& reader) {
   return {actor, base == 0 && reader.uint() == first ? first : 0};
 }
 
-}  // namespace
-
-// Exchanges, clears in steps and repairs have to be told what changes. Where a row keeps a context, what
-// comes may be void.
-bool Replica::is_plain_time() const {
-  return scans_.empty() && !pull_ && sweeps_.empty() && waiting_.empty() && !any_ahead();
+// Whether `encoded` is this version vector, in either form.
+bool is_encoding_of(const DotSet& clock, BytesView encoded) {
+  Bytes own;
+  own.reserve(encoded.size() + 8);
+  Writer writer(own);
+  Reader(encoded).is_array() ? write(writer, clock) : write_packed(writer, clock);
+  return own == encoded;
 }
 
-std::optional<Replica::PlainPlace> Replica::plain_place(KeyView key) const {
-  if (!is_plain_time() || !check_key(key)) return std::nullopt;
-  PlainPlace out{placement_.place(key), {}, {}};
-  ensure(out.key.partition == partition_, "a key is handed to its own partition");
+}  // namespace
+
+std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key) {
+  if (!replica.is_quiet() || !check_key(key)) return std::nullopt;
+  PlainPlace out{replica.place_of(key), {}, {}};
   out.prefix = key_prefix(out.key, key);
   bool plain = true;
   const auto visit = [&](BytesView row_key, BytesView row) {
@@ -62,14 +62,15 @@ std::optional<Replica::PlainPlace> Replica::plain_place(KeyView key) const {
     if (plain) out.before = hash_of(row_key, row.substr(0, row.size() - kRowTail.size()));
     return plain;
   };
-  rows_.walk(out.prefix, key_end(out.prefix), std::cref(visit));
+  replica.walk_stored(out.prefix, key_end(out.prefix), std::cref(visit));
   return plain ? std::optional(std::move(out)) : std::nullopt;
 }
 
-Bytes Replica::set_plain(PlainPlace&& at, KeyView key, BytesView value, const Dot& dot, Hlc hlc, DotForm form,
-                         PlainRow& row) {
+Bytes set_plain(Replica& replica, PlainPlace&& at, KeyView key, BytesView value, const Dot& dot, Hlc hlc,
+                DotForm form, PlainRow& row) {
+  const DotSet& clock = replica.clock();
   Bytes delta;
-  delta.reserve(96 + key.size() + value.size() + 24 * clock_.entries().size());
+  delta.reserve(96 + key.size() + value.size() + 24 * clock.entries().size());
   Writer writer(delta);
   const bool named = key.database() != 0;
   writer.array(named ? 6 : 5);
@@ -78,18 +79,18 @@ Bytes Replica::set_plain(PlainPlace&& at, KeyView key, BytesView value, const Do
   if (named) writer.uint(key.database());
   write_alone(writer, dot);
   writer.array(1);
-  form == DotForm::packed ? write_packed(writer, clock_) : write(writer, clock_);
+  form == DotForm::packed ? write_packed(writer, clock) : write(writer, clock);
   writer.raw(kParts);
   const size_t live = delta.size();
   writer.array(3);
   write(writer, dot);
   writer.uint(hlc.value);
   writer.bin(value);
-  row = enter_plain(std::move(at), BytesView(delta).substr(live), dot);
+  row = enter_plain(replica, std::move(at), BytesView(delta).substr(live), dot);
   return delta;
 }
 
-std::optional<Replica::PlainDelta> Replica::read_plain(BytesView delta) {
+std::optional<PlainDelta> read_plain(BytesView delta) {
   Reader reader(delta);
   PlainDelta out;
   const size_t fields = reader.array();
@@ -109,40 +110,30 @@ std::optional<Replica::PlainDelta> Replica::read_plain(BytesView delta) {
   return value.done() && key.size() <= kKeyBytesMax ? std::optional(out) : std::nullopt;
 }
 
-// Whether the encoded dot set, in either form, is this replica's clock.
-bool Replica::is_clock(BytesView encoded) const {
-  Bytes own;
-  own.reserve(encoded.size() + 8);
-  Writer writer(own);
-  Reader(encoded).is_array() ? write(writer, clock_) : write_packed(writer, clock_);
-  return own == encoded;
-}
-
 // The row that the other replica has found is here, too, for both have the same clock. But where it has found
 // none, it may have lost one without knowing it, which this replica's digest still counts: so this one looks
 // for itself, unless a whole leaf has nothing.
-std::optional<Replica::PlainPlace> Replica::plain_place(const PlainDelta& delta,
-                                                        const std::optional<Digest>& before) const {
-  if (!is_plain_time() || (!is_clock(delta.context) && !canary(Canary::plain_set_on_another_clock)))
+std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& delta,
+                                      const std::optional<Digest>& before) {
+  if (!replica.is_quiet() ||
+      (!is_encoding_of(replica.clock(), delta.context) && !canary(Canary::plain_set_on_another_clock)))
     return std::nullopt;
-  const KeyPlace key = placement_.place(delta.key);
-  if (key.partition != partition_) return std::nullopt;
-  if (!before && leaves_[placement_.leaf_of(key.hash)] != Digest()) return plain_place(delta.key);
+  const KeyPlace key = replica.placement().place(delta.key);
+  if (key.partition != replica.partition()) return std::nullopt;
+  if (!before && replica.leaf(replica.placement().leaf_of(key.hash)) != Digest())
+    return plain_place(replica, delta.key);
   return PlainPlace{key, key_prefix(key, delta.key), before};
 }
 
-Replica::PlainRow Replica::enter_plain(PlainPlace&& at, BytesView live, const Dot& dot) {
+PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot) {
   PlainRow out{std::move(at.prefix), {}};
   out.key.push_back(static_cast<char>(RowTag::string));
   out.key.append(sizeof(RowId), '\0');
   out.row.reserve(kRowHead.size() + live.size() + kRowTail.size());
   out.row.append(kRowHead).append(live);
-  account(placement_.leaf_of(at.key.hash), out.key, at.before, hash_of(out.key, out.row));
+  replica.apply_row(at.key, out.key, at.before, hash_of(out.key, out.row), dot);
   out.row.append(kRowTail);
-  clock_.insert(dot);
-  remembered_.reset();
-  time_.prefix.clear();
   return out;
 }
 
-}  // namespace atolldb::crdt
+}  // namespace atolldb::crdt::strings

@@ -1,0 +1,28 @@
+#pragma once
+// A row that was read in order to be changed, with what the replica must know of its stored state to write it
+// back.
+
+#include <optional>
+
+#include "crdt/rows/row.h"
+
+namespace atolldb::crdt {
+
+struct HeldRow {
+  RowName name;
+  Bytes row_key;
+  Row row;
+  bool present = false;          // in the store
+  bool changed = false;          // in its live dots or baselines
+  std::optional<Digest> digest;  // as stored
+  DotSet context_before;
+  uint64_t first_deadline = kNever;  // as stored
+  uint64_t old_baselines = 0;        // as stored
+  bool expired = false;              // in a KeyState: an expired value was left out
+  bool left_timers = false;          // the values that its timers name are gone, or have not arrived
+};
+
+// Decodes a stored row. Without `to_write`, only `name`, `row` and `present` are set.
+HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write);
+
+}  // namespace atolldb::crdt

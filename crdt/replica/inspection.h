@@ -1,0 +1,58 @@
+#pragma once
+// Everything that one replica holds of a key, for `atoll inspect`. Each data type adds its rows in the shape
+// that fits them (DataType::inspect).
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/ids.h"
+#include "crdt/causality/dot_set.h"
+#include "crdt/causality/hlc.h"
+#include "crdt/rows/row.h"
+
+namespace atolldb::crdt {
+
+struct Sibling {
+  Dot dot;
+  Hlc hlc;
+  Bytes value;
+  uint64_t until_ms = kNever;  // the expiry time that it was written under
+};
+
+struct RunningTotal {
+  Dot dot;               // of its last increment
+  uint64_t started = 0;  // the counter at which it started
+  std::string sum;       // decimal, up to 128 bits
+  uint64_t baseline_counter = 0;
+  std::string baseline;  // decimal; empty if there is none
+};
+
+// An item with a value of its own.
+struct InspectedField {
+  Bytes name;
+  std::vector<Sibling> siblings;  // the winner comes first
+  std::vector<RunningTotal> totals;
+};
+
+struct Overwritten : Sibling {
+  std::optional<Bytes> field;  // the item that held the value, if it was not the key's own
+};
+
+struct Inspection {
+  Type type = Type::none;
+  std::vector<Sibling> siblings;  // of the key's value; the winner comes first
+  std::vector<RunningTotal> totals;
+  std::vector<std::pair<Bytes, std::vector<Dot>>> elements;  // the first items without values
+  uint64_t element_count = 0;
+  std::vector<InspectedField> fields;  // the first items with values
+  uint64_t field_count = 0;
+  std::vector<Overwritten> journal;              // values that were overwritten unseen
+  std::vector<std::pair<Dot, uint64_t>> timers;  // the dot and the expiry time of each
+  DotSet context;                                // the union of the retained contexts of the key's rows
+};
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,132 @@
+#include "crdt/replica/key_rows.h"
+
+#include <algorithm>
+
+#include "crdt/replica/replica_impl.h"
+
+namespace atolldb::crdt {
+
+KeyRows::KeyRows(const Replica& replica, KeyView key)
+    : replica_(replica), name_(key), prefix_(key_prefix(replica.place_of(key), key)) {}
+
+// -- Reading
+
+std::optional<Row> KeyRows::get(const RowName& row_name) const {
+  Bytes bytes;
+  if (!replica_.rows_.get(row_key(prefix_, row_name), bytes)) return std::nullopt;
+  Row row = decode_stored(row_name, bytes);
+  strip(row_name, row);
+  return row;
+}
+
+void KeyRows::walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
+  Rows& rows = replica_.rows_;
+  const bool dated = replica_.dated_;
+  Bytes begin = tag_begin(prefix_, tag);
+  if (!after.empty()) begin.append(after).push_back('\0');
+  const Bytes end = tag_end(prefix_, tag);
+  const Sweep* sweep = replica_.sweep_of(prefix_);
+  if (sweep == nullptr && !dated) return rows.walk_live(prefix_, begin, end, visit);
+  if (dated && lifetimes().items_are_over()) {
+    uint64_t& passed = replica_.time_.passed;
+    if (has_items_at_any_time(tag)) passed = std::max(passed, lifetimes().of_items().value_or(0));
+    return;
+  }
+  const bool plain = sweep == nullptr && !lifetimes().of_items();
+  const auto visit_counting = [&](BytesView key, BytesView bytes) {
+    if (plain && !is_dated(bytes)) return visit(key, bytes);
+    const RowName item = name_in(key);
+    Row row = decode_stored(item, bytes);
+    if (!strip(item, row)) return visit(key, bytes);
+    return row.empty() || visit(key, encode(row, item));
+  };
+  if (sweep == nullptr || !sweep->live) return rows.walk_live(prefix_, begin, end, std::cref(visit_counting));
+  Bytes bytes;
+  for (auto at = sweep->live->lower_bound({tag, {}}); at != sweep->live->end() && at->tag == tag; ++at) {
+    const Bytes key = row_key(prefix_, *at);
+    if (key >= begin && rows.get(key, bytes) && !visit_counting(key, bytes)) return;
+  }
+}
+
+bool KeyRows::has_items(RowTag tag) const {
+  bool found = false;
+  const auto visit = [&](BytesView, BytesView bytes) { return !(found = holds_live(bytes)); };
+  walk_items(tag, {}, std::cref(visit));
+  return found;
+}
+
+uint64_t KeyRows::count_items(RowTag tag) const {
+  if (const std::optional<uint64_t> known = replica_.counts_.count(replica_, prefix_, tag)) return *known;
+  uint64_t count = 0;
+  const auto visit = [&](BytesView, BytesView bytes) {
+    if (holds_live(bytes)) ++count;
+    return true;
+  };
+  walk_items(tag, {}, std::cref(visit));
+  return count;
+}
+
+Status check_position(Type type, BytesView after) {
+  if (after.empty() || after.size() == sizeof(RowId)) return ok();
+  return {Errc::invalid, std::string("a position in a ") + name_of(type) + " has 16 bytes, this one " +
+                             std::to_string(after.size())};
+}
+
+// -- Rows as they are stored
+
+Row KeyRows::stored(const RowName& row_name) const { return replica_.stored(prefix_, row_name); }
+
+void KeyRows::walk_stored(RowTag tag, const Rows::Visitor& visit) const {
+  const Bytes begin = tag_begin(prefix_, tag), end = tag_end(prefix_, tag);
+  if (is_item(tag))
+    replica_.rows_.walk_live(prefix_, begin, end, visit);
+  else
+    replica_.rows_.walk(begin, end, visit);
+}
+
+bool KeyRows::strip(const RowName& row_name, Row& row) const {
+  return replica_.strip(prefix_, row_name, row);
+}
+
+bool KeyRows::has_items_at_any_time(RowTag tag) const {
+  const Replica::AnyTime any(replica_);
+  return has_items(tag);
+}
+
+const Lifetimes& KeyRows::lifetimes() const { return replica_.lifetimes(prefix_); }
+
+// -- Building deltas
+
+const DotSet& KeyRows::clock() const { return replica_.clock_; }
+
+Delta KeyRows::begin_delta(const Dot& dot) const {
+  Delta delta;
+  delta.key = Key(name_);
+  delta.dots.insert(dot);
+  return delta;
+}
+
+// A live dot is uncovered if a repair has brought it ahead of the version vector.
+DotSet KeyRows::uncovered(const DotSet& context, const std::vector<Live>& live) const {
+  DotSet out;
+  if (!context.empty()) out = minus(context, clock());
+  for (const Live& l : live)
+    if (!clock().contains(l.dot)) out.insert(l.dot);
+  return out;
+}
+
+Part KeyRows::seen_part(const RowName& row_name, const Row& row) const {
+  Part part;
+  part.name = row_name;
+  part.context = 0;
+  part.extra = uncovered(row.context, row.live);
+  return part;
+}
+
+void KeyRows::leave_timers(Part& string) const {
+  const Lifetimes& of_key = lifetimes();
+  for (const Timer& timer : of_key.timers())
+    if (timer.names.empty() && of_key.is_in_force(timer)) let_stand(string, timer.dot);
+}
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,75 @@
+#pragma once
+// The rows of one key in one replica. Data types read a replica through this class and through KeyState.
+//
+// Unless a function says otherwise, it returns rows *as they count*: without timers, without what has expired
+// at the replica's time, and without what a clear in steps has excluded.
+
+#include <optional>
+
+#include "crdt/base/result.h"
+#include "crdt/deltas/delta.h"
+#include "crdt/rows/lifetimes.h"
+#include "crdt/rows/rows.h"
+
+namespace atolldb::crdt {
+
+class Replica;
+
+class KeyRows {
+ public:
+  // Both arguments outlive the object. Requires: check_key() accepts the key, which is of this partition.
+  KeyRows(const Replica& replica, KeyView key);
+
+  KeyView name() const { return name_; }
+  // What the row keys of this key begin with.
+  const Bytes& prefix() const { return prefix_; }
+
+  // -- Reading
+
+  // Returns nothing if the row is not stored.
+  std::optional<Row> get(const RowName& row_name) const;
+  // Visits the encoded items of a collection in row order, until the visitor returns false. It begins behind
+  // the row id `after`, or with the first item if `after` is empty. Items without a live dot may be skipped.
+  // The visitor must not change rows, nor begin another walk.
+  void walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const;
+  bool has_items(RowTag tag) const;
+  // Takes constant time, unless some items have expired (item_counts.h).
+  uint64_t count_items(RowTag tag) const;
+
+  // -- Rows as they are stored
+
+  // Returns an empty row if the row is not stored.
+  Row stored(const RowName& row_name) const;
+  // Visits the rows of one tag. Items without a live dot may be skipped.
+  void walk_stored(RowTag tag, const Rows::Visitor& visit) const;
+  // Turns a stored row into the row as it counts. Returns whether they differ.
+  bool strip(const RowName& row_name, Row& row) const;
+  // Like has_items(), but expired items count, too.
+  bool has_items_at_any_time(RowTag tag) const;
+  // The key's timers. The reference is valid until the replica reads another key or changes.
+  const Lifetimes& lifetimes() const;
+
+  // -- Building deltas. Context 0 of every mutator's delta is the replica's version vector.
+
+  const DotSet& clock() const;
+  // Returns a delta of this key without parts and contexts.
+  Delta begin_delta(const Dot& dot) const;
+  // Returns a part that has seen everything that this replica has of the row, and adds nothing (rule 1).
+  // Items need KeyState::seen_item() instead.
+  Part seen_part(const RowName& row_name, const Row& row) const;
+  // Makes a part of the string row keep those timers in force that name no siblings.
+  void leave_timers(Part& string) const;
+
+ protected:
+  // Returns the dots of `context` and `live` that the replica's version vector does not cover.
+  DotSet uncovered(const DotSet& context, const std::vector<Live>& live) const;
+
+  const Replica& replica_;
+  KeyView name_;
+  Bytes prefix_;
+};
+
+// Checks a position that a client has passed for walk_items(). Errc::invalid.
+Status check_position(Type type, BytesView after);
+
+}  // namespace atolldb::crdt

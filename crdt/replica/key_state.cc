@@ -1,0 +1,175 @@
+#include "crdt/replica/key_state.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/replica/data_type.h"
+#include "crdt/replica/replica_impl.h"
+
+namespace atolldb::crdt {
+
+// The walk ends at the first item. A key may have any number of journal rows, so a second walk steps over
+// them.
+KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRows(replica, key) {
+  const bool sweeping = replica.sweep_of(prefix_) != nullptr;
+  const bool stored_may_differ = sweeping || replica.dated_;
+  bool at_journal = false;
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    const std::optional<RowKeyParts> parts = parse_row_key(row_key);
+    ensure(parts.has_value(), "the store holds row keys");
+    const RowTag tag = parts->name.tag;
+    if (tag == RowTag::journal) {
+      at_journal = true;
+      return false;
+    }
+    if (is_item(tag)) {
+      has_item_rows_ = true;
+      if (!stored_may_differ && holds_live(bytes)) first_collection_ = find_collection(&Collection::tag, tag);
+      return false;
+    }
+    HeldRow held = held_row(*parts, row_key, bytes, purpose == to_write);
+    if (tag == RowTag::string)
+      string_ = std::move(held);
+    else if (tag == RowTag::header)
+      header_ = std::move(held);
+    else
+      totals_.push_back(std::move(held));
+    return true;
+  };
+  replica.rows_.walk(prefix_, key_end(prefix_), std::cref(visit));
+  if (at_journal && !sweeping)
+    replica.rows_.walk(tag_end(prefix_, RowTag::journal), key_end(prefix_), std::cref(visit));
+  if (replica.dated_) apply_time();
+  has_item_rows_ = has_item_rows_ || sweeping;
+  if (has_item_rows_ && first_collection_ == nullptr) find_first_collection();
+}
+
+void KeyState::apply_time() {
+  replica_.enter_key(prefix_, string_.row);
+  const auto strip_held = [&](HeldRow& held) {
+    const size_t before = held.row.live.size();
+    if (strip(held.name, held.row)) altered_ = true;
+    held.expired = held.row.live.size() != before;
+    expired_ = expired_ || held.expired;
+  };
+  string_.name = string_row();
+  strip_held(string_);
+  for (HeldRow& total : totals_) strip_held(total);
+}
+
+void KeyState::find_first_collection() {
+  for (const Collection& collection : kCollections) {
+    if (!has_items(collection.tag)) continue;
+    first_collection_ = &collection;
+    return;
+  }
+}
+
+// A collection expires with its last item.
+uint64_t KeyState::deadline() const {
+  if (!replica_.dated_) return kNever;
+  if (has_value()) return value_type().deadline(*this);
+  if (first_collection_ == nullptr) return kNever;
+  const CollectionType& items = collection_type(first_collection_->tag);
+  const uint64_t last = lifetimes().of_items().value_or(kNever);  // usually, the first item reaches this
+  uint64_t latest = 0;
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    const RowName item = name_in(row_key);
+    Row row = decode_stored(item, bytes);
+    strip(item, row);  // gives each dot the expiry time that counts
+    if (!row.live.empty()) latest = std::max(latest, items.deadline(row));
+    return latest < last;
+  };
+  walk_items(first_collection_->tag, {}, std::cref(visit));
+  return latest;
+}
+
+// -- Building deltas
+
+Part KeyState::seen_item(const RowName& row_name, const Row& row) const {
+  Part part = seen_part(row_name, row);
+  if (const DotSet& excluded = header_.row.context; !excluded.empty())
+    part.extra.join(minus(excluded, clock()));
+  return part;
+}
+
+Delta KeyState::remove_value(const Dot& dot) const {
+  Delta delta = begin_delta(dot);
+  delta.contexts.push_back(clock());
+  std::vector<Part>& parts = delta.parts;
+  parts.reserve(2 + totals_.size());  // a header usually follows
+  parts.push_back(value_type().remove_row(*this, string_row(), string_.row, dot, parts));
+  for (const HeldRow& total : totals_)
+    parts.push_back(data_type(total.name.tag).remove_row(*this, total.name, total.row, dot, parts));
+  return delta;
+}
+
+Delta KeyState::remove_all(const Dot& dot) const {
+  Delta delta = remove_value(dot);
+  clear_items(dot, delta);
+  sort_parts(delta.parts);
+  return delta;
+}
+
+void KeyState::clear_items(const Dot& dot, Delta& delta) const {
+  Part header = seen_part(header_row(), header_.row);
+  if (has_item_rows_) clear_item_rows(dot, header, delta);
+  delta.parts.push_back(std::move(header));
+}
+
+// The header's part removes the items. An item needs a part of its own only for a retained context, because a
+// context applies to one row (rule 7), and for totals, to which contexts do not apply at all (rule 4).
+//
+// If the writer has been shown a collection, and no dot is ahead of the version vector, the collection need
+// not be read in full. Without values, only its rows with a retained context matter, and the replica lists
+// those. With values, each row is visited, but most rows need not be decoded.
+//
+// The update does not repeat the parts of this actor's previous clear. It is ordered after that clear
+// instead.
+void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const {
+  struct Clearing {
+    const Collection* collection;
+    const CollectionType* type;
+    bool in_full;
+  };
+  std::array<Clearing, kCollections.size()> all{};
+  std::ranges::transform(kCollections, all.begin(), [&](const Collection& collection) {
+    return Clearing{&collection, &collection_type(collection.tag), hides(collection) || replica_.any_ahead()};
+  });
+  const auto clear_row = [&](const Clearing& clearing, BytesView row_key, BytesView bytes) {
+    if (!clearing.in_full && clearing.type->is_plain(bytes)) return true;
+    const RowName item = name_in(row_key);
+    Row row = decode_stored(item, bytes);
+    strip(item, row);
+    header.extra.join(uncovered({}, row.live));
+    if (canary(Canary::contexts_of_rows_merged) && !clearing.collection->has_values)
+      header.extra.join(std::exchange(row.context, {}));
+    Part part = clearing.type->remove_row(*this, item, row, dot, delta.parts);
+    if (!row.context.empty() || !part.baselines.empty()) delta.parts.push_back(std::move(part));
+    return true;
+  };
+
+  Rows& rows = replica_.rows_;
+  const std::optional<Rows::SinceClear> since = rows.since_clear(prefix_, dot.actor);
+  const bool follows_clear = since && clock().contains(since->clear);
+  if (follows_clear) delta.after.insert(since->clear);
+  for (const Clearing& clearing : all) {
+    const RowTag tag = clearing.collection->tag;
+    const auto visit = [&](BytesView key, BytesView bytes) { return clear_row(clearing, key, bytes); };
+    if (follows_clear) {
+      Bytes bytes;
+      for (const RowName& item : since->rows) {
+        if (item.tag != tag) continue;
+        if (const Bytes key = row_key(prefix_, item); rows.get(key, bytes)) visit(key, bytes);
+      }
+    } else if (clearing.in_full || clearing.collection->has_values) {
+      rows.walk(tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit));
+    } else {
+      replica_.walk_waiting(tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit));
+    }
+  }
+}
+
+}  // namespace atolldb::crdt

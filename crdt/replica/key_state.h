@@ -1,0 +1,89 @@
+#pragma once
+// What nearly every operation reads first of a key: the rows before its items, and its type. One walk over
+// the store usually finds all of this. The object is a snapshot, and is valid until the replica changes.
+
+#include <vector>
+
+#include "crdt/replica/held_row.h"
+#include "crdt/replica/key_rows.h"
+
+namespace atolldb::crdt {
+
+class KeyState : public KeyRows {
+ public:
+  // A mutator reads a key `to_write`, and then passes the state to Replica::remember().
+  enum Purpose : uint8_t { to_read, to_write };
+  KeyState(const Replica& replica, KeyView key, Purpose purpose);
+
+  // -- Types
+
+  // The type that a plain read shows.
+  Type type() const {
+    if (has_value()) return Type::string;
+    return first_collection_ != nullptr ? first_collection_->type : Type::none;
+  }
+  // Whether operations of the type `wanted` must fail with wrong_type().
+  bool is_other_than(Type wanted) const {
+    const Type shown = type();
+    return shown != Type::none && shown != wanted;
+  }
+  // Whether a row before the items has a live dot.
+  bool has_value() const {
+    if (!string_.row.live.empty()) return true;
+    for (const HeldRow& total : totals_)
+      if (!total.row.live.empty()) return true;
+    return false;
+  }
+  // Whether the collection has items. This may take a walk.
+  bool holds(const Collection& collection) const {
+    if (first_collection_ == nullptr || collection.tag < first_collection_->tag) return false;
+    return collection.tag == first_collection_->tag || has_items(collection.tag);
+  }
+  // Whether the collection has items that stand behind another type.
+  bool hides(const Collection& collection) const { return holds(collection) && collection.type != type(); }
+
+  // -- The rows before the items. A row that is not stored is empty.
+
+  const Row& string() const { return string_.row; }
+  Row& string() { return string_.row; }
+  const std::vector<HeldRow>& totals() const { return totals_; }
+  // Whether item rows are stored, with or without a live dot.
+  bool has_item_rows() const { return has_item_rows_; }
+
+  // -- Expiry
+
+  // The expiry time of what a plain read shows, as TTL answers it.
+  uint64_t deadline() const;
+  // Whether the rows before the items differ from the stored ones, through timers or expired values.
+  bool altered() const { return altered_; }
+  // Whether a live dot of the rows before the items has expired.
+  bool expired() const { return expired_; }
+
+  // -- Building deltas
+
+  // Returns a part that has seen everything that this replica has of the item, and adds nothing (rule 1).
+  Part seen_item(const RowName& row_name, const Row& row) const;
+  // Returns an update that removes the key's value. Its parts are not sorted.
+  Delta remove_value(const Dot& dot) const;
+  // Appends the parts that remove the items of all collections.
+  void clear_items(const Dot& dot, Delta& delta) const;
+  // Returns the update that DEL is. A mutator that replaces the key adds its values to this update.
+  Delta remove_all(const Dot& dot) const;
+
+ private:
+  friend class Replica;  // takes the rows over in remember()
+
+  void apply_time();
+  void find_first_collection();
+  void clear_item_rows(const Dot& dot, Part& header, Delta& delta) const;
+
+  HeldRow header_;
+  HeldRow string_;
+  std::vector<HeldRow> totals_;
+  const Collection* first_collection_ = nullptr;  // that has items
+  bool has_item_rows_ = false;
+  bool altered_ = false;
+  bool expired_ = false;
+};
+
+}  // namespace atolldb::crdt

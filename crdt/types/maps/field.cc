@@ -1,0 +1,42 @@
+#include "crdt/types/maps/field.h"
+
+#include "crdt/replica/journal.h"
+#include "crdt/types/registers/register_conflicts.h"
+
+namespace atolldb::crdt::maps {
+
+JournalRecord field_record(const Live& l, const std::vector<Live>& live, const Bytes& field) {
+  JournalRecord out = record_of(l, live);
+  out.row = RowTag::field;
+  out.field = field;
+  return out;
+}
+
+// Contexts do not apply to totals, so the part records each total as a baseline (rule 4).
+Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool map_shown, const Dot& dot,
+                  std::vector<Part>& journal) {
+  Part part = key.seen_item(name, row);
+  part.baselines = row.baselines;
+  const Register shown = register_of(row);
+  for (const Live& l : row.live) {
+    if (l.is_total()) join_baseline(part.baselines, l.dot.actor, {l.dot.counter, l.sum});
+    if (!map_shown || !shown.shows(l))
+      journal.push_back(journal_part(dot, field_record(l, row.live, row.subject)));
+  }
+  return part;
+}
+
+// The version vector goes into `extra`, because a part's `context` would void the totals that it covers
+// (rule 4).
+Part remove_siblings(const KeyState& key, const RowName& name, const Row& row) {
+  Part part = key.seen_item(name, row);
+  part.context = Part::kNoContext;
+  part.extra.join(key.clock());
+  // Coalescing drops whatever a later part has seen. A sibling that shares the total's dot comes before it.
+  for (const Live& l : row.live)
+    if (l.is_total() && row.find(l.dot) == &l) part.extra.erase(l.dot);
+  part.baselines = row.baselines;
+  return part;
+}
+
+}  // namespace atolldb::crdt::maps

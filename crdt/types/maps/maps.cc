@@ -1,0 +1,209 @@
+#include "crdt/types/maps/maps.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/replica/replica.h"
+#include "crdt/types/maps/field.h"
+
+namespace atolldb::crdt {
+
+RowName field_row(BytesView field) { return {RowTag::field, hashed_id(field)}; }
+
+namespace maps {
+
+namespace {
+
+struct NamedField {
+  RowName name;
+  BytesView field;
+  BytesView value;
+};
+
+// Sorts the fields into row order. Of several fields with one name, it keeps the last.
+std::vector<NamedField> in_row_order(std::vector<NamedField> named) {
+  std::stable_sort(named.begin(), named.end(),
+                   [](const NamedField& a, const NamedField& b) { return a.name < b.name; });
+  const auto same = [](const NamedField& a, const NamedField& b) { return a.name == b.name; };
+  named.erase(named.begin(), std::unique(named.rbegin(), named.rend(), same).base());
+  return named;
+}
+
+Status check_fields(const std::vector<BytesView>& names) { return check_items("a field's name", names); }
+
+}  // namespace
+
+// -- Reading
+
+Result<std::optional<Bytes>> get(Replica& replica, KeyView name, BytesView field) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  const KeyState key(replica, name, KeyState::to_read);
+  if (key.is_other_than(Type::map)) return wrong_type();
+  const std::optional<Row> row = key.get(field_row(field));
+  if (!row || row->live.empty()) return std::optional<Bytes>();
+  Result<Bytes> value = register_of(*row).value();
+  if (!value) return value.error();
+  return std::optional<Bytes>(std::move(value).value());
+}
+
+Result<Siblings> siblings(Replica& replica, KeyView name, BytesView field) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  const KeyState key(replica, name, KeyState::to_read);
+  if (key.is_other_than(Type::map)) return wrong_type();
+  Row row = key.get(field_row(field)).value_or(Row{});
+  std::optional<Bytes> added = added_to(register_of(row));
+  return siblings_of(std::move(row.live), std::move(added));
+}
+
+Result<uint64_t> count(Replica& replica, KeyView name) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  const KeyState key(replica, name, KeyState::to_read);
+  if (key.is_other_than(Type::map)) return wrong_type();
+  return key.count_items(RowTag::field);
+}
+
+Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t limit, size_t bytes_max) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_position(Type::map, after); !checked) return checked.error();
+  const KeyState key(replica, name, KeyState::to_read);
+  if (key.is_other_than(Type::map)) return wrong_type();
+  Fields out;
+  Bytes last;
+  size_t size = 0;
+  std::optional<Error> failed;
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    if (!holds_live(bytes)) return true;
+    if (out.fields.size() == limit || size >= bytes_max) {
+      out.next = last;
+      return false;
+    }
+    const RowName item = name_in(row_key);
+    Row row = decode_stored(item, bytes);
+    Result<Bytes> value = register_of(row).value();
+    if (!value) {
+      failed = value.error();
+      failed->message += ", in field \"" + row.subject + "\"";
+      return false;
+    }
+    size += row.subject.size() + value->size();
+    out.fields.emplace_back(std::move(row.subject), std::move(value).value());
+    last.assign(item.id.data(), item.id.size());
+    return true;
+  };
+  key.walk_items(RowTag::field, after, std::cref(visit));
+  if (failed) return *failed;
+  return out;
+}
+
+// -- Writing
+
+Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValue>& values, const Dot& dot,
+                     Hlc hlc) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  std::vector<NamedField> named;
+  named.reserve(values.size());
+  for (const auto& [field, value] : values) {
+    if (Status checked = check_fields({field}); !checked) return checked.error();
+    if (Status checked = check_value(value); !checked) return checked.error();
+    named.push_back({field_row(field), field, value});
+  }
+  KeyState key(replica, name, KeyState::to_write);
+  if (key.is_other_than(Type::map)) return wrong_type();
+  if (values.empty()) return Mutation{};
+  Delta delta = key.begin_delta(dot);
+  delta.contexts.push_back(key.clock());
+  int64_t added = 0;
+  for (const NamedField& item : in_row_order(std::move(named))) {
+    const Row row = key.get(item.name).value_or(Row{});
+    if (row.live.empty()) ++added;
+    Part part = remove_field(key, item.name, row, true, dot, delta.parts);
+    if (canary(Canary::field_keeps_totals)) part.baselines.clear();
+    part.live.push_back(sibling(dot, hlc, item.value));
+    part.subject = item.field;
+    delta.parts.push_back(std::move(part));
+  }
+  sort_parts(delta.parts);
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), added, {}};
+}
+
+Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldValue& value,
+                                  const NamedContext& named, const Dot& dot, Hlc hlc) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_fields({value.first}); !checked) return checked.error();
+  if (Status checked = check_value(value.second); !checked) return checked.error();
+  KeyState key(replica, name, KeyState::to_write);
+  if (key.is_other_than(Type::map)) return wrong_type();
+  const RowName item = field_row(value.first);
+  const Row row = key.get(item).value_or(Row{});
+  Part part = remove_siblings(key, item, row);
+  part.live.push_back(sibling(dot, hlc, value.second));
+  part.subject = value.first;
+  if (Status few = leave_standing(row.live, named, part); !few) return few.error();
+  for (const Live& l : row.live)
+    if (const auto seen = l.is_total() ? named_baseline(l, named) : std::nullopt)
+      join_baseline(part.baselines, l.dot.actor, *seen);
+  Delta delta = key.begin_delta(dot);
+  delta.contexts.push_back(key.clock());
+  delta.parts.push_back(std::move(part));
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), row.live.empty() ? 1 : 0, {}};
+}
+
+Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesView>& field_names,
+                        const Dot& dot, Hlc) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_fields(field_names); !checked) return checked.error();
+  std::vector<NamedField> named;
+  named.reserve(field_names.size());
+  for (const BytesView field : field_names) named.push_back({field_row(field), field, {}});
+  KeyState key(replica, name, KeyState::to_write);
+  if (key.is_other_than(Type::map)) return wrong_type();
+  Delta delta = key.begin_delta(dot);
+  int64_t removed = 0;
+  for (const NamedField& item : in_row_order(std::move(named))) {
+    const std::optional<Row> row = key.get(item.name);
+    if (!row || row->live.empty()) continue;
+    ++removed;
+    delta.parts.push_back(remove_field(key, item.name, *row, true, dot, delta.parts));
+  }
+  if (removed == 0) return Mutation{};
+  delta.contexts.push_back(key.clock());
+  sort_parts(delta.parts);
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), removed, {}};
+}
+
+// An increment says nothing about the field's siblings, so it has no context.
+Result<Mutation> add(Replica& replica, KeyView name, BytesView field, int64_t amount, const Dot& dot, Hlc) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_fields({field}); !checked) return checked.error();
+  KeyState key(replica, name, KeyState::to_write);
+  if (key.is_other_than(Type::map)) return wrong_type();
+  Part part;
+  part.name = field_row(field);
+  const Row row = key.get(part.name).value_or(Row{});
+  const Register shown = register_of(row);
+  if (!shown.number) return {Errc::invalid, "hash value is not an integer"};
+  const Int128 sum = *shown.number + shown.sum + amount;
+  if (!fits_64_bits(sum)) return overflow();
+
+  Delta delta = key.begin_delta(dot);
+  const Live* previous = nullptr;
+  for (const Live& l : row.live)
+    if (l.is_total() && l.dot.actor == dot.actor) previous = &l;
+  if (previous != nullptr) {
+    part.after.push_back(previous->dot);
+    delta.after_add = previous->dot.counter;
+  }
+  if (const auto held = baseline_of(row.baselines, dot.actor)) part.baselines.push_back({dot.actor, *held});
+  part.live.push_back(next_total(previous, dot, amount));
+  part.subject = field;
+  delta.parts.push_back(std::move(part));
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), row.live.empty() ? 1 : 0, to_decimal(sum)};
+}
+
+}  // namespace maps
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,53 @@
+#pragma once
+// Maps, which Redis calls hashes: observed-remove maps whose fields are registers (after riak_dt_map, and
+// Almeida, Shoker and Baquero, 2018, section 7). Each field is a row with its siblings and the totals of all
+// actors, so reading or writing a field costs the same in a map of ten fields and in a map of a million.
+//
+// Every function returns Errc::too_large for a key that exceeds its limit, and mutators also for a field or
+// value. Every function returns Errc::wrong_type if the key has another type. A mutator changes nothing; it
+// returns the update under the fresh `dot`.
+
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "crdt/types/registers/register.h"
+
+namespace atolldb::crdt {
+
+RowName field_row(BytesView field);
+
+namespace maps {
+
+extern const CollectionType& kType;
+
+// Returns nothing if there is no such field. Errc::overflow if the field's sum exceeds 64 bits.
+Result<std::optional<Bytes>> get(Replica& replica, KeyView name, BytesView field);
+Result<Siblings> siblings(Replica& replica, KeyView name, BytesView field);
+Result<uint64_t> count(Replica& replica, KeyView name);
+
+struct Fields {
+  std::vector<std::pair<Bytes, Bytes>> fields;
+  Bytes next;  // the position at which the next page begins; empty after the last page
+};
+// Returns a page of fields in row order, from behind the position `after`, or from the start if that is
+// empty. The page ends with `limit` fields, or once their names and values have `bytes_max` bytes together.
+// Errc::overflow if a field's sum exceeds 64 bits.
+Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t limit, size_t bytes_max);
+
+using FieldValue = std::pair<BytesView, BytesView>;
+// If `values` names a field twice, the later value counts.
+Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValue>& values, const Dot& dot,
+                     Hlc hlc);
+// Replaces the field's siblings and increments that `named` lists, and keeps the others (rule 3).
+Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldValue& value,
+                                  const NamedContext& named, const Dot& dot, Hlc hlc);
+Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesView>& field_names,
+                        const Dot& dot, Hlc hlc);
+// Errc::overflow, and Errc::invalid if the field's value is no number.
+Result<Mutation> add(Replica& replica, KeyView name, BytesView field, int64_t amount, const Dot& dot,
+                     Hlc hlc);
+
+}  // namespace maps
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,99 @@
+#include "crdt/types/registers/register_codec.h"
+
+#include <algorithm>
+
+#include "crdt/encoding/sizes.h"
+#include "crdt/rows/row_codec.h"
+
+namespace atolldb::crdt {
+
+void write_siblings(Writer& writer, const std::vector<Live>& live) {
+  const auto totals = std::count_if(live.begin(), live.end(), [](const Live& l) { return l.is_total(); });
+  writer.array(3 * (live.size() - static_cast<size_t>(totals)));
+  for (const Live& l : live) {
+    if (l.is_total()) continue;
+    write(writer, l.dot);
+    if (l.standing) {
+      writer.nil();
+      writer.nil();
+    } else {
+      writer.uint(l.hlc.value);
+      writer.bin(l.value);
+    }
+  }
+}
+
+std::vector<Live> read_siblings(Reader& reader, bool standing_allowed) {
+  std::vector<Live> live;
+  const size_t fields = reader.array();
+  if (fields % 3 != 0) reader.fail("a sibling has three fields");
+  for (size_t i = 0; i < fields && reader.ok(); i += 3) {
+    Live item;
+    item.dot = read_dot(reader);
+    if (standing_allowed && reader.try_nil()) {
+      reader.nil();
+      item.standing = true;
+    } else {
+      item.hlc.value = reader.uint();
+      item.value = reader.bin(kValueBytesMax);
+    }
+    append_in_order(reader, live, std::move(item));
+  }
+  return live;
+}
+
+void write_total(Writer& writer, const Live& total) {
+  writer.uint(total.dot.counter);
+  writer.uint(total.started);
+  writer.int128(total.sum);
+}
+
+Live read_total(Reader& reader, const Actor& actor) {
+  Live total;
+  total.dot = {actor, reader.uint(kDotCounterMax)};
+  total.started = reader.uint(total.dot.counter);
+  if (total.started == 0) reader.fail("a total starts at one of its actor's counters");
+  total.sum = reader.int128();
+  return total;
+}
+
+void write_baseline(Writer& writer, const std::optional<Baseline>& baseline) {
+  if (!baseline) return writer.nil();
+  writer.array(2);
+  writer.uint(baseline->counter);
+  writer.int128(baseline->sum);
+}
+
+std::optional<Baseline> read_baseline(Reader& reader) {
+  if (reader.try_nil()) return std::nullopt;
+  reader.array_of(2);
+  Baseline out;
+  out.counter = reader.uint(kDotCounterMax);
+  out.sum = reader.int128();
+  if (out.counter == 0) reader.fail("a baseline observed at least one add");
+  return out;
+}
+
+void write_register_record(Writer& writer, const JournalRecord& record) {
+  if (record.type == RowTag::total) {
+    writer.uint(record.started);
+    writer.int128(record.sum);
+  } else {
+    writer.uint(record.hlc.value);
+    writer.bin(record.value);
+  }
+}
+
+void read_register_record(Reader& reader, JournalRecord& record) {
+  if (record.type == RowTag::total) {
+    record.started = reader.uint(kDotCounterMax);
+    record.sum = reader.int128();
+  } else if (record.type == RowTag::string) {
+    record.hlc.value = reader.uint();
+    record.value = reader.bin(kValueBytesMax);
+  } else {
+    reader.fail(kUnknownRecord);
+  }
+}
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,200 @@
+#include "crdt/types/registers/register_conflicts.h"
+
+#include <algorithm>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/canary.h"
+#include "crdt/encoding/codec.h"
+#include "crdt/replica/journal.h"
+#include "crdt/replica/replica.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+// A sum that is brought back leaves a mark in the journal, because a region that was away may bring the
+// total's record again, or a record with more increments of the same total.
+//
+// A mark is stored as the record of a field's total that started at 0, which no real total does. The record's
+// `loser` is the update that wrote the mark, its field name is this struct, and its sum says how much is
+// back.
+struct Mark {
+  Dot up_to;  // the last increment that is back
+  uint64_t started = 0;
+  RowId item{};  // zero for a key's value
+};
+
+bool is_mark(const JournalRecord& record) {
+  return record.type == RowTag::total && record.started == 0 && record.field;
+}
+
+JournalRecord record_of_mark(const Mark& mark, const Dot& dot, Int128 sum) {
+  const auto packed = pack(mark.up_to);
+  Bytes field(packed.data(), packed.size());
+  append_big_endian(field, mark.started);
+  field.append(mark.item.data(), mark.item.size());
+  return {.row = RowTag::field, .type = RowTag::total, .loser = dot, .sum = sum, .field = std::move(field)};
+}
+
+std::optional<Mark> mark_of(const JournalRecord& record) {
+  constexpr size_t kStarted = kDotBytes, kItem = kStarted + sizeof(uint64_t);
+  if (!record.field || !is_mark(record) || record.field->size() != kItem + sizeof(RowId)) return std::nullopt;
+  const BytesView bytes = *record.field;
+  Mark out;
+  out.up_to = unpack_dot(bytes.substr(0, kStarted));
+  out.started = read_big_endian(bytes.substr(kStarted, sizeof(uint64_t)));
+  std::copy_n(bytes.data() + kItem, out.item.size(), out.item.data());
+  return out;
+}
+
+// A superseded update journals its own values, and with them the whole running total of a field. No part of
+// that total was lost.
+bool never_counted(const JournalRecord& record, const std::vector<Live>& live) {
+  return record.type == RowTag::total && !is_mark(record) && find(live, record.loser) != nullptr;
+}
+
+// What the journal says about one total.
+struct TotalHistory {
+  std::vector<RowName> records, marks;
+  Dot up_to;  // of the largest record
+  Int128 sum = 0;
+  Dot back_up_to;  // of the largest mark
+  Int128 back = 0;
+
+  Int128 missing() const { return back_up_to.counter >= up_to.counter ? 0 : sum - back; }
+};
+
+TotalHistory history_of(const KeyRows& key, const JournalRecord& lost, const RowId& item) {
+  TotalHistory out;
+  walk_journal(key, [&](JournalRecord&& record, const Row& row) {
+    if (const std::optional<Mark> mark = mark_of(record)) {
+      if (mark->up_to.actor != lost.loser.actor || mark->started != lost.started || mark->item != item)
+        return true;
+      out.marks.push_back(name_of(record));
+      if (mark->up_to.counter <= out.back_up_to.counter) return true;
+      out.back_up_to = mark->up_to;
+      out.back = record.sum;
+      return true;
+    }
+    const bool same = record.type == RowTag::total && record.loser.actor == lost.loser.actor &&
+                      record.started == lost.started && record.row == lost.row && record.field == lost.field;
+    if (!same || never_counted(record, row.live)) return true;
+    out.records.push_back(name_of(record));
+    if (record.loser.counter <= out.up_to.counter) return true;
+    out.up_to = record.loser;
+    out.sum = record.sum;
+    return true;
+  });
+  return out;
+}
+
+}  // namespace
+
+// -- Journal records
+
+// A draft may give a value and the total behind it the same dot. Their records need different rows, so the
+// value is recorded under an actor that differs in one bit, and has issued nothing.
+JournalRecord record_of(const Live& l, const std::vector<Live>& beside) {
+  const RowTag type = l.is_total() ? RowTag::total : RowTag::string;
+  JournalRecord out{.row = type, .type = type, .loser = l.dot, .until_ms = l.until_ms};
+  if (l.is_total()) {
+    out.started = l.started;
+    out.sum = l.sum;
+    return out;
+  }
+  out.hlc = l.hlc;
+  out.value = l.value;
+  const auto began_with_it = [&](const Live& total) { return Dot{total.dot.actor, total.started} == l.dot; };
+  if (std::ranges::any_of(beside, began_with_it)) out.loser.actor.random ^= 1;
+  return out;
+}
+
+JournalRecord record_of(const Live& l, const KeyState& key) {
+  for (const HeldRow& total : key.totals())
+    if (actor_of(total.name) == l.dot.actor) return record_of(l, total.row.live);
+  return record_of(l, std::vector<Live>());
+}
+
+bool is_register_loss(const JournalRecord& record, const std::vector<Live>& live) {
+  return !is_mark(record) && !never_counted(record, live);
+}
+
+void describe_register_loss(JournalRecord&& record, Conflict& conflict) {
+  const bool total = record.type == RowTag::total;
+  conflict.what = total ? Hidden::added : Hidden::value;
+  conflict.value = total ? to_decimal(record.sum) : std::move(record.value);
+}
+
+// -- Listing
+
+void describe_winner(const Register& shown, Conflict& conflict) {
+  if (shown.empty()) return;
+  if (Result<Bytes> value = shown.value()) conflict.shown = std::move(value).value();
+  if (shown.winner == nullptr) return;
+  conflict.shown_dot = shown.winner->dot;
+  conflict.shown_hlc = shown.winner->hlc;
+}
+
+void add_open_conflict(const Register& shown, JournalRecord&& hidden, std::vector<Conflict>& conflicts) {
+  if (hidden.type == RowTag::total) {
+    const auto sum = std::ranges::find(conflicts, Hidden::added, &Conflict::what);
+    if (sum != conflicts.end()) return sum->by.push_back(hidden.loser);
+    hidden.sum = shown.sum;
+  }
+  Conflict& conflict = conflicts.emplace_back(conflict_of(hidden));
+  describe_register_loss(std::move(hidden), conflict);
+  describe_winner(shown, conflict);
+}
+
+// -- Writing back
+
+bool has_seen_winner(const WriteBack& request, const Register& shown) {
+  return request.shown.counter == 0 || (shown.winner != nullptr && shown.winner->dot == request.shown);
+}
+
+void finish_write_back(const KeyRows& key, const WriteBack& request, std::vector<Part>&& unseen,
+                       Mutation& write) {
+  Delta& delta = write.update();
+  const RowName record = record_row(request.conflict);
+  std::erase_if(delta.parts, [&](const Part& part) {
+    return part.name == record || (canary(Canary::restore_drops_others) && part.name.tag == RowTag::journal);
+  });
+  remove_records(key, {record}, delta);
+  std::ranges::move(unseen, std::back_inserter(delta.parts));
+  sort_parts(delta.parts);
+  write.count = 1;
+}
+
+Result<Mutation> write_back_sum(Replica& replica, const WriteBack& request, const RowId& item,
+                                const std::function<Result<Mutation>(int64_t amount)>& add) {
+  const KeyRows key(replica, request.key);
+  const std::optional<Row> row = key.get(record_row(request.conflict));
+  if (!row || row->live.empty()) return conflict_gone();
+  const JournalRecord lost = stored_record(*row);
+  const TotalHistory history = history_of(key, lost, item);
+
+  if (history.missing() == 0) {  // the record has come again, so the mark stays
+    Result<Mutation> out = replica.expire(request.key, history.records, request.dot, request.hlc);
+    if (out) out->count = 0;
+    return out;
+  }
+  if (!fits_64_bits(history.missing())) return overflow();
+  Result<Mutation> out = add(static_cast<int64_t>(history.missing()));
+  if (!out && out.error().code == Errc::invalid)
+    return {Errc::wrong_type, "the sum was counted for a number, and text stands there now"};
+  if (!out) return out;
+  Delta& delta = out->update();
+  remove_records(key, history.records, delta);
+  remove_records(key, history.marks, delta);
+  const Mark mark{history.up_to, lost.started, item};
+  if (!canary(Canary::restore_leaves_no_mark))
+    delta.parts.push_back(journal_part(request.dot, record_of_mark(mark, request.dot, history.sum)));
+  sort_parts(delta.parts);
+  out->count = 1;
+  if (replica.type(request.key) == Type::none) out->until_ms = request.conflict.until_ms;
+  return out;
+}
+
+Error conflict_gone() { return {Errc::not_found, "this conflict is gone"}; }
+
+}  // namespace atolldb::crdt

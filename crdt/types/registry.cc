@@ -1,0 +1,41 @@
+// Connects each row tag to its implementation. This is the only file that includes all data types.
+#include "crdt/deltas/common_rows.h"
+#include "crdt/replica/data_type.h"
+#include "crdt/types/counters/counters.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/sets/sets.h"
+#include "crdt/types/strings/strings.h"
+
+namespace atolldb::crdt {
+
+const RowType& row_type(RowTag tag) {
+  switch (tag) {
+    case RowTag::header:
+      return kHeaderRows;
+    case RowTag::journal:
+      return kJournalRows;
+    case RowTag::string:
+      return strings::kType;
+    case RowTag::total:
+      return counters::kType;
+    case RowTag::element:
+      return sets::kType;
+    case RowTag::field:
+      return maps::kType;
+  }
+  ensure_failed("is_row_tag(tag)", "tags are checked when they are read", __FILE__, __LINE__);
+}
+
+const DataType& data_type(RowTag tag) {
+  ensure(type_of(tag) != Type::none, "the header and the journal belong to no data type");
+  return static_cast<const DataType&>(row_type(tag));
+}
+
+const ValueType& value_type() { return strings::kType; }
+
+const CollectionType& collection_type(RowTag tag) {
+  ensure(is_item(tag), "only items belong to a collection");
+  return static_cast<const CollectionType&>(row_type(tag));
+}
+
+}  // namespace atolldb::crdt

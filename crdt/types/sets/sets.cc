@@ -1,0 +1,140 @@
+#include "crdt/types/sets/sets.h"
+
+#include <algorithm>
+
+#include "crdt/replica/replica.h"
+
+namespace atolldb::crdt {
+
+RowName element_row(BytesView element) { return {RowTag::element, hashed_id(element)}; }
+
+namespace sets {
+
+namespace {
+
+struct Element {
+  RowName name;
+  BytesView bytes;
+};
+
+// Sorts the elements into row order, and removes duplicates.
+std::vector<Element> in_row_order(const std::vector<BytesView>& elements) {
+  std::vector<Element> out;
+  out.reserve(elements.size());
+  for (const BytesView element : elements) out.push_back({element_row(element), element});
+  std::ranges::sort(out, {}, &Element::name);
+  const auto same = [](const Element& a, const Element& b) { return a.name == b.name; };
+  out.erase(std::unique(out.begin(), out.end(), same), out.end());
+  return out;
+}
+
+// An element that exists is added again, because the addition must survive a removal that has not seen it.
+// Returns whether the element is new.
+bool add_element(const KeyState& key, const Element& element, const Dot& dot, Delta& delta) {
+  const Row row = key.get(element.name).value_or(Row{});
+  Part part = key.seen_item(element.name, row);
+  part.live.push_back({.dot = dot});
+  part.subject = element.bytes;
+  delta.parts.push_back(std::move(part));
+  return row.live.empty();
+}
+
+}  // namespace
+
+Result<bool> contains(Replica& replica, KeyView name, BytesView element) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  const KeyState key(replica, name, KeyState::to_read);
+  if (key.is_other_than(Type::set)) return wrong_type();
+  const std::optional<Row> row = key.get(element_row(element));
+  return row && !row->live.empty();
+}
+
+Result<uint64_t> count(Replica& replica, KeyView name) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  const KeyState key(replica, name, KeyState::to_read);
+  if (key.is_other_than(Type::set)) return wrong_type();
+  return key.count_items(RowTag::element);
+}
+
+Result<Members> members(Replica& replica, KeyView name, BytesView after, size_t limit, size_t bytes_max) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_position(Type::set, after); !checked) return checked.error();
+  const KeyState key(replica, name, KeyState::to_read);
+  if (key.is_other_than(Type::set)) return wrong_type();
+  Members out;
+  Bytes last;
+  size_t size = 0;
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    const RowName item = name_in(row_key);
+    Row row = decode_stored(item, bytes);
+    if (row.live.empty()) return true;
+    if (out.elements.size() == limit || size >= bytes_max) {
+      out.next = last;
+      return false;
+    }
+    size += row.subject.size();
+    out.elements.push_back(std::move(row.subject));
+    last.assign(item.id.data(), item.id.size());
+    return true;
+  };
+  key.walk_items(RowTag::element, after, std::cref(visit));
+  return out;
+}
+
+Result<Mutation> add(Replica& replica, KeyView name, const std::vector<BytesView>& elements, const Dot& dot,
+                     Hlc) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_items("an element", elements); !checked) return checked.error();
+  KeyState key(replica, name, KeyState::to_write);
+  if (key.is_other_than(Type::set)) return wrong_type();
+  if (elements.empty()) return Mutation{};
+  Delta delta = key.begin_delta(dot);
+  delta.contexts.push_back(key.clock());
+  int64_t added = 0;
+  for (const Element& element : in_row_order(elements))
+    added += add_element(key, element, dot, delta) ? 1 : 0;
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), added, {}};
+}
+
+Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesView>& elements,
+                        const Dot& dot, Hlc) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_items("an element", elements); !checked) return checked.error();
+  KeyState key(replica, name, KeyState::to_write);
+  if (key.is_other_than(Type::set)) return wrong_type();
+  Delta delta = key.begin_delta(dot);
+  for (const Element& element : in_row_order(elements))
+    if (const std::optional<Row> row = key.get(element.name); row && !row->live.empty())
+      delta.parts.push_back(key.seen_item(element.name, *row));
+  if (delta.parts.empty()) return Mutation{};
+  delta.contexts.push_back(key.clock());
+  const auto removed = static_cast<int64_t>(delta.parts.size());
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), removed, {}};
+}
+
+Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<BytesView>& elements,
+                         const Dot& dot, Hlc hlc) {
+  if (Status checked = check_items("an element", elements); !checked) return checked.error();
+  if (elements.empty()) return replica.del(name, dot, hlc);
+  if (Status checked = check_key(name); !checked) return checked.error();
+  const std::vector<Element> sorted = in_row_order(elements);
+  if (sorted.size() > kStoredMembersMax)
+    return {Errc::too_large, "a set of " + std::to_string(sorted.size()) + " members, at most " +
+                                 std::to_string(kStoredMembersMax) +
+                                 " can be stored at once: delete the key and add them in parts"};
+  KeyState key(replica, name, KeyState::to_write);
+  Delta delta = key.remove_all(dot);
+  std::erase_if(delta.parts, [&](const Part& part) {
+    return std::ranges::binary_search(sorted, part.name, {}, &Element::name);
+  });
+  for (const Element& element : sorted) add_element(key, element, dot, delta);
+  sort_parts(delta.parts);
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), static_cast<int64_t>(sorted.size()), {}};
+}
+
+}  // namespace sets
+
+}  // namespace atolldb::crdt

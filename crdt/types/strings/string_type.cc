@@ -1,0 +1,163 @@
+// What the common code asks of strings (crdt/replica/data_type.h).
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/deltas/delta_codec.h"
+#include "crdt/replica/journal.h"
+#include "crdt/replica/replica.h"
+#include "crdt/types/registers/register_codec.h"
+#include "crdt/types/registers/register_conflicts.h"
+#include "crdt/types/strings/strings.h"
+
+namespace atolldb::crdt::strings {
+
+namespace {
+
+// Visits the siblings and then the totals of the key's value.
+template <typename Visit>
+void for_each_live(const KeyState& key, const Visit& visit) {
+  for (const Live& l : key.string().live) visit(l);
+  for (const HeldRow& total : key.totals())
+    for (const Live& l : total.row.live) visit(l);
+}
+
+// A row cannot hold a value and a timer under one dot, so the value takes the timer's expiry time and its
+// role (Live::timed). If not all nodes know that role, the draft's own total takes the expiry time, too.
+// Timers that the draft's timer has replaced stay, because they name values that have not arrived yet.
+void give_timer_to_value(const DraftWrites& writes, Part& string, Part* total) {
+  const auto value = std::ranges::find_if(string.live, [&](const Live& l) { return writes.contains(l.dot); });
+  if (value == string.live.end() || string.timers.empty()) return;
+  const Timer timer = std::move(string.timers.front());
+  string.timers.clear();
+  value->until_ms = timer.until_ms;
+  value->timed = writes.sharing == DotSharing::within_rows;
+  if (total != nullptr && !value->timed)
+    for (Live& l : total->live) l.until_ms = timer.until_ms;
+  if (timer.names.size() == 1) return;
+  for (const Timer& before : writes.stored.stored(string_row()).timers)
+    if (std::ranges::find_first_of(before.names, timer.names) != before.names.end())
+      let_stand(string, before.dot);
+}
+
+class StringType final : public ValueType {
+ public:
+  constexpr StringType() : ValueType({.part_fields = 4, .record_fields = 4}) {}
+
+  // -- Encoding
+
+  bool is_valid(const RowName& name) const override { return name.id == RowId{}; }
+
+  void write_live(Writer& writer, const Row& row) const override { write_siblings(writer, row.live); }
+  void read_live(Reader& reader, const RowName&, Row& row) const override {
+    row.live = read_siblings(reader, false);
+  }
+
+  void write_part(Writer& writer, const Part& part) const override {
+    write_context(writer, part);
+    write_siblings(writer, part.live);
+  }
+  void read_part(Reader& reader, size_t contexts, Part& part) const override {
+    read_context(reader, contexts, part);
+    part.live = read_siblings(reader, true);
+  }
+
+  void write_record(Writer& writer, const JournalRecord& record) const override {
+    write_register_record(writer, record);
+  }
+  void read_record(Reader& reader, JournalRecord& record) const override {
+    read_register_record(reader, record);
+  }
+
+  // -- Writing
+
+  Part remove_row(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
+                  std::vector<Part>& journal) const override {
+    Part part = key.seen_part(name, row);
+    if (row.live.size() < 2) return part;
+    const Register shown = register_of(row);
+    for (const Live& l : row.live) {
+      if (shown.shows(l)) continue;
+      if (canary(Canary::siblings_left)) let_stand(part, l.dot);
+      if (!canary(Canary::journal_dropped)) journal.push_back(journal_part(dot, record_of(l, key)));
+    }
+    return part;
+  }
+
+  bool share_dot(const DraftWrites& writes, Part& part, std::vector<Part>& parts) const override {
+    const auto own_total = std::ranges::find_if(parts, [&](const Part& other) {
+      return other.name.tag == RowTag::total && actor_of(other.name) == writes.first.actor;
+    });
+    Part* total = own_total == parts.end() ? nullptr : &*own_total;
+    give_timer_to_value(writes, part, total);
+    return total != nullptr && fold_total(writes, part.live, total->live, writes.sharing != DotSharing::none);
+  }
+
+  void journal_superseded(const Part& part, std::vector<Part>& journal) const override {
+    for (const Live& l : part.live)
+      if (!l.standing) journal.push_back(journal_part(l.dot, record_of(l, part.live)));
+  }
+
+  // -- Reading
+
+  // A counter without a sibling expires with its last total.
+  uint64_t deadline(const KeyState& key) const override {
+    if (const Register shown = register_of(key); shown.winner != nullptr) return shown.winner->until_ms;
+    uint64_t latest = 0;
+    for_each_live(key, [&](const Live& l) { latest = std::max(latest, l.until_ms); });
+    return latest;
+  }
+
+  void inspect(Row&& row, size_t, Inspection& out) const override {
+    for (Live& l : row.live) out.siblings.push_back({l.dot, l.hlc, std::move(l.value), l.until_ms});
+    sort_winner_first(out.siblings);
+  }
+
+  // -- Conflicts
+
+  bool in_conflict(const KeyState& key) const override { return register_of(key).hidden() > 0; }
+
+  std::vector<Conflict> list_conflicts(const KeyState& key) const override {
+    std::vector<Conflict> out;
+    const Register shown = register_of(key);
+    for_each_live(key, [&](const Live& l) {
+      if (!shown.shows(l)) add_open_conflict(shown, record_of(l, key), out);
+    });
+    return out;
+  }
+
+  void describe_lost(JournalRecord&& record, Conflict& conflict) const override {
+    describe_register_loss(std::move(record), conflict);
+  }
+
+  void describe_shown(const KeyState& key, Conflict& conflict) const override {
+    describe_winner(register_of(key), conflict);
+  }
+
+  std::vector<Part> journal_unseen(const KeyState& key, const WriteBack& request) const override {
+    std::vector<Part> out;
+    const Register shown = register_of(key);
+    if (has_seen_winner(request, shown)) return out;
+    for_each_live(key, [&](const Live& l) {
+      if (shown.shows(l)) out.push_back(journal_part(request.dot, record_of(l, key)));
+    });
+    return out;
+  }
+
+  Result<Mutation> write_back(Replica& replica, const WriteBack& request) const override {
+    const KeyState key(replica, request.key, KeyState::to_read);
+    if (key.is_other_than(Type::string)) return wrong_type();
+    Result<Mutation> out = set(replica, request.key, request.conflict.value, request.dot, request.hlc);
+    if (!out) return out;
+    finish_write_back(key, request, journal_unseen(key, request), *out);
+    out->until_ms = request.conflict.until_ms;
+    return out;
+  }
+};
+
+constexpr StringType kInstance;
+
+}  // namespace
+
+constinit const ValueType& kType = kInstance;
+
+}  // namespace atolldb::crdt::strings

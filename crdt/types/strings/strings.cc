@@ -1,0 +1,79 @@
+#include "crdt/types/strings/strings.h"
+
+#include "crdt/base/canary.h"
+#include "crdt/replica/replica.h"
+
+namespace atolldb::crdt::strings {
+
+Result<Shown> read(Replica& replica, KeyView name) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  KeyState key(replica, name, KeyState::to_read);
+  Shown out;
+  out.type = key.type();
+  for (const Collection& collection : kCollections) out.hidden += key.hides(collection) ? 1 : 0;
+  if (out.type != Type::string) return out;
+  const Register shown = register_of(key);
+  if (replica.dated()) out.until_ms = key.deadline();
+  out.hidden += shown.hidden();
+  if (!shown.is_sum()) {  // the value may be large, so it is moved
+    std::vector<Live>& live = key.string().live;
+    out.value = std::move(live[static_cast<size_t>(shown.winner - live.data())].value);
+    return out;
+  }
+  Result<Bytes> value = shown.value();
+  if (!value) return value.error();
+  out.value = std::move(value).value();
+  return out;
+}
+
+Result<Siblings> siblings(Replica& replica, KeyView name) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  KeyState key(replica, name, KeyState::to_read);
+  if (key.is_other_than(Type::string)) return wrong_type();
+  std::vector<Type> hidden_types;
+  for (const Collection& collection : kCollections)
+    if (key.hides(collection)) hidden_types.push_back(collection.type);
+  std::optional<Bytes> added = added_to(register_of(key));
+  std::vector<Live> live = std::move(key.string().live);
+  for (const HeldRow& total : key.totals())
+    live.insert(live.end(), total.row.live.begin(), total.row.live.end());
+  Siblings out = siblings_of(std::move(live), std::move(added));
+  out.hidden_types = std::move(hidden_types);
+  return out;
+}
+
+Result<Mutation> set(Replica& replica, KeyView name, BytesView value, const Dot& dot, Hlc hlc) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_value(value); !checked) return checked.error();
+  KeyState key(replica, name, KeyState::to_write);
+  Delta delta = key.remove_all(dot);
+  insert_sorted(find_part(delta, string_row())->live, sibling(dot, hlc, value));
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), 1, {}};
+}
+
+Result<Mutation> set_with_context(Replica& replica, KeyView name, BytesView value, const NamedContext& named,
+                                  const Dot& dot, Hlc hlc) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_value(value); !checked) return checked.error();
+  KeyState key(replica, name, KeyState::to_write);
+  Delta delta = key.begin_delta(dot);
+  delta.contexts.push_back(key.clock());
+  Part string = key.seen_part(string_row(), key.string());
+  string.live.push_back(sibling(dot, hlc, value));
+  if (Status few = leave_standing(key.string().live, named, string); !few) return few.error();
+  if (canary(Canary::context_of_the_future))
+    for (const auto& one : named.dots) string.extra.insert(one.dot);
+  delta.parts.push_back(std::move(string));
+  for (const HeldRow& total : key.totals()) {
+    Part part;
+    part.name = total.name;
+    part.baseline = total.row.baseline;
+    for (const Live& l : total.row.live) part.baseline = later(part.baseline, named_baseline(l, named));
+    delta.parts.push_back(std::move(part));
+  }
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), 1, {}};
+}
+
+}  // namespace atolldb::crdt::strings
