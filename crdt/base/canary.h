@@ -103,6 +103,18 @@ namespace atolldb {
   X(horizon_not_awaited, "a horizon counts before all that it speaks of is here")                     \
   X(dead_connection_kept, "a connection that carries nothing stays as long as it stands")             \
   X(slow_link_is_silent, "a frame that takes long to cross counts as silence")                        \
+  X(detour_without_answer, "a node takes a detour that no probe has come back on")                    \
+  X(one_candidate_only, "a search for a detour probes the same forwarder every time")                 \
+  X(detour_not_followed, "a node that hears its peer directly does not answer on its detour")         \
+  X(detour_counts_as_direct, "a relayed frame counts as a sign of a working direct link")             \
+  X(direct_link_untried, "no heartbeats try the direct link beside a detour")                         \
+  X(detour_kept, "a detour stays when the direct link works again")                                   \
+  X(lost_forwarder_kept, "a detour stays when its forwarder is gone")                                 \
+  X(slow_leg_is_lost, "a slow link to the forwarder ends a detour")                                   \
+  X(far_leg_unreported, "a forwarder does not report that its other link is slow")                    \
+  X(new_process_answers, "a node that has just started answers probes")                               \
+  X(relayed_for_anybody, "a forwarder relays frames that are not its sender's own")                   \
+  X(any_origin_is_vouched_for, "a forwarder may speak for nodes of the receiver's region")            \
   X(heartbeats_suffice, "a node that sends heartbeats counts as well, whatever it says")              \
   X(promises_from_one_ring, "while two rings count, a takeover asks the new one alone")               \
   X(writes_in_one_ring, "while two rings count, a write is in one of them")                           \

@@ -108,6 +108,18 @@ const std::vector<Hunt>& hunts() {
       {Canary::horizon_not_awaited, "old_totals", 1, 100},
       {Canary::dead_connection_kept, "everything", 14, 100},  // hazard 93
       {Canary::slow_link_is_silent, "slow_links", 1, 10},
+      {Canary::detour_without_answer, "detour: old end", 1, 1},
+      {Canary::one_candidate_only, "detour: old forwarders", 1, 1},
+      {Canary::detour_not_followed, "detour: one way", 1, 1},
+      {Canary::detour_counts_as_direct, "detour: cut link", 1, 1},
+      {Canary::direct_link_untried, "detour: cut link", 1, 1},
+      {Canary::detour_kept, "detour: cut link", 1, 1},
+      {Canary::lost_forwarder_kept, "detour: dead forwarders", 1, 1},
+      {Canary::slow_leg_is_lost, "detour: slow first leg", 1, 1},
+      {Canary::far_leg_unreported, "detour: slow second leg", 1, 1},
+      {Canary::new_process_answers, "detour: restart", 1, 5},
+      {Canary::relayed_for_anybody, "detour: forged", 1, 1},
+      {Canary::any_origin_is_vouched_for, "detour: forged", 1, 1},
       {Canary::heartbeats_suffice, "half_broken", 1, 60},  // hazard 92
       {Canary::promises_from_one_ring, "moves", 3935, 10'000},
       {Canary::writes_in_one_ring, "moves", 1, 20},
