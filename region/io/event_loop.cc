@@ -263,7 +263,7 @@ void EventLoop::carry_out(Now now) {
     if (parts_.ring.has(frame.to))
       parts_.ring.send(frame.to, frame.bytes);
     else
-      parts_.transport.send(now.monotonic, frame.to, std::move(frame.bytes));
+      parts_.transport.send(now.monotonic, frame.to, std::move(frame.bytes), frame.urgent);
   }
   for (const NodeNumber peer : output.renewals) {
     parts_.ring.renew(peer);

@@ -36,6 +36,7 @@ struct ClientId {
 struct PeerFrame {
   NodeNumber to{};
   Bytes bytes;
+  bool urgent = false;  // It is small, and need not wait behind the frames that a bandwidth cap holds back.
 };
 
 struct ClientReply {
@@ -44,7 +45,7 @@ struct ClientReply {
 };
 
 struct Output {
-  std::vector<PeerFrame> frames;  // at most one for each peer
+  std::vector<PeerFrame> frames;
   std::vector<ClientReply> replies;
   // The topology file that counts from now on, which EngineConfig::keep_file has taken. If this node has left
   // with it, the engine drains as after begin_drain().
@@ -86,6 +87,8 @@ struct EngineConfig {
   // A node that is not needed any more serves on until begin_drain(); otherwise it drains at once.
   bool gives_notice = false;
   std::string token_key = {};  // the fingerprint of the token secret; empty: there is none
+  // Only the simulator turns this off. The node then skips the messages of detours, like version 0.3.
+  bool detours = true;
 };
 
 class Engine {

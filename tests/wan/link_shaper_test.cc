@@ -66,6 +66,17 @@ TEST_CASE("link shaper: a large frame holds the line, heartbeats pass it and the
   CHECK(shaper.next_due() == at(21'055));  // behind the 20 heartbeats' share of the line
 }
 
+TEST_CASE("link shaper: a cap holds a large frame back, every urgent frame overtakes it", "[wan]") {
+  LinkShaper shaper({.delay = Duration::millis(5), .bytes_per_second_max = 1000});
+  REQUIRE(shaper.push(at(0), kPeer, Bytes(20'000, 'x')));
+  for (const int64_t ms : {10, 20, 30}) {
+    REQUIRE(shaper.push(at(ms), kPeer, Bytes(50, 'p'), true));
+    CHECK(shaper.pop(at(ms + 5)).value_or(LinkShaper::Held{}).frame.size() == 50);
+  }
+  CHECK(shaper.backlog(at(1005)) == Duration::seconds(1));
+  CHECK(shaper.next_due() == at(20'005));
+}
+
 TEST_CASE("send backlog: reports the age of waiting data only while the connection moves", "[wan]") {
   SendBacklog backlog;
   backlog.add(100'000);

@@ -23,9 +23,9 @@ bool LinkShaper::overtakes(Instant now, NodeNumber to, size_t bytes) {
   return true;
 }
 
-bool LinkShaper::push(Instant now, NodeNumber to, Bytes&& frame) {
+bool LinkShaper::push(Instant now, NodeNumber to, Bytes&& frame, bool urgent) {
   if (bytes_ + frame.size() > config_.bytes_max) return false;
-  const bool ahead = overtakes(now, to, frame.size());
+  const bool ahead = urgent || overtakes(now, to, frame.size());
   Instant sent = now;
   if (config_.bytes_per_second_max > 0) {
     // A frame is at most kPeerFrameBytesMax, so the product stays within 64 bits.

@@ -37,8 +37,8 @@ class LinkShaper {
 
   // False: frames pass straight through and push() need not be called.
   bool shapes() const { return config_.delay > Duration{} || config_.bytes_per_second_max > 0; }
-  // False: no room, the frame is gone.
-  bool push(Instant now, NodeNumber to, Bytes&& frame);
+  // False: no room, the frame is gone. An `urgent` frame counts against the cap, but does not wait for it.
+  bool push(Instant now, NodeNumber to, Bytes&& frame, bool urgent = false);
   // The next frame whose time has come.
   std::optional<Held> pop(Instant now);
   Instant next_due() const { return held_.empty() ? Instant::never() : held_.front().due; }

@@ -63,7 +63,7 @@ class ZmqTransport final : public Transport {
   ~ZmqTransport() override;
 
   void adopt(Instant now, const topology::Topology& topology) override;
-  bool send(Instant now, NodeNumber to, Bytes&& frame) override;
+  bool send(Instant now, NodeNumber to, Bytes&& frame, bool urgent) override;
   void renew(Instant now, NodeNumber peer) override;
   bool receive(Instant now, size_t frames_max, std::vector<Received>& frames,
                std::vector<LinkChange>& changes) override;
@@ -285,7 +285,7 @@ void ZmqTransport::log(LogLevel level, const std::string& phrase, const std::str
   log_.write(level, phrase + who_ + " " + fields);
 }
 
-bool ZmqTransport::send(Instant now, NodeNumber to, Bytes&& frame) {
+bool ZmqTransport::send(Instant now, NodeNumber to, Bytes&& frame, bool urgent) {
   Peer* peer = find(to);
   if (peer != nullptr && frame.size() > kPeerFrameBytesMax)
     if (const auto held_back = peer->oversized_log.allow(now))
@@ -299,7 +299,7 @@ bool ZmqTransport::send(Instant now, NodeNumber to, Bytes&& frame) {
   LinkShaper& shaper = shapers_[raw(peer->node.region)];
   if (!shaper.shapes()) return transmit(*peer, frame);
   release_due(now);
-  const bool taken = peer->up && shaper.push(now, to, std::move(frame));
+  const bool taken = peer->up && shaper.push(now, to, std::move(frame), urgent);
   if (!taken) ++stats_.dropped;
   return taken;
 }

@@ -28,7 +28,8 @@
 
 namespace atolldb::wan {
 
-// Holds crdt::kDeltaBytesMax, or the rows of such a key, and what is told beside them.
+// Holds crdt::kDeltaBytesMax, or the rows of such a key, the other messages of their frame, and the wrapper
+// of a detour.
 inline constexpr size_t kPeerFrameBytesMax = 136u << 20;
 
 struct TransportConfig {
@@ -70,8 +71,8 @@ class Transport {
   // and their keys.
   virtual void adopt(Instant now, const topology::Topology& topology) = 0;
   // Never blocks. False: the peer's queue is full, the link is cut, or the peer is not in another region; the
-  // frame is gone.
-  virtual bool send(Instant now, NodeNumber to, Bytes&& frame) = 0;
+  // frame is gone. An `urgent` frame overtakes those that a bandwidth cap holds back.
+  virtual bool send(Instant now, NodeNumber to, Bytes&& frame, bool urgent = false) = 0;
   // The connection to a peer carries nothing, whatever it seems to be: opens another one in its place.
   virtual void renew(Instant now, NodeNumber peer) = 0;
   // Appends what has arrived, at most `frames_max` frames, and lets go delayed frames that are due. Link
