@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <charconv>
+#include <iterator>
 
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/commands.h"
@@ -13,11 +14,7 @@ char lower_letter(char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + 
 
 std::vector<Command> sorted_commands() {
   std::vector<Command> out;
-  for (const std::span<const Command> group :
-       {connection_commands(), client_commands(), server_commands(), key_commands(), expiry_commands(),
-        string_commands(), set_commands(), hash_commands(), transaction_commands(), script_commands(),
-        atoll_commands(), acl_commands()})
-    out.insert(out.end(), group.begin(), group.end());
+  for (const auto group : kCommandGroups) std::ranges::copy(group(), std::back_inserter(out));
   std::sort(out.begin(), out.end(),
             [](const Command& a, const Command& b) { return BytesView(a.name) < b.name; });
   for (size_t i = 0; i < out.size(); ++i) out[i].number = static_cast<uint16_t>(i);

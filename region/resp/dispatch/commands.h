@@ -1,6 +1,7 @@
 #pragma once
 // The groups of commands, each in a file of its own.
 
+#include <array>
 #include <span>
 
 #include "region/resp/dispatch/command.h"
@@ -19,5 +20,10 @@ std::span<const Command> transaction_commands();
 std::span<const Command> script_commands();
 std::span<const Command> acl_commands();
 std::span<const Command> atoll_commands();  // what Redis has no words for
+
+inline constexpr std::array kCommandGroups{connection_commands, client_commands, server_commands,
+                                           key_commands,        expiry_commands, string_commands,
+                                           set_commands,        hash_commands,   transaction_commands,
+                                           script_commands,     acl_commands,    atoll_commands};
 
 }  // namespace atolldb::resp
