@@ -4,6 +4,8 @@
 // merges, or a mutation without a delta if there is nothing to do. The count of arguments has been checked
 // against the operation's row.
 
+#include <type_traits>
+
 #include "crdt/replica/replica.h"
 #include "region/request/request.h"
 
@@ -19,27 +21,21 @@ using PartitionRead = Result<Response>(const NodeState& node, Partition& partiti
 using PartitionWrite = Result<crdt::Mutation>(const NodeState& node, Partition& partition,
                                               const Request& request, const Dot& dot, crdt::Hlc stamp);
 
-// Keys of any type.
-ValueRead read_type;
-ValueWrite delete_key, mutate_expiry;
-PartitionRead read_keys;
-
-// Strings and counters.
-ValueRead get_string;
-ValueWrite set_string, add_to_counter, append_to_string, set_range, get_and_delete;
-
-// Sets.
-ValueRead get_page_of_members, contains_member, contains_members, count_members, sample_members;
-ValueWrite add_members, remove_members, replace_members, pop_members;
-
-// Maps.
-ValueRead get_field, get_fields, get_page_of_fields, count_fields;
-ValueWrite set_fields, remove_fields, add_to_field;
-
-// Siblings and conflicts.
-ValueRead get_siblings;
-ValueWrite set_with_context;
-PartitionRead read_conflicts;
-PartitionWrite restore_conflict, drop_conflicts;
+// Each row of the table declares its handler. The handlers of the other sites are member functions.
+#define ATOLL_HANDLER_value(effect, handler) \
+  std::conditional_t<OpEffect::effect == OpEffect::read, ValueRead, ValueWrite> handler;
+#define ATOLL_HANDLER_partition(effect, handler) \
+  std::conditional_t<OpEffect::effect == OpEffect::read, PartitionRead, PartitionWrite> handler;
+#define ATOLL_HANDLER_coordinator(effect, handler)
+#define ATOLL_HANDLER_node(effect, handler)
+#define ATOLL_HANDLER_engine(effect, handler)
+#define ATOLL_OPERATION(name, number, effect, right, site, handler, ...) ATOLL_HANDLER_##site(effect, handler)
+#include "region/request/operations.def"
+#undef ATOLL_OPERATION
+#undef ATOLL_HANDLER_value
+#undef ATOLL_HANDLER_partition
+#undef ATOLL_HANDLER_coordinator
+#undef ATOLL_HANDLER_node
+#undef ATOLL_HANDLER_engine
 
 }  // namespace atolldb::region
