@@ -80,6 +80,8 @@ class Node {
   void wake_all() { partitions_.wake_all(); }
   void set_now(Now now) { state_.now = now; }
   void take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out);
+  // The beginning of a frame of this node. By itself it is a heartbeat.
+  Bytes frame_header() const { return encode_header(signs_.header()); }
 
   const NodeState& state() const { return state_; }
   Host& host() { return state_.host; }

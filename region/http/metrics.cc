@@ -166,6 +166,49 @@ void add_losses(Families& families, const json& status) {
   }
 }
 
+// The status lists the upper bounds of the buckets, and one count more than that.
+ClientMetric convergence_of(const json& times, Labels&& labels) {
+  ClientMetric metric;
+  metric.label = std::move(labels);
+  const json bounds = times.value("bounds_ms", json::array());
+  size_t at = 0;
+  for (const json& count : times.value("counts", json::array())) {
+    metric.histogram.sample_count += count.get<uint64_t>();
+    const double bound =
+        at < bounds.size() ? bounds[at++].get<double>() / 1000 : std::numeric_limits<double>::infinity();
+    metric.histogram.bucket.push_back({metric.histogram.sample_count, bound});
+  }
+  metric.histogram.sample_sum = number(times, "sum_seconds");
+  return metric;
+}
+
+void add_convergence(Families& families, const json& status) {
+  const auto regions = status.find("regions");
+  if (regions == status.end()) return;
+  MetricFamily& family = families.add(
+      MetricType::Histogram, "atoll_convergence_seconds",
+      "Time from the commit of an update in this region until the other region's acknowledgement arrives.");
+  for (const auto& [other, region] : regions->items())
+    if (const auto times = region.find("convergence"); times != region.end())
+      family.metric.push_back(convergence_of(*times, {{"from", status.value("region", "")}, {"to", other}}));
+}
+
+void add_detours(Families& families, const json& status) {
+  const auto regions = status.find("regions");
+  if (regions == status.end()) return;
+  MetricFamily& family =
+      families.add(MetricType::Gauge, "atoll_region_detour",
+                   "1 if this node reaches nodes of the other region through a third region.");
+  for (const auto& [other, region] : regions->items())
+    Families::set(family, {{"from", status.value("region", "")}, {"to", other}},
+                  size(region, "via") > 0 ? 1 : 0);
+  families.counter("atoll_relayed_bytes_total", "Bytes that this node has relayed between two other regions.",
+                   number(status, "relayed_bytes"));
+  families.counter("atoll_relay_drops_total",
+                   "Frames that this node did not relay because one of its two links did not work.",
+                   number(status, "relay_drops"));
+}
+
 void add_node(Families& families, const json& status) {
   const auto gauge = [&](const char* field, const char* name, const char* help) {
     families.gauge(name, help, number(status, field));
@@ -306,6 +349,8 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_busy(families, figures);
   add_regions(families, status);
   add_losses(families, status);
+  add_convergence(families, status);
+  add_detours(families, status);
   add_node(families, status);
   add_process(families, figures);
   return families.text();

@@ -8,6 +8,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/node/departures.h"
+#include "region/node/detour_port.h"
 #include "region/node/health.h"
 #include "region/node/report.h"
 #include "region/node/wan_port.h"
@@ -33,6 +34,8 @@ class Engine::Impl {
       : node(revision, config.self, config.seed, store, log, config.clears, config.version),
         port(node),
         streams(port),
+        detour_port(node, reach, streams, cuts, config.detours),
+        detours(detour_port),
         health(node.state(), config.disk_space, [this](NodeNumber peer) { return reach.reaches(peer); }),
         departures(node.state()),
         vote(config.vote),
@@ -48,6 +51,29 @@ class Engine::Impl {
     node.host().token_key = config.token_key;
   }
 
+  // `direct`: the frame came on the link from its sender, and not on a detour.
+  void handle_frame(Now now, NodeNumber from, BytesView frame, bool direct) {
+    const auto process = listens(from);
+    for (const auto& message : node.handle_frame(now, from, frame)) {
+      if (!wan::is_of_detours(message.bytes))
+        handle_wan_message(now, message);
+      else if (direct && !message.relayed)
+        handle_detour_message(now, message);
+    }
+    if (const auto after = listens(from); after && after != process) streams.handle_peer_up(now, from);
+  }
+
+  void handle_detour_message(Now now, const region::Node::WanMessage& message) {
+    const auto arrived = detours.handle_message(now, message.from, message.bytes);
+    if (!arrived) return note_broken(message.from, arrived.error());
+    if (const std::optional<wan::Via>& via = *arrived) handle_frame(now, via->from, via->frame, false);
+  }
+
+  void note_broken(NodeNumber from, const Error& why) const {
+    node.state().note(LogLevel::warn, "a message of another region is broken peer=" +
+                                          node.state().name_of(from) + " why=\"" + why.message + "\"");
+  }
+
   void handle_wan_message(Now now, const region::Node::WanMessage& message) {
     if (wan::is_unheard(message.bytes)) {
       // A second process of a node hears nobody: its peers are connected to the first.
@@ -56,24 +82,43 @@ class Engine::Impl {
     }
     if (node.state().own.joining) return;
     port.set_relayed(message.relayed);
-    auto handled = streams.handle_message(now, message.from, message.bytes);
-    if (!handled)
-      node.state().note(LogLevel::warn,
-                        "a message of another region is broken peer=" + node.state().name_of(message.from) +
-                            " why=\"" + handled.error().message + "\"");
+    if (const Status handled = streams.handle_message(now, message.from, message.bytes); !handled)
+      note_broken(message.from, handled.error());
   }
 
   void check_links(Now now) {
     const auto unheard = reach.handle_tick(now, [&](NodeNumber number) {
       const region::Peer* peer = node.state().peers.find(number);
       if (peer == nullptr) return wan::Reach::Signs{};
-      return wan::Reach::Signs{peer->up || peer->delay.is_receiving(now.monotonic),
-                               peer->delay.is_sending(now.monotonic)};
+      // What a detour carries says nothing of the direct connections.
+      const bool heard = peer->up || peer->delay.is_receiving(now.monotonic);
+      return wan::Reach::Signs{heard && !detours.is_silent(number),
+                               peer->delay.is_sending(now.monotonic) && !detours.forwarder_of(number)};
     });
     if (unheard.empty()) return;
     Bytes message;
     encode(wan::Unheard{}, message);
-    for (const NodeNumber peer : unheard) port.send(peer, message);
+    for (const NodeNumber peer : unheard) {
+      if (detours.forwarder_of(peer))
+        detour_port.send_unheard(peer);
+      else
+        port.send(peer, message);
+    }
+  }
+
+  // Wraps the frames for peers that have a route. The frames of detours come first, because their headers may
+  // be older.
+  std::vector<PeerFrame> route(std::vector<std::pair<NodeNumber, Bytes>>&& frames) {
+    if (detours.has_routes())
+      std::erase_if(frames, [this](const auto& frame) {
+        const auto forwarder = detours.forwarder_of(frame.first);
+        if (forwarder) detour_port.send(*forwarder, wan::Via{node.state().self, frame.first, frame.second});
+        return forwarder.has_value();
+      });
+    std::vector<PeerFrame> out = detour_port.take_frames();
+    out.reserve(out.size() + frames.size());
+    for (auto& [to, bytes] : frames) out.push_back({to, std::move(bytes)});
+    return out;
   }
 
   // What the region has for its streams to others. False: nothing.
@@ -118,7 +163,7 @@ class Engine::Impl {
   // The handlers of the operations whose site is `engine` (region/request/operations.def), with take_file().
   static void answer_ping(const region::Request& /*request*/, region::Response& /*response*/) {}
   void answer_status(const region::Request& request, region::Response& response) {
-    response.value = status_json(node, streams, reach, health, departures, cut);
+    response.value = status_json(node, streams, reach, detours, health, departures, cuts);
     if (!request.args.empty())
       for (const uint64_t count : keys()) response.values.push_back(std::to_string(count));
   }
@@ -246,8 +291,10 @@ class Engine::Impl {
       for (const topology::Region& region : node.state().topology.regions)
         if (region.id != node.state().region) named.push_back(region.id);
     for (const RegionId region : named) {
-      std::erase(cut, region);
-      if (cut_now) cut.push_back(region);
+      if (cut_now)
+        cuts.cut(region, request.amount == kCutLinkOnly);
+      else
+        cuts.heal(region);
     }
     node.state().note(LogLevel::info, std::string(cut_now ? "links cut" : "links healed") +
                                           " regions=" + std::to_string(named.size()));
@@ -258,7 +305,9 @@ class Engine::Impl {
   wan::Streams streams;
   wan::Reach reach;
   std::set<NodeNumber> renewed;  // peers to which another connection is being opened
-  std::vector<RegionId> cut;
+  Cuts cuts;
+  DetourPort detour_port;
+  wan::Detours detours;
   Health health;
   Departures departures;
   region::FileVote vote;
@@ -275,11 +324,9 @@ Engine::~Engine() = default;
 Status Engine::start(Now now) { return impl_->node.recover(now); }
 
 void Engine::handle_peer_frame(Now now, NodeNumber from, BytesView frame) {
-  const auto process = impl_->listens(from);
-  for (const auto& message : impl_->node.handle_frame(now, from, frame))
-    impl_->handle_wan_message(now, message);
-  if (const auto after = impl_->listens(from); after && after != process)
-    impl_->streams.handle_peer_up(now, from);
+  const region::Peer* peer = impl_->node.state().peers.find(from);
+  if (peer != nullptr && !peer->local) impl_->detours.handle_direct(now, from);
+  impl_->handle_frame(now, from, frame, true);
 }
 void Engine::handle_link(Now now, NodeNumber peer, bool up) {
   if (impl_->reach.handle_link(now, peer, up))
@@ -293,7 +340,10 @@ void Engine::handle_refused(Now now, NodeNumber by) { impl_->node.handle_refused
 void Engine::handle_unsent(NodeNumber peer, size_t bytes) {
   impl_->node.work().answers.set_unsent(peer, bytes);
 }
-void Engine::handle_unread(Now now, NodeNumber from) { impl_->node.handle_unread(now, from); }
+void Engine::handle_unread(Now now, NodeNumber from) {
+  impl_->detours.handle_direct(now, from);
+  impl_->node.handle_unread(now, from);
+}
 void Engine::handle_backlog(Now now, NodeNumber peer, Duration waited) {
   impl_->node.handle_backlog(now, peer, waited);
 }
@@ -307,7 +357,8 @@ void Engine::set_access(const std::string& digest, bool admits_everybody, const 
   impl_->node.host().admits_everybody = admits_everybody;
 }
 std::string Engine::status() const {
-  return status_json(impl_->node, impl_->streams, impl_->reach, impl_->health, impl_->departures, impl_->cut);
+  return status_json(impl_->node, impl_->streams, impl_->reach, impl_->detours, impl_->health,
+                     impl_->departures, impl_->cuts);
 }
 // A node with an empty disk does not know yet. It refuses such requests rather than run their commands apart.
 bool Engine::takes_transactions() const {
@@ -318,7 +369,7 @@ bool Engine::takes_transactions() const {
 void Engine::announce_stop() { impl_->node.host().stopping = true; }
 void Engine::begin_drain(Now now) { impl_->node.begin_drain(now); }
 bool Engine::drained() const { return impl_->node.drained(); }
-const std::vector<RegionId>& Engine::cut_regions() const { return impl_->cut; }
+const std::vector<RegionId>& Engine::cut_regions() const { return impl_->cuts.links(); }
 
 void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& admitted) {
   region::Request request = std::move(admitted).take();
@@ -334,11 +385,14 @@ void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& 
 void Engine::handle_tick(Now now) {
   impl_->node.handle_tick(now);
   impl_->streams.handle_tick(now);
+  impl_->detours.handle_tick(now);
   impl_->check_links(now);
   impl_->health.tick();
 }
 
-bool Engine::has_much_output() const { return impl_->node.work().out.bytes() >= kMuchOutput; }
+bool Engine::has_much_output() const {
+  return impl_->node.work().out.bytes() + impl_->detour_port.bytes() >= kMuchOutput;
+}
 
 Output Engine::take_output() {
   region::Outgoing& sent = impl_->node.work().out;
@@ -346,8 +400,7 @@ Output Engine::take_output() {
   Output out;
   std::vector<std::pair<NodeNumber, Bytes>> frames;
   impl_->node.take_frames(frames);
-  out.frames.reserve(frames.size());
-  for (auto& [to, bytes] : frames) out.frames.push_back({to, std::move(bytes)});
+  out.frames = impl_->route(std::move(frames));
   out.replies.reserve(sent.replies().size());
   for (auto& reply : sent.replies())
     out.replies.push_back({{std::move(reply.client)}, std::move(reply.response)});

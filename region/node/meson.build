@@ -1,4 +1,5 @@
 node_lib = static_library('node',
+  'detour_port.cc',
   'engine.cc',
   'health.cc',
   'report.cc',

@@ -106,6 +106,21 @@ json partitions_by_node(const region::NodeState& state,
   return out;
 }
 
+// The names of the third regions that carry this node's frames to nodes of `region`.
+json via_of(const region::NodeState& state, const wan::Detours& detours, const topology::Region& region) {
+  std::set<std::string> names;
+  for (const NodeNumber node : region.nodes)
+    if (const auto forwarder = detours.forwarder_of(node))
+      names.insert(state.topology.region(state.region_of(*forwarder)).name);
+  return names;
+}
+
+json convergence_json(const wan::ConvergenceTimes& times) {
+  return {{"bounds_ms", wan::ConvergenceTimes::kBoundsMs},
+          {"counts", times.counts},
+          {"sum_seconds", times.sum_seconds}};
+}
+
 json conflicts_of(const region::NodeState& state) {
   json out = json::array();
   for (const auto& [kind, count] : state.work.counted.conflicts.all()) {
@@ -124,7 +139,8 @@ json conflicts_of(const region::NodeState& state) {
 }  // namespace
 
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
-                        const Health& health, Departures& departures, const std::vector<RegionId>& cut) {
+                        const wan::Detours& detours, const Health& health, Departures& departures,
+                        const Cuts& cuts) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.peers.clamped_wall(state.now);
   uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, unsettled = 0,
@@ -165,6 +181,8 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                                     {"vote", peer.vote},
                                     {"start", peer.start},
                                     {"leaving", peer.leaving}};
+    if (const auto forwarder = detours.forwarder_of(number))
+      peers[state.name_of(number)]["via"] = state.name_of(*forwarder);
   }
   const Differing differing = differing_of(state);
   const std::string certificate_fault = state.host.certificate_fault();
@@ -189,7 +207,9 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
     const bool silent = !connected && heard.ns > INT64_MIN / 2;
     const uint64_t silent_ms = silent ? static_cast<uint64_t>((state.now.monotonic - heard).as_millis()) : 0;
     regions[region.name] = {{"connected", connected},
-                            {"cut", std::find(cut.begin(), cut.end(), region.id) != cut.end()},
+                            {"cut", cuts.blocks_link(region.id)},
+                            {"via", via_of(state, detours, region)},
+                            {"convergence", convergence_json(lag.convergence)},
                             {"lag_entries", lag.dots},
                             {"behind_ms", std::max(lag.behind_ms, silent_ms)},
                             {"streams_lost", lag.streams_lost},
@@ -272,6 +292,9 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"peers_silent", peers_silent},
       {"peers", peers},
       {"peers_unreached", unreached},
+      {"relayed_frames", detours.relayed().frames},
+      {"relayed_bytes", detours.relayed().bytes},
+      {"relay_drops", detours.relayed().dropped},
       {"only_here", alone.dots},
       {"only_here_ms", state.now.wall_ms - std::min(state.now.wall_ms, alone_since_ms)},
       {"regions", regions}}

@@ -5,15 +5,18 @@
 #include <string>
 
 #include "region/core/node.h"
+#include "region/node/cuts.h"
 #include "region/node/departures.h"
 #include "region/node/health.h"
+#include "wan/core/detours.h"
 #include "wan/core/reach.h"
 #include "wan/core/streams.h"
 
 namespace atolldb::node {
 
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
-                        const Health& health, Departures& departures, const std::vector<RegionId>& cut);
+                        const wan::Detours& detours, const Health& health, Departures& departures,
+                        const Cuts& cuts);
 std::string digest_json(region::Node& node);
 std::string inspect_json(region::Node& node, KeyView key);
 

@@ -5,6 +5,7 @@
 #include <stdexcept>
 
 #include "tests/crdt/random_history.h"
+#include "tests/sim/detour_runs.h"
 #include "tests/sim/planted.h"
 #include "tests/sim/run.h"
 #include "tests/storage/lives.h"
@@ -195,7 +196,7 @@ std::string names(const sim::RunResult& result) {
 }  // namespace
 
 std::vector<std::string> checkers() {
-  std::vector<std::string> out{"G13", "lives", "model", "planted"};
+  std::vector<std::string> out{"G13", "lives", "model", "planted", "detours"};
   const sim::History history;
   sim::Probes probes;
   const sim::Facts facts(topology::Topology{}, {}, probes);
@@ -212,6 +213,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("planted: ")) {
     const auto wrong = sim::run_planted(where, seed);
     return wrong ? Catch{"planted", *wrong} : Catch{};
+  }
+  if (where.starts_with("detour: ")) {
+    const auto wrong = sim::run_detour(where, seed);
+    return wrong ? Catch{"detours", *wrong} : Catch{};
   }
   if (where.starts_with("disk")) return lives(where, seed);
   const sim::Plan plan = plan_of(where, seed);

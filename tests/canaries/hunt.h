@@ -13,7 +13,7 @@ namespace atolldb::canaries {
 // "everything": the simulator, drawing from all it has. "model": histories of replicas against the oracle
 // (tests/crdt/random_history.h). "disk", "disk errors", "disk damage":
 // lives of stores on virtual disks (tests/storage/lives.h). "twice": everything, each seed two times (G13).
-// "planted: ...": a run of tests/sim/planted.h.
+// "planted: ...": a run of tests/sim/planted.h. "detour: ...": a run of tests/sim/detour_runs.h.
 // Else a scenario of tests/sim/scenarios or tests/canaries/scenarios; some have faults in an order of their
 // own.
 struct Hunt {

@@ -93,6 +93,8 @@ class WanEcho final : public wan::MessageHandler {
   void on(const wan::SessionMarker& m) override { encode(m, out); }
   void on(const wan::SameMarkers& m) override { encode(m, out); }
   void on(const wan::Inventory& m) override { encode(m, out); }
+  void on(const wan::Via& m) override { encode(m, out); }
+  void on(const wan::Probe& m) override { encode(m, out); }
 };
 
 template <typename Echo>

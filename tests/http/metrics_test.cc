@@ -51,6 +51,21 @@ TEST_CASE("metrics: a door that cannot tell its connections since the start, has
   CHECK(text.find(R"(atoll_connections_opened_total{door="client"})") == std::string::npos);
 }
 
+TEST_CASE("metrics: convergence times and detours, are given for each pair of regions") {
+  const std::string text = metrics_text({}, R"({"region":"eu","relayed_bytes":900,"regions":{
+      "ap":{"via":[]},
+      "us":{"via":["ap"],"convergence":{"bounds_ms":[100,2500],"counts":[2,1,4],"sum_seconds":40.5}}}})");
+  const std::string bucket = R"(atoll_convergence_seconds_bucket{from="eu",to="us",le=)";
+  CHECK(line_of(text, bucket + R"("0.1"})") == "2");
+  CHECK(line_of(text, bucket + R"("2.5"})") == "3");
+  CHECK(line_of(text, bucket + R"("+Inf"})") == "7");
+  CHECK(line_of(text, R"(atoll_convergence_seconds_count{from="eu",to="us"})") == "7");
+  CHECK(line_of(text, R"(atoll_convergence_seconds_sum{from="eu",to="us"})") == "40.5");
+  CHECK(line_of(text, R"(atoll_region_detour{from="eu",to="us"})") == "1");
+  CHECK(line_of(text, R"(atoll_region_detour{from="eu",to="ap"})") == "0");
+  CHECK(line_of(text, "atoll_relayed_bytes_total") == "900");
+}
+
 TEST_CASE("metrics: the node's status, is told in base units") {
   const std::string text = metrics_text(
       {},

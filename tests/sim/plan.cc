@@ -16,13 +16,14 @@ namespace {
 constexpr int64_t kWarmUpSeconds = 3;  // operations and faults begin then
 // Tests and hunts name seeds below this one, which therefore have to go on meaning what they meant.
 constexpr uint64_t kFirstSeedWithScripts = 2'000'000;
+constexpr uint64_t kFirstSeedWithDetours = 8'000'000;
 
 std::string number(uint64_t n) { return std::to_string(n); }
 
 WorldOptions draw_world(const Scenario& scenario, uint64_t seed, Prng& dice) {
   WorldOptions out;
   out.seed = dice.next();
-  (void)seed;
+  out.detours = scenario.detours || seed >= kFirstSeedWithDetours;
   out.regions = static_cast<uint32_t>(scenario.regions.draw(dice));
   out.nodes = static_cast<uint32_t>(scenario.nodes.draw(dice));
   if (scenario.spares.most > 0)
@@ -472,7 +473,7 @@ std::string describe(const Plan& plan) {
          number(plan.faults.size()) + " faults in " +
          number(static_cast<uint64_t>(plan.ends.ns / 1'000'000'000)) + " s" +
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +
-         (w.network.datagrams ? ", datagrams" : "") +
+         (w.network.datagrams ? ", datagrams" : "") + (w.detours ? ", detours" : "") +
          (w.network.far_bytes_per_second > 0 ? ", links of " + number(w.network.far_bytes_per_second) + " B/s"
                                              : "") +
          ", memtable " + number(w.disk.memtable_bytes >> 10) + " KiB, log " +

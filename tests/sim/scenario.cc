@@ -112,7 +112,7 @@ Load read_load(const Section& section) {
 
 void read_cluster(const Section& section, Scenario& out) {
   section.allow({"regions", "nodes", "partitions", "spares", "quorums", "memtable_kib", "log_kib",
-                 "walked_max", "link_bytes_per_second"});
+                 "walked_max", "link_bytes_per_second", "detours"});
   span(section, "regions", 1, 7, out.regions);
   span(section, "nodes", 1, 9, out.nodes);
   span(section, "spares", 0, 8, out.spares);
@@ -121,6 +121,7 @@ void read_cluster(const Section& section, Scenario& out) {
   span(section, "log_kib", 64, 1 << 20, out.log_kib);
   out.walked_max = section.number("walked_max", {1, region::kWalkedMax}).value_or(out.walked_max);
   span(section, "link_bytes_per_second", 1'000, 1'000'000'000, out.link_bytes_per_second);
+  out.detours = section.flag("detours").value_or(out.detours);
   read_quorums(section, out);
 }
 

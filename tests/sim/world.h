@@ -52,6 +52,9 @@ struct WorldOptions {
   bool keep_facts = true;  // false: nothing is noted for checkers, and facts() knows nothing
   bool measure = false;    // what the engines' calls cost; see effort()
   bool clones = false;     // each machine may get a clone, see start_clone()
+  // A third region carries the traffic of a link that is cut. Otherwise a cut stops all traffic between its
+  // ends.
+  bool detours = false;
 };
 
 // What one machine's engine was called for, and the processor time that it took.
@@ -114,6 +117,9 @@ class World {
   void give_topology(uint32_t machine, const topology::Topology& topology) {
     machines_[machine].topology = std::make_unique<topology::Topology>(topology);
   }
+
+  // Whether the machine's next process takes part in detours. If not, it treats them like version 0.3.
+  void set_detours(uint32_t machine, bool takes_part) { machines_[machine].detours = takes_part; }
 
   // -- processes
   void start(uint32_t machine);
@@ -224,9 +230,10 @@ class World {
     std::shared_ptr<const topology::Revision> revision;  // on its disk; nullptr: none
     std::unique_ptr<Process> process;
     bool paused = false, mute = false;
-    bool joins = false;  // it has come with a later file
-    bool known = true;   // to clients
-    uint64_t hears = 0;  // by sender: its frames reach the clone
+    bool joins = false;   // it has come with a later file
+    bool detours = true;  // where the options have them
+    bool known = true;    // to clients
+    uint64_t hears = 0;   // by sender: its frames reach the clone
     Duration sync_time;
     std::optional<std::string> fatal;
     std::deque<Delivery> inbox;    // while paused

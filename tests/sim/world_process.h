@@ -22,6 +22,7 @@ struct World::Process final : EventLog {
     config.walked_max = world.options_.walked_max;
     config.joins = world.machines_[machine].joins;
     config.interpreter = world.interpreter_;
+    config.detours = world.options_.detours && world.machines_[machine].detours;
     return config;
   }
   void write(LogLevel level, std::string_view text) override { world.line(machine, level, text); }

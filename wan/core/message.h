@@ -25,7 +25,9 @@ enum class MessageType : uint8_t {
   session_marker = 38,
   same_markers = 39,
   inventory = 40,
-  unheard = 42
+  unheard = 42,
+  via = 43,
+  probe = 44
 };
 
 struct Open {  // what do you have of my region's? Answered by an Ack.
@@ -87,6 +89,24 @@ struct Inventory {  // these regions have been silent here for long: take what y
 };
 struct Unheard {};  // the sender hears nothing of the receiver: its connection carries nothing (reach.h)
 
+// A frame of node `from` for node `to`, which a node of a third region passes on unchanged (detours.h).
+struct Via {
+  NodeNumber from{}, to{};
+  BytesView frame;
+};
+// Tests a detour. It travels like a Via, but it does not count as a frame of node `from`.
+struct Probe {
+  enum class Kind : uint8_t {
+    question,
+    answer,
+    delayed,     // The forwarder answers for `from`, because its link with that node is slow.
+    unreachable  // The forwarder answers for `from`, because it cannot reach that node.
+  };
+  NodeNumber from{}, to{};
+  Kind kind = Kind::question;
+  uint32_t delay_ms = 0;  // How long messages queue between the forwarder and `from`. The forwarder sets it.
+};
+
 void encode(const Open& message, Bytes& out);
 void encode(const Batch& message, Bytes& out);
 void encode(const Ack& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
@@ -97,7 +117,10 @@ void encode(const SessionMarker& message, Bytes& out, crdt::DotForm dots = crdt:
 void encode(const SameMarkers& message, Bytes& out);
 void encode(const Inventory& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
 void encode(const Unheard& message, Bytes& out);
+void encode(const Via& message, Bytes& out);
+void encode(const Probe& message, Bytes& out);
 bool is_unheard(BytesView message);
+bool is_of_detours(BytesView message);  // a Via or a Probe
 
 class MessageHandler {
  public:
@@ -111,6 +134,8 @@ class MessageHandler {
   virtual void on(const SessionMarker&) {}
   virtual void on(const SameMarkers&) {}
   virtual void on(const Inventory&) {}
+  virtual void on(const Via&) {}
+  virtual void on(const Probe&) {}
 };
 
 // One message. Types that this version does not know are passed over. Errc::corrupt.

@@ -48,9 +48,25 @@ void fields(Io& io, Inventory& m) {
 }
 template <typename Io>
 void fields(Io&, Unheard&) {}
+template <typename Io>
+void fields(Io& io, Via& m) {
+  io(m.from, m.to, m.frame);
+}
+template <typename Io>
+void fields(Io& io, Probe& m) {
+  io(m.from, m.to, m.kind, m.delay_ms);
+}
 
 namespace {
 constexpr uint8_t type(MessageType t) { return static_cast<uint8_t>(t); }
+
+// Returns 0 for a message that is too broken to have a type.
+uint64_t type_of(BytesView message) {
+  crdt::Reader reader(message);
+  reader.array();
+  const uint64_t found = reader.uint(255);
+  return reader.ok() ? found : 0;
+}
 
 template <typename Message>
 Status deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
@@ -83,10 +99,14 @@ void encode(const Inventory& m, Bytes& out, crdt::DotForm dots) {
 
 void encode(const Unheard& m, Bytes& out) { encode_typed(type(MessageType::unheard), m, out); }
 
-bool is_unheard(BytesView message) {
-  crdt::Reader reader(message);
-  reader.array();
-  return reader.uint(255) == type(MessageType::unheard) && reader.ok();
+void encode(const Via& m, Bytes& out) { encode_typed(type(MessageType::via), m, out); }
+void encode(const Probe& m, Bytes& out) { encode_typed(type(MessageType::probe), m, out); }
+
+bool is_unheard(BytesView message) { return type_of(message) == type(MessageType::unheard); }
+
+bool is_of_detours(BytesView message) {
+  const uint64_t found = type_of(message);
+  return found == type(MessageType::via) || found == type(MessageType::probe);
 }
 
 Status dispatch(BytesView message, MessageHandler& handler) {
@@ -113,6 +133,10 @@ Status dispatch(BytesView message, MessageHandler& handler) {
       return deliver<SameMarkers>(reader, elements, handler);
     case MessageType::inventory:
       return deliver<Inventory>(reader, elements, handler);
+    case MessageType::via:
+      return deliver<Via>(reader, elements, handler);
+    case MessageType::probe:
+      return deliver<Probe>(reader, elements, handler);
     case MessageType::unheard:  // its reader is another one
       break;
   }

@@ -114,6 +114,8 @@ void Streams::on(const Ack& m) {
     sending.complete = false;
   }
   sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), m.settled);
+  if (const auto took = sending.sample.end(now_.monotonic, sending.stream.acked()))
+    convergence_[region].add(*took);
   if (m.held != Held::no) sending.stream.wait(now_.monotonic);
   if (m.held == Held::much) sending.stream.slow_down();
   if (m.again) sending.stream.go_back();
@@ -270,6 +272,8 @@ void Streams::send_fresh() {
       wake({partition, region}, sending);
       sending.complete = false;
       sending.mark_due = true;
+      sending.sample.begin(now_.monotonic, port_.self(), port_.settled(partition), port_.confirmed(partition),
+                           sending.stream.acked());
       pump(partition, sending, last);
     }
   }
@@ -523,6 +527,8 @@ void Streams::on(const Exchange& m) {
 
 Streams::Lag Streams::lag(RegionId region) const {
   Lag lag;
+  if (const auto times = convergence_.find(region); times != convergence_.end())
+    lag.convergence = times->second;
   if (const auto losses = losses_.find(region); losses != losses_.end()) {
     lag.streams_lost = losses->second.streams;
     lag.streams_stalled = losses->second.stalls;

@@ -31,6 +31,7 @@
 
 #include "storage/interface/delta_stream.h"
 #include "wan/core/backlog.h"
+#include "wan/core/convergence.h"
 #include "wan/core/message.h"
 #include "wan/core/port.h"
 #include "wan/core/silent_regions.h"
@@ -95,6 +96,7 @@ class Streams final : private MessageHandler {
     // from what is confirmed, for nothing was heard of them; partitions that were offered whole, for deltas
     // were gone.
     uint64_t streams_lost = 0, streams_stalled = 0, exchanges = 0;
+    ConvergenceTimes convergence;  // since the process began
   };
   Lag lag(RegionId region) const;
 
@@ -126,6 +128,7 @@ class Streams final : private MessageHandler {
     size_t rotation = 0;
     Instant asked{INT64_MIN / 2};
     Instant exchange_asked{INT64_MIN / 2};
+    ConvergenceSample sample;
   };
   struct Receiving {
     NodeNumber sender{};
@@ -246,6 +249,7 @@ class Streams final : private MessageHandler {
     uint64_t streams = 0, stalls = 0, exchanges = 0;
   };
   std::map<RegionId, Losses> losses_;
+  std::map<RegionId, ConvergenceTimes> convergence_;
   std::map<Key, Receiving> receiving_;
 };
 

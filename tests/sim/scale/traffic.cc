@@ -68,6 +68,9 @@ Cause cause_of(uint64_t type) {
     case wan::MessageType::exchange:
     case wan::MessageType::inventory:
       return Cause::exchange;
+    case wan::MessageType::via:
+    case wan::MessageType::probe:
+      return Cause::relay;
     case wan::MessageType::unheard:
       return Cause::other;
   }

@@ -1,0 +1,40 @@
+// A third region carries the traffic of two regions whose link has failed.
+
+#include <catch2/catch.hpp>
+#include <string>
+
+#include "tests/sim/detour_runs.h"
+#include "tests/sim/run.h"
+
+namespace atolldb::sim {
+
+TEST_CASE("detours: a link fails, everything flows through a third region and only then (G3, G8, G11)",
+          "[sim]") {
+  const std::string name = GENERATE(from_range(detour_runs()));
+  INFO(name);
+  CHECK(run_detour(name, 1).value_or("") == "");
+}
+
+TEST_CASE("detours: the scripted runs with other timings, all hold", "[.detour-seeds]") {
+  const std::string name = GENERATE(from_range(detour_runs()));
+  for (uint64_t seed = 2; seed <= 40; ++seed) {
+    INFO(name << ", seed " << seed);
+    CHECK(run_detour(name, seed).value_or("") == "");
+  }
+}
+
+TEST_CASE("detours: links fail among other faults, frames are relayed and no guarantee is broken", "[sim]") {
+  const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/detours.toml");
+  REQUIRE(scenario);
+  uint64_t detours = 0;
+  for (uint64_t seed = 1; seed <= 3; ++seed) {
+    const RunResult result = run(make_plan(*scenario, seed), {.keep_lines = true});
+    INFO("seed " << seed);
+    if (result.violation) FAIL(result.violation->property << ": " << result.violation->what);
+    for (const RunResult::Line& line : result.lines)
+      detours += line.text.find("is reached through a third region") != std::string::npos ? 1 : 0;
+  }
+  CHECK(detours > 0);
+}
+
+}  // namespace atolldb::sim
