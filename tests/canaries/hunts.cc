@@ -111,7 +111,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::detour_without_answer, "detour: old end", 1, 1},
       {Canary::one_candidate_only, "detour: old forwarders", 1, 1},
       {Canary::detour_not_followed, "detour: one way", 1, 1},
-      {Canary::detour_counts_as_direct, "detour: cut link", 1, 1},
+      {Canary::detour_counts_as_direct, "detour: dead connections", 1, 1},
       {Canary::direct_link_untried, "detour: cut link", 1, 1},
       {Canary::detour_kept, "detour: cut link", 1, 1},
       {Canary::lost_forwarder_kept, "detour: dead forwarders", 1, 1},
