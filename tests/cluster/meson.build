@@ -73,6 +73,12 @@ test('cluster upgrade from 0.3.0', python,
   is_parallel: false,
   timeout: 1800)
 
+detour_environment = {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()}
+test('cluster detour', python, args: [files('detour_test.py'), 'Detour'], env: detour_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster detours, hard cases', python, args: [files('detour_test.py'), 'HardDetours'], env: detour_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+
 # The referee kills nodes for a minute. The others install libraries from the npm registry.
 foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactions_long', 'transactions_node']
   test('cluster ' + name.replace('_', ' '), python,

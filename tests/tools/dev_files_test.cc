@@ -110,9 +110,11 @@ TEST_CASE("dev files: cuts, written and read; none without a file", "[tools]") {
   const Scratch scratch;
   REQUIRE(write_cluster_files(scratch.paths(), small_spec()));
   CHECK(read_cuts(scratch.paths())->empty());
-  const Cuts cuts = {{"eu", "us"}, {"ap", "eu"}};
+  const Cuts cuts = {{"eu", "us"}, {"ap", "eu", true}};
   REQUIRE(write_cuts(scratch.paths(), cuts));
   CHECK(*read_cuts(scratch.paths()) == cuts);
+  std::ofstream(scratch.paths().cuts(), std::ios::trunc) << R"([["eu","us"]])";
+  CHECK(*read_cuts(scratch.paths()) == Cuts{{"eu", "us"}});
   std::ofstream(scratch.paths().cuts(), std::ios::trunc) << "7";
   CHECK_FALSE(read_cuts(scratch.paths()));
 }

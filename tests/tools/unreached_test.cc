@@ -23,6 +23,18 @@ TEST_CASE("unreached: a node that answers, and that others do not reach, is name
         std::vector<std::string>{"us-1 gets nothing from eu-1: see \"peer\" in their logs for the reason"});
 }
 
+TEST_CASE("unreached: a third region carries the traffic, the detour is named once for each region",
+          "[tools]") {
+  const Json eu =
+      Json::parse(R"({"node": "eu-1", "region": "eu", "regions": {"us": {"via": ["ap"]}, "ap": {"via": []}},
+                                  "peers": {"us-1": {"reached": false, "via": "ap-1"}}})");
+  const Json us = Json::parse(R"({"node": "us-1", "region": "us", "regions": {"eu": {}}, "peers": {}})");
+  const std::vector<std::string> lines = find_detours({eu, eu, us});
+  REQUIRE(lines.size() == 1);
+  CHECK_THAT(lines.front(), Catch::StartsWith("eu reaches us via ap,"));
+  CHECK(find_unreached({eu, us}).empty());
+}
+
 TEST_CASE("unreached: a node has just started, nothing is said of it yet", "[tools]") {
   const auto lines = [](int64_t ms) {
     const Json peer{{"up", false}, {"reached", false}, {"unreached_ms", ms}};

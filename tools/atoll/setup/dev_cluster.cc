@@ -7,6 +7,7 @@
 #include <chrono>
 #include <filesystem>
 
+#include "region/node/cuts.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/connect/node_calls.h"
@@ -60,8 +61,8 @@ Status check_new(const DevSpec& spec) {
   return check_ports(nodes);
 }
 
-std::pair<std::string, std::string> sorted_pair(const std::string& a, const std::string& b) {
-  return a < b ? std::pair(a, b) : std::pair(b, a);
+void erase_cut(Cuts& cuts, const std::string& a, const std::string& b) {
+  std::erase_if(cuts, [&](const Cut& cut) { return cut.a == std::min(a, b) && cut.b == std::max(a, b); });
 }
 
 }  // namespace
@@ -279,11 +280,13 @@ NodeList DevCluster::running_in(const std::string& region) const {
   return running;
 }
 
-Status DevCluster::tell(const NodeList& nodes, region::Op op, const std::vector<std::string>& regions) const {
+Status DevCluster::tell(const NodeList& nodes, region::Op op, const std::vector<std::string>& regions,
+                        bool link_only) const {
   if (nodes.empty()) return ok();
   region::Request request;
   request.op = op;
   request.args.assign(regions.begin(), regions.end());
+  if (link_only) request.amount = node::kCutLinkOnly;
   for (const NodeAnswer& answer : ask_nodes(topology_, numbers_of(nodes), request, Duration::seconds(5))) {
     if (answer.response && answer.response->outcome == region::Outcome::done) continue;
     const std::string why = answer.response ? answer.response->message : "no answer in 5 s";
@@ -294,19 +297,18 @@ Status DevCluster::tell(const NodeList& nodes, region::Op op, const std::vector<
   return ok();
 }
 
-Status DevCluster::cut(const std::string& a, const std::string& b) {
+Status DevCluster::cut(const std::string& a, const std::string& b, bool link_only) {
   if (Status valid = check_regions(a, b); !valid) return valid;
   const auto lock = DirectoryLock::acquire(paths_);
   if (!lock) return lock.error();
   auto cuts = read_cuts(paths_);
   if (!cuts) return cuts.error();
   // Recorded first: a node that starts in between finds it.
-  if (std::find(cuts->begin(), cuts->end(), sorted_pair(a, b)) == cuts->end()) {
-    cuts->push_back(sorted_pair(a, b));
-    if (Status written = write_cuts(paths_, *cuts); !written) return written;
-  }
-  if (Status told = tell(running_in(a), region::Op::cut, {b}); !told) return told;
-  return tell(running_in(b), region::Op::cut, {a});
+  erase_cut(*cuts, a, b);
+  cuts->push_back({std::min(a, b), std::max(a, b), link_only});
+  if (Status written = write_cuts(paths_, *cuts); !written) return written;
+  if (Status told = tell(running_in(a), region::Op::cut, {b}, link_only); !told) return told;
+  return tell(running_in(b), region::Op::cut, {a}, link_only);
 }
 
 Status DevCluster::heal(const std::string& a, const std::string& b) {
@@ -315,7 +317,7 @@ Status DevCluster::heal(const std::string& a, const std::string& b) {
   if (!lock) return lock.error();
   auto cuts = read_cuts(paths_);
   if (!cuts) return cuts.error();
-  std::erase(*cuts, sorted_pair(a, b));
+  erase_cut(*cuts, a, b);
   if (Status written = write_cuts(paths_, *cuts); !written) return written;
   if (Status told = tell(running_in(a), region::Op::heal, {b}); !told) return told;
   return tell(running_in(b), region::Op::heal, {a});
@@ -337,13 +339,11 @@ Status DevCluster::apply_cuts_to(const NodeList& nodes) const {
   if (!cuts) return cuts.error();
   for (const Node* node : nodes) {
     const std::string& region = topology_.region(node->region).name;
-    std::vector<std::string> others;
-    for (const auto& [a, b] : *cuts) {
-      if (a == region) others.push_back(b);
-      if (b == region) others.push_back(a);
+    for (const Cut& cut : *cuts) {
+      if (cut.a != region && cut.b != region) continue;
+      const std::string& other = cut.a == region ? cut.b : cut.a;
+      if (Status told = tell({node}, region::Op::cut, {other}, cut.link_only); !told) return told;
     }
-    if (others.empty()) continue;
-    if (Status told = tell({node}, region::Op::cut, others); !told) return told;
   }
   return ok();
 }

@@ -52,8 +52,8 @@ class DevCluster {
   // SIGTERM, SIGKILL for those that still run after `limit`; returns how many needed the latter.
   Result<size_t> stop(const NodeList& nodes, Duration limit);
 
-  // Records the cut and tells every running node of both regions.
-  Status cut(const std::string& a, const std::string& b);
+  // Records the cut in place of an earlier one between the two regions, and tells their running nodes.
+  Status cut(const std::string& a, const std::string& b, bool link_only);
   Status heal(const std::string& a, const std::string& b);
   Status heal_all();
 
@@ -80,7 +80,8 @@ class DevCluster {
   bool is_alone(const topology::Node& node) const;
   NodeList running_in(const std::string& region) const;
   Status apply_cuts_to(const NodeList& nodes) const;
-  Status tell(const NodeList& nodes, region::Op op, const std::vector<std::string>& regions) const;
+  Status tell(const NodeList& nodes, region::Op op, const std::vector<std::string>& regions,
+              bool link_only = false) const;
 
   DevPaths paths_;
   DevSpec spec_;

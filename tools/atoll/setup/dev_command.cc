@@ -27,7 +27,7 @@ struct DevOptions {
   std::string wan_delay = "40ms";
   std::string target;
   std::vector<std::string> pair;
-  bool wipe = false, secure = false;
+  bool wipe = false, secure = false, link_only = false;
   CLI::Option* regions_given = nullptr;
   CLI::Option* nodes_given = nullptr;
   CLI::Option* base_port_given = nullptr;
@@ -225,9 +225,10 @@ Status status(const DevOptions& options, Globals& globals) {
     }
   }
   if (globals.json) {
-    std::printf("%s\n", nlohmann::json{{"nodes", lines}, {"cuts", *cuts}}.dump().c_str());
+    std::printf("%s\n", nlohmann::json{{"nodes", lines}, {"cuts", words_of(*cuts)}}.dump().c_str());
   } else {
-    for (const auto& [a, b] : *cuts) std::printf("cut: %s %s\n", a.c_str(), b.c_str());
+    for (const Cut& cut : *cuts)
+      std::printf("cut: %s %s%s\n", cut.a.c_str(), cut.b.c_str(), cut.link_only ? " (direct link only)" : "");
   }
   if (!all_serve) globals.exit_status = 1;
   return ok();
@@ -260,8 +261,12 @@ Status start(const DevOptions& options, const Globals& globals) {
 Status cut(const DevOptions& options, const Globals& globals) {
   auto cluster = DevCluster::open(options.dir);
   if (!cluster) return cluster.error();
-  if (Status done = cluster->cut(options.pair[0], options.pair[1]); !done) return done;
-  say(globals, {{"cut", options.pair}}, "cut " + options.pair[0] + " from " + options.pair[1]);
+  if (Status done = cluster->cut(options.pair[0], options.pair[1], options.link_only); !done) return done;
+  if (options.link_only)
+    say(globals, {{"cut", options.pair}, {"link", true}},
+        "cut the direct link between " + options.pair[0] + " and " + options.pair[1]);
+  else
+    say(globals, {{"cut", options.pair}}, "cut " + options.pair[0] + " from " + options.pair[1]);
   return ok();
 }
 
@@ -345,8 +350,10 @@ void register_dev(CLI::App& app, Globals& globals) {
       add(dev, globals, options, "start", "Start a region or a node, and wait until it serves");
   start_command.add_option("target", options->target, "A region or a node, such as eu or eu-1")->required();
   start_command.callback([options, &globals] { finish(globals, [&] { return start(*options, globals); }); });
-  CLI::App& cut_command = add(dev, globals, options, "cut", "Cut the network links between two regions");
+  CLI::App& cut_command = add(dev, globals, options, "cut", "Stop all traffic between two regions");
   cut_command.add_option("regions", options->pair, "Two regions, such as eu us")->required()->expected(2);
+  cut_command.add_flag("--link", options->link_only,
+                       "Cut only the direct link, so that a third region can carry the traffic");
   cut_command.callback([options, &globals] { finish(globals, [&] { return cut(*options, globals); }); });
   CLI::App& heal_command =
       add(dev, globals, options, "heal", "Restore the links between two regions, or all links");

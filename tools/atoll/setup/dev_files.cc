@@ -183,20 +183,33 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   return write_topology(paths.topology(), made);
 }
 
+std::vector<std::vector<std::string>> words_of(const Cuts& cuts) {
+  std::vector<std::vector<std::string>> out;
+  for (const Cut& cut : cuts) {
+    out.push_back({cut.a, cut.b});
+    if (cut.link_only) out.back().emplace_back("link");
+  }
+  return out;
+}
+
 Result<Cuts> read_cuts(const DevPaths& paths) {
   std::error_code error;
   if (!fs::exists(paths.cuts(), error)) return Cuts{};
   const auto parsed = read_json(paths.cuts());
   if (!parsed) return parsed.error();
   try {
-    return parsed->get<Cuts>();
+    Cuts cuts;
+    for (const json& words : parsed->get<std::vector<json>>())
+      cuts.push_back({words.at(0).get<std::string>(), words.at(1).get<std::string>(),
+                      words.size() > 2 && words[2] == "link"});
+    return cuts;
   } catch (const json::exception&) {
     return {Errc::corrupt, paths.cuts() + " is not a list of pairs of region names; remove it, then heal"};
   }
 }
 
 Status write_cuts(const DevPaths& paths, const Cuts& cuts) {
-  return replace_file(paths.cuts(), json(cuts).dump() + "\n", 0644);
+  return replace_file(paths.cuts(), json(words_of(cuts)).dump() + "\n", 0644);
 }
 
 Status wipe_cluster_files(const DevPaths& paths, const topology::Topology& topology) {

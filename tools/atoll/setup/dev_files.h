@@ -29,8 +29,15 @@ Result<std::string> make_node_key(const DevPaths& paths, const std::string& node
 Status replace_file(const std::string& path, const std::string& content, mode_t mode);
 Status write_topology(const std::string& path, const topology::Topology& topology);
 
-// Pairs of region names, each sorted, in the order in which they were cut. No file: nothing is cut.
-using Cuts = std::vector<std::pair<std::string, std::string>>;
+struct Cut {
+  std::string a, b;        // region names, sorted
+  bool link_only = false;  // A third region may carry the traffic between the two.
+  friend bool operator==(const Cut&, const Cut&) = default;
+};
+// In the order in which they were made. No file: nothing is cut.
+using Cuts = std::vector<Cut>;
+// Each cut as its two region names, followed by "link" if only the direct link is cut.
+std::vector<std::vector<std::string>> words_of(const Cuts& cuts);
 Result<Cuts> read_cuts(const DevPaths& paths);
 Status write_cuts(const DevPaths& paths, const Cuts& cuts);
 

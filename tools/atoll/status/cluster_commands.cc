@@ -97,7 +97,7 @@ std::string peers_up(const Json& status) {
   return std::to_string(up) + "/" + std::to_string(peers->size());
 }
 
-// "us 0, ap 12 cut": entries that each other region still lacks.
+// "us 0 via sa, ap 12 cut": entries that each other region still lacks.
 std::string regions_lag(const Json& status) {
   const auto regions = status.find("regions");
   if (regions == status.end() || !regions->is_object()) return "-";
@@ -105,7 +105,9 @@ std::string regions_lag(const Json& status) {
   for (const auto& [name, region] : regions->items()) {
     if (!region.is_object()) continue;
     out += (out.empty() ? "" : ", ") + name + " " + text_of(region, "lag_entries");
-    if (region.value("cut", false))
+    if (const std::string via = via_text(region); !via.empty())
+      out += " via " + via;
+    else if (region.value("cut", false))
       out += " cut";
     else if (!region.value("connected", true))
       out += " away";
@@ -170,6 +172,7 @@ int run_status(const Globals& globals) {
     print_status(nodes);
     for (const std::string& line : unserved.lines) std::cout << line << "\n";
     for (const std::string& line : differences) std::cout << line << "\n";
+    for (const std::string& line : find_detours(nodes)) std::cout << line << "\n";
     for (const std::string& line : find_unreached(nodes)) std::cout << line << "\n";
     for (const std::string& line : find_differing(nodes)) std::cout << line << "\n";
     for (const std::string& line : find_remarks(nodes)) std::cout << line << "\n";

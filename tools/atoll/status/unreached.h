@@ -10,5 +10,9 @@ namespace atolldb::tools {
 // `nodes`: what each has answered to `status`; those that have not answered lack its fields. A line for each
 // node that others say nothing of theirs has arrived at for a while.
 std::vector<std::string> find_unreached(const std::vector<nlohmann::ordered_json>& nodes);
+// A line for each region that reaches another region through a third one.
+std::vector<std::string> find_detours(const std::vector<nlohmann::ordered_json>& nodes);
+// "ap" or "ap and sa": the third regions in an entry of a node's `regions`. Empty if there is no detour.
+std::string via_text(const nlohmann::ordered_json& region);
 
 }  // namespace atolldb::tools
