@@ -39,6 +39,24 @@ class DetourTest(ClusterTest):
     def cut_link(self):
         self.cluster.dev("cut", "--link", "eu", "us")
 
+    def cap_links(self, rate, *regions):
+        """Caps the links between ap and these regions, and restarts all nodes."""
+        with open(self.cluster.topology) as file:
+            text = file.read()
+        for region in regions:
+            text, count = re.subn(r'^between = \["{}", "ap"\]$'.format(region),
+                                  r"\g<0>\nbytes_per_second_max = {}".format(rate), text, flags=re.M)
+            self.assertEqual(count, 1)
+        with open(self.cluster.topology, "w") as file:
+            file.write(text)
+        for node in self.cluster.names():
+            self.restart(node)
+
+    def assert_detours_stayed(self):
+        for node in ("eu-1", "us-1"):
+            with open(os.path.join(self.cluster.node_dir(node), "log.txt")) as log:
+                self.assertNotIn("the detour to a peer has ended", log.read())
+
     def restart(self, node, program=ATOLL):
         self.cluster.program = program
         self.cluster.kill(node)
@@ -79,20 +97,30 @@ class HardDetours(DetourTest):
     def test_a_value_waits_under_two_bandwidth_caps_and_is_relayed_once(self):
         size, rate = 1_000_000, 100_000
         with Cluster(nodes=1) as self.cluster:
-            with open(self.cluster.topology) as file:
-                text = file.read()
-            with open(self.cluster.topology, "w") as file:
-                file.write(re.sub(r"^(delay_ms = .*)$", r"\1\nbytes_per_second_max = {}".format(rate), text, flags=re.M))
-            for node in self.cluster.names():
-                self.restart(node)
+            self.cap_links(rate, "eu", "us")
             self.cut_link()
             self.send("first")
             self.send("large", os.urandom(size))
             wait_until("us confirms the value", lambda: self.cluster.status("eu-1")["outbox_entries"] == 0)
             self.assertLess(self.cluster.status("ap-1")["relayed_bytes"], 1.5 * size)
-            for node in ("eu-1", "us-1"):
-                with open(os.path.join(self.cluster.node_dir(node), "log.txt")) as log:
-                    self.assertNotIn("the detour to a peer has ended", log.read())
+            self.assert_detours_stayed()
+
+    def test_more_is_relayed_than_the_queue_of_the_forwarder_holds_g9(self):
+        """The queue of the capped link holds 192 MiB. What ap drops arrives when the direct link is back."""
+        value = os.urandom(4 << 20)
+        with Cluster(nodes=1) as self.cluster:
+            self.cap_links(100_000, "us")
+            self.cut_link()
+            self.send("first")
+            for number in range(70):
+                wait_until("eu takes a value", lambda: self.call("eu-1", "SET", number, value) == "OK")
+            wait_until("ap is handed more than it can queue",
+                       lambda: self.cluster.status("ap-1")["relayed_bytes"] > 210 << 20)
+            self.assertEqual(self.call("ap-1", "SET", "own", "v"), "OK")
+            wait_until("ap's write reaches eu", lambda: self.call("eu-1", "EXISTS", "own") == 1)
+            self.assert_detours_stayed()
+            self.cluster.heal()
+            wait_until("us has all values", lambda: self.call("us-1", "EXISTS", *range(70)) == 70)
 
     def test_the_forwarder_is_killed_and_another_node_takes_over(self):
         with Cluster() as self.cluster:
