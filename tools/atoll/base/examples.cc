@@ -81,6 +81,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll dev kill", "eu-2"},
     {"atoll dev start", "ap"},
     {"atoll dev cut", "eu us"},
+    {"atoll dev cut", "--link eu us"},
     {"atoll dev heal", "eu us"},
     {"atoll dev down", "--wipe"},
     {"atoll bench", "--region eu --mix get=90,set=10 --seconds 30"},
