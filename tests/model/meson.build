@@ -14,6 +14,7 @@ test('model expiry, more runs', python, args: [files('expiry_model.py'), '--runs
 test('model backup', python, args: [files('backup_model.py'), '300'], suite: ['model'], timeout: 120)
 test('model backup, more runs', python, args: [files('backup_model.py'), '9000'], suite: ['long'], timeout: 900)
 test('model forms', python, args: [files('forms_model.py')], suite: ['model'], timeout: 120)
+test('model transactions', python, args: [files('transaction_model.py')], suite: ['model'], timeout: 120)
 test('model repair', python, args: [files('repair_model.py')], suite: ['model'], timeout: 120)
 test('model difference', python, args: [files('difference_model.py')], suite: ['model'], timeout: 300)
 
