@@ -350,7 +350,7 @@ void EventLoop::begin_drain() {
 // A draining engine refuses requests, which would tear the transactions that have begun. They are waited for
 // without a limit, since each of their steps has a timeout. A second signal ends the wait.
 void EventLoop::drain_engine(Now now) {
-  if (parts_.resp.is_finishing() && !drain_until_) return;
+  if (parts_.resp.is_finishing() && !drain_until_) return parts_.service.tell_finishing(now.monotonic);
   finishing_ = false;
   drain_until_ = std::min(drain_until_.value_or(Instant::never()), now.monotonic + kDrain);
   parts_.engine.begin_drain(now);

@@ -8,6 +8,8 @@ import socket
 import subprocess
 
 from cluster import ATOLL, Cluster, ClusterTest, main
+from resp_client import Client
+from transactions_test import encoded, wait_for_watch
 
 
 class SupervisedTest(ClusterTest):
@@ -41,6 +43,30 @@ class SupervisedTest(ClusterTest):
                 self.assertEqual(process.wait(60), 0)
                 manager.setblocking(False)
                 self.assertRaises(BlockingIOError, manager.recv, 4096)
+
+    def test_time_is_asked_for_again_while_a_transaction_runs(self):
+        with Cluster(regions="eu", nodes=1) as cluster:
+            cluster.kill("eu-1")
+            with self.node(cluster, "--notice", "0") as (process, manager):
+                while b"READY=1" not in manager.recv(4096):
+                    pass
+                wait_for_watch(cluster)
+                with Client(cluster.port("eu-1")) as client:
+                    client.call("SET", "k", b"v" * 100_000)
+                    client.raw(encoded([["GET", "k"]] * 3_000))
+                    client.socket.settimeout(60)
+                    received = b""
+                    while b"*3000" not in received:
+                        received += client.socket.recv(65_536)
+                    process.terminate()
+                    manager.settimeout(0.05)
+                    news = b""
+                    while b"waits for transactions" not in news:  # The slow client keeps the transaction running.
+                        self.assertTrue(client.socket.recv(1 << 20))
+                        with contextlib.suppress(TimeoutError):
+                            news = manager.recv(4096)
+                    self.assertTrue(news.endswith(b"\nEXTEND_TIMEOUT_USEC=30000000"), news)
+                self.assertEqual(process.wait(60), 0)
 
     def test_little_address_space(self):
         if "ASAN_OPTIONS" in os.environ:

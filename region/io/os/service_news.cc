@@ -14,6 +14,7 @@ namespace {
 constexpr int kWaitsSeen = 3;  // by then it is not the moment in which every node takes over
 constexpr Duration kLookForService = Duration::seconds(1), kLookAgainAtService = Duration::seconds(10);
 constexpr Duration kStopAfterNotice = Duration::seconds(30);  // as TimeoutStopSec of the unit
+constexpr Duration kExtendEvery = Duration::seconds(1);
 
 // One line that says what the node does. `known`: it serves, or it is known what it waits for.
 std::string state_of_service(const std::string& status, bool& serves, bool& known) {
@@ -76,6 +77,14 @@ void ServiceNews::tell_stopping() {
   if (socket_ < 0) return;
   const int64_t needed_us = (notice_ + kStopAfterNotice).as_millis() * 1000;
   tell("STOPPING=1\nSTATUS=stopping\nEXTEND_TIMEOUT_USEC=" + std::to_string(needed_us));
+}
+
+void ServiceNews::tell_finishing(Instant now) {
+  if (!next_extension_) next_extension_ = now + kExtendEvery;
+  if (socket_ < 0 || now < *next_extension_) return;
+  next_extension_ = now + kExtendEvery;
+  tell("STATUS=stopping: waits for transactions\nEXTEND_TIMEOUT_USEC=" +
+       std::to_string(kStopAfterNotice.as_millis() * 1000));
 }
 
 }  // namespace atolldb::region

@@ -2,6 +2,7 @@
 // Tells the service manager how the node does, where it was started by one (sd_notify(3)): that it serves, or
 // for whom it waits. `systemctl start` returns with the first of both, and `systemctl status` shows the last.
 
+#include <optional>
 #include <string>
 
 #include "crdt/base/time.h"
@@ -21,6 +22,8 @@ class ServiceNews {
   // To be called often; it looks once a second, and less often once the node serves.
   void tick(Instant now);
   void tell_stopping();
+  // To be called often while the stopping node waits for transactions. It renews the manager's timeout.
+  void tell_finishing(Instant now);
 
  private:
   void tell(const std::string& news) const;
@@ -29,6 +32,7 @@ class ServiceNews {
   const Duration notice_;
   int socket_ = -1;
   Instant next_look_{INT64_MIN};
+  std::optional<Instant> next_extension_;
   bool started_ = false, stopping_ = false;
   int waits_ = 0;  // looks in a row that found it waiting for others
   std::string told_;
