@@ -63,6 +63,7 @@ struct NamedContext {
     Dot dot;
     std::optional<uint64_t> total_started;
     Int128 total_sum = 0;
+    bool to_journal = false;  // The client may not have seen the value. This field is never encoded.
   };
   std::vector<Named> dots;
 };

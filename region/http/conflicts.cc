@@ -197,7 +197,7 @@ Result<Choice> choice_of(const Call& call) {
 
 // Writes `value` over what the resolution names. The key keeps its TTL.
 Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict, const Response& siblings,
-                        Bytes&& value, const region::Resolution& resolution) {
+                        Bytes&& value, const region::Resolution& resolution, int64_t to_journal) {
   Request write = exchange.request(Op::set_context);
   write.key = conflict.key;
   write.value = std::move(value);
@@ -205,6 +205,7 @@ Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict,
   write.expiry.kind = region::Expiry::Kind::keep;
   if (conflict.in_field) write.args.push_back(conflict.field);
   Request over_types = write;
+  write.amount = to_journal;
   const Response response = exchange.door.ask(std::move(write));
   if (failed(response)) return failure(response);
   with_listed(exchange.door, [&](ListedConflicts& listed) { listed.forget(conflict.id); });
@@ -220,6 +221,8 @@ Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict,
 
 // Replaces the values that the caller has seen: those that its Atoll-Context names, or else those that this
 // node has listed under the id, or else those that the id implies. Other values stay as siblings.
+// Without a context this is a guess, so the coordinator journals the values that the caller may not have
+// seen.
 Answer resolve(const Exchange& exchange) {
   auto choice = choice_of(exchange.call);
   if (!choice) return invalid(choice.error().message);
@@ -256,7 +259,9 @@ Answer resolve(const Exchange& exchange) {
                    "this node cannot tell which values you have seen: GET the conflict again, and send its "
                    "context as Atoll-Context");
   }
-  return write_resolution(exchange, conflict, siblings, std::move(value), *resolution);
+  const int64_t to_journal =
+      choice->context ? 0 : region::kJournalLaterValues | (seen ? 0 : region::kJournalWinner);
+  return write_resolution(exchange, conflict, siblings, std::move(value), *resolution, to_journal);
 }
 
 Answer drop(const Exchange& exchange) {

@@ -101,6 +101,8 @@ inline constexpr uint32_t kLongCursor = 1U << 14;
 inline constexpr uint32_t kListsKeys = 1U << 15;
 // The key comes from an earlier reply, so a client does not move it to the client's database.
 inline constexpr uint32_t kNamesDatabase = 1U << 16;
+// The reply shows siblings, so a user may go on to resolve them (request_resolve.h).
+inline constexpr uint32_t kShowsSiblings = 1U << 24;
 
 inline constexpr const char* kTransactions = "transactions run as one update, and keys can be watched,";
 

@@ -6,6 +6,13 @@
 
 namespace atolldb::region {
 
+// Flags in Request::amount of Op::set_context and Op::restore, for a user who has sent no context. The
+// coordinator journals each replaced value that has arrived since somebody may first have read the conflict,
+// unless the new value carries it on.
+inline constexpr int64_t kJournalLaterValues = 1;
+// The user may have read the conflict in another region, so the winning value counts as a later value too.
+inline constexpr int64_t kJournalWinner = 2;
+
 // How much of what a read shows now is part of the resolution's value.
 enum class Kept : uint8_t { nothing, sibling, sibling_and_increments };
 
@@ -22,9 +29,9 @@ struct Resolution {
 // Errc::invalid: `seen` is not a context of this key.
 Result<Resolution> resolution(KeyView key, BytesView now, BytesView seen, Kept kept);
 
-// The context to assume where only the conflict's id is known. Every conflict is listed beside the winning
-// value, so that value counts as seen if there is no third one; a plain SET would replace it, too. Otherwise
-// the context names only the conflict's own value.
+// The context to assume where only the conflict's id is known. It names the winning value too if there is no
+// third value, and must then be written with kJournalWinner. Otherwise the context names only the conflict's
+// own value.
 Bytes assumed_context(const ConflictEntry& conflict, BytesView now);
 
 // Whether the context names the value that a read shows in the conflict's place.

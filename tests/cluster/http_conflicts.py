@@ -99,6 +99,28 @@ class ConflictCalls:
             # A node that has not listed the conflict cannot tell which of the two other values the caller has seen.
             self.assertEqual(self.siblings(key), ["merged", "newer"] + ["shown"] * (way == "id elsewhere"), way)
             self.cluster.atoll("conflicts", "resolve", "--yes", "--region", "eu", key)
+            self.cluster.atoll("conflicts", "drop", "--yes", "--region", "eu", "--prefix", key)
+
+    def test_resolve_without_a_context_journals_a_value_that_arrived_after_the_list(self):
+        self.stale_contexts = {}
+        for way in ("nothing new", "resolve", "keep", "restore", "id elsewhere"):
+            key = "unseen-" + way.replace(" ", "-")
+            conflict = self.open_conflict(key)
+            if way == "id elsewhere":  # That node cannot tell whether the caller has seen the winning value.
+                self.assertEqual(self.eu2.call("POST", "/v1/conflicts/" + conflict["id"] + "/resolve",
+                                               b'{"value": "merged"}').status, 204)
+            elif way != "nothing new":
+                self.add_sibling(key, b"newer")
+            words = {"keep": ["resolve", key, "--keep", conflict["id"]], "restore": ["restore", conflict["id"]]}
+            if way != "id elsewhere":
+                self.cluster.atoll("conflicts", *words.get(way, ["resolve", key, "--value", "merged"]), "--yes",
+                                   "--region", "eu")
+            self.assertEqual(self.siblings(key), ["hidden" if way in words else "merged"], way)
+            lost = self.eu.get("/v1/conflicts?prefix=" + key).json()["conflicts"]
+            for one in lost:
+                self.assertEqual(self.eu.call("DELETE", "/v1/conflicts/" + one["id"]).status, 204)
+            expected = {"nothing new": [], "resolve": ["newer"], "id elsewhere": ["shown"]}
+            self.assertEqual(sorted(one["value"] for one in lost), expected.get(way, ["newer", "shown"]), way)
 
     def test_restore_to_another_key_keeps_the_ttl(self):
         self.stale_contexts = {}

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/maps/field.h"
 
@@ -146,6 +147,10 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldVal
   Delta delta = key.begin_delta(dot);
   delta.contexts.push_back(key.clock());
   delta.parts.push_back(std::move(part));
+  for (const Live& l : row.live)
+    if (goes_to_journal(l, named))
+      delta.parts.push_back(journal_part(dot, field_record(l, row.live, row.subject)));
+  sort_parts(delta.parts);
   replica.remember(std::move(key));
   return Mutation{std::move(delta), row.live.empty() ? 1 : 0, {}};
 }

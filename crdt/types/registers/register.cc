@@ -151,6 +151,12 @@ std::optional<Baseline> named_baseline(const Live& total, const NamedContext& na
   return out;
 }
 
+bool goes_to_journal(const Live& l, const NamedContext& named) {
+  return std::ranges::any_of(named.dots, [&](const NamedContext::Named& name) {
+    return name.to_journal && name.dot == l.dot && name.total_started.has_value() == l.is_total();
+  });
+}
+
 Status leave_standing(const std::vector<Live>& held, const NamedContext& named, Part& part) {
   size_t bytes = part.live.front().value.size();
   for (const Live& l : held) {

@@ -70,6 +70,8 @@ Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added);
 std::optional<Bytes> added_to(const Register& shown);
 // Returns the part of a total that a client's context has seen, if it has seen any.
 std::optional<Baseline> named_baseline(const Live& total, const NamedContext& named);
+// Whether the context replaces the sibling or total, and asks for a journal record of it.
+bool goes_to_journal(const Live& l, const NamedContext& named);
 // Makes the part keep those siblings in `held` that the context does not name. Errc::too_large.
 // Requires: the part has the new value and no other.
 Status leave_standing(const std::vector<Live>& held, const NamedContext& named, Part& part);

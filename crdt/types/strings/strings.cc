@@ -1,7 +1,9 @@
 #include "crdt/types/strings/strings.h"
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
+#include "crdt/types/registers/register_conflicts.h"
 
 namespace atolldb::crdt::strings {
 
@@ -72,6 +74,13 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, BytesView valu
     for (const Live& l : total.row.live) part.baseline = later(part.baseline, named_baseline(l, named));
     delta.parts.push_back(std::move(part));
   }
+  const auto journal = [&](const Row& row) {
+    for (const Live& l : row.live)
+      if (goes_to_journal(l, named)) delta.parts.push_back(journal_part(dot, record_of(l, key)));
+  };
+  journal(key.string());
+  for (const HeldRow& total : key.totals()) journal(total.row);
+  sort_parts(delta.parts);
   replica.remember(std::move(key));
   return Mutation{std::move(delta), 1, {}};
 }

@@ -1,13 +1,19 @@
 // The handlers of writes that name conflicts by their ids (request_conflict.h).
 
+#include "region/core/operations/mutate_conflicts.h"
+
 #include <algorithm>
 
+#include "crdt/deltas/context_codec.h"
 #include "crdt/encoding/codec.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/request/request_conflict.h"
+#include "region/request/request_resolve.h"
 
 namespace atolldb::region {
 
@@ -30,7 +36,66 @@ Result<crdt::Mutation> none(const Partition& partition) {
   return {Errc::unavailable, "the index of conflicts is being built; try again soon"};
 }
 
+using Named = crdt::NamedContext::Named;
+
+// The values of a key or field, and which of them a user without a context may not have seen.
+class LaterValues {
+ public:
+  LaterValues(Partition& partition, KeyView key, const std::optional<Bytes>& field) {
+    crdt::Replica& data = partition.data();
+    if (auto all = field ? crdt::maps::siblings(data, key, *field) : crdt::strings::siblings(data, key))
+      now_ = std::move(*all);
+    const crdt::RowName place = field ? crdt::field_row(*field) : crdt::string_row();
+    first_read_ = partition.conflicts().first_read(key, place).value_or(now_.context);
+  }
+
+  bool any() const {
+    return std::ranges::any_of(now_.context.dots, [this](const Named& one) { return is_later(one); });
+  }
+
+  // Marks the names of those that the new value does not carry on.
+  void mark(crdt::NamedContext& replaced, const Bytes& value, bool doubts_winner) const {
+    const Bytes winner = now_.values.empty() ? Bytes("0") : now_.values.front();
+    const bool keeps_shown = with_added(winner, now_.added) == value;
+    const bool keeps_sum = keeps_shown && kept_by_shown(winner) == Kept::sibling_and_increments;
+    size_t sibling = 0;
+    for (const Named& one : now_.context.dots) {
+      const bool is_total = one.total_started.has_value(), is_winner = !is_total && sibling == 0;
+      const bool is_kept =
+          is_total ? keeps_sum : now_.values[sibling++] == value || (is_winner && keeps_shown);
+      const bool is_doubted = doubts_winner && (is_winner || is_total);
+      const auto name =
+          std::ranges::find_if(replaced.dots, [&](const Named& other) { return is_same(one, other); });
+      if (name != replaced.dots.end()) name->to_journal = !is_kept && (is_doubted || is_later(one));
+    }
+  }
+
+ private:
+  static bool is_same(const Named& a, const Named& b) {
+    return a.dot == b.dot && a.total_started == b.total_started;
+  }
+  bool is_later(const Named& one) const {
+    return std::ranges::none_of(first_read_.dots, [&](const Named& other) { return is_same(one, other); });
+  }
+
+  crdt::Siblings now_;
+  crdt::NamedContext first_read_;
+};
+
 }  // namespace
+
+Result<crdt::Mutation> resolve_without_context(Partition& partition, const Request& request, const Dot& dot,
+                                               crdt::Hlc stamp) {
+  auto replaced = crdt::decode_context(request.args[0], request.key);
+  if (!replaced) return replaced.error();
+  const std::optional<Bytes> field = request.args.size() == 2 ? std::optional(request.args[1]) : std::nullopt;
+  LaterValues(partition, request.key, field)
+      .mark(*replaced, request.value, (request.amount & kJournalWinner) != 0);
+  crdt::Replica& data = partition.data();
+  if (field)
+    return crdt::maps::set_with_context(data, request.key, {*field, request.value}, *replaced, dot, stamp);
+  return crdt::strings::set_with_context(data, request.key, request.value, *replaced, dot, stamp);
+}
 
 // Without a delta: there is no such conflict any more, because somebody has put it right.
 // Errc::refused: the sum was counted in another region, which alone can tell what has been brought back.
@@ -49,7 +114,9 @@ Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partit
       return {Errc::refused, "the sum was counted in region " + node.topology.region(counted->region).name +
                                  ": restore it there"};
   }
-  const Dot shown = args.size() == 2 ? crdt::unpack_dot(args[1]) : Dot{};
+  Dot shown = args.size() == 2 ? crdt::unpack_dot(args[1]) : Dot{};
+  if (request.amount != 0 && !conflict.lost && LaterValues(partition, request.key, conflict.field).any())
+    shown = conflict.dot;  // That is never the winning value, so the journal gets the winning value.
   return partition.data().write_back(request.key, conflict, shown, dot, stamp);
 }
 

@@ -4,6 +4,7 @@
 
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_conflicts.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/request/dispatch.h"
@@ -31,6 +32,9 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
 Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition, const Request& request,
                                      const Dot& dot, crdt::Hlc stamp) {
   const auto of_value = [&] { return mutate_value(partition.data(), request, dot, stamp); };
+  if (request.op == Op::set_context && request.amount != 0 && has_right_arguments(request) &&
+      !has_condition(request))
+    return resolve_without_context(partition, request, dot, stamp);
   if (info_of(request.op).site != OpSite::partition) return of_value();
   if (!has_right_arguments(request)) return wrong_arguments(request);
   return call_handler<OpSite::partition, OpEffect::write>(request.op, of_value, node, partition, request, dot,

@@ -39,6 +39,7 @@ Response read_value(crdt::Replica& data, const Request& request) {
 Response execute_read(const NodeState& node, Partition& partition, const Request& request) {
   if (partition.data().dated()) partition.tell_time();
   if (canary(Canary::expired_shown)) partition.data().set_time(0);
+  if (has_trait(request.op, op_table::kShowsSiblings)) partition.note_conflicts_read();
   Response response = info_of(request.op).site == OpSite::partition ? read_partition(node, partition, request)
                                                                     : read_value(partition.data(), request);
   if (node.held.damaged.contains(partition.id)) return rejected(Errc::unavailable, kBeingRepaired);

@@ -5,11 +5,17 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "crdt/deltas/context_codec.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/strings/strings.h"
 
 namespace atolldb::region {
 
 namespace {
 constexpr size_t kBeforeHash = 3, kBeforeKey = kBeforeHash + 8 + 1 + sizeof(crdt::RowId);
+
+constexpr size_t kCountOfReadsBytes = 2 * sizeof(uint64_t);
+constexpr size_t kNamesMax = 100;  // A conflict with more values counts as not read at all.
 
 constexpr char kVersion = 2;  // 1, without a byte for it, kept entries of fields whose map was deleted
 
@@ -66,13 +72,42 @@ Bytes ConflictIndex::kept_since(uint32_t start) {
   return out;
 }
 
-// True: that is new.
-bool ConflictIndex::set(Bytes&& name, crdt::RowTag tag, bool in_conflict, storage::Batch& batch) {
+Bytes ConflictIndex::count_of_reads() const {
+  Bytes out;
+  append_big_endian(out, counting_in_);
+  append_big_endian(out, reads_);
+  return out;
+}
+
+Bytes ConflictIndex::value_of(KeyView key, const crdt::RowName& place) const {
+  if (place.tag == crdt::RowTag::journal) return {};
+  const std::vector<crdt::Conflict> open =
+      place.tag == crdt::RowTag::string ? std::vector<crdt::Conflict>() : data_.conflicts(key, place);
+  const std::optional<Bytes> field = open.empty() ? std::nullopt : open.front().field;
+  const auto all = field ? crdt::maps::siblings(data_, key, *field) : crdt::strings::siblings(data_, key);
+  if (!all || all->context.dots.size() > kNamesMax) return {};
+  return count_of_reads() + crdt::encode_context(all->context, key);
+}
+
+std::optional<crdt::NamedContext> ConflictIndex::first_read(KeyView key, const crdt::RowName& place) const {
   Bytes value;
-  if ((store_.get_meta(name, value) == storage::Found::yes) == in_conflict) return false;
-  if (tag != crdt::RowTag::journal) open_ += in_conflict ? 1 : -1;
-  batch.meta.push_back({std::move(name), in_conflict ? std::optional<Bytes>(Bytes()) : std::nullopt});
-  return in_conflict;
+  if (store_.get_meta(name_of(placement_.place(key), key, place), value) != storage::Found::yes)
+    return whole() ? std::nullopt : std::optional(crdt::NamedContext());
+  auto context =
+      crdt::decode_context(BytesView(value).substr(std::min(value.size(), kCountOfReadsBytes)), key);
+  return context ? std::move(*context) : crdt::NamedContext();
+}
+
+// Returns true if the conflict is new.
+bool ConflictIndex::set(const KeyPlace& at, KeyView key, const crdt::RowName& place, bool in_conflict,
+                        storage::Batch& batch) {
+  Bytes name = name_of(at, key, place), value;
+  const bool was_listed = store_.get_meta(name, value) == storage::Found::yes;
+  const bool is_unread = was_listed && counting_in_ != 0 && value.starts_with(count_of_reads());
+  if (was_listed == in_conflict && !is_unread) return false;
+  if (was_listed != in_conflict && place.tag != crdt::RowTag::journal) open_ += in_conflict ? 1 : -1;
+  batch.meta.push_back({std::move(name), in_conflict ? std::optional(value_of(key, place)) : std::nullopt});
+  return in_conflict && !was_listed;
 }
 
 bool ConflictIndex::look_at(const KeyPlace& at, KeyView key, const crdt::RowName& place,
@@ -80,7 +115,7 @@ bool ConflictIndex::look_at(const KeyPlace& at, KeyView key, const crdt::RowName
   const bool in_conflict = data_.in_conflict(key, place);
   if (!in_conflict && !may_have(at.hash)) return false;
   list(at.hash);
-  return set(name_of(at, key, place), place.tag, in_conflict, batch);
+  return set(at, key, place, in_conflict, batch);
 }
 
 std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::Delta& delta, bool fresh,
@@ -163,7 +198,7 @@ size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch) {
   for (const auto& [key, place] : found.places) {
     const KeyPlace at = placement_.place(key);
     list(at.hash);
-    set(name_of(at, key, place), place.tag, true, batch);
+    set(at, key, place, true, batch);
   }
   cursor_ = std::move(found.next);
   if (!cursor_.empty()) return found.looked_at;
@@ -176,7 +211,7 @@ size_t ConflictIndex::drop_outdated(size_t entries_max, storage::Batch& batch) {
   Page some = page(cursor_, entries_max);
   for (const Entry& entry : some.entries)
     if (!data_.in_conflict(entry.key, entry.place))
-      set(name_of(placement_.place(entry.key), entry.key, entry.place), entry.place.tag, false, batch);
+      set(placement_.place(entry.key), entry.key, entry.place, false, batch);
   cursor_ = std::move(some.next);
   if (cursor_.empty()) step_ = Step::none;
   return some.entries.size();

@@ -7,9 +7,14 @@
 // An entry may stand for a conflict that is over: whoever reads it looks at the key. None is missing, but
 // while the index is being built: after an exchange, and at the first start of a version that has it.
 //
-// Meta keys: 'c' partition | hash 8 | database and tag 1 | id 16 | key → nothing, where tag and id are those
-// of a place (crdt::Replica::in_conflict), and the database has the upper 4 bits; and 'c' partition → the
-// start of the process that last kept the index whole, and a version.
+// The entry of an open conflict also names the values that the conflict had when somebody may first have read
+// it. A resolution without a context journals all other values that it replaces. Only the coordinator knows
+// whether anybody has read a conflict, so other replicas keep the values with which the conflict opened.
+//
+// Meta keys: 'c' partition | hash 8 | database and tag 1 | id 16 | key, where tag and id are those of a place
+// (crdt::Replica::in_conflict), and the database has the upper 4 bits. The value is empty, or the count of
+// reads (16 bytes) and an encoded context. 'c' partition holds the start of the process that last kept the
+// index whole, and a version.
 
 #include <bitset>
 #include <optional>
@@ -39,6 +44,12 @@ class ConflictIndex {
   // Rows of these leaves have changed in another way: they are read again.
   void begin_again(const crdt::Leaves& leaves, storage::Batch& batch);
 
+  // Reads are counted while this node coordinates the partition, under an epoch with this number; 0: none.
+  void count_reads_in(uint64_t epoch) { counting_in_ = epoch; }
+  void note_read() { ++reads_; }
+  // The values that the conflict had when it may first have been read. Nothing: there is no conflict.
+  std::optional<crdt::NamedContext> first_read(KeyView key, const crdt::RowName& place) const;
+
   // At recovery of a partition that a checkpoint has; `start`: of the process that wrote it.
   void restore(uint32_t start);
   // Looks at about `rows_max` further rows and entries, if the index is not whole. Returns how many; 0: it
@@ -66,7 +77,10 @@ class ConflictIndex {
   static Bytes kept_since(uint32_t start);
   void look_at_others(const KeyPlace& at, const crdt::Delta& delta, storage::Batch& batch);
   bool look_at(const KeyPlace& at, KeyView key, const crdt::RowName& place, storage::Batch& batch);
-  bool set(Bytes&& name, crdt::RowTag tag, bool in_conflict, storage::Batch& batch);
+  bool set(const KeyPlace& at, KeyView key, const crdt::RowName& place, bool in_conflict,
+           storage::Batch& batch);
+  Bytes count_of_reads() const;
+  Bytes value_of(KeyView key, const crdt::RowName& place) const;
   bool may_have(uint64_t hash) const { return any_listed_ && listed_[hash % listed_.size()]; }
   void list(uint64_t hash) {
     listed_.set(hash % listed_.size());
@@ -86,6 +100,7 @@ class ConflictIndex {
   crdt::Leaves unread_;     // leaves whose rows have yet to be read
   Bytes cursor_;            // of the step
   uint32_t noted_ = 0;      // the start that the store has
+  uint64_t counting_in_ = 0, reads_ = 0;
 };
 
 }  // namespace atolldb::region

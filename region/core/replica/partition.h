@@ -194,6 +194,7 @@ class Partition {
 
   // The keys that are in conflict.
   const ConflictIndex& conflicts() const { return conflicts_; }
+  void note_conflicts_read() { conflicts_.note_read(); }
   // Goes on building the index; see ConflictIndex::build().
   size_t index_conflicts(size_t rows_max);
   // Rows of these leaves were changed by an exchange or a repair.
@@ -319,8 +320,12 @@ class Partition {
   void begin_coordination(Coordinator& by) {
     ensure(coordinator_ == nullptr, "a partition has one coordinator on a node");
     coordinator_ = &by;
+    conflicts_.count_reads_in(promised().number);
   }
-  void end_coordination() { coordinator_ = nullptr; }
+  void end_coordination() {
+    coordinator_ = nullptr;
+    conflicts_.count_reads_in(0);
+  }
   // Node looks at the partition in its next tick. False: it was going to.
   bool wake() { return !std::exchange(awake_, true); }
   void sleep() { awake_ = false; }

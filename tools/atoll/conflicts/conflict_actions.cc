@@ -104,6 +104,9 @@ bool agreed(const Globals& globals, const Chosen& args, const std::string& what)
   return answer == "y" || answer == "Y" || answer == "yes";
 }
 
+// With --yes nobody checks the values that are printed, and they may be newer than the user's list.
+int64_t to_journal(const Chosen& args) { return args.yes && !args.context ? region::kJournalLaterValues : 0; }
+
 int done(const Globals& globals, const std::string& result) {
   if (globals.json)
     std::cout << nlohmann::json{{"result", result}}.dump() << "\n";
@@ -178,6 +181,7 @@ int run_restore(const Globals& globals, const Chosen& args) {
   const auto entry = find(*cluster, args.id);
   if (!entry) return report(name, entry.error());
   Request request = region::restore(*entry, true);
+  request.amount = to_journal(args);
   if (args.as) {
     if (args.as->empty() || *args.as == entry->key.bytes())
       return report(name, {Errc::invalid, "--as: found " + shell_word(*args.as) + ", expected another key"});
@@ -339,7 +343,7 @@ std::string plan_of(const std::string& place, const Bytes& value, const client::
   return out;
 }
 
-// Writes over exactly the values that the user has seen.
+// Writes over the values that the user has seen. Any other value stays, or goes to the journal.
 int run_resolve(const Globals& globals, const Chosen& args) {
   const std::string name = "conflicts resolve";
   auto cluster = connect(globals, args);
@@ -372,6 +376,7 @@ int run_resolve(const Globals& globals, const Chosen& args) {
   const bool comes_back = choice->kept && choice->kept->what == Hidden::value;
   if (comes_back)
     write = region::restore(*choice->kept, region::names_shown(*choice->kept, resolution->context));
+  write.amount = to_journal(args);
   Response set = client.call(std::move(write));
   // Other types have no context: a plain set writes down what nobody was shown of them.
   over_types.op = Op::set;

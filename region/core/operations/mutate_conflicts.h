@@ -1,0 +1,12 @@
+#pragma once
+// Resolves a conflict for a user who has sent no context (region/request/request_resolve.h).
+
+#include "region/core/operations/handlers.h"
+
+namespace atolldb::region {
+
+// Does what the handler of Op::set_context does, and obeys the flags in the request's `amount`.
+Result<crdt::Mutation> resolve_without_context(Partition& partition, const Request& request, const Dot& dot,
+                                               crdt::Hlc stamp);
+
+}  // namespace atolldb::region
