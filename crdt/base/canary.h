@@ -137,6 +137,8 @@ namespace atolldb {
   X(watch_misses_arrivals, "an update of another region does not count as a change of a watched key") \
   X(watch_survives_takeover, "a watch holds under a later coordinator")                               \
   X(transaction_overtaken, "requests pass a large transaction of their key between its steps")        \
+  X(transaction_on_unsettled_rows, "a transaction does not wait for its key's uncommitted writes")    \
+  X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                        \
   X(script_sum_in_value, "a script's increment behind its SET becomes part of the value")             \
   X(lost_updates_pulled_once, "a region that cannot pull its lost updates at once never does")        \
   X(missing_updates_stay, "updates that a replica lacks and nobody sends are not fetched")            \

@@ -42,6 +42,12 @@ Bytes encode(const Delta& delta, DotForm contexts = DotForm::plain);
 Result<Delta> decode_delta(BytesView bytes);
 // Refuses a coalesced delta, too: it has no dot of its own. Errc::corrupt.
 Result<Delta> decode_update(BytesView bytes);
+// What an encoded update says before its parts, which are neither read nor validated.
+struct UpdateHead {
+  Dot dot;
+  size_t rows = 0;
+};
+Result<UpdateHead> decode_head(BytesView bytes);
 
 // Two deltas of one key that wait together leave as one: dots join, and row by row their contexts.
 Delta coalesce(const Delta& first, const Delta& second);

@@ -167,6 +167,21 @@ Result<Delta> decode_delta(BytesView bytes) {
   return delta;
 }
 
+Result<UpdateHead> decode_head(BytesView bytes) {
+  Reader reader(bytes);
+  reader.array();
+  const uint64_t version = reader.uint(kDeltaVersion);
+  reader.bin();
+  if (version != kDeltaVersionPlain) reader.uint();
+  Delta delta;
+  delta.dots = read_dot_set(reader);
+  if (delta.dots.size() != 1) reader.fail("an update has one dot");
+  for (size_t contexts = reader.array(); contexts > 0 && reader.ok(); --contexts) reader.skip();
+  const size_t rows = reader.array();
+  if (!reader.ok()) return reader.error("delta");
+  return UpdateHead{delta.dot(), rows};
+}
+
 Result<Delta> decode_update(BytesView bytes) {
   auto delta = decode_delta(bytes);
   if (delta && delta->dots.size() != 1)

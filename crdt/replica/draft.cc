@@ -151,12 +151,13 @@ Part Draft::part_for(const Part& seen) const {
     if (const auto before = before_own_adds(part.name)) join_baseline(part.baselines, dot_.actor, *before);
 
   Row row = data_->hold({key_, stored_.prefix(), 0}, part.name).row;
+  const bool has_siblings = part.name.tag == RowTag::string || is_item_with_value(part.name.tag);
   const auto let_stand = [&](const Dot& dot) {
     const bool is_seen = part.extra.contains(dot) || (part.context == 0 && replica_.clock_.contains(dot));
-    if (is_seen && part.name.tag == RowTag::string) insert_sorted(part.live, {.dot = dot, .standing = true});
+    if (is_seen && has_siblings) insert_sorted(part.live, {.dot = dot, .standing = true});
   };
   for (const Live& l : row.live)
-    if (!is_own(l.dot)) let_stand(l.dot);
+    if (!is_own(l.dot) && !l.is_total()) let_stand(l.dot);
   for (const Timer& timer : row.timers) {
     if (is_own(timer.dot))
       part.timers.assign(1, timer);  // the last one

@@ -27,6 +27,7 @@ void Upkeep::tick() {
   look_for_sweeps();
   scrub_.tick();
   comparisons_.tick();
+  work_.kept_replies.expire(node_.now.monotonic);
   index_conflicts();
   if (next_count_ == Instant::never()) count_items();
   if (next_removal_ == Instant::never()) remove_expired();

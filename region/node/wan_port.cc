@@ -68,7 +68,8 @@ bool WanPort::read(PartitionId partition, const storage::Outbox::Entry& entry, B
 
 bool WanPort::may_enter(PartitionId id) const {
   const region::Coordinator* coordinator = node_.peek_coordinator(id);
-  return coordinator != nullptr && coordinator->takes_arrivals() && has_room();
+  return coordinator != nullptr && coordinator->takes_arrivals() && has_room() &&
+         !coordinator->has_deferred_arrival();
 }
 
 void WanPort::relay(PartitionId id, NodeNumber origin, BytesView message) {

@@ -99,6 +99,8 @@ struct Request {
   uint8_t r = 0, w = 0;    // 0 = the topology's
   bool local = false;      // R=1 at exactly this node, stale and marked so
   bool forwarded = false;  // by a node of the region: not forwarded again
+  // The request is of a transaction that holds keys, and does not wait for holds (request_transaction.h).
+  bool passes_holds = false;
   uint32_t deadline_ms = kDeadlineDefaultMs;
   // Of a session: the answer says at which stamp it was given, so that it can be waited for elsewhere.
   bool session = false;

@@ -44,7 +44,8 @@ enum RequestBit : uint32_t {
   kSeen = 1u << 16,
   kDatabase = 1u << 17,
   kExpiry = 1u << 18,
-  kRequestBits = (1u << 19) - 1,
+  kPassesHolds = 1u << 19,
+  kRequestBits = (1u << 20) - 1,
 };
 
 enum ResponseBit : uint32_t {
@@ -67,7 +68,7 @@ enum ResponseBit : uint32_t {
   kResponseBits = (1u << 16) - 1,
 };
 constexpr uint32_t kResponseFlags = kFound | kStale;
-constexpr uint32_t kRequestFlags = kLocal | kForwarded | kWantOld | kSession;
+constexpr uint32_t kRequestFlags = kLocal | kForwarded | kWantOld | kSession | kPassesHolds;
 
 constexpr uint32_t when(bool condition, uint32_t bit) { return condition ? bit : 0; }
 constexpr size_t fields_of(uint32_t bits, uint32_t flags) {
@@ -204,7 +205,8 @@ void put_request(Writer& out, const Request& request) {
       when(request.condition != Condition::none, kCondition) | when(request.want_old, kWantOld) |
       when(request.session, kSession) | when(request.on_behind != OnBehind::wait, kOnBehind) |
       when(!request.token.empty(), kToken) | when(!request.seen.empty(), kSeen) |
-      when(request.key.database() != 0, kDatabase) | when(request.expiry != Expiry(), kExpiry);
+      when(request.key.database() != 0, kDatabase) | when(request.expiry != Expiry(), kExpiry) |
+      when(request.passes_holds, kPassesHolds);
   out.array(3 + fields_of(bits, kRequestFlags));
   out.uint(bits);
   out.uint(request.correlation);
@@ -249,6 +251,7 @@ Request take_request(FrameReader& frame) {
     request.condition = static_cast<Condition>(frame.number(static_cast<uint64_t>(Condition::present), 0));
   request.want_old = (bits & kWantOld) != 0;
   request.session = (bits & kSession) != 0;
+  request.passes_holds = (bits & kPassesHolds) != 0;
   if (bits & kOnBehind)
     request.on_behind = static_cast<OnBehind>(frame.number(static_cast<uint64_t>(OnBehind::refuse), 0));
   if (bits & kToken) request.token = frame.bytes();

@@ -2,9 +2,17 @@
 // The requests that EXEC and WATCH send to a key's coordinator (docs/internals/formats/client.md).
 //
 // Op::transaction and Op::transaction_read. value: the commands, in the Redis protocol; amount: kScriptResp3
-// or 0; args[0]: a watch token that has to hold, or empty; args[1]: the name of the transaction's claims, or
-// empty; further args: the texts of the scripts that the commands name by their digests. Response::found: the
-// token held and the commands ran; values: their replies; number: 1 if they have written.
+// and the flags below; args[0]: a watch token that has to hold, or empty; args[1]: the name of the
+// transaction's claims and holds, or empty; further args: the texts of the scripts that the commands name by
+// their digests. Response::found: the token held and the commands ran; values: their replies; number: 1 if
+// they have written.
+//
+// Many or large replies come in portions. Response::value is then a cursor for Op::transaction_replies, and
+// the first value of the next portion continues the last value of this portion.
+//
+// A command whose name is empty carries one encoded Request in its second word. Its reply is the encoded
+// Response. If the command has a third word, it has no reply. The transaction then fails with Errc::busy
+// unless that word is the SHA-1 digest of the encoded Response.
 //
 // Op::watch. args[0]: a watch token; args[1]: the name of a claim. See WatchAction.
 
@@ -22,11 +30,30 @@ enum class WatchAction : uint8_t {
   release = 3,  // ends the claim
 };
 
+// The writes are dropped, and only encoded requests have replies. The key is then held: other writes wait
+// until a transaction with the same name has run on the key, or for a short time at most.
+inline constexpr int64_t kTransactionPreview = 4;
+// The sender cannot pass the replies on yet, and asks for a small first portion.
+inline constexpr int64_t kTransactionRepliesLater = 8;
+
 inline constexpr size_t kTransactionTextsFrom = 2;  // in args
 // The replies to the commands of one key, together.
-inline constexpr size_t kTransactionReplyBytesMax = 80u << 20;
+inline constexpr size_t kTransactionReplyBytesMax = 1U << 30;
 // A reply of at least kLargeReplyBytes that equals the previous such reply is sent as an empty one.
 inline constexpr size_t kLargeReplyBytes = 16u << 10;
+
+// The message with which a coordinator refuses commands that it can only run one after the other.
+inline constexpr const char* kNeedsSeveralUpdates =
+    "a command on siblings cannot share an update with the transaction's other writes; nothing was done";
+
+inline bool is_preview(const Request& request) {
+  return request.op == Op::transaction && (request.amount & kTransactionPreview) != 0;
+}
+
+// The name of a transaction's claims and holds, or empty.
+inline BytesView name_of_transaction(const Request& request) {
+  return request.args.size() > 1 ? BytesView(request.args[1]) : BytesView();
+}
 
 // The commands of a transaction request, turned into requests on its key one by one. The caller may pause
 // between any two requests, so a large transaction can take several turns of the loop.
@@ -34,11 +61,12 @@ class TransactionCommands {
  public:
   virtual ~TransactionCommands() = default;
   // The next request, or nullptr if all commands have their replies. `transaction` is the same in all calls.
-  // It is the same request until answer() is called. An error means that the transaction is malformed or too
-  // large, and that nothing of it may take effect.
+  // It is the same request until answer() is called. After an error, nothing of the transaction may take
+  // effect.
   virtual Result<const Request*> next(const Request& transaction) = 0;
   // Requires: next() has returned a request.
   virtual void answer(Response&& response) = 0;
+  virtual size_t reply_bytes() const = 0;
   virtual std::vector<Bytes> take_replies() = 0;
 };
 

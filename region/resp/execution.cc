@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <set>
 #include <utility>
 
@@ -14,10 +15,11 @@ namespace {
 // Errors of the node and its region, and not of the command.
 constexpr std::array<BytesView, 5> kNotDone = {"-UNAVAILABLE ", "-BUSY ", "-FULL ", "-BEHIND ", "-TIMEOUT "};
 constexpr BytesView kNobodyKnows = "-UNKNOWN ";
+constexpr const char* kWrongReplies = "the key's coordinator has not sent one reply for each command";
 constexpr const char* kNoRoomForReplies =
     "-BUSY replies that wait for earlier ones fill this node's memory for them; read less in one transaction";
-constexpr size_t kWordsInMillisecond = 4;  // a large transaction gets this much more time
-constexpr size_t kCommandMs = 10;  // and this much for each command, which may have to copy a large value
+// Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
+constexpr size_t kHeldReplyBytesMax = 32U << 20;
 
 bool may_change_something(const Command& command) {
   constexpr std::array<BytesView, 4> kHarmless = {"echo", "ping", "time", "unwatch"};
@@ -27,13 +29,11 @@ bool may_change_something(const Command& command) {
 
 bool names_digest(const Command& command) { return BytesView(command.name).starts_with("evalsha"); }
 
-void append_command(Bytes& out, const std::vector<BytesView>& words) {
-  out.append("*").append(std::to_string(words.size())).append("\r\n");
-  for (const BytesView word : words)
-    out.append("$").append(std::to_string(word.size())).append("\r\n").append(word).append("\r\n");
+bool needs_name(const std::deque<Step>& steps, const WatchedKeys& watched) {
+  return !watched.tokens.empty() || std::ranges::find(steps, Step::Kind::preview, &Step::kind) != steps.end();
 }
 
-region::Response not_carried_out(region::Outcome outcome, Errc code, const char* why) {
+region::Response not_carried_out(region::Outcome outcome, Errc code, const std::string& why) {
   region::Response response;
   response.outcome = outcome;
   response.code = code;
@@ -56,10 +56,11 @@ Execution::Execution(Session& session, const Node& node, Prng& random)
       protocol_(session.protocol),
       transaction_(std::move(session.queued)),
       watched_(std::exchange(session.watched, {})),
-      steps_(
-          plan_transaction(transaction_->commands(), session.database, watched_, node.takes_transactions())),
+      plan_(transaction_->commands(), session.database, watched_),
+      steps_(plan_.steps(node.takes_transactions() ? Grouping::whole : Grouping::none)),
       replies_(transaction_->commands(), *node.room),
-      claimant_(watched_.tokens.empty() ? Bytes() : random_place(random)) {}
+      name_(needs_name(steps_, watched_) ? random_place(random) : Bytes()),
+      previews_(plan_, node, name_) {}
 
 // -- steps
 
@@ -68,36 +69,71 @@ bool Execution::is_guarded(const Step& step) const {
   return step.kind == Step::Kind::group && !has_changed_ && watched_.tokens.contains(step.key);
 }
 
+// Replies are fetched only when the client can get them, so a client that reads slowly needs no memory here.
+bool Execution::is_fetch_due() const {
+  return has_head_ && !incomplete_.empty() && incomplete_.begin()->first == replies_.written();
+}
+
+bool Execution::replies_must_wait(const Step& step) const {
+  return replies_.held_bytes() > kHeldReplyBytesMax &&
+         (!has_head_ || step.pieces.front().command != replies_.written());
+}
+
 bool Execution::can_begin() const {
-  if (next_ == steps_.size()) return false;
-  return running_.empty() || (steps_[next_].joins && !runs_guarded_ && !is_guarded(steps_[next_]));
+  if (is_fetch_due()) return running_.empty();
+  if (steps_.empty()) return false;
+  if (running_.empty()) return true;
+  const bool runs_alone = runs_guarded_ || running_.back().kind == Step::Kind::preview;
+  return steps_.front().joins && !runs_alone && !is_guarded(steps_.front());
 }
 
 const QueuedCommand* Execution::begin_step() {
-  const Step& step = steps_[running_.emplace_back(next_++)];
+  if (is_fetch_due()) steps_.push_front({.kind = Step::Kind::fetch});
+  Step& step = running_.emplace_back(std::move(steps_.front()));
+  steps_.pop_front();
+  if (step.has_key && replies_must_wait(step)) step.kind = Step::Kind::group;
+  if (step.split_by != nullptr) node_.note_split(step.split_by->name);
   runs_guarded_ = is_guarded(step);
   return step.kind == Step::Kind::command ? &transaction_->commands()[step.pieces.front().command] : nullptr;
 }
 
 Routine Execution::routine(Conversation& conversation) {
-  const Step& step = steps_[running_.back()];
+  const Step& step = running_.back();
   conversation.names_databases = true;
   if (step.kind == Step::Kind::group) return run_group(conversation, step, runs_guarded_);
+  if (step.kind == Step::Kind::preview) return previews_.run(conversation, step, steps_);
+  if (step.kind == Step::Kind::unhold) return previews_.release(conversation);
+  if (step.kind == Step::Kind::fetch) return fetch_replies(conversation);
   return step.kind == Step::Kind::check ? check_watches(conversation, step.writes)
                                         : release_watches(conversation);
 }
 
 void Execution::end_step(Output&& reply, bool of_script) {
-  const Step& step = steps_[running_.front()];
-  running_.pop_front();
+  const Step& step = running_.front();
   if (step.kind == Step::Kind::command) {
     const Piece& piece = step.pieces.front();
     note_outcome(of_script ? BytesView() : reply.front(),
                  may_change_something(*transaction_->commands()[piece.command].command));
     replies_.set(piece, std::move(reply));
+  } else if (step.kind == Step::Kind::preview) {
+    end_previews(step);
   }
+  running_.pop_front();
   if (replies_.is_overfull()) stop(kNoRoomForReplies);
   if (watch_failed_ || !stopped_by_.empty()) skip_steps();
+}
+
+void Execution::end_previews(const Step& step) {
+  Previews::Outcome outcome = previews_.take_outcome();
+  if (outcome.failure) return stop(error_reply(*outcome.failure));
+  if (!outcome.gave_up) {
+    for (auto& [command, reply] : outcome.replies) replies_.predict(command, std::move(reply));
+    return;
+  }
+  const bool releases = steps_.back().kind == Step::Kind::release;
+  steps_ = plan_.steps_without_previews(step.position);
+  if (previews_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
+  if (releases) steps_.push_back({.kind = Step::Kind::release});
 }
 
 // `reply`: how the step's reply begins.
@@ -113,12 +149,14 @@ void Execution::stop(BytesView why) {
   if (stopped_by_.empty()) stopped_by_ = why.substr(1, why.find('\r') - 1);
 }
 
-// Answers the commands that have not begun. The release of claims is still to come.
+// Answers the commands that have not begun. The release of holds and claims is still to come.
 void Execution::skip_steps() {
   const auto reply = std::make_shared<const Bytes>(
       "-EXECABORT not begun, because one before it was not carried out: " + stopped_by_ + "\r\n");
-  for (; next_ < steps_.size() && steps_[next_].kind != Step::Kind::release; ++next_)
-    for (const Piece& piece : steps_[next_].pieces) replies_.set(piece, reply);
+  for (; !steps_.empty() && steps_.front().kind != Step::Kind::release; steps_.pop_front())
+    if (steps_.front().kind != Step::Kind::preview)
+      for (const Piece& piece : steps_.front().pieces) replies_.set(piece, reply);
+  if (previews_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
 }
 
 // -- the reply
@@ -154,25 +192,47 @@ bool Execution::write_head(Output& output) {
 
 Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   if (region::Request lookup = lookup_of_texts(step); !lookup.args.empty()) co_await c.ask(std::move(lookup));
-  region::Request request = request_of_group(step, c.reply.protocol());
+  region::Request request = request_for(step, c.reply.protocol());
   if (guarded) request.args[0] = watched_.tokens.find(step.key)->second;
+  GroupReplies replies(step, transaction_->commands(), *node_.statistics, replies_);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request))) {
-    fail_group(step, not_carried_out(region::Outcome::rejected, Errc::busy, kNoRoomForCommands));
+    fail_group(step, replies, not_carried_out(region::Outcome::rejected, Errc::busy, kNoRoomForCommands));
     co_return;
   }
   region::Response response = co_await c.ask(std::move(request));
-  if (response.outcome != region::Outcome::done) {
-    fail_group(step, response);
+  const bool wrote = response.number != 0;
+  if (response.message == region::kNeedsSeveralUpdates && step.pieces.size() > 1) {
+    const std::vector<Step> parts = plan_.parts_of(step);
+    steps_.insert(steps_.begin(), parts.begin(), parts.end());
+  } else if (response.outcome != region::Outcome::done) {
+    fail_group(step, replies, response);
   } else if (!response.found && guarded) {
     watch_failed_ = true;
-  } else if (response.values.size() != step.pieces.size()) {
-    fail_group(step, not_carried_out(region::Outcome::unknown, Errc::corrupt,
-                                     "the key's coordinator has not sent one reply for each command"));
+  } else if (!replies.take(std::move(response))) {
+    fail_group(step, replies, not_carried_out(region::Outcome::unknown, Errc::corrupt, kWrongReplies));
   } else {
-    note_outcome({}, response.number != 0);
-    take_replies(step, std::move(response.values));
+    note_outcome({}, wrote);
+    keep_if_incomplete(std::move(replies));
   }
+}
+
+void Execution::keep_if_incomplete(GroupReplies&& replies) {
+  if (replies.is_complete()) return;
+  const uint32_t command = replies.next_command();
+  incomplete_.emplace(command, std::move(replies));
+}
+
+// The group has been carried out, so the transaction goes on even if the replies are lost.
+Routine Execution::fetch_replies(Conversation& c) {
+  GroupReplies replies = std::move(incomplete_.extract(incomplete_.begin()).mapped());
+  region::Response response = co_await c.ask(replies.request_for_more());
+  const bool has_come = response.outcome == region::Outcome::done;
+  const std::string why = has_come ? kWrongReplies : response.message;
+  if (!has_come || !replies.take(std::move(response)))
+    replies.fail(error_reply(not_carried_out(region::Outcome::unknown, Errc::corrupt,
+                                             "the command was carried out, but its reply was lost: " + why)));
+  keep_if_incomplete(std::move(replies));
 }
 
 // Remembers the texts of the group's scripts, as EVAL does. The request names the digests that are unknown
@@ -192,64 +252,37 @@ region::Request Execution::lookup_of_texts(const Step& step) const {
   return lookup;
 }
 
-region::Request Execution::request_of_group(const Step& step, Protocol protocol) const {
-  region::Request request;
-  request.op = step.writes ? region::Op::transaction : region::Op::transaction_read;
-  request.key = Key(step.key);
-  request.amount = protocol == Protocol::resp3 ? region::kScriptResp3 : 0;
-  request.args = {Bytes(), claimant_};
-  std::set<const Bytes*> texts;
-  size_t word_count = 0;
+region::Request Execution::request_for(const Step& step, Protocol protocol) {
+  GroupCommands commands;
+  std::set<const Bytes*> known;
+  std::vector<Bytes> texts;
   for (const Piece& piece : step.pieces) {
     const QueuedCommand& queued = transaction_->commands()[piece.command];
-    const std::vector<BytesView> words = words_of(queued, piece);
-    append_command(request.value, words);
-    word_count += words.size();
-    const Bytes* text = names_digest(*queued.command) ? node_.scripts->find(lower(words[1])) : nullptr;
-    if (text != nullptr && texts.insert(text).second) request.args.push_back(*text);
+    if (piece.previewed_keys > 0)
+      commands.add(previews_.recorded(piece));
+    else
+      commands.add(queued, piece);
+    const Bytes* text = names_digest(*queued.command) ? node_.scripts->find(lower(queued.words[1])) : nullptr;
+    if (text != nullptr && known.insert(text).second) texts.push_back(*text);
   }
-  const size_t needed_ms = region::default_deadline_ms(request) + word_count / kWordsInMillisecond +
-                           step.pieces.size() * kCommandMs;
-  request.deadline_ms = static_cast<uint32_t>(std::min<size_t>(needed_ms, region::kDeadlineMaxMs));
+  region::Request request = request_of_group(step.key, step.writes, std::move(commands), name_);
+  std::ranges::move(texts, std::back_inserter(request.args));
+  request.amount = (protocol == Protocol::resp3 ? region::kScriptResp3 : 0) |
+                   (replies_must_wait(step) ? region::kTransactionRepliesLater : 0);
+  request.passes_holds = step.passes_holds;
   return request;
-}
-
-void Execution::take_replies(const Step& step, std::vector<Bytes>&& replies) {
-  std::shared_ptr<const Bytes> large;  // an empty reply repeats it
-  for (size_t i = 0; i < replies.size(); ++i) {
-    const Piece& piece = step.pieces[i];
-    const bool is_large = replies[i].size() >= region::kLargeReplyBytes;
-    count_call(piece, replies[i]);
-    if (is_large || (replies[i].empty() && large)) {
-      if (is_large) large = std::make_shared<const Bytes>(std::move(replies[i]));
-      replies_.set(piece, large);
-    } else {
-      Output reply;
-      reply.append(std::move(replies[i]));
-      replies_.set(piece, std::move(reply));
-    }
-  }
 }
 
 // Each command of the group gets the error. A key that no command can use is the commands' own fault, and the
 // transaction goes on as in Redis.
-void Execution::fail_group(const Step& step, const region::Response& response) {
-  const auto reply = std::make_shared<const Bytes>(error_reply(response));
+void Execution::fail_group(const Step& step, GroupReplies& replies, const region::Response& response) {
+  const Bytes reply = error_reply(response);
   const bool is_unfit_key = step.key.size() > kKeyBytesMax || response.code == Errc::refused;
   if (is_unfit_key || response.outcome == region::Outcome::unknown)
-    note_outcome(*reply, !is_unfit_key);
+    note_outcome(reply, !is_unfit_key);
   else
-    stop(*reply);
-  for (const Piece& piece : step.pieces) {
-    count_call(piece, *reply);
-    replies_.set(piece, reply);
-  }
-}
-
-void Execution::count_call(const Piece& piece, BytesView reply) const {
-  if (piece.key_word > 1) return;
-  node_.statistics->begin(transaction_->commands()[piece.command].command->number);
-  if (reply.starts_with('-')) node_.statistics->fail(reply.substr(1, reply.find('\r') - 1));
+    stop(reply);
+  replies.fail(reply);
 }
 
 // -- watches
@@ -259,7 +292,7 @@ region::Request Execution::watch_request(const Key& key, region::WatchAction act
   request.op = region::Op::watch;
   request.key = key;
   request.amount = static_cast<int64_t>(action);
-  request.args = {watched_.tokens.at(key), claimant_};
+  request.args = {watched_.tokens.at(key), name_};
   return request;
 }
 

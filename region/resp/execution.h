@@ -8,12 +8,15 @@
 // watched key has changed).
 
 #include <deque>
+#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command.h"
+#include "region/resp/group_replies.h"
+#include "region/resp/previews.h"
 #include "region/resp/transaction_replies.h"
 
 namespace atolldb::resp {
@@ -40,7 +43,9 @@ class Execution {
   bool is_written() const { return is_written_; }
 
  private:
-  bool has_ended() const { return next_ == steps_.size() && running_.empty(); }
+  bool has_ended() const { return steps_.empty() && running_.empty(); }
+  bool is_fetch_due() const;
+  bool replies_must_wait(const Step& step) const;
   bool is_guarded(const Step& step) const;
   void note_outcome(BytesView reply, bool changes);
   void stop(BytesView why);
@@ -49,10 +54,11 @@ class Execution {
 
   Routine run_group(Conversation& c, const Step& step, bool guarded);
   region::Request lookup_of_texts(const Step& step) const;
-  region::Request request_of_group(const Step& step, Protocol protocol) const;
-  void take_replies(const Step& step, std::vector<Bytes>&& replies);
-  void fail_group(const Step& step, const region::Response& response);
-  void count_call(const Piece& piece, BytesView reply) const;
+  region::Request request_for(const Step& step, Protocol protocol);
+  void fail_group(const Step& step, GroupReplies& replies, const region::Response& response);
+  void keep_if_incomplete(GroupReplies&& replies);
+  Routine fetch_replies(Conversation& c);
+  void end_previews(const Step& step);
 
   Routine check_watches(Conversation& c, bool claims);
   Routine release_watches(Conversation& c);
@@ -62,15 +68,18 @@ class Execution {
   const Protocol protocol_;  // at EXEC
   const std::unique_ptr<Transaction> transaction_;
   const WatchedKeys watched_;
-  const std::vector<Step> steps_;
+  const TransactionPlan plan_;
+  std::deque<Step> steps_;    // that have not begun
+  std::deque<Step> running_;  // in the order in which they began
   TransactionReplies replies_;
-  const Bytes claimant_;  // names this transaction's claims
+  // The groups whose further replies wait at their coordinators, by the next command that they answer.
+  std::multimap<uint32_t, GroupReplies> incomplete_;
+  const Bytes name_;  // of this transaction's claims and holds
+  Previews previews_;
   std::vector<Key> claimed_;
-  size_t next_ = 0;             // of steps_
-  std::deque<size_t> running_;  // in the order in which they began
-  bool runs_guarded_ = false;   // the running step may yet find that a watch does not hold
-  bool any_done_ = false;       // a command was carried out, or may have been
-  bool has_changed_ = false;    // such a command has changed something, so the reply cannot be null
+  bool runs_guarded_ = false;  // the running step may yet find that a watch does not hold
+  bool any_done_ = false;      // a command was carried out, or may have been
+  bool has_changed_ = false;   // such a command has changed something, so the reply cannot be null
   bool watch_failed_ = false;
   std::string stopped_by_;  // the error of the first step that was not carried out
   bool has_head_ = false, is_written_ = false;

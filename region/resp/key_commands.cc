@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/request/request_codec.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/subcommands.h"
@@ -18,7 +19,7 @@ Error malformed_transaction(const std::string& found) {
 }  // namespace
 
 std::optional<BytesView> sole_key_of(const Command& command, std::span<const BytesView> words) {
-  if ((command.flags & Command::kAtOnce) != 0 || BytesView(command.group) == "atoll") return std::nullopt;
+  if ((command.flags & Command::kAtOnce) != 0) return std::nullopt;
   if (command.first_key == 1 && command.last_key == 1) return words[1];
   const std::vector<BytesView> keys = keys_of(command, words);
   if (keys.empty() || std::ranges::count(keys, keys.front()) != std::ssize(keys)) return std::nullopt;
@@ -31,6 +32,11 @@ KeyCommands::KeyCommands(const Node& node, uint64_t seed) : node_(node), random_
 }
 
 Result<const region::Request*> KeyCommands::next(const region::Request& transaction) {
+  if (differs_from_preview_)
+    return {
+        Errc::busy,
+        "the key has changed since a command on several keys has read it, and nothing was done to this key"};
+  is_preview_ = region::is_preview(transaction);
   while (reply_bytes_ <= region::kTransactionReplyBytesMax) {
     if (answered_ == asked_.size()) {
       if (read_ == transaction.value.size()) return static_cast<const region::Request*>(nullptr);
@@ -54,6 +60,9 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
     return malformed_transaction("bytes that are no command");
   read_ += parser_.size();
   const std::vector<BytesView>& words = parser_.words();
+  asked_.clear();
+  answered_ = 0;
+  if (words.front().empty()) return begin_encoded(transaction, words);
   const Command* command = find_command(words.front());
   if (command == nullptr || !takes(command->arity, words.size()) || subcommand_fault(*command, words) ||
       unfit_key(*command, words, transaction.key.database()))
@@ -63,8 +72,6 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
   if (transaction.op == region::Op::transaction_read && (command->flags & Command::kWrite) != 0)
     return malformed_transaction("a write among reads");
   session_.protocol = (transaction.amount & region::kScriptResp3) != 0 ? Protocol::resp3 : Protocol::resp2;
-  asked_.clear();
-  answered_ = 0;
   if (command->routine != nullptr || comes_in_portions(words)) {
     begin_routine(transaction, *command, words);
     return ok();
@@ -80,6 +87,37 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
   else
     end_command(std::move(output));
   return ok();
+}
+
+Status KeyCommands::begin_encoded(const region::Request& transaction, const std::vector<BytesView>& words) {
+  auto requests = region::decode_requests(words.size() == 2 || words.size() == 3 ? words[1] : BytesView());
+  if (!requests || requests->size() != 1) return malformed_transaction("bytes that are no request");
+  region::Request& request = requests->front();
+  const bool is_on_value =
+      region::is_known(request.op) && region::info_of(request.op).site == region::OpSite::value;
+  if (!is_on_value || request.key != transaction.key)
+    return malformed_transaction("a request that is not on the key's value");
+  if (transaction.op == region::Op::transaction_read && !region::reads_key(request.op))
+    return malformed_transaction("a write among reads");
+  render_ = nullptr;
+  expected_ = words.size() == 3 ? words[2] : BytesView();
+  asked_.push_back({0, std::move(request)});
+  return ok();
+}
+
+void KeyCommands::end_encoded(region::Response&& response) {
+  if (asked_.front().request.op == region::Op::type) {  // The TTL changes between a preview and the update.
+    response.number = 0;
+    response.values.clear();
+  }
+  const region::Response* const one[] = {&response};
+  Bytes reply = region::encode_responses(one);
+  if (!expected_.empty()) {
+    differs_from_preview_ = script_digest(reply) != expected_;
+    return;
+  }
+  reply_bytes_ += reply.size();
+  replies_.push_back(std::move(reply));
 }
 
 void KeyCommands::begin_routine(const region::Request& transaction, const Command& command,
@@ -114,6 +152,7 @@ void KeyCommands::answer(region::Response&& response) {
     if (answered_ == asked_.size()) take_asked();
     return;
   }
+  if (render_ == nullptr) return end_encoded(std::move(response));
   Output output;
   Writer reply(output, session_.protocol, *node_.statistics);
   if (response.outcome == region::Outcome::done)
@@ -124,6 +163,7 @@ void KeyCommands::answer(region::Response&& response) {
 }
 
 void KeyCommands::end_command(Output&& output) {
+  if (is_preview_) return;
   Bytes reply = std::move(output).joined();
   if (reply.size() >= region::kLargeReplyBytes) {
     if (last_large_ && replies_[*last_large_] == reply)

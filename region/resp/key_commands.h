@@ -12,8 +12,7 @@
 
 namespace atolldb::resp {
 
-// The only key that a command names, if the command can be a part of that key's update. Atoll's own commands
-// cannot: they name updates, and the writes of a draft have no names yet.
+// The only key that a command names, if the command can be a part of that key's update.
 std::optional<BytesView> sole_key_of(const Command& command, std::span<const BytesView> words);
 
 class KeyCommands final : public region::TransactionCommands {
@@ -22,10 +21,13 @@ class KeyCommands final : public region::TransactionCommands {
 
   Result<const region::Request*> next(const region::Request& transaction) override;
   void answer(region::Response&& response) override;
+  size_t reply_bytes() const override { return reply_bytes_; }
   std::vector<Bytes> take_replies() override { return std::move(replies_); }
 
  private:
   Status begin_command(const region::Request& transaction);
+  Status begin_encoded(const region::Request& transaction, const std::vector<BytesView>& words);
+  void end_encoded(region::Response&& response);
   void begin_routine(const region::Request& transaction, const Command& command,
                      const std::vector<BytesView>& words);
   void take_asked();
@@ -37,10 +39,13 @@ class KeyCommands final : public region::TransactionCommands {
   CommandParser parser_;
   size_t read_ = 0;  // bytes of the transaction's commands
   bool knows_texts_ = false;
-  // The command in progress is a conversation, or else one request with `render_`.
+  bool is_preview_ = false;
+  bool differs_from_preview_ = false;
+  // The command in progress is a conversation, or one request with `render_`, or else an encoded request.
   std::optional<Conversation> conversation_;
   Render render_ = nullptr;
   int64_t option_ = 0;
+  Bytes expected_;  // The digest of the encoded request's response, or empty.
   std::vector<Conversation::Asked> asked_;
   size_t answered_ = 0;  // of asked_
   std::vector<Bytes> replies_;

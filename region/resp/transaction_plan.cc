@@ -1,7 +1,9 @@
 #include "region/resp/transaction_plan.h"
 
 #include <algorithm>
+#include <map>
 #include <unordered_map>
+#include <utility>
 
 #include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/portions.h"
@@ -16,6 +18,7 @@ bool is_named(const Command& command, std::initializer_list<BytesView> names) {
 }
 
 bool writes_keys(const Command& command) { return (command.flags & Command::kWrite) != 0; }
+bool is_atolls_own(const Command& command) { return BytesView(command.group) == "atoll"; }
 
 // Whether the command does for each of its keys what it would do for that key alone.
 bool can_be_split(const QueuedCommand& queued) {
@@ -24,9 +27,23 @@ bool can_be_split(const QueuedCommand& queued) {
   return words > 2 && is_named(*queued.command, {"del", "unlink", "exists", "touch", "mget"});
 }
 
+// Whether the command can name several keys, and its effect on one key depends on the others.
+bool combines_keys(const Command& command) {
+  const bool names_several =
+      command.last_key != command.first_key || (command.flags & Command::kCountedKeys) != 0;
+  return names_several && (BytesView(command.group) == "set" || is_named(command, {"msetnx"}));
+}
+
+// `place` counts the keys of such a command.
+bool writes_key_at(const Command& command, size_t place) {
+  return writes_keys(command) && (place == 0 || (command.flags & Command::kStores) == 0);
+}
+
 // Commands of keys must not be moved past this command, which names no key.
-bool ends_all_groups(const Command& command) {
-  return BytesView(command.group) == "atoll" || is_named(command, {"auth", "hello", "script"}) ||
+bool ends_all_groups(const QueuedCommand& queued) {
+  const Command& command = *queued.command;
+  if (is_named(command, {"atoll.token", "atoll.quorum"})) return queued.words.size() > 1;
+  return is_named(command, {"auth", "hello", "script"}) ||
          (looks_at_all_keys(command) && !is_named(command, {"info"}));
 }
 
@@ -37,95 +54,22 @@ bool takes_several_requests(const Command& command, const std::vector<BytesView>
 
 class Planner {
  public:
-  Planner(const std::vector<QueuedCommand>& commands, uint8_t database, const WatchedKeys& watched)
-      : commands_(commands), watched_(watched) {
-    databases_.reserve(commands.size());
-    steps_.reserve(commands.size());
-    for (const QueuedCommand& queued : commands) {
-      const int64_t selected =
-          is_named(*queued.command, {"select"}) ? parse_number(queued.words[1]).value_or(-1) : -1;
-      if (selected >= 0 && selected < kDatabases) database = static_cast<uint8_t>(selected);
-      databases_.push_back(database);
-    }
-  }
-
-  std::vector<Step> plan(bool forms_groups) {
-    if (forms_groups && std::ranges::any_of(commands_, can_be_split)) count_keys();
-    for (uint32_t index = 0; index < commands_.size(); ++index)
-      if (forms_groups)
-        add(index);
-      else
+  Planner(const TransactionPlan& plan, const WatchedKeys& watched, Grouping grouping, uint32_t first)
+      : plan_(plan), commands_(plan.commands()), watched_(watched), grouping_(grouping), segment_(first) {
+    const auto names_several = [](const QueuedCommand& one) {
+      return combines_keys(*one.command) || can_be_split(one);
+    };
+    if (grouping != Grouping::none && std::ranges::any_of(commands_, names_several)) count_keys(first);
+    const auto end = static_cast<uint32_t>(commands_.size());
+    for (uint32_t index = first; index < end; ++index)
+      if (grouping == Grouping::none)
         add_alone(index);
-    if (!std::ranges::is_sorted(steps_, {}, &Step::position))
-      std::ranges::stable_sort(steps_, {}, &Step::position);
+      else
+        add(index);
+    place_tokens(end);
+    const auto place = [](const Step& step) { return std::pair(step.position, step.rank); };
+    if (!std::ranges::is_sorted(steps_, {}, place)) std::ranges::stable_sort(steps_, {}, place);
     mark_joins();
-    add_watches();
-    return std::move(steps_);
-  }
-
- private:
-  void count_keys() {
-    for (size_t index = 0; index < commands_.size(); ++index)
-      for (const BytesView key : keys_of(*commands_[index].command, commands_[index].views()))
-        ++uses_[{key, databases_[index]}];
-  }
-
-  bool is_shared(KeyView key) const { return uses_.at(key) > 1 || watched_.tokens.contains(key); }
-
-  void add(uint32_t index) {
-    const QueuedCommand& queued = commands_[index];
-    const Command& command = *queued.command;
-    const uint8_t database = databases_[index];
-    words_.assign(queued.words.begin(), queued.words.end());
-    if (const auto key = sole_key_of(command, words_))
-      return add_to_group({*key, database}, {index, 0}, takes_several_requests(command, words_));
-    const std::vector<BytesView> keys = keys_of(command, words_);
-    const auto key_is_shared = [&](BytesView key) { return is_shared({key, database}); };
-    if (can_be_split(queued) && std::ranges::any_of(keys, key_is_shared)) {
-      for (uint32_t word = 1; word < words_.size(); word += static_cast<uint32_t>(command.key_step))
-        add_to_group({words_[word], database}, {index, word}, true);
-      return;
-    }
-    for (const BytesView key : keys) open_.erase({key, database});
-    const bool is_barrier = keys.empty() && ends_all_groups(command);
-    if (is_barrier && !open_.empty()) open_ = {};
-    if (is_barrier || !keys.empty()) ++steps_on_keys_;
-    add_alone(index);
-  }
-
-  void add_alone(uint32_t index) {
-    steps_.push_back(
-        {.pieces = {{index, 0}}, .position = index, .writes = writes_keys(*commands_[index].command)});
-  }
-
-  // A key with a single command needs no group: the plain command is atomic, and costs less.
-  void add_to_group(KeyView key, const Piece& piece, bool needs_group) {
-    const auto [at, is_new] = open_.try_emplace(key, steps_.size());
-    if (is_new) {
-      steps_.push_back({.key = key});
-      ++steps_on_keys_;
-    }
-    Step& step = steps_[at->second];
-    step.pieces.push_back(piece);
-    if (!is_new || needs_group || watched_.tokens.contains(key)) step.kind = Step::Kind::group;
-    const bool writes = writes_keys(*commands_[piece.command].command);
-    if (writes || !step.writes) step.position = piece.command;
-    step.writes = step.writes || writes;
-  }
-
-  // The pieces of one command run together, and so do the steps of a long run of one command name.
-  void mark_joins() {
-    for (size_t first = 0, end = 0; first < steps_.size(); first = end) {
-      const Command* command = commands_[steps_[first].position].command;
-      size_t run_end = steps_[first].position, positions = 0;
-      while (run_end < commands_.size() && commands_[run_end].command == command) ++run_end;
-      for (; end < steps_.size() && steps_[end].position < run_end; ++end) {
-        steps_[end].joins = end > first && steps_[end].position == steps_[end - 1].position;
-        if (!steps_[end].joins) ++positions;
-      }
-      if (positions > kOrderedRunMax && !looks_at_all_keys(*command))
-        for (size_t i = first + 1; i < end; ++i) steps_[i].joins = true;
-    }
   }
 
   // A transaction on its one watched key checks the watch within its update. That group goes first, so that
@@ -139,25 +83,238 @@ class Planner {
       return;
     }
     const bool writes = std::ranges::any_of(steps_, &Step::writes);
-    steps_.insert(steps_.begin(), {.kind = Step::Kind::check, .writes = writes});
+    steps_.push_front({.kind = Step::Kind::check, .writes = writes});
     if (writes) steps_.push_back({.kind = Step::Kind::release});
   }
 
+  std::deque<Step> take_steps() { return std::move(steps_); }
+
+ private:
+  struct Uses {
+    uint32_t count = 0;
+    bool by_itself = false;  // A command that does not combine keys names the key.
+    bool written = false;    // A command that combines keys writes the key.
+  };
+  struct Closed {
+    const Command* by = nullptr;
+    bool written = false;
+  };
+
+  void count_keys(size_t first) {
+    for (size_t index = first; index < commands_.size(); ++index) {
+      const Command& command = *commands_[index].command;
+      const bool combines = combines_keys(command);
+      size_t place = 0;
+      for (const BytesView key : keys_of(command, commands_[index].views())) {
+        Uses& uses = uses_[{key, plan_.database_of(static_cast<uint32_t>(index))}];
+        ++uses.count;
+        uses.by_itself = uses.by_itself || !combines;
+        uses.written = uses.written || (combines && writes_key_at(command, place));
+        ++place;
+      }
+    }
+  }
+
+  bool is_shared(KeyView key) const { return uses_.at(key).count > 1 || watched_.tokens.contains(key); }
+  // Whether a command that combines keys must be a part of this key's group.
+  bool needs_preview(KeyView key) const {
+    const Uses& uses = uses_.at(key);
+    return uses.by_itself || (uses.written && is_shared(key));
+  }
+
+  void add(uint32_t index) {
+    const QueuedCommand& queued = commands_[index];
+    const Command& command = *queued.command;
+    const uint8_t database = plan_.database_of(index);
+    words_.assign(queued.words.begin(), queued.words.end());
+    if (const auto key = sole_key_of(command, words_))
+      return add_to_group({*key, database}, {index, 0}, takes_several_requests(command, words_));
+    const std::vector<BytesView> keys = keys_of(command, words_);
+    if (keys.empty()) return add_without_keys(index);
+    if (combines_keys(command)) return add_combining(index, keys);
+    const auto key_is_shared = [&](BytesView key) { return is_shared({key, database}); };
+    if (can_be_split(queued) && std::ranges::any_of(keys, key_is_shared)) {
+      for (uint32_t word = 1; word < words_.size(); word += static_cast<uint32_t>(command.key_step))
+        add_to_group({words_[word], database}, {index, word}, true);
+      return;
+    }
+    // The command shares no key with others, or is malformed and will do nothing.
+    ++steps_on_keys_;
+    add_alone(index);
+  }
+
+  Step& add_alone(uint32_t index) {
+    return steps_.emplace_back(
+        Step{.pieces = {{index, 0}}, .position = index, .writes = writes_keys(*commands_[index].command)});
+  }
+
+  void add_without_keys(uint32_t index) {
+    const Command& command = *commands_[index].command;
+    if (ends_all_groups(commands_[index])) {
+      for (const auto& [key, step] : open_) {
+        Closed& closed = closed_[key];
+        closed = {&command, closed.written || steps_[step].writes};
+      }
+      if (!open_.empty()) open_ = {};
+      place_tokens(index);
+      preview_.reset();
+      segment_ = index + 1;
+      ++steps_on_keys_;
+    } else if (is_named(command, {"atoll.token"})) {
+      tokens_.push_back(steps_.size());
+    }
+    add_alone(index);
+  }
+
+  // A session token must cover the writes before it, so it follows all groups that may have those writes.
+  void place_tokens(uint32_t end) {
+    for (const size_t token : std::exchange(tokens_, {})) {
+      steps_[token].position = end - 1;
+      steps_[token].rank = Step::Rank::token;
+    }
+  }
+
+  // SMOVE and MSETNX read each key before they write it, so they need a preview even if they are alone.
+  void add_combining(uint32_t index, const std::vector<BytesView>& keys) {
+    const Command& command = *commands_[index].command;
+    const uint8_t database = plan_.database_of(index);
+    const bool is_among_others = std::ranges::any_of(keys, [&](BytesView key) {
+      return needs_preview({key, database});
+    });
+    if (grouping_ == Grouping::whole && (is_among_others || writes_key_at(command, 1)))
+      return add_previewed(index, keys);
+    for (const BytesView key : keys) open_.erase({key, database});
+    ++steps_on_keys_;
+    add_alone(index).split_by = is_among_others ? &command : nullptr;
+  }
+
+  // The groups that only verify what the command has read go first. SMOVE adds before it removes.
+  void add_previewed(uint32_t index, const std::vector<BytesView>& keys) {
+    const Command& command = *commands_[index].command;
+    const uint8_t database = plan_.database_of(index);
+    std::map<BytesView, uint32_t> places;  // the first place of each key that has a group
+    for (uint32_t place = 0; place < keys.size(); ++place)
+      if (writes_key_at(command, place) || needs_preview({keys[place], database}))
+        places.try_emplace(keys[place], place);
+    const auto count = static_cast<uint32_t>(places.size());
+    if (!preview_) {
+      preview_ = steps_.size();
+      steps_.push_back({.kind = Step::Kind::preview, .position = segment_, .rank = Step::Rank::preview});
+      ++steps_on_keys_;
+    }
+    steps_[*preview_].pieces.push_back({index, 0, count});
+    for (const auto& [key, place] : places) {
+      const bool writes = writes_key_at(command, place);
+      const bool is_moved_from = place == 0 && is_named(command, {"smove"});
+      const Step::Rank rank = !writes         ? Step::Rank::source
+                              : is_moved_from ? Step::Rank::source_of_move
+                                              : Step::Rank::ordinary;
+      add_to_group({key, database}, {index, place + 1, count}, true, writes, rank);
+    }
+  }
+
+  void add_to_group(KeyView key, const Piece& piece, bool needs_group) {
+    add_to_group(key, piece, needs_group, writes_keys(*commands_[piece.command].command),
+                 Step::Rank::ordinary);
+  }
+
+  // A key with a single command needs no group: the plain command is atomic, and costs less.
+  void add_to_group(KeyView key, const Piece& piece, bool needs_group, bool writes, Step::Rank rank) {
+    const auto [at, is_new] = open_.try_emplace(key, steps_.size());
+    if (is_new) {
+      steps_.push_back({.key = key, .has_key = true});
+      ++steps_on_keys_;
+    }
+    Step& step = steps_[at->second];
+    step.pieces.push_back(piece);
+    if (!is_new || needs_group || watched_.tokens.contains(key)) step.kind = Step::Kind::group;
+    if (writes || !step.writes) {
+      step.position = piece.command;
+      step.rank = rank;
+    }
+    step.writes = step.writes || writes;
+    if (closed_.empty()) return;
+    if (const auto closed = closed_.find(key); closed != closed_.end() && (writes || closed->second.written))
+      step.split_by = closed->second.by;
+  }
+
+  // The pieces of one command run together, and so do the steps of a long run of one command name.
+  void mark_joins() {
+    for (size_t first = 0, end = 0; first < steps_.size(); first = end) {
+      if (steps_[first].kind == Step::Kind::preview) ++first;
+      const Command* command = commands_[steps_[first].position].command;
+      size_t run_end = steps_[first].position, positions = 0;
+      while (run_end < commands_.size() && commands_[run_end].command == command) ++run_end;
+      for (end = first; end < steps_.size() && steps_[end].position < run_end; ++end) {
+        Step& step = steps_[end];
+        step.joins =
+            end > first && step.position == steps_[end - 1].position && step.rank == steps_[end - 1].rank;
+        if (!step.joins) ++positions;
+      }
+      if (positions > kOrderedRunMax && !looks_at_all_keys(*command) && !combines_keys(*command))
+        for (size_t i = first + 1; i < end; ++i) steps_[i].joins = true;
+    }
+  }
+
+  const TransactionPlan& plan_;
   const std::vector<QueuedCommand>& commands_;
   const WatchedKeys& watched_;
-  std::vector<uint8_t> databases_;  // of each command
-  std::vector<Step> steps_;
+  const Grouping grouping_;
+  std::deque<Step> steps_;
   std::unordered_map<KeyView, size_t, KeyHash, KeyEqual> open_;    // the step that takes a key's next command
-  std::unordered_map<KeyView, uint32_t, KeyHash, KeyEqual> uses_;  // counted only if a command can be split
+  std::unordered_map<KeyView, Closed, KeyHash, KeyEqual> closed_;  // keys whose groups were all ended
+  std::unordered_map<KeyView, Uses, KeyHash, KeyEqual> uses_;  // counted only if a command has several keys
+  // The commands since all groups were last ended: the first of them, their preview step, and their tokens.
+  uint32_t segment_;
+  std::optional<size_t> preview_;
+  std::vector<size_t> tokens_;
   size_t steps_on_keys_ = 0;
   std::vector<BytesView> words_;  // kept for its capacity
 };
 
 }  // namespace
 
-std::vector<Step> plan_transaction(const std::vector<QueuedCommand>& commands, uint8_t database,
-                                   const WatchedKeys& watched, bool forms_groups) {
-  return Planner(commands, database, watched).plan(forms_groups);
+TransactionPlan::TransactionPlan(const std::vector<QueuedCommand>& commands, uint8_t database,
+                                 const WatchedKeys& watched)
+    : commands_(commands), watched_(watched) {
+  databases_.reserve(commands.size());
+  for (const QueuedCommand& queued : commands) {
+    const int64_t selected =
+        is_named(*queued.command, {"select"}) ? parse_number(queued.words[1]).value_or(-1) : -1;
+    if (selected >= 0 && selected < kDatabases) database = static_cast<uint8_t>(selected);
+    databases_.push_back(database);
+  }
+}
+
+std::deque<Step> TransactionPlan::steps(Grouping grouping) const {
+  Planner planner(*this, watched_, grouping, 0);
+  planner.add_watches();
+  return planner.take_steps();
+}
+
+std::deque<Step> TransactionPlan::steps_without_previews(uint32_t first) const {
+  return Planner(*this, watched_, Grouping::without_previews, first).take_steps();
+}
+
+std::vector<Step> TransactionPlan::parts_of(const Step& group) const {
+  std::vector<Step> parts;
+  const Command* splitter = nullptr;
+  bool is_open = false;
+  for (const Piece& piece : group.pieces) {
+    const Command& command = *commands_[piece.command].command;
+    if (!is_open || is_atolls_own(command))
+      parts.push_back({.kind = Step::Kind::group,
+                       .key = group.key,
+                       .has_key = true,
+                       .position = group.position,
+                       .passes_holds = group.passes_holds});
+    is_open = !is_atolls_own(command);
+    if (!is_open) splitter = &command;
+    parts.back().pieces.push_back(piece);
+    parts.back().writes = parts.back().writes || writes_keys(command);
+  }
+  parts.back().split_by = splitter;
+  return parts;
 }
 
 std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece) {
@@ -169,7 +326,8 @@ std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece
 }
 
 bool looks_at_all_keys(const Command& command) {
-  return command.routine != nullptr && command.first_key == 0 && (command.flags & Command::kScript) == 0;
+  return command.routine != nullptr && command.first_key == 0 &&
+         (command.flags & (Command::kScript | Command::kCountedKeys)) == 0;
 }
 
 }  // namespace atolldb::resp

@@ -3,11 +3,13 @@
 //
 // The commands of one key form a group, which the key's coordinator runs as one update. A group stands where
 // its last write stood, or its last command if it only reads. DEL, EXISTS, MGET, MSET and their synonyms are
-// split by key where that is needed. Any other command of several keys ends the groups of those keys, and a
-// command that concerns all keys, or the connection's session, ends all groups. Steps follow each other,
-// except in bulk runs.
+// split by key where that is needed. The other commands on several keys carry data from one key to another.
+// They are previewed first (previews.h), and then have a piece in the group of each key. A command that
+// concerns all keys, or the connection's session, ends all groups. Steps follow each other, except in bulk
+// runs.
 
 #include <cstdint>
+#include <deque>
 #include <vector>
 
 #include "region/resp/dispatch/transaction.h"
@@ -19,31 +21,65 @@ inline constexpr size_t kOrderedRunMax = 64;
 
 // A command, or its part for one key.
 struct Piece {
-  uint32_t command = 0;   // index into the transaction's commands
-  uint32_t key_word = 0;  // index of that key among the command's words; 0: the whole command
+  uint32_t command = 0;         // index into the transaction's commands
+  uint32_t key_word = 0;        // index of that key among the command's words; 0: the whole command
+  uint32_t previewed_keys = 0;  // If the command is previewed, it has this many pieces.
 };
 
 struct Step {
   enum class Kind : uint8_t {
     command,  // one whole command, which runs as if its client had sent it now
     group,    // the pieces of one key
+    preview,  // previews the commands that are its pieces
+    fetch,    // fetches more replies of a group that has ended; no plan has this step
+    unhold,   // ends the holds of previews whose groups will not run; no plan has this step
     check,    // checks the watched keys, and claims them if the transaction writes
     release,  // ends those claims
   };
+  // The order of the steps that stand at the same position.
+  enum class Rank : uint8_t { preview, source, ordinary, source_of_move, token };
 
   Kind kind = Kind::command;
   std::vector<Piece> pieces = {};
-  KeyView key = {};       // of a group; borrows from the commands
+  KeyView key = {};       // borrows from the commands
+  bool has_key = false;   // The step is a group, or a command that can run as a group.
   uint32_t position = 0;  // the command in whose place the step runs
+  Rank rank = Rank::ordinary;
   bool writes = false;
-  bool joins = false;  // it may begin before the previous step has ended
+  bool joins = false;         // it may begin before the previous step has ended
+  bool passes_holds = false;  // see region::Request
+  // The command that keeps a key's commands before and after it from being one update, or nullptr.
+  const Command* split_by = nullptr;
 };
 
-// `database`: the connection's at EXEC. Without `forms_groups` every command is a step of its own.
-std::vector<Step> plan_transaction(const std::vector<QueuedCommand>& commands, uint8_t database,
-                                   const WatchedKeys& watched, bool forms_groups);
+enum class Grouping : uint8_t {
+  none,              // Every command is a step of its own.
+  without_previews,  // A command that would be previewed ends the groups of its keys.
+  whole,
+};
 
-// The words of a piece.
+// The commands of a transaction with their databases, from which plans are made.
+class TransactionPlan {
+ public:
+  // `database`: the connection's at EXEC. `commands` and `watched` outlive the object.
+  TransactionPlan(const std::vector<QueuedCommand>& commands, uint8_t database, const WatchedKeys& watched);
+
+  std::deque<Step> steps(Grouping grouping) const;
+  // The steps from `first` on, in place of a preview step that has given up. They check no watches.
+  std::deque<Step> steps_without_previews(uint32_t first) const;
+  // The steps in place of a group in which each ATOLL command has to run by itself.
+  std::vector<Step> parts_of(const Step& group) const;
+
+  const std::vector<QueuedCommand>& commands() const { return commands_; }
+  uint8_t database_of(uint32_t command) const { return databases_[command]; }
+
+ private:
+  const std::vector<QueuedCommand>& commands_;
+  const WatchedKeys& watched_;
+  std::vector<uint8_t> databases_;  // of each command
+};
+
+// The words of a piece that is not previewed.
 std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece);
 
 // Whether the command's result depends on keys that it does not name.

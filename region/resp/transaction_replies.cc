@@ -52,10 +52,12 @@ void TransactionReplies::set(const Piece& piece, Output&& reply) {
   const QueuedCommand& queued = commands_[piece.command];
   const auto step = static_cast<size_t>(queued.command->key_step);
   Split& split = splits_[piece.command];
-  split.replies.resize((queued.words.size() - 1) / step);
-  split.replies[(piece.key_word - 1) / step] = std::move(reply).joined();
+  const bool is_previewed = piece.previewed_keys > 0;
+  split.replies.resize(is_previewed ? piece.previewed_keys : (queued.words.size() - 1) / step);
+  split.replies[is_previewed ? split.arrived : (piece.key_word - 1) / step] = std::move(reply).joined();
   if (++split.arrived < split.replies.size()) return;
-  whole.own = reply_of_split(*queued.command, std::move(split.replies));
+  if (!is_previewed || std::ranges::any_of(split.replies, is_error))
+    whole.own = reply_of_split(*queued.command, std::move(split.replies));
   whole.is_set = true;
   splits_.erase(piece.command);
 }
@@ -69,6 +71,11 @@ void TransactionReplies::set(const Piece& piece, const std::shared_ptr<const Byt
   if (std::exchange(last_shared_, reply.get()) != reply.get()) hold(piece.command, reply->size());
   replies_[piece.command].shared = reply;
   replies_[piece.command].is_set = true;
+}
+
+void TransactionReplies::predict(uint32_t command, Output&& reply) {
+  hold(command, reply.size());
+  replies_[command].own = std::move(reply);
 }
 
 void TransactionReplies::hold(uint32_t command, size_t bytes) {

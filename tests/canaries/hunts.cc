@@ -141,6 +141,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::watch_misses_arrivals, "transactions", 1, 20},
       {Canary::watch_survives_takeover, "transactions", 1, 100},
       {Canary::transaction_overtaken, "hasty_transactions", 1, 20},
+      {Canary::transaction_on_unsettled_rows, "hasty_scripts", 8'000'000, 8'000'600},
+      {Canary::watch_on_unsettled_rows, "transactions", 7'001'308, 7'001'400},
       {Canary::failed_script_writes, "scripts", 1, 20},
       {Canary::script_sum_in_value, "scripts", 1, 100},
       {Canary::lost_updates_pulled_once, "planted: restore", 1, 3},

@@ -87,8 +87,22 @@ class TransactionsLongTest(ClusterTest):
         fields, deleted = execute(self.client("eu-3"), [["HGETALL", "h"], ["DEL", "h"]])
         self.assertEqual((len(fields), deleted), (200_000, 1))
 
-    def test_more_members_than_one_update_holds(self):
-        self.check_whole([["SADD", "s", *range(400_000)]], ["SCARD", "s"], 400_000)
+    def test_nearly_as_many_members_as_can_be_queued(self):
+        self.check_whole([["SADD", "s", *range(850_000)]], ["SCARD", "s"], 850_000)
+
+    def test_many_members_are_popped(self):
+        client = self.client("eu-1")
+        self.assertEqual(client.call("SADD", "s", *range(330_000)), 330_000)
+        replies = execute(client, [["SPOP", "s", 65_536]] * 5 + [["SCARD", "s"]])
+        self.assertEqual([len(members) for members in replies[:5]] + replies[5:], [65_536] * 5 + [2_320])
+
+    def test_large_replies(self):
+        values = [bytes([number]) * (15 << 20) for number in range(12)]
+        for number, value in enumerate(values):
+            self.assertEqual(self.client("eu-1").call("HSET", "h", number, value), 1)
+        reads = [["HGET", "h", number] for number in range(len(values))]
+        self.assertTrue(execute(self.client("eu-2"), reads) == values)
+        self.assertTrue(execute(self.client("eu-3"), reads + [["DEL", "h"]]) == values + [1])
 
     def test_largest_values(self):
         value = b"v" * ((16 << 20) - 200)

@@ -17,7 +17,7 @@ region_tests = {
   'increments without a name, and order, in one thread': ['increments', 'order', 'order_faults', 'order_room', 'request_ids'],
   'clears in steps in one thread': ['clears'],
   'scripts in one thread': ['scripts'],
-  'transactions in one thread': ['transactions'],
+  'transactions in one thread': ['transaction_keys', 'transaction_sizes', 'transactions'],
 }
 region_test_files = []
 foreach name, files : region_tests

@@ -1,101 +1,26 @@
 // Transactions and watches from the Redis port down to the replicas of a simulated cluster (rule 24).
 
 #include <catch2/catch.hpp>
-#include <deque>
 #include <nlohmann/json.hpp>
 #include <set>
 
 #include "region/core/state/watches.h"
-#include "region/resp/connection.h"
-#include "tests/region/world.h"
-#include "tests/resp/encode.h"
+#include "region/request/request_codec.h"
+#include "tests/region/transaction_world.h"
 
 using namespace atolldb;
+using namespace atolldb::testing;
 using region::Op;
 using region::Outcome;
 
 namespace {
 
-using Words = std::vector<Bytes>;
-using Commands = std::vector<Words>;
-constexpr const char* kNullReply = "*-1\r\n";
-
-// A Redis connection to a node of the world.
-class RedisClient {
- public:
-  RedisClient(testing::World& world, NodeNumber node, size_t number)
-      : world_(world), at_(node), name_("cli" + std::to_string(1000 + number)) {
-    node_.takes_transactions = [] { return true; };
-  }
-
-  void send(const Words& words) { connection_.receive(resp::encode(words), asked_); }
-  // Of the replies only that to EXEC is kept.
-  void send_transaction(const Commands& commands) {
-    send({"MULTI"});
-    for (const Words& words : commands) {
-      send(words);
-      pump();
-    }
-    reply_.clear();
-    send({"EXEC"});
-  }
-  // Carries requests and answers. True: all commands have their replies.
-  bool pump() {
-    for (auto at = sent_.begin(); at != sent_.end();) {
-      auto response = world_.response(at->first);
-      if (response) connection_.answer(at->second.first, at->second.second, std::move(*response), asked_);
-      at = response ? sent_.erase(at) : std::next(at);
-    }
-    while (connection_.has_output()) {
-      for (const Bytes& bytes : connection_.take_output()) reply_ += bytes;
-      connection_.set_unwritten(0, false, asked_);
-    }
-    for (auto& one : std::exchange(asked_, {}))
-      sent_[world_.send(at_, std::move(one.request), name_)] = {one.slot, one.number};
-    return connection_.idle();
-  }
-  Bytes take_reply() { return std::exchange(reply_, {}); }
-
- private:
-  testing::World& world_;
-  const NodeNumber at_;
-  const Bytes name_;
-  resp::Node node_;
-  Prng random_{std::hash<Bytes>()(name_)};
-  resp::Connection connection_{1, {}, node_, random_, {}};
-  std::vector<resp::Connection::Asked> asked_;
-  std::map<uint64_t, std::pair<uint32_t, uint32_t>> sent_;
-  Bytes reply_;
-};
-
-struct TransactionWorld : testing::World {
-  explicit TransactionWorld(uint32_t regions = 1) : World({.regions = regions, .partitions = 1}) {
-    start_all();
-    REQUIRE(run_until([this] { return serving(); }));
-    run_for(Duration::seconds(2));  // the nodes agree on forms
-    coordinator = set(node(0, 0), "first", "v").coordinator;
-    other = coordinator == node(0, 0) ? node(0, 1) : node(0, 0);
-  }
-  RedisClient& connect(NodeNumber to) { return clients.emplace_back(*this, to, clients.size()); }
-  Bytes reply(RedisClient& client) {
-    REQUIRE(run_until([&] {
-      for (RedisClient& one : clients) one.pump();
-      return client.pump();
-    }));
-    return client.take_reply();
-  }
-  Bytes ask(RedisClient& client, const Words& words) {
-    client.send(words);
-    return reply(client);
-  }
-  Bytes exec(RedisClient& client, const Commands& commands) {
-    client.send_transaction(commands);
-    return reply(client);
-  }
-
-  std::deque<RedisClient> clients;
-  NodeNumber coordinator{}, other{};
-};
+Bytes encoded_command(Op op, const Bytes& key) {
+  region::Request request;
+  request.op = op;
+  request.key = key;
+  return resp::encode({"", region::encode_requests({request})});
+}
 
 Commands fill_hash(size_t fields) {
   Commands commands{{"DEL", "k"}};
@@ -225,7 +150,9 @@ TEST_CASE("transactions: a request has foreign commands, it is refused and chang
     request.value +=
         GENERATE(resp::encode({"DEL", "second"}), resp::encode({"DEL", "first", "second"}),
                  resp::encode({"FLUSHALL"}), resp::encode({"WATCH", "first"}), resp::encode({"GET"}),
-                 resp::encode({"EVAL", "return 1", "2", "first", "first"}), Bytes("*2\r\n$3"));
+                 resp::encode({"EVAL", "return 1", "2", "first", "first"}), Bytes("*2\r\n$3"),
+                 resp::encode({"", "no request"}), encoded_command(Op::del, "second"),
+                 encoded_command(Op::transaction, "first"));
   }
   SECTION("a write among reads") { request.op = Op::transaction_read; }
   CHECK(world.call(world.other, request).outcome == Outcome::rejected);

@@ -307,8 +307,9 @@ TEST_CASE("RESP transaction: commands are grouped by key, and groups run in the 
       {{{"DEL", "a", "b"}, {"PING"}, {"SADD", "a", "x"}, {"SADD", "b", "x"}}, "a(2) b(2) "},
       {{{"DEL", "a", "b"}, {"SET", "c", "1"}}, "a b c "},
       {{{"DEL", "a"}, {"SELECT", "1"}, {"DEL", "a"}, {"SELECT", "0"}, {"DEL", "a"}}, "a a(2) "},
-      {{{"DEL", "a"}, {"DEL", "c"}, {"SUNION", "a", "b"}, {"DEL", "a"}, {"DEL", "c"}}, "a a b a c(2) "},
-      {{{"DEL", "a"}, {"ATOLL.QUORUM"}, {"DEL", "a"}}, "a a "},
+      {{{"DEL", "c"}, {"SUNION", "a", "b"}, {"DEL", "c"}}, "a b c(2) "},
+      {{{"DEL", "a"}, {"ATOLL.QUORUM"}, {"DEL", "a"}}, "a(2) "},
+      {{{"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"DEL", "a"}}, "a a "},
       {{{"HGETALL", "a"}}, "a(1) "},
   }));
   Groups at;
@@ -318,6 +319,64 @@ TEST_CASE("RESP transaction: commands are grouped by key, and groups run in the 
   CHECK(at.steps == steps);
   CHECK(at.output().starts_with("*" + std::to_string(commands.size())));
   CHECK(at.get().idle());
+}
+
+TEST_CASE("RESP transaction: a session's token between a key's commands, it covers their one update",
+          "[resp]") {
+  Groups at;
+  at.node.make_token = [](const region::Seen& seen) { return Bytes(seen.size(), 's'); };
+  at.queue({{"DEL", "a"}, {"ATOLL.TOKEN"}, {"DEL", "a"}});
+  at.send({"EXEC"});
+  region::Response response;
+  response.values = {":1\r\n", ":0\r\n"};
+  response.seen = 7;
+  at.answer(at.next(), std::move(response));
+  const Bytes token = region::token_text("s");
+  CHECK(at.output() == "*3\r\n:1\r\n$" + std::to_string(token.size()) + "\r\n" + token + "\r\n:0\r\n");
+}
+
+TEST_CASE("RESP transaction: many or costly commands on one key, the timeout grows with them", "[resp]") {
+  const auto [words, ms_each] = GENERATE(table<std::vector<Bytes>, uint32_t>({
+      {{"GET", "a"}, 10},
+      {{"HGETALL", "a"}, 2'000},
+      {{"SPOP", "a", "65536"}, 2'000},
+  }));
+  Groups at;
+  at.queue(std::vector<std::vector<Bytes>>(100, words));
+  at.send({"EXEC"});
+  CHECK(at.next().request.deadline_ms == region::kDeadlineDefaultMs + 100 * ms_each);
+}
+
+TEST_CASE("RESP transaction: replies come in portions, each is fetched when the client has read on",
+          "[resp]") {
+  Groups at;
+  const Bytes large(at.limits.output_bytes_max, 'v'),
+      first = "$" + std::to_string(large.size()) + "\r\n" + large + "\r\n";
+  at.queue({{"GET", "a"}, {"DEL", "a"}, {"DEL", "a"}, {"DEL", "b"}});
+  at.send({"EXEC"});
+  region::Response portion;
+  portion.values = {first, ":1"};
+  portion.value = "cursor";
+  at.answer(at.next(), std::move(portion));
+  CHECK(at.asked.empty());
+  CHECK((at.output() == "*4\r\n" + first));
+  at.get().set_unwritten(0, false, at.asked);
+  const Connection::Asked fetch = at.next();
+  CHECK(fetch.request.op == region::Op::transaction_replies);
+  CHECK(fetch.request.args == std::vector<Bytes>{"cursor"});
+  SECTION("they arrive") {
+    region::Response rest;
+    rest.values = {"\r\n", ":0\r\n"};
+    at.answer(fetch, std::move(rest));
+    at.serve();
+    CHECK(at.output() == ":1\r\n:0\r\n:1\r\n");
+  }
+  SECTION("they are lost, and the transaction goes on") {
+    at.answer(fetch, Transactions::failed(Errc::not_found));
+    at.serve();
+    const Bytes lost = "-UNKNOWN the command was carried out, but its reply was lost: why\r\n";
+    CHECK(at.output() == lost + lost + ":1\r\n");
+  }
 }
 
 TEST_CASE("RESP transaction: a group fails, its commands get the error and later groups do not begin",

@@ -4,6 +4,7 @@
 
 #include "region/core/replica/request_ids.h"
 #include "region/request/request_conflict.h"
+#include "tests/resp/encode.h"
 #include "tests/sim/claim.h"
 #include "tests/sim/field_key.h"
 #include "tests/sim/transaction_load.h"
@@ -17,6 +18,21 @@ namespace {
 // The facts know of values that are written, and of sums that are added again.
 bool is_restored(const region::ConflictEntry& entry) {
   return entry.what == crdt::Hidden::value || (entry.lost && entry.what == crdt::Hidden::added);
+}
+
+// In half of the runs from this seed on, each script that may write is the only command of a transaction.
+constexpr uint64_t kScriptsInTransactionsFrom = 8'000'000;
+
+bool runs_in_transaction(const Plan& plan, const Operation& operation) {
+  return operation.op == Op::script && plan.seed >= kScriptsInTransactionsFrom && plan.seed % 2 == 0;
+}
+
+void put_into_transaction(region::Request& script) {
+  std::vector<Bytes> words{"EVAL", script.value, "1", script.key.bytes()};
+  words.insert(words.end(), script.args.begin(), script.args.end());
+  script.op = Op::transaction;
+  script.value = resp::encode(words);
+  script.args.clear();
 }
 }  // namespace
 
@@ -113,6 +129,7 @@ region::Request Driver::request_of(const Client& client, const Operation& operat
   request.op = operation.op;
   request.value = operation.value;
   request.args = watches ? std::vector{client.watch_token} : operation.elements;
+  if (runs_in_transaction(plan_, operation)) put_into_transaction(request);
   request.amount = operation.amount;
   request.local = operation.local;
   request.condition = operation.condition;
@@ -278,6 +295,8 @@ void Driver::end(uint32_t index, const region::Response* response) {
     operation.whole = operation.op == Op::smembers && response->value.empty();
     if (operation.op == Op::get || operation.op == Op::add || region::runs_script(operation.op))
       operation.shown = response->value;
+    if (runs_in_transaction(plan_, operation) && !response->values.empty())
+      operation.shown = response->values[0];
     operation.number = response->number;
     operation.hidden = response->hidden;
     operation.stamp = response->seen;

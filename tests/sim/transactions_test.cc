@@ -73,8 +73,9 @@ TEST_CASE("checker of transactions: a watched key has changed, a record is torn,
 TEST_CASE("simulator: transactions and watches under faults, every checker passes", "[sim]") {
   const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/transactions.toml");
   REQUIRE(scenario);
-  // In seed 7001308, a watch begins while the partition gets another coordinator.
-  for (const uint64_t seed : {1, 2, 3, 4, 5, 7001308}) {
+  // In seed 7001308, a watch begins while the partition gets another coordinator. In seed 8000000, scripts
+  // run in transactions.
+  for (const uint64_t seed : {1, 2, 3, 4, 5, 7001308, 8000000}) {
     const RunResult result = run(make_plan(*scenario, seed));
     INFO("seed " << seed);
     if (result.violation) FAIL(result.violation->property << ": " << result.violation->what);

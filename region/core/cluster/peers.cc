@@ -83,6 +83,7 @@ Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   peer.revision = header.revision;
   peer.forms = header.forms;
   peer.too_old = false;
+  expect_large_update(now, header.large_update_rows);
   return news ? Heard::came_up : Heard::ok;
 }
 
@@ -104,7 +105,8 @@ void Peers::note_unsent(Now now, NodeNumber node, Duration waited) {
 
 Duration Peers::delay(Now now, NodeNumber node) const {
   const Peer* peer = find(node);
-  return peer == nullptr ? Duration{} : peer->delay.round_trip(now.monotonic);
+  if (peer == nullptr) return {};
+  return peer->delay.round_trip(now.monotonic) + (peer->local ? Duration{} : merge_pause(now));
 }
 
 std::vector<NodeNumber> Peers::expire(Now now) {
@@ -114,7 +116,8 @@ std::vector<NodeNumber> Peers::expire(Now now) {
     const Duration silence = now.monotonic - peer.heard;
     const Duration local = peer.linked ? std::max(kSuspectAfter, local_every_ * 4) : local_every_ * 3;
     const Duration patience = peer.local ? local : std::max(kSuspectAfter * 2, remote_every_ * 3);
-    peer.silent = peer.heard_of() && silence > patience;
+    const Duration pause = peer.up && peer.linked ? merge_pause(now) : Duration{};
+    peer.silent = peer.heard_of() && silence > patience + pause;
     if (!peer.up || !(peer.silent || peer.deaf)) continue;
     peer.up = false;
     peer.down_since = now.monotonic;

@@ -10,6 +10,7 @@
 
 #include "crdt/base/ids.h"
 #include "crdt/base/time.h"
+#include "region/core/cluster/large_updates.h"
 #include "region/core/cluster/link_delay.h"
 #include "region/core/formats/message.h"
 #include "topology/topology.h"
@@ -86,6 +87,9 @@ class Peers {
   void note_unsent(Now now, NodeNumber node, Duration waited);
   // The time that a request and its reply may be queued on a slow link. Resend timeouts add this time.
   Duration delay(Now now, NodeNumber node) const;
+  // An update of so many rows is on its way, and any node may be silent while it merges that update.
+  void expect_large_update(Now now, uint64_t rows) { large_updates_.note(now.monotonic, rows); }
+  Duration merge_pause(Now now) const { return large_updates_.pause(now.monotonic); }
   void link(NodeNumber node, bool up);
   // How long after the last frame to it a heartbeat is due.
   Duration beat_every(const Peer& peer) const { return peer.local ? local_every_ : remote_every_; }
@@ -118,6 +122,7 @@ class Peers {
   std::vector<Peer*> by_number_;           // into peers_; every frame and every tick asks
   std::map<NodeNumber, uint32_t> forgot_;  // those that are not 0
   Duration local_every_, remote_every_;
+  LargeUpdates large_updates_;
   std::optional<int64_t> median_offset_ms_;  // of all wall clocks, from this node's monotonic one
 };
 

@@ -444,7 +444,8 @@ void Coordinator::tick_followers() {
     if (asks && judged_at - follower.asked > (follower.open_promise ? kPartEvery : kPrepareEvery))
       prepare(follower);
     if (!active_) continue;
-    if (follower.stream.stalled(judged_at, partition_.outbox(), kStreamPatience)) follower.stream.rewind();
+    const Duration patience = kStreamPatience + node_.peers.merge_pause(node_.now);
+    if (follower.stream.stalled(judged_at, partition_.outbox(), patience)) follower.stream.rewind();
     pump(follower);
     ask_for_exchange(follower);
     verdicts_.send_again(follower);

@@ -72,6 +72,8 @@ class Coordinator {
   bool enter(const Entry& entry);
   // Whether other regions' deltas may enter now.
   bool takes_arrivals() const;
+  // Whether the last call of enter() has found its key held, which soon ends.
+  bool has_deferred_arrival() const { return deferred_arrival_; }
 
   // -- from the other replicas
   void on_promise(NodeNumber from, const Promise& promise);
@@ -203,7 +205,8 @@ class Coordinator {
   void wait_for_row(PendingAnswer& answer, std::shared_ptr<const KeyUnsettled> of_key) const;
   bool may_enter() const;
   bool admit_write(const Request& request, const ReplyTo& to, Instant deadline, const KeyUnsettled* of_key);
-  Result<Bytes> encode_bounded(crdt::Delta& delta);
+  Result<Bytes> encode_bounded(crdt::Delta& delta, bool of_draft = false);
+  std::optional<bool> enter_without_decoding(const Entry& entry) const;
   void raise_to_seen(const Request& request);
   void refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline);
   const char* why_no_room() const;
@@ -232,7 +235,9 @@ class Coordinator {
   void run_due_transactions();
   void run_transactions(const Key& key);
   bool begin_or_resume(KeyWaits::Waiter& waiter);
-  void commit_part(KeyWaits::Waiter& waiter);
+  bool try_grow(const std::shared_ptr<BegunTransaction>& begun);
+  void end_preview(const Key& key, TransactionDraft& draft);
+  void send_kept_replies(const Request& request, const ReplyTo& to);
   void end_transactions(const Key& key, TransactionDraft& draft, uint64_t steps_left);
   bool may_share_draft(const KeyWaits::Waiter& next) const;
 
@@ -255,6 +260,8 @@ class Coordinator {
   Horizons horizons_;
   std::vector<uint64_t> sequences_;  // of pump(); kept for its capacity
   Instant recounted_{INT64_MIN / 2};
+  bool deferred_arrival_ = false;
+  Dot too_large_for_disk_;    // The latest large update that the full disk has refused.
   uint64_t exchanges_ = 0;    // that have been merged under this coordinator
   uint64_t teaches_for_ = 0;  // number of the topology file
   Instant votes_asked_{INT64_MIN / 2};

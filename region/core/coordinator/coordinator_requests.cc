@@ -47,6 +47,7 @@ struct Coordinator::Handlers {
     self.key_waits_.hold(request, to, deadline, false);
     self.run_due_transactions();
   }
+  void send_kept_replies() const { self.send_kept_replies(request, to); }
   void watch() const {
     if (self.key_waits_.hold(request, to, deadline, false)) return;
     if (!request.seen.empty() && self.partition_.data().dated()) self.raise_to_seen(request);
@@ -226,12 +227,13 @@ bool Coordinator::admit_write(const Request& request, const ReplyTo& to, Instant
   return false;
 }
 
-// Names what the update has to follow, and keeps the key's journal within its bounds.
-Result<Bytes> Coordinator::encode_bounded(crdt::Delta& delta) {
+// Names what the update has to follow, and keeps the key's journal within its bounds. A draft has a limit
+// of its own for its rows.
+Result<Bytes> Coordinator::encode_bounded(crdt::Delta& delta, bool of_draft) {
   if (Status fits = check_value_share(node_, partition_.data(), delta); !fits) return fits.error();
   if (const auto* before = partition_.journalled(delta.key)) delta.after.join(*before);
   work_.counted.conflicts_dropped += partition_.data().bound_journal(delta);
-  if (delta.parts.size() > kPartsMax)
+  if (!of_draft && delta.parts.size() > kPartsMax)
     return {Errc::too_large, "the update changes " + std::to_string(delta.parts.size()) +
                                  " rows, which is too much at once: send it in smaller parts"};
   Bytes bytes = crdt::encode(delta, node_.dot_form());
@@ -344,12 +346,28 @@ bool Coordinator::takes_arrivals() const {
   return work_.load.arriving_bytes < Arrivals::kBytesMax && may_enter();
 }
 
+// A large update takes long to decode, and may be offered again and again. Returns what enter() is to return,
+// if that is certain without the update's rows.
+std::optional<bool> Coordinator::enter_without_decoding(const Entry& entry) const {
+  if (entry.delta.size() < LargeUpdates::kBytesMin) return std::nullopt;
+  const auto head = crdt::decode_head(entry.delta);
+  if (!head) return std::nullopt;
+  if (partition_.data().clock().contains(head->dot)) return true;
+  const bool may_find_room =
+      head->dot == too_large_for_disk_ ? node_.store.has_room() : node_.store.has_reserve();
+  return may_find_room ? std::nullopt : std::optional(false);
+}
+
 bool Coordinator::enter(const Entry& entry) {
+  deferred_arrival_ = false;
   if (!may_enter()) return false;
+  if (const std::optional<bool> certain = enter_without_decoding(entry)) return *certain;
   auto delta = crdt::decode_update(entry.delta);
   if (!delta) return true;  // broken for good; the sender's log says why
   // A paused transaction waits for the end of an exchange, and then begins again.
   if (key_waits_.is_in_transaction(delta->key) && !partition_.merging()) return false;
+  deferred_arrival_ = key_waits_.is_held(delta->key) && !partition_.merging();
+  if (deferred_arrival_) return false;
   Entry in = entry;
   in.stamp = next_stamp();
   in.epoch = in.verdict == Verdict::none ? Epoch{} : epoch_;
@@ -367,9 +385,12 @@ bool Coordinator::enter(const Entry& entry) {
     case Merged::known:
     case Merged::broken:
       return true;
+    case Merged::no_room:
+      if (entry.delta.size() >= LargeUpdates::kBytesMin && !crdt::only_removes(*delta))
+        too_large_for_disk_ = delta->dot();
+      return false;
     case Merged::not_ready:
     case Merged::damaged:
-    case Merged::no_room:
       return false;
   }
   return false;

@@ -95,7 +95,7 @@ std::vector<Coordinator::Ran> Coordinator::take_scripts(const Key& key, ScriptBa
 
 // Enters a draft's update as a conditional write.
 Status Coordinator::enter_draft(crdt::Delta& delta, crdt::Hlc stamp) {
-  const auto bytes = encode_bounded(delta);
+  const auto bytes = encode_bounded(delta, true);
   if (!bytes) return bytes.error();
   Entry entry{stamp, {}, *bytes, epoch_, Verdict::unchanged, epoch_};
   if (canary(Canary::script_without_verdict)) entry = {stamp, {}, *bytes};
@@ -119,7 +119,11 @@ void Coordinator::end_batch(std::vector<Ran>&& ran, std::optional<crdt::Delta>& 
   for (auto& [waiter, response] : ran) {
     if (!entered) {
       key_waits_.refuse(waiter, entered.error());
-    } else if (update) {
+      continue;
+    }
+    if (is_transaction(waiter.request.op))
+      work_.kept_replies.keep_rest(waiter.request, response, work_.prng, node_.now.monotonic);
+    if (update) {
       const bool wrote = response.number != 0;
       PendingAnswer answer = answer_to(waiter.request, waiter.to, waiter.deadline, std::move(response));
       wait_for_row(answer, partition_.unsettled_of(update->key));
@@ -128,8 +132,6 @@ void Coordinator::end_batch(std::vector<Ran>&& ran, std::optional<crdt::Delta>& 
         wait_for_copies(waiter.request, std::move(answer), update->dot(), stamp);
       else
         answers_.add(std::move(answer));
-    } else if (waiter.partly_done) {  // its earlier updates are settled; as a read it could be repeated
-      replies_.send_unsettled(waiter.request, waiter.to, std::move(response));
     } else {
       answer_read(waiter.request, waiter.to, waiter.deadline, std::move(response));
     }

@@ -15,6 +15,11 @@ namespace {
 // A turn of a transaction has this many steps for each row that the node clears at once: about 10 ms in all.
 // Simulated nodes that clear in small steps therefore pause small transactions, too.
 constexpr uint64_t kStepsOfTurnByRow = 3'000;
+// A draft is large if it has changed this many rows for each row that the node clears at once, or has this
+// many bytes of replies. A node lets one large draft grow at a time, which bounds their memory.
+constexpr size_t kRowsOfLargeDraftByRow = 130, kReplyBytesOfLargeDraft = 64U << 20;
+constexpr const char* kNoRoomToKeepReplies =
+    "the replies of other transactions fill this node's memory for them; try again soon";
 constexpr size_t kTransactionsOfBatchMax = 64;
 constexpr size_t kClaimantBytesMax = 32;
 // Other keys get dots while a transaction pauses. Its provisional dots lie this far ahead of theirs.
@@ -22,6 +27,12 @@ constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
 
 BytesView argument(const Request& request, size_t index) {
   return index < request.args.size() ? BytesView(request.args[index]) : BytesView();
+}
+
+// A transaction must draw the same random members as its previews.
+uint64_t seed_of(const Request& transaction, Prng& random) {
+  if (!transaction.passes_holds) return random.next();
+  return read_big_endian(name_of_transaction(transaction).substr(0, sizeof(uint64_t)));
 }
 
 // When a read of the key may next change without a write. After concurrent writes in several regions, single
@@ -93,7 +104,8 @@ void Coordinator::watch(const Request& request, const ReplyTo& to, Instant deadl
     work_.watches.release(request.key, claimant);
   else
     response.found = watch_holds(request);
-  if (!response.found && action != WatchAction::begin) return replies_.send(to, std::move(response));
+  if (action == WatchAction::begin ? canary(Canary::watch_on_unsettled_rows) : !response.found)
+    return replies_.send(to, std::move(response));
   if (action == WatchAction::claim) work_.watches.claim(request.key, claimant, now);
   answer_read(request, to, deadline, std::move(response));
 }
@@ -114,23 +126,37 @@ void Coordinator::run_transactions(const Key& key) {
   if (!may_begin_draft()) return key_waits_.pause(key);
   if (!begin_or_resume(*first)) return key_waits_.end_turn(key);
   const std::shared_ptr<BegunTransaction> begun = first->begun;
+  if (!try_grow(begun)) return key_waits_.pause(key);
+  TransactionDraft& draft = begun->draft;
   uint64_t steps_left = kStepsOfTurnByRow * std::max<uint64_t>(1, node_.clears.at_once_max);
-  const auto progress = begun->draft.run(first->request, steps_left);
+  auto progress = draft.run(first->request, steps_left);
+  if (progress && !work_.kept_replies.has_room_for(first->request, draft.reply_bytes()))
+    progress = Error{Errc::busy, kNoRoomToKeepReplies};
+  const bool pauses = progress && *progress == TransactionDraft::Progress::paused;
   if (!progress) {
     key_waits_.refuse(key_waits_.take_first(key), progress.error());
-  } else if (*progress == TransactionDraft::Progress::ended) {
+  } else if (!pauses && is_preview(first->request)) {
+    end_preview(key, draft);
+  } else if (!pauses) {
     // The clock of a transaction that has paused is too old for those that came meanwhile.
-    end_transactions(key, begun->draft, begun->exchanges ? 0 : steps_left);
-  } else if (*progress == TransactionDraft::Progress::full) {
-    commit_part(*first);
-  }
-  if (progress && *progress != TransactionDraft::Progress::ended && !begun->exchanges) {
+    end_transactions(key, draft, begun->exchanges ? 0 : steps_left);
+  } else if (!begun->exchanges) {
     begun->exchanges = exchanges_;
     begun->expires_ms = expiry_of(key);
   }
-  work_.scripts.spend(ScriptBudget::kStep * static_cast<int64_t>(begun->draft.take_script_steps()));
-  if (progress && *progress == TransactionDraft::Progress::paused) return key_waits_.pause(key);
-  key_waits_.end_turn(key);
+  work_.scripts.spend(ScriptBudget::kStep * static_cast<int64_t>(draft.take_script_steps()));
+  if (!pauses) return key_waits_.end_turn(key);
+  work_.large_updates.note(node_.now.monotonic, draft.rows_changed());
+  key_waits_.pause(key);
+}
+
+// Returns false if the draft is large and has to wait for another large draft of this node.
+bool Coordinator::try_grow(const std::shared_ptr<BegunTransaction>& begun) {
+  const size_t rows_max = kRowsOfLargeDraftByRow * std::max<size_t>(1, node_.clears.at_once_max);
+  if (begun->draft.rows_changed() <= rows_max && begun->draft.reply_bytes() <= kReplyBytesOfLargeDraft)
+    return true;
+  if (work_.large_draft.expired()) work_.large_draft = begun;
+  return work_.large_draft.lock() == begun;
 }
 
 // Gives the waiter a draft, and the replica that draft's time. False: the waiter has been answered.
@@ -139,21 +165,19 @@ void Coordinator::run_transactions(const Key& key) {
 // regions may remove the key from then on, although the transaction may be about to prolong it.
 bool Coordinator::begin_or_resume(KeyWaits::Waiter& waiter) {
   const Key key = waiter.request.key;
-  const auto refuse = [&](const char* why) {
-    key_waits_.refuse(key_waits_.take_first(key), {Errc::unavailable, why});
-    return false;
-  };
   if (!waiter.request.seen.empty() && partition_.data().dated()) raise_to_seen(waiter.request);
   const crdt::Hlc stamp = next_stamp();
   if (const BegunTransaction* begun = waiter.begun.get()) {
     const bool exchanged = begun->exchanges.value_or(exchanges_) != exchanges_;
-    if (!exchanged && (waiter.partly_done || stamp.wall_ms() < begun->expires_ms)) {
+    if (!exchanged && stamp.wall_ms() < begun->expires_ms) {
       partition_.data().set_time(begun->draft.stamp().wall_ms());
       return true;
     }
-    if (waiter.partly_done) return refuse("the key's partition was repaired during the transaction");
   }
-  if (work_.out.refused_forwards().overtakes(waiter.to)) return refuse(kWouldOvertake);
+  if (work_.out.refused_forwards().overtakes(waiter.to)) {
+    key_waits_.refuse(key_waits_.take_first(key), {Errc::unavailable, kWouldOvertake});
+    return false;
+  }
   partition_.data().set_time(stamp.wall_ms());
   if (!argument(waiter.request, 0).empty() && !watch_holds(waiter.request)) {
     replies_.send(key_waits_.take_first(key).to, Response{});
@@ -162,23 +186,34 @@ bool Coordinator::begin_or_resume(KeyWaits::Waiter& waiter) {
   const Dot provisional{node_.actor(), partition_.last_of(node_.actor()) + kProvisionalAhead};
   waiter.begun = std::make_shared<BegunTransaction>(
       partition_.data(), key, *node_.host.interpreter,
-      TransactionDraft::Setting{provisional, stamp, dot_sharing(), work_.prng.next()});
+      TransactionDraft::Setting{provisional, stamp, dot_sharing(), seed_of(waiter.request, work_.prng)});
   return true;
 }
 
-// The draft has as many rows as an update may have. The transaction keeps its place at the head of the key's
-// queue, and goes on when this update is settled.
-void Coordinator::commit_part(KeyWaits::Waiter& waiter) {
-  const Key key = waiter.request.key;
-  std::optional<crdt::Delta> update =
-      waiter.begun->draft.take_update({node_.actor(), partition_.last_of(node_.actor()) + 1});
-  const bool is_intact = update && !node_.held.damaged.contains(partition_.id);
-  const Status entered =
-      is_intact ? enter_draft(*update, next_stamp()) : Status(Errc::unavailable, kBeingRepaired);
-  if (entered)
-    waiter.partly_done = true;
-  else
-    key_waits_.refuse(key_waits_.take_first(key), entered.error());
+// A preview is answered like a read. It fails if a full disk would refuse its writes, so that the transaction
+// does not remove a member from one key and then fail to add it to this one.
+void Coordinator::end_preview(const Key& key, TransactionDraft& draft) {
+  KeyWaits::Waiter waiter = key_waits_.take_first(key);
+  partition_.data().note_passed(draft.passed());
+  if (!node_.store.has_room()) {
+    const auto update = draft.take_update({node_.actor(), partition_.last_of(node_.actor()) + 1});
+    if (update && !crdt::only_removes(*update)) return key_waits_.refuse(waiter, {Errc::full, why_no_room()});
+  }
+  key_waits_.begin_hold(waiter.request);
+  Response response = draft.take_response();
+  response.number = 0;
+  mark_if_stale(waiter.request, response);
+  std::vector<Ran> ran;
+  ran.push_back({std::move(waiter), std::move(response)});
+  std::optional<crdt::Delta> nothing;
+  end_batch(std::move(ran), nothing, draft.stamp());
+}
+
+void Coordinator::send_kept_replies(const Request& request, const ReplyTo& to) {
+  std::optional<Response> portion = work_.kept_replies.take_portion(request, node_.now.monotonic);
+  if (portion) return replies_.send(to, std::move(*portion));
+  replies_.reject(to, Errc::not_found,
+                  "the key has got another coordinator, or the client has read too slowly");
 }
 
 // The key's first transaction has ended. Those behind it share its update, as far as the steps last.
@@ -207,6 +242,7 @@ void Coordinator::end_transactions(const Key& key, TransactionDraft& draft, uint
 
 // On a full disk each transaction is an update of its own, since it may only remove.
 bool Coordinator::may_share_draft(const KeyWaits::Waiter& next) const {
+  if (is_preview(next.request) || next.request.passes_holds || work_.kept_replies.is_full()) return false;
   return node_.store.has_room() && dot_sharing() == crdt::DotSharing::within_rows &&
          !has_seen_later(next.request) && !work_.out.refused_forwards().overtakes(next.to);
 }

@@ -14,6 +14,9 @@ constexpr size_t kWaitingBytesMax = 64u << 20;  // of a node
 constexpr size_t kPendingBytesMax = 2u << 20;
 constexpr const char* kLongTransaction =
     "the request timed out during a large transaction on its key; send smaller transactions";
+constexpr const char* kLongHold = "the request timed out while transactions on several keys held its key";
+
+bool goes_first(const KeyWaits::Waiter& waiter) { return waiter.begun || waiter.request.passes_holds; }
 }  // namespace
 
 bool KeyWaits::try_open() {
@@ -26,11 +29,8 @@ bool KeyWaits::try_open() {
 bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale) {
   const bool behind = !partition_.pending().empty() && partition_.awaits_verdict(request.key) &&
                       !canary(Canary::verdict_overtaken);
-  const bool queued = !waiting_.empty() &&
-                      (stale ? is_in_transaction(request.key) : waiting_.contains(request.key)) &&
-                      !(canary(Canary::transaction_overtaken) && !runs_on_draft(request.op) &&
-                        is_in_transaction(request.key));
-  const bool held_back = lacks_replicas(request);
+  const bool queued = !waiting_.empty() && is_behind_others(request, stale);
+  const bool held_back = is_held_back(request);
   const bool free = !behind && !queued && !held_back && try_open();
   const bool paused = free && waits_for_replies(request, to);
   if (free && !paused && !runs_on_draft(request.op)) return false;
@@ -45,13 +45,37 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   work_.load.blocked_bytes += bytes_of(request);
   ++work_.load.waiting;
   if (runs_script(request.op)) work_.scripts.note_waiting(request);
-  waiting_[request.key].push_back({request, to, deadline});
+  Queue& queue = waiting_[request.key];
+  const bool passes = request.passes_holds && is_held(request.key);
+  queue.insert(passes ? std::ranges::find_if_not(queue, goes_first) : queue.end(), {request, to, deadline});
   if (held_back) held_back_.insert(request.key);
   if (paused)
     released_.push_back(request.key);
   else if (free)
     ask_for_turn(request);
   return true;
+}
+
+bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
+  if (canary(Canary::transaction_overtaken) && !runs_on_draft(request.op) && is_in_transaction(request.key))
+    return false;
+  if (stale) return is_in_transaction(request.key);
+  const auto at = waiting_.find(request.key);
+  if (at == waiting_.end()) return false;
+  return !request.passes_holds || !is_held(request.key) || goes_first(at->second.front());
+}
+
+bool KeyWaits::waits_for_hold(const Request& request) const {
+  return is_held(request.key) && !request.passes_holds && !reads_key(request.op);
+}
+
+void KeyWaits::begin_hold(const Request& preview) {
+  const BytesView name = name_of_transaction(preview);
+  Hold& hold = holds_.try_emplace(preview.key, Hold{Bytes(name), {}}).first->second;
+  if (hold.holder != name) return;
+  hold.until = node_.now.monotonic + kHeldFor;
+  if (const auto at = waiting_.find(preview.key); at != waiting_.end())
+    std::stable_partition(at->second.begin(), at->second.end(), goes_first);
 }
 
 // The router holds back new reads in the same way. It has let these pass before they began to wait.
@@ -70,7 +94,9 @@ bool KeyWaits::has_room_for(const Request& request) const {
 // be carried out there; and of those only so many may be under way.
 bool KeyWaits::lacks_replicas(const Request& request) const {
   if (reads_key(request.op)) return false;
-  if (runs_on_draft(request.op) && has_own_unsettled(request.key)) return true;
+  const bool is_faulty = runs_script(request.op) ? canary(Canary::script_on_unsettled_rows)
+                                                 : canary(Canary::transaction_on_unsettled_rows);
+  if (runs_on_draft(request.op) && !is_faulty && has_own_unsettled(request.key)) return true;
   if (is_conditional(request)) {
     const auto* before = partition_.journalled(request.key);
     if (before != nullptr && !partition_.settled().covers(*before)) return true;
@@ -79,10 +105,9 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
          (partition_.pending_bytes() >= kPendingBytesMax && is_conditional(request));
 }
 
-// A takeover may lose these updates and keep a script that was made of them. Those of other regions come
-// again.
+// A takeover may lose these updates and keep a script or transaction that was made of them. Those of other
+// regions come again.
 bool KeyWaits::has_own_unsettled(KeyView key) const {
-  if (canary(Canary::script_on_unsettled_rows)) return false;
   const auto is_ours = [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; };
   if (std::ranges::any_of(partition_.unsettled_bulk().entries(), is_ours, &crdt::DotSet::Entry::actor))
     return true;
@@ -115,13 +140,7 @@ bool KeyWaits::is_in_transaction(const Key& key) const {
 }
 
 void KeyWaits::refuse(const Waiter& waiter, const Error& why) const {
-  Response response = rejected(why);
-  if (waiter.partly_done) {
-    response.outcome = Outcome::unknown;
-    response.message =
-        "the first commands of this very large transaction may be done, and then: " + why.message;
-  }
-  replies_.send(waiter.to, std::move(response));
+  replies_.send(waiter.to, rejected(why));
 }
 
 KeyWaits::Waiter* KeyWaits::next_ready(const Key& key) {
@@ -129,7 +148,7 @@ KeyWaits::Waiter* KeyWaits::next_ready(const Key& key) {
   if (at == waiting_.end() || !try_open() || partition_.merging() || partition_.awaits_verdict(key))
     return nullptr;
   Waiter& first = at->second.front();
-  return lacks_replicas(first.request) ? nullptr : &first;
+  return is_held_back(first.request) ? nullptr : &first;
 }
 
 const KeyWaits::Waiter* KeyWaits::next_script(const Key& key) {
@@ -148,6 +167,9 @@ KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
   at->second.pop_front();
   if (at->second.empty()) waiting_.erase(at);
   forget(first);
+  if (is_held(key) && is_transaction(first.request.op) && !is_preview(first.request) &&
+      holds_.at(key).holder == name_of_transaction(first.request))
+    holds_.erase(key);
   return first;
 }
 
@@ -176,7 +198,7 @@ void KeyWaits::run(const Execute& execute) {
     auto node = waiting_.extract(key);  // execute() may hold other requests of the key
     if (node.empty()) continue;
     Queue& queue = node.mapped();
-    while (!queue.empty() && !partition_.awaits_verdict(key) && !lacks_replicas(queue.front().request)) {
+    while (!queue.empty() && !partition_.awaits_verdict(key) && !is_held_back(queue.front().request)) {
       if (runs_on_draft(queue.front().request.op)) {
         ask_for_turn(queue.front().request);
         break;
@@ -198,12 +220,17 @@ void KeyWaits::run(const Execute& execute) {
       queue.clear();
     }
     if (queue.empty()) continue;
-    if (lacks_replicas(queue.front().request)) held_back_.insert(key);
+    if (is_held_back(queue.front().request)) held_back_.insert(key);
     waiting_.insert(std::move(node));
   }
 }
 
 void KeyWaits::expire(Errc code, const char* why, Instant due) {
+  std::erase_if(holds_, [&](const auto& hold) {
+    if (due < hold.second.until) return false;
+    released_.push_back(hold.first);
+    return true;
+  });
   for (auto at = waiting_.begin(); at != waiting_.end();) {
     const bool at_turn = in_turn_.contains(at->first);
     const bool of_transaction = is_transaction(at->second.front().request.op);
@@ -213,6 +240,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
       // Nobody can say here that nothing happened of an increment that is asked about again.
       if (waiter.to.unsure)
         return_to_router(waiter);
+      else if (code == Errc::timeout && is_held(at->first))
+        refuse(waiter, {code, kLongHold});
       else if (code == Errc::timeout && at_turn)
         refuse(waiter, {code, of_transaction ? kLongTransaction : kNoTurn});
       else

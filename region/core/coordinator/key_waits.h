@@ -6,6 +6,10 @@
 // of its key are settled, and then for its turn (rule 23). A transaction waits likewise, but needs no turn;
 // while it pauses, it stays at the head of its key's queue (rule 24).
 //
+// A preview holds its key (request_transaction.h). Writes and other previews of a held key wait, and the
+// requests of transactions that hold keys go ahead of them. Holds only avoid failures, so they may end at any
+// time.
+//
 // Reads that have waited, here or for another region, are released a few at a time if their replies are
 // large.
 
@@ -27,12 +31,13 @@ struct BegunTransaction;
 
 class KeyWaits {
  public:
+  static constexpr Duration kHeldFor = Duration::seconds(2);  // since the holder's latest preview
+
   struct Waiter {
     Request request;
     ReplyTo to;
     Instant deadline;
     std::shared_ptr<BegunTransaction> begun = nullptr;
-    bool partly_done = false;  // a transaction that is too large for one update has committed a part
   };
   using Execute = std::function<void(const Request& request, const ReplyTo& to, Instant deadline)>;
 
@@ -63,10 +68,14 @@ class KeyWaits {
   // Rejects those whose deadline is not after `due`: they have not begun.
   void expire(Errc code, const char* why, Instant due);
 
-  // Answers that the request was not carried out, or only in part.
+  // Answers that the request was not carried out.
   void refuse(const Waiter& waiter, const Error& why) const;
   // Whether a transaction of the key has begun and not ended. No update of the key may enter then.
   bool is_in_transaction(const Key& key) const;
+  // Holds the key of a preview that has run, unless another transaction holds that key. The hold ends when
+  // take_first() returns a transaction with the preview's name.
+  void begin_hold(const Request& preview);
+  bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
   // A key whose first request is a transaction that can run now. It is in its turn from now on.
   std::optional<Key> take_due();
 
@@ -82,11 +91,20 @@ class KeyWaits {
 
  private:
   using Queue = std::deque<Waiter>;
+  struct Hold {
+    Bytes holder;
+    Instant until;
+  };
 
   // The takeover's verdicts are held. The first time, all keys are released.
   bool try_open();
   Waiter* next_ready(const Key& key);
+  bool is_held_back(const Request& request) const {
+    return waits_for_hold(request) || lacks_replicas(request);
+  }
+  bool waits_for_hold(const Request& request) const;
   bool lacks_replicas(const Request& request) const;
+  bool is_behind_others(const Request& request, bool stale) const;
   bool has_own_unsettled(KeyView key) const;
   bool waits_for_replies(const Request& request, const ReplyTo& to) const;
   bool has_room_for(const Request& request) const;
@@ -102,9 +120,10 @@ class KeyWaits {
   const Replies& replies_;
   std::map<Key, Queue> waiting_;  // by key
   std::vector<Key> released_;     // keys whose first request may go on
-  std::set<Key> held_back_;       // keys whose first request lacks replicas
+  std::set<Key> held_back_;       // keys whose first request lacks replicas, or waits for a hold
   std::set<Key> in_turn_;         // keys that wait in ScriptTurns, or in due_
   std::vector<Key> due_;
+  std::map<Key, Hold> holds_;
 };
 
 }  // namespace atolldb::region

@@ -91,6 +91,7 @@ bool Fitness::is_doubted(NodeNumber node) const {
 void Fitness::refresh() {
   if (!began_) began_ = node_.now.monotonic;
   all_well_ = is_well();
+  peers_.expect_large_update(node_.now, node_.work.large_updates.rows(node_.now.monotonic));
 }
 
 bool Fitness::is_well() const {

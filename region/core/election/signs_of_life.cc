@@ -29,6 +29,7 @@ FrameHeader SignsOfLife::header() const {
   header.sessions = work_.sessions.latest(node_.now.monotonic).value_or(crdt::Hlc{});
   header.revision = node_.revision.number;
   header.forms = kForms;
+  header.large_update_rows = work_.large_updates.rows(node_.now.monotonic);
   return header;
 }
 
@@ -37,9 +38,12 @@ void SignsOfLife::beat() {
   const FrameHeader now = header();
   const std::array<bool, 4> said{now.vote, now.joining, now.leaving, now.full};
   const bool news = std::exchange(said_, said) != said;
+  // All regions have to hear of a large update before it reaches them.
+  const bool has_grown = now.large_update_rows > 2 * said_rows_;
+  if (has_grown || now.large_update_rows == 0) said_rows_ = now.large_update_rows;
   tell_hearing(false);
   for (const auto& [node, peer] : node_.peers.all())
-    if ((news && peer.local) || node_.now.monotonic - peer.said >= node_.peers.beat_every(peer))
+    if ((news && peer.local) || has_grown || node_.now.monotonic - peer.said >= node_.peers.beat_every(peer))
       work_.out.beat(node);
 }
 

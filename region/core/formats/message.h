@@ -92,9 +92,10 @@ struct FrameHeader {
   // The highest stamp that the sender has answered a session at within the last second; none: it has not
   // answered any. While somebody has, all partitions of the region are marked (rule 18).
   crdt::Hlc sessions;
-  uint64_t revision = 0;      // the number of the file that the sender goes by (rule 21)
-  uint32_t forms = 0;         // of stored data, that it reads: see kForms
-  bool gives_notice = false;  // it was removed, and serves its clients until its notice period ends
+  uint64_t revision = 0;           // the number of the file that the sender goes by (rule 21)
+  uint32_t forms = 0;              // of stored data, that it reads: see kForms
+  bool gives_notice = false;       // it was removed, and serves its clients until its notice period ends
+  uint64_t large_update_rows = 0;  // see LargeUpdates
 };
 
 struct Append {  // rule 6

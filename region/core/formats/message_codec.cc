@@ -12,7 +12,8 @@ void fields(Io& io, FrameHeader& h) {
   io.behind(h.sessions != crdt::Hlc{} || h.revision > 0 || h.forms > 0, h.sessions);
   io.behind(h.revision > 0 || h.forms > 0, h.revision);
   io.behind(h.forms > 0, h.forms);
-  io.behind(h.forms > 0 && h.gives_notice, h.gives_notice);
+  io.behind(h.forms > 0 && (h.gives_notice || h.large_update_rows > 0), h.gives_notice);
+  io.behind(h.forms > 0 && h.large_update_rows > 0, h.large_update_rows);
 }
 template <typename Io>
 void fields(Io& io, Append& m) {

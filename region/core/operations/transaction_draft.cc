@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/prng.h"
+#include "region/core/cluster/large_updates.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
@@ -12,8 +13,6 @@ namespace atolldb::region {
 
 namespace {
 constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
-// Once a transaction needs several updates, large ones gain nothing and hold up the replicas.
-constexpr size_t kRowsOfLaterUpdate = 16'000;
 }  // namespace
 
 TransactionDraft::TransactionDraft(const crdt::Replica& data, KeyView key, Interpreter& interpreter,
@@ -40,28 +39,53 @@ Result<TransactionDraft::Progress> TransactionDraft::run(const Request& transact
     if (!next) return next.error();
     if (*next == nullptr) return Progress::ended;
     if (steps_left == 0) return Progress::paused;
-    if (draft().rows_changed() > setting_.rows_max) {
-      setting_.rows_max = std::min(setting_.rows_max, kRowsOfLaterUpdate);
-      return Progress::full;
-    }
+    const size_t bytes_before = reply_bytes();
     commands_->answer(perform(**next));
+    if (needs_several_updates_) return {Errc::refused, kNeedsSeveralUpdates};
+    if (rows_changed() > LargeUpdates::kRowsMax)
+      return {Errc::too_large, "the transaction changes more than " + std::to_string(LargeUpdates::kRowsMax) +
+                                   " members or fields of one key, and nothing was done to that key; send "
+                                   "smaller transactions"};
+    steps_ += (reply_bytes() - bytes_before) / ScriptBudget::kBytesInStep;
     passed_ = std::max(passed_, draft().passed());
     steps_left -= std::min(steps_left, std::exchange(steps_, 0));
   }
 }
 
+// A context names updates, and the writes of a draft have no names yet. So siblings cannot be read after a
+// write.
 Response TransactionDraft::perform(const Request& request) {
   steps_ += kStepsOfRequest;
   if (runs_script(request.op)) return run_script(request);
+  if (request.op == Op::siblings && written_ != Written::nothing) needs_several_updates_ = true;
   if (reads_key(request.op)) return read_value(draft().data(), request);
   auto mutation = mutate_value(draft().data(), request, draft().next_dot(), setting_.stamp);
   if (!mutation) return rejected(mutation.error());
-  if (mutation->delta) {
-    apply_write(draft(), request, setting_.stamp, *mutation);
-    wrote_ = true;
-    if (writes_ != nullptr) writes_->push_back(request);
-  }
+  if (mutation->delta) write(request, *mutation);
   return response_of(request, *mutation);
+}
+
+// One update gives a row one value, with one TTL. A set with context that leaves something standing beside
+// its value must therefore be the update's only write, and any set with context on a string must be its
+// first.
+void TransactionDraft::write(const Request& request, crdt::Mutation& mutation) {
+  apply_write(draft(), request, setting_.stamp, mutation);
+  wrote_ = true;
+  if (writes_ != nullptr) writes_->push_back(request);
+  const bool has_context = request.op == Op::set_context;
+  const bool is_beside = has_context && has_siblings(request);
+  const Written before = std::exchange(written_, is_beside ? Written::beside_siblings : Written::something);
+  const bool must_be_first = is_beside || (has_context && request.args.size() == 1);
+  if (before == Written::beside_siblings || (must_be_first && before != Written::nothing))
+    needs_several_updates_ = true;
+}
+
+bool TransactionDraft::has_siblings(const Request& set_with_context) {
+  Request read;
+  read.op = Op::siblings;
+  read.key = key_;
+  read.args.assign(set_with_context.args.begin() + 1, set_with_context.args.end());
+  return read_value(draft().data(), read).values.size() != 1;
 }
 
 // A script that fails must leave no trace, and a draft cannot take writes back. So the script runs on a trial
@@ -96,6 +120,7 @@ std::optional<Response> TransactionDraft::run_next(const Request& transaction, u
   TransactionDraft trial(draft().data(), key_, interpreter_, setting);
   std::vector<Request> writes;
   trial.writes_ = &writes;
+  trial.written_ = written_;
   const Result<Progress> progress = trial.run(transaction, steps_left);
   script_steps_ += trial.script_steps_;
   if (!progress || *progress != Progress::ended) return std::nullopt;

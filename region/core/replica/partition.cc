@@ -53,6 +53,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const bool is_held = held != conditional_.end();
   if (is_held && waits && held->second.judged >= entry.judged) return Merged::known;
   if (!waits && !data_.ready(delta)) return Merged::not_ready;
+  work_.large_updates.note(node_.now.monotonic, delta.parts.size());
   const bool removes = crdt::only_removes(delta);
   if (!(removes ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
   DeltaRecord record{id,          entry.epoch.number == 0 ? epoch : entry.epoch,
@@ -291,6 +292,7 @@ bool Partition::log_outcome(const Pending& pending, const crdt::Delta& delta) {
 bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch) {
   const bool superseded = at->second.verdict == Verdict::superseded;
   if (!superseded && !data_.ready(delta)) return false;
+  work_.large_updates.note(node_.now.monotonic, delta.parts.size());
   enter_epoch(epoch_of_outcome(at->second.epoch, at->second.judged));
   std::optional<crdt::Delta> instead;
   if (superseded) instead = crdt::superseded(delta);
@@ -407,6 +409,9 @@ std::optional<Partition::Sendable> Partition::read(storage::LogPosition at) cons
   auto record = decode_record(out.record_bytes);
   if (!record || !std::holds_alternative<DeltaRecord>(*record)) return std::nullopt;
   out.record = std::get<DeltaRecord>(*record);
+  if (out.record.delta.size() >= LargeUpdates::kBytesMin)  // Its receiver is about to merge it.
+    if (const auto head = crdt::decode_head(out.record.delta))
+      work_.large_updates.note(node_.now.monotonic, head->rows);
   if (out.record.verdict == Verdict::none) return out;
   return judged(std::move(out), at);
 }
@@ -414,9 +419,9 @@ std::optional<Partition::Sendable> Partition::read(storage::LogPosition at) cons
 // The conditional write with its newest verdict, or its outcome where it was carried out. Nothing: an
 // exchange has brought the outcome as rows, so that the log does not have it.
 std::optional<Partition::Sendable> Partition::judged(Sendable&& out, storage::LogPosition at) const {
-  const auto delta = crdt::decode_update(out.record.delta);
-  if (!delta) return std::nullopt;
-  const Dot dot = delta->dot();
+  const auto head = crdt::decode_head(out.record.delta);
+  if (!head) return std::nullopt;
+  const Dot dot = head->dot;
   if (const auto newest = outbox_.newest(dot, at); newest != at) return read(newest);
   if (!is_pending(out.record.verdict, out.record.judged) || conditional_.waits(dot)) return std::move(out);
   if (!conditional_.carried_out(dot)) {
@@ -426,6 +431,8 @@ std::optional<Partition::Sendable> Partition::judged(Sendable&& out, storage::Lo
   out.record.epoch = epoch_of_outcome(out.record.epoch, out.record.judged);
   out.record.judged = kFinal;
   if (out.record.verdict == Verdict::superseded) {
+    const auto delta = crdt::decode_update(out.record.delta);
+    if (!delta) return std::nullopt;
     out.outcome = std::make_unique<Bytes>(crdt::encode(crdt::superseded(*delta)));
     out.record.delta = *out.outcome;
   }
@@ -492,7 +499,16 @@ void Partition::stage(BytesView chunk_record, bool last, storage::Batch& batch) 
 
 void Partition::unstage(storage::Batch& batch) {
   staging_.remove_merged(batch);
+  if (data_.pulling()) chunk_ends_.emplace(data_.pull_cursor());
+  if (!merging()) chunk_ends_.clear();
   dirty_ = true;
+}
+
+bool Partition::may_show_part(KeyView key) const {
+  if (!merging()) return false;
+  const Bytes prefix = crdt::key_prefix(node_.topology.placement.place(key), key);
+  const auto end = chunk_ends_.lower_bound(prefix);
+  return data_.pull_cursor().starts_with(prefix) || (end != chunk_ends_.end() && end->starts_with(prefix));
 }
 
 void Partition::drop_staging(storage::Batch& batch) {

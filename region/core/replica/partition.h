@@ -8,6 +8,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <utility>
 #include <vector>
 
@@ -265,6 +266,9 @@ class Partition {
   bool applying() const { return staging_.complete(); }
   // Some chunks are merged, and others are not.
   bool merging() const { return applying() && staging_.merged() > 0; }
+  // Whether the key's rows may hold a part of an update: they lie in several chunks of the exchange that is
+  // being merged, and those chunks were scanned at different times.
+  bool may_show_part(KeyView key) const;
   // Rows are still being merged. Behind them come only deltas, which may have to wait for others.
   bool rows_ahead() const { return applying() && (staging_.merged() == 0 || data_.pulling()); }
   // The deltas that have entered since the scans for others began.
@@ -383,6 +387,7 @@ class Partition {
   RequestIds request_ids_;
   uint64_t lost_epoch_ = 0;
   StagedChunks staging_;
+  std::set<Bytes> chunk_ends_;  // The row keys at which the merged chunks of the exchange have ended.
   EnteredDeltas entered_;
   std::map<RegionId, crdt::Hlc> covered_;
   crdt::DotSet regions_have_;

@@ -149,6 +149,9 @@ void Router::answer_locally(const Job& job) {
                   node_.own.standing == Standing::lost
                       ? "this node is resyncing from its peers; retry on another node"
                       : "this node is starting, and does not know yet whether its disk is current");
+  if (partition->may_show_part(job.request.key))
+    return reject(node_, work_, job.to, Errc::unavailable,
+                  "this node is merging the key from an anti-entropy sync; retry, or ask another node");
   Response response = execute_read(node_, *partition, job.request);
   response.stale = true;
   response.node = node_.self;

@@ -3,13 +3,16 @@
 // All parts of the protocol add to it, and decide nothing by what others have added.
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <string>
 
 #include "crdt/base/prng.h"
 #include "crdt/causality/hlc.h"
+#include "region/core/cluster/large_updates.h"
 #include "region/core/state/conflict_counts.h"
 #include "region/core/state/effects.h"
+#include "region/core/state/kept_replies.h"
 #include "region/core/state/large_answers.h"
 #include "region/core/state/outgoing.h"
 #include "region/core/state/script_turns.h"
@@ -52,6 +55,9 @@ struct Work {
   LargeAnswers answers;
   ScriptTurns scripts;
   Watches watches;
+  KeptReplies kept_replies;
+  LargeUpdates large_updates;             // that this node holds
+  std::weak_ptr<const void> large_draft;  // The one transaction whose draft may grow although it is large.
   SessionStamps sessions;
   crdt::HybridClock hlc;
   Prng prng;

@@ -72,6 +72,12 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
   node_.note_refused = [this](const resp::Session& session, const char* command) {
     note_refused(session, command);
   };
+  node_.note_split = [this, limit = wan::LogLimit()](const char* command) mutable {
+    if (const auto held_back = limit.allow(now_))
+      log_.write(LogLevel::warn, "transaction is not atomic on one key node=" + node_.name +
+                                     " door=resp command=" + command +
+                                     " held_back=" + std::to_string(*held_back));
+  };
   node_.sign_in = [this](const resp::Session& session, BytesView user, BytesView password) {
     return sign_in(session, user, password);
   };

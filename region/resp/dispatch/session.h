@@ -79,6 +79,8 @@ struct Node {
   std::function<std::optional<region::Who>(const Session&, BytesView user, BytesView password)> sign_in;
   // A command was refused for want of rights.
   std::function<void(const Session&, const char* command)> note_refused = [](const Session&, const char*) {};
+  // A transaction's commands on one key are not one update, because this command stands between them.
+  std::function<void(const char* command)> note_split = [](const char*) {};
   // Session tokens: from and to the bytes of docs/internals/formats/token.md.
   RegionId region_id{};
   std::function<Bytes(const region::Seen&)> make_token;

@@ -1,0 +1,68 @@
+#include "region/resp/group_replies.h"
+
+#include <utility>
+
+namespace atolldb::resp {
+
+GroupReplies::GroupReplies(const Step& group, const std::vector<QueuedCommand>& commands,
+                           Statistics& statistics, TransactionReplies& replies)
+    : commands_(commands), statistics_(statistics), replies_(replies), key_(group.key) {
+  pieces_.reserve(group.pieces.size());
+  for (const Piece& piece : group.pieces) (piece.previewed_keys > 0 ? previewed_ : pieces_).push_back(piece);
+}
+
+bool GroupReplies::take(region::Response&& portion) {
+  std::vector<Bytes>& values = portion.values;
+  const size_t left = pieces_.size() - next_;
+  const bool has_more = !portion.value.empty();
+  if (has_more ? values.empty() || values.size() > left : values.size() != left) return false;
+  for (const Piece& piece : std::exchange(previewed_, {})) replies_.set(piece, Output());
+  if (!begun_.empty()) values.front() = std::move(begun_.append(values.front()));
+  begun_.clear();
+  if (has_more) {
+    begun_ = std::move(values.back());
+    values.pop_back();
+  }
+  cursor_ = std::move(portion.value);
+  for (Bytes& reply : values) set_next(std::move(reply));
+  return true;
+}
+
+void GroupReplies::set_next(Bytes&& reply) {
+  count_call(reply);
+  const Piece& piece = pieces_[next_++];
+  const bool is_large = reply.size() >= region::kLargeReplyBytes;
+  if (is_large || (reply.empty() && large_)) {
+    if (is_large) large_ = std::make_shared<const Bytes>(std::move(reply));
+    return replies_.set(piece, large_);
+  }
+  Output output;
+  output.append(std::move(reply));
+  replies_.set(piece, std::move(output));
+}
+
+void GroupReplies::fail(const Bytes& error) {
+  const auto shared = std::make_shared<const Bytes>(error);
+  for (const Piece& piece : std::exchange(previewed_, {})) replies_.set(piece, shared);
+  for (; !is_complete(); ++next_) {
+    count_call(error);
+    replies_.set(pieces_[next_], shared);
+  }
+}
+
+region::Request GroupReplies::request_for_more() const {
+  region::Request request;
+  request.op = region::Op::transaction_replies;
+  request.key = Key(key_);
+  request.args = {cursor_};
+  return request;
+}
+
+void GroupReplies::count_call(BytesView reply) const {
+  const Piece& piece = pieces_[next_];
+  if (piece.key_word > 1) return;
+  statistics_.begin(commands_[piece.command].command->number);
+  if (reply.starts_with('-')) statistics_.fail(reply.substr(1, reply.find('\r') - 1));
+}
+
+}  // namespace atolldb::resp

@@ -1,0 +1,46 @@
+#pragma once
+// Hands the replies of one group to the pieces that they answer. Many or large replies arrive in several
+// portions (request_transaction.h).
+
+#include <memory>
+#include <vector>
+
+#include "region/request/request_transaction.h"
+#include "region/resp/dispatch/command.h"
+#include "region/resp/transaction_replies.h"
+
+namespace atolldb::resp {
+
+class GroupReplies {
+ public:
+  // `commands`, `statistics` and `replies` outlive the object.
+  GroupReplies(const Step& group, const std::vector<QueuedCommand>& commands, Statistics& statistics,
+               TransactionReplies& replies);
+
+  // Takes the next portion. Returns false, and takes nothing, if it has too many or too few replies.
+  bool take(region::Response&& portion);
+  // Gives the error to all pieces that have no reply yet.
+  void fail(const Bytes& error);
+
+  bool is_complete() const { return next_ == pieces_.size(); }
+  // Both require: !is_complete().
+  uint32_t next_command() const { return pieces_[next_].command; }
+  region::Request request_for_more() const;
+
+ private:
+  void set_next(Bytes&& reply);
+  void count_call(BytesView reply) const;
+
+  const std::vector<QueuedCommand>& commands_;
+  Statistics& statistics_;
+  TransactionReplies& replies_;
+  KeyView key_;
+  std::vector<Piece> pieces_;     // that get a reply from the coordinator
+  std::vector<Piece> previewed_;  // until the group is known to have run
+  size_t next_ = 0;               // of pieces_
+  Bytes begun_;                   // the beginning of that piece's reply
+  Bytes cursor_;
+  std::shared_ptr<const Bytes> large_;  // An empty reply repeats this one.
+};
+
+}  // namespace atolldb::resp

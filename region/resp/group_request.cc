@@ -1,0 +1,63 @@
+#include "region/resp/group_request.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+#include "region/request/request_codec.h"
+
+namespace atolldb::resp {
+
+namespace {
+
+constexpr size_t kWordsInMillisecond = 4;
+constexpr size_t kCommandMs = 10;             // Any command may have to copy a large value.
+constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many members that it does not name.
+
+bool walks_collection(const Command& command, const std::vector<BytesView>& words) {
+  const BytesView name = command.name;
+  if (name == "spop" || name == "srandmember" || name == "hrandfield") return words.size() > 2;
+  return command.routine != nullptr && (command.flags & (Command::kOneStep | Command::kScript)) == 0;
+}
+
+void append_command(Bytes& out, const std::vector<BytesView>& words) {
+  out.append("*").append(std::to_string(words.size())).append("\r\n");
+  for (const BytesView word : words)
+    out.append("$").append(std::to_string(word.size())).append("\r\n").append(word).append("\r\n");
+}
+
+}  // namespace
+
+void GroupCommands::add(const QueuedCommand& queued, const Piece& piece) {
+  const std::vector<BytesView> words = words_of(queued, piece);
+  append_command(bytes, words);
+  extra_ms += words.size() / kWordsInMillisecond +
+              (walks_collection(*queued.command, words) ? kWholeCollectionMs : kCommandMs);
+}
+
+void GroupCommands::add(const region::Request& request, BytesView digest) {
+  const region::Request* const one[] = {&request};
+  const Bytes encoded = region::encode_requests(one);
+  std::vector<BytesView> words{BytesView(), encoded};
+  if (!digest.empty()) words.push_back(digest);
+  append_command(bytes, words);
+  extra_ms += request.args.size() / kWordsInMillisecond + kCommandMs;
+}
+
+void GroupCommands::add(const GroupCommands& other) {
+  bytes += other.bytes;
+  extra_ms += other.extra_ms;
+}
+
+region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name) {
+  region::Request request;
+  request.op = writes ? region::Op::transaction : region::Op::transaction_read;
+  request.key = Key(key);
+  request.value = std::move(commands.bytes);
+  request.args = {Bytes(), Bytes(name)};
+  const size_t needed_ms = region::default_deadline_ms(request) + commands.extra_ms;
+  request.deadline_ms = static_cast<uint32_t>(std::min<size_t>(needed_ms, region::kDeadlineMaxMs));
+  return request;
+}
+
+}  // namespace atolldb::resp

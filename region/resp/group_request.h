@@ -1,0 +1,26 @@
+#pragma once
+// Builds the request that runs the commands of one key at its coordinator (request_transaction.h), with a
+// timeout that allows for the work of these commands.
+
+#include "region/request/request_transaction.h"
+#include "region/resp/dispatch/command.h"
+#include "region/resp/transaction_plan.h"
+
+namespace atolldb::resp {
+
+// Commands in the Redis protocol, and the time that they may take beyond that of an ordinary request.
+struct GroupCommands {
+  Bytes bytes;
+  size_t extra_ms = 0;
+
+  void add(const QueuedCommand& queued, const Piece& piece);
+  // Adds a request of a command on several keys. With the digest of a response, the group fails unless the
+  // request has that response.
+  void add(const region::Request& request, BytesView digest = {});
+  void add(const GroupCommands& other);
+};
+
+// `name` names the transaction's claims and holds.
+region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name);
+
+}  // namespace atolldb::resp

@@ -1,0 +1,235 @@
+// Commands on several keys, and Atoll's own commands, as a part of each key's one update (rule 24).
+
+#include <set>
+#include <sstream>
+
+#include "tests/region/transaction_world.h"
+
+namespace atolldb::testing {
+namespace {
+
+// The strings of a reply that have no blanks, in their order.
+Words strings_of(const Bytes& reply) {
+  Words strings;
+  std::istringstream lines(reply);
+  for (Bytes line; lines >> line;)
+    if (BytesView("$*:+").find(line.front()) == BytesView::npos) strings.push_back(line);
+  return strings;
+}
+
+Bytes context_of(TransactionWorld& world, const Bytes& key, const Words& field = {}) {
+  region::Request read;
+  read.op = region::Op::siblings;
+  read.key = key;
+  read.args = field;
+  return world.call(world.other, read).value;
+}
+
+// Counts the requests that can change a key.
+void count_updates(RedisClient& client, std::map<Bytes, int>& updates) {
+  client.on_request = [&updates](const region::Request& request) {
+    if (!region::is_read(request.op) && !region::is_preview(request)) ++updates[request.key.bytes()];
+  };
+}
+
+}  // namespace
+
+TEST_CASE("transactions: a command on several keys stands among others, each key gets one update",
+          "[region]") {
+  const auto [commands, reply] = GENERATE(table<Commands, Bytes>({
+      {{{"DEL", "b"}, {"SMOVE", "a", "b", "x"}, {"SADD", "b", "z"}, {"SREM", "a", "y"}, {"SCARD", "b"}},
+       "*5\r\n:1\r\n:1\r\n:1\r\n:1\r\n:2\r\n"},
+      {{{"DEL", "a", "b"}, {"MSETNX", "a", "1", "b", "2"}, {"INCR", "a"}, {"EXPIRE", "b", "60"}},
+       "*4\r\n:2\r\n:1\r\n:2\r\n:1\r\n"},
+      {{{"SADD", "a", "z"},
+        {"SDIFFSTORE", "b", "a", "b"},
+        {"SREM", "b", "x"},
+        {"DEL", "a"},
+        {"SMEMBERS", "b"}},
+       "*5\r\n:1\r\n:2\r\n:1\r\n:1\r\n*1\r\n$1\r\nz\r\n"},
+      {{{"SPOP", "a", "0"},
+        {"SET", "b", "v"},
+        {"SMOVE", "a", "b", "x"},
+        {"SADD", "a", "z"},
+        {"SINTERCARD", "2", "a", "c"}},
+       "*5\r\n*0\r\n+OK\r\n-WRONGTYPE Operation against a key holding the wrong kind of "
+       "value\r\n:1\r\n:0\r\n"},
+  }));
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  world.exec(client, {{"SADD", "a", "x", "y"}, {"SADD", "b", "y"}, {"EXPIRE", "a", "1000"}});
+  std::map<Bytes, int> updates;
+  count_updates(client, updates);
+  CHECK(world.exec(client, commands) == reply);
+  CHECK(updates == std::map<Bytes, int>{{"a", 1}, {"b", 1}});
+  CHECK(client.splits.empty());
+}
+
+TEST_CASE("transactions: a set is copied and deleted while both regions add to it, no member is lost",
+          "[region]") {
+  TransactionWorld world(2);
+  RedisClient &collector = world.connect(world.other), &near = world.connect(world.coordinator),
+              &far = world.connect(world.node(1, 0));
+  std::multiset<Bytes> taken;
+  size_t added = 0;
+  const auto collect = [&](bool adds) {
+    collector.send_transaction({{"SUNIONSTORE", "copy", "inbox"}, {"DEL", "inbox"}, {"SMEMBERS", "copy"}});
+    REQUIRE(world.run_until([&] {
+      for (RedisClient* writer : {&near, &far})
+        if (writer->pump() && adds) writer->send({"SADD", "inbox", std::to_string(added++)});
+      return collector.pump();
+    }));
+    for (Bytes& member : strings_of(collector.take_reply())) taken.insert(std::move(member));
+  };
+  for (int round = 0; round < 12; ++round) collect(true);
+  world.reply(near);
+  world.reply(far);
+  world.run_for(Duration::millis(500));
+  collect(false);
+  std::multiset<Bytes> all;
+  for (size_t member = 0; member < added; ++member) all.insert(std::to_string(member));
+  CHECK(added > 20);
+  CHECK(taken == all);
+}
+
+TEST_CASE("transactions: many move members in both directions, none waits for ever and one wins",
+          "[region]") {
+  TransactionWorld world;
+  world.exec(world.connect(world.other), {{"SADD", "a", "x"}, {"SADD", "b", "y"}});
+  std::vector<RedisClient*> movers;
+  for (uint32_t i = 0; i < 8; ++i) {
+    movers.push_back(&world.connect(world.node(0, i % 3)));
+    if (i % 4 == 3)
+      movers.back()->send_transaction({{"SADD", "a", "z"}, {"SMOVE", "c", "d", "x"}});
+    else
+      movers.back()->send_transaction(
+          {{"SADD", "c", "z"}, i % 2 == 0 ? Words{"SMOVE", "a", "b", "x"} : Words{"SMOVE", "b", "a", "y"}});
+  }
+  const Instant began = world.now();
+  size_t moved = 0;
+  for (RedisClient* mover : movers) {
+    const Bytes reply = world.reply(*mover);
+    CHECK(reply.find('-') == Bytes::npos);
+    moved += reply.ends_with(":1\r\n") ? 1 : 0;
+  }
+  CHECK(moved == 2);
+  CHECK(world.now() - began < Duration::seconds(1));
+}
+
+TEST_CASE("transactions: a hold ends and the key changes, its commands fail and do nothing", "[region]") {
+  TransactionWorld world;
+  RedisClient &client = world.connect(world.other), &rival = world.connect(world.other);
+  world.ask(rival, {"SADD", "a", "x"});
+  client.on_request = [&](const region::Request& request) {
+    if (request.op != region::Op::transaction || region::is_preview(request)) return;
+    if (request.key != KeyView("copy")) return;
+    rival.send({"SADD", "a", "y"});
+    const Instant began = world.now();
+    REQUIRE(world.run_until([&] { return rival.pump(); }));
+    CHECK(world.now() - began > Duration::seconds(1));
+  };
+  const Bytes reply = world.exec(client, {{"SUNIONSTORE", "copy", "a"}, {"DEL", "a"}});
+  CHECK_THAT(reply,
+             Catch::StartsWith("*2\r\n-UNKNOWN done for 1 of 2 keys") && Catch::Contains("\r\n-BUSY "));
+  CHECK(world.ask(world.connect(world.other), {"SCARD", "a"}) == ":2\r\n");
+}
+
+TEST_CASE("transactions: a watch fails after the previews, the held keys are released at once", "[region]") {
+  TransactionWorld world;
+  RedisClient &client = world.connect(world.other), &rival = world.connect(world.other);
+  world.ask(client, {"SADD", "a", "x"});
+  world.ask(client, {"WATCH", "b"});
+  bool has_written = false;
+  client.on_request = [&](const region::Request& request) {
+    if (region::is_preview(request) && !std::exchange(has_written, true)) world.set(world.other, "b", "v");
+  };
+  CHECK(world.exec(client, {{"SMOVE", "a", "b", "x"}}) == kNullReply);
+  const Instant began = world.now();
+  CHECK(world.ask(rival, {"SREM", "a", "x"}) == ":1\r\n");
+  CHECK(world.now() - began < Duration::seconds(1));
+}
+
+TEST_CASE("transactions: members are popped before a set is copied, the preview pops the same", "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  world.ask(client, {"SADD", "a", "1", "2", "3", "4", "5", "6", "7", "8", "9"});
+  const Words told =
+      strings_of(world.exec(client, {{"SPOP", "a", "4"}, {"SUNIONSTORE", "b", "a"}, {"SMEMBERS", "b"}}));
+  CHECK(told.size() == 9);
+  CHECK(std::set(told.begin(), told.end()).size() == 9);
+}
+
+TEST_CASE("transactions: commands cannot be one update, they run one by one and the node says so",
+          "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  world.ask(client, {"WATCH", "a"});
+  SECTION("after a script") {
+    CHECK(world.exec(client, {{"EVAL", "return redis.call('sadd', KEYS[1], 'x')", "1", "a"},
+                              {"SMOVE", "a", "b", "x"},
+                              {"SCARD", "b"}}) == "*3\r\n:1\r\n:1\r\n:1\r\n");
+    CHECK(client.splits == "smove");
+  }
+  SECTION("around a command on all keys") {
+    CHECK(world.exec(client, {{"SADD", "a", "x"}, {"DBSIZE"}, {"SMOVE", "a", "b", "x"}}) ==
+          "*3\r\n:1\r\n:2\r\n:1\r\n");
+    CHECK(client.splits == "dbsize");
+  }
+  SECTION("around a read of a context") {
+    const Bytes reply =
+        world.exec(client, {{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"EXPIRE", "a", "60"}});
+    CHECK(reply.ends_with(context_of(world, "a") + "\r\n:1\r\n"));
+    CHECK(client.splits == "atoll.context");
+  }
+  world.ask(client, {"WATCH", "a"});
+  CHECK(world.exec(client, {{"DEL", "a"}}) != kNullReply);  // The claim has been released.
+}
+
+TEST_CASE("transactions: the disks are full, a member is not moved away without being added", "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.coordinator);
+  world.ask(client, {"SADD", "a", "x"});
+  for (const NodeNumber node : world.all()) world.disk(node).capacity_bytes = 0;
+  for (int i = 0; world.set(world.coordinator, std::to_string(i), Bytes(20'000, 'v')).code != Errc::full; ++i)
+    REQUIRE(i < 10'000);
+  CHECK(world.exec(client, {{"SMOVE", "a", "b", "x"}, {"EXPIRE", "b", "60"}})
+            .starts_with("-EXECABORT nothing was done: FULL"));
+  CHECK(world.ask(client, {"SCARD", "a"}) == ":1\r\n");
+}
+
+TEST_CASE("transactions: a set with context is followed by a TTL, both are one update unless siblings stay",
+          "[region]") {
+  TransactionWorld world(2);
+  RedisClient &client = world.connect(world.other), &far = world.connect(world.node(1, 0));
+  const Words field = GENERATE(Words{}, Words{"f"});
+  const auto with_field = [&](Words words) {
+    words.insert(words.end(), field.begin(), field.end());
+    return words;
+  };
+  const auto write = [&](const Bytes& value) {
+    return field.empty() ? Words{"SET", "k", value} : Words{"HSET", "k", "f", value};
+  };
+  world.cut_regions(kEu, kUs);
+  world.ask(client, write("near"));
+  world.ask(far, write("far"));
+  const Bytes of_one = context_of(world, "k", field);
+  world.heal();
+  REQUIRE(world.run_until([&] { return world.converged(); }));
+  const bool names_both = GENERATE(false, true);
+  const Bytes context = names_both ? context_of(world, "k", field) : of_one;
+  CHECK(world
+            .exec(client, {with_field({"ATOLL.SIBLINGS", "k"}),
+                           with_field({"ATOLL.SET", "k", "new", context}),
+                           {"EXPIRE", "k", "60"}})
+            .ends_with("+OK\r\n:1\r\n"));
+  CHECK(client.splits == (names_both ? "" : "atoll.set"));
+  REQUIRE(world.run_until([&] { return world.converged(); }));
+  const Bytes siblings = world.ask(far, with_field({"ATOLL.SIBLINGS", "k"}));
+  CHECK(siblings.find("new") != Bytes::npos);
+  CHECK(siblings.find("near") == Bytes::npos);
+  CHECK((siblings.find("far") == Bytes::npos) == names_both);
+  world.run_for(Duration::seconds(60));
+  CHECK(world.ask(far, {"EXISTS", "k"}) == ":0\r\n");
+}
+
+}  // namespace atolldb::testing

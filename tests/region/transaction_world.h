@@ -1,0 +1,108 @@
+#pragma once
+// A simulated cluster with Redis connections, for tests of transactions from the port down to the replicas.
+
+#include <catch2/catch.hpp>
+#include <deque>
+#include <functional>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "region/resp/connection.h"
+#include "tests/region/world.h"
+#include "tests/resp/encode.h"
+
+namespace atolldb::testing {
+
+using Words = std::vector<Bytes>;
+using Commands = std::vector<Words>;
+inline constexpr const char* kNullReply = "*-1\r\n";
+
+// A Redis connection to a node of the world.
+class RedisClient {
+ public:
+  RedisClient(World& world, NodeNumber node, size_t number)
+      : world_(world), at_(node), name_("cli" + std::to_string(1000 + number)) {
+    node_.takes_transactions = [] { return true; };
+    node_.note_split = [this](const char* command) { splits += command; };
+  }
+
+  void send(const Words& words) { connection_.receive(resp::encode(words), asked_); }
+  // Of the replies only that to EXEC is kept.
+  void send_transaction(const Commands& commands) {
+    send({"MULTI"});
+    for (const Words& words : commands) {
+      send(words);
+      pump();
+    }
+    reply_.clear();
+    send({"EXEC"});
+  }
+  // Carries requests and answers. True: all commands have their replies.
+  bool pump() {
+    for (auto at = sent_.begin(); at != sent_.end();) {
+      auto response = world_.response(at->first);
+      if (response) connection_.answer(at->second.first, at->second.second, std::move(*response), asked_);
+      at = response ? sent_.erase(at) : std::next(at);
+    }
+    while (connection_.has_output()) {
+      for (const Bytes& bytes : connection_.take_output()) reply_ += bytes;
+      connection_.set_unwritten(0, false, asked_);
+    }
+    for (auto& one : std::exchange(asked_, {})) {
+      on_request(one.request);
+      sent_[world_.send(at_, std::move(one.request), name_)] = {one.slot, one.number};
+    }
+    return connection_.idle();
+  }
+  Bytes take_reply() { return std::exchange(reply_, {}); }
+
+  Bytes splits;  // The names of the commands that have split a key's commands.
+  std::function<void(const region::Request&)> on_request = [](const region::Request&) {};
+
+ private:
+  World& world_;
+  const NodeNumber at_;
+  const Bytes name_;
+  resp::Node node_;
+  Prng random_{std::hash<Bytes>()(name_)};
+  resp::Connection connection_{1, {}, node_, random_, {}};
+  std::vector<resp::Connection::Asked> asked_;
+  std::map<uint64_t, std::pair<uint32_t, uint32_t>> sent_;
+  Bytes reply_;
+};
+
+struct TransactionWorld : World {
+  explicit TransactionWorld(uint32_t regions = 1)
+      : TransactionWorld(WorldOptions{.regions = regions, .partitions = 1}) {}
+  explicit TransactionWorld(const WorldOptions& options) : World(options) {
+    start_all();
+    REQUIRE(run_until([this] { return serving(); }));
+    run_for(Duration::seconds(2));  // the nodes agree on forms
+    coordinator = set(node(0, 0), "first", "v").coordinator;
+    other = coordinator == node(0, 0) ? node(0, 1) : node(0, 0);
+  }
+  RedisClient& connect(NodeNumber to) { return clients.emplace_back(*this, to, clients.size()); }
+  Bytes reply(RedisClient& client) {
+    REQUIRE(run_until(
+        [&] {
+          for (RedisClient& one : clients) one.pump();
+          return client.pump();
+        },
+        Duration::seconds(120)));
+    return client.take_reply();
+  }
+  Bytes ask(RedisClient& client, const Words& words) {
+    client.send(words);
+    return reply(client);
+  }
+  Bytes exec(RedisClient& client, const Commands& commands) {
+    client.send_transaction(commands);
+    return reply(client);
+  }
+
+  std::deque<RedisClient> clients;
+  NodeNumber coordinator{}, other{};
+};
+
+}  // namespace atolldb::testing
