@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "topology/places.h"
 #include "topology/region_placement.h"
 #include "topology/ring.h"
 
@@ -33,7 +34,7 @@ class Comparison {
 
   Change run() {
     compare_cluster();
-    for (const Region& region : from_.regions) compare_region(region);
+    for (const RegionId id : present_regions(from_)) compare_region(from_.region(id));
     for (size_t i = from_.regions.size(); i < to_.regions.size(); ++i)
       done("adds region " + to_.regions[i].name);
     for (const Node& node : to_.nodes) compare_node(node);
@@ -62,11 +63,8 @@ class Comparison {
   }
 
   void compare_region(const Region& before) {
-    if (raw(before.id) >= to_.regions.size()) return done("removes region " + before.name);
+    if (!has_region(to_, before.id)) return done("removes region " + before.name);
     const Region& after = to_.region(before.id);
-    if (after.name != before.name)
-      return refuse("region " + after.name + " stands in the place of " + before.name +
-                    ": regions keep their names and their order, and new ones go to the end");
     compare("region " + before.name + ":", quorums_of(before), quorums_of(after));
     if (from_.digest != to_.digest) return;
     const Ring old_ring(from_, before.id), new_ring(to_, before.id);
@@ -112,6 +110,10 @@ class Comparison {
 
 }  // namespace
 
-Change change_of(const Topology& from, const Topology& to) { return Comparison(from, to).run(); }
+Change change_of(const Topology& from, const Topology& to) {
+  const auto placed = in_places_of(from, to);
+  if (!placed) return {{}, {placed.error().message}};
+  return Comparison(from, *placed).run();
+}
 
 }  // namespace atolldb::topology

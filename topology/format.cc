@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "crdt/base/ensure.h"
+#include "topology/places.h"
 
 namespace atolldb::topology {
 namespace {
@@ -64,7 +65,8 @@ void write_link(std::ostream& out, const Topology& t, const Link& link) {
 std::string write(const Topology& topology, bool defaults) {
   std::ostringstream out;
   write_head(out, topology);
-  for (const Region& region : topology.regions) write_region(out, region, defaults);
+  for (const Region& region : topology.regions)
+    if (!is_gone(region)) write_region(out, region, defaults);
   for (const Region& region : topology.regions) {
     for (const NodeNumber number : region.nodes) {
       const Node* node = topology.find(number);

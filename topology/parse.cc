@@ -157,7 +157,7 @@ class Parser {
         std::ranges::all_of(names->items, [](const Value& v) { return v.kind == Value::Kind::text; });
     if (!two_texts) section.fail_value("between", kForm);
     const auto id_of = [&](const Value& name) {
-      const Region* region = topology_.find_region(name.text);
+      const Region* region = region_named(name.text);
       if (region == nullptr) fail_unknown_region(section, name.place, describe(name));
       return region->id;
     };
@@ -274,9 +274,15 @@ class Parser {
           "another " + std::string(key) + ": line " + std::to_string(first->second.line) + " has this one");
   }
 
+  // Unlike Topology::find_region(), this finds a region whose nodes have not been read yet.
+  const Region* region_named(std::string_view name) const {
+    const auto at = std::ranges::find(topology_.regions, name, &Region::name);
+    return at == topology_.regions.end() ? nullptr : &*at;
+  }
+
   Region& region_of(const Section& section) {
     const std::string name = section.required_text("region", "the name of a [[region]]");
-    const Region* region = topology_.find_region(name);
+    const Region* region = region_named(name);
     if (region == nullptr)
       fail_unknown_region(section, section.at("region"), describe(*section.find("region")));
     return topology_.regions[raw(region->id)];

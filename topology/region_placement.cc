@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "topology/places.h"
+
 namespace atolldb::topology {
 namespace {
 
@@ -9,7 +11,8 @@ constexpr size_t kNodesNamed = 10;
 
 std::string names_of(const RegionPlacements& regions) {
   std::string out;
-  for (const RegionPlacement& region : regions) out += (out.empty() ? "" : ", ") + region.name;
+  for (const RegionPlacement& region : regions)
+    out += (out.empty() ? "" : ", ") + (region.name.empty() ? "(removed)" : region.name);
   return out;
 }
 
@@ -38,6 +41,7 @@ std::string difference(const RegionPlacement& found, const RegionPlacement& expe
 
 RegionPlacement placement_of(const Topology& topology, RegionId id, const Ring& ring) {
   const Region& region = topology.region(id);
+  if (is_gone(region)) return {};
   RegionPlacement out{region.name, region.n, region.r, region.w, region.nodes, 0};
   std::ranges::sort(out.nodes);
   std::string lists;
@@ -64,6 +68,15 @@ std::string difference(const RegionPlacements& found, const RegionPlacements& ex
     return difference(found[i], expected[i]);
   }
   return {};
+}
+
+RegionPlacements without_removed(RegionPlacements earlier, const RegionPlacements& later) {
+  const auto remains = [&](NodeNumber node) {
+    return std::ranges::any_of(later,
+                               [node](const auto& one) { return std::ranges::count(one.nodes, node) > 0; });
+  };
+  while (earlier.size() > 1 && std::ranges::none_of(earlier.back().nodes, remains)) earlier.pop_back();
+  return earlier;
 }
 
 }  // namespace atolldb::topology

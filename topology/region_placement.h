@@ -36,4 +36,8 @@ RegionPlacements placements_of(const Topology& topology);
 // Regions at the end that only one of the two has make no difference: data of the others lies where it lay.
 std::string difference(const RegionPlacements& found, const RegionPlacements& expected);
 
+// Returns `earlier` without its last regions, as far as none of their nodes is in `later`. Those regions were
+// removed by restarts, and other regions may have taken their places since.
+RegionPlacements without_removed(RegionPlacements earlier, const RegionPlacements& later);
+
 }  // namespace atolldb::topology

@@ -5,6 +5,8 @@
 #include <optional>
 #include <utility>
 
+#include "topology/places.h"
+
 namespace atolldb::topology {
 namespace {
 
@@ -22,9 +24,11 @@ class FlatSettings {
     add("outbox_bytes_max", std::to_string(topology.outbox_bytes_max));
     add("memtable_bytes", std::to_string(topology.memtable_bytes));
     for (const Region& region : topology.regions) {
+      if (is_gone(region)) continue;
       add_region(region);
       for (const Region& other : topology.regions)
-        if (region.id < other.id) add_link(region, other, topology.link(region.id, other.id));
+        if (region.id < other.id && !is_gone(other))
+          add_link(region, other, topology.link(region.id, other.id));
     }
     for (const Node& node : topology.nodes) add_node(node);
   }
@@ -89,7 +93,7 @@ uint64_t hash_of_setting(const Topology& topology, const std::string& key, const
 }  // namespace
 
 void note_replaced(const Topology& before, Revision& next) {
-  for (const auto& [key, setting] : differing_settings(before, FlatSettings(next.file))) {
+  for (const auto& [key, setting] : differing_settings(before, FlatSettings(next.target()))) {
     const uint64_t hash = hash_of_setting(before, key, setting.value);
     std::erase(next.replaced, hash);
     next.replaced.push_back(hash);
@@ -100,7 +104,7 @@ void note_replaced(const Topology& before, Revision& next) {
 
 std::vector<std::string> find_reverts(const Topology& known, const Revision& now, const Topology& file) {
   const FlatSettings seen(known);
-  const FlatSettings present(now.file);
+  const FlatSettings present(now.target());
   const bool in_place = known.file_hash() == file.file_hash();
   std::vector<std::string> names;
   for (const auto& [key, setting] : differing_settings(file, present)) {

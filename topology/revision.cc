@@ -4,53 +4,53 @@
 
 #include "topology/known_nodes.h"
 #include "topology/region_placement.h"
+#include "topology/region_steps.h"
 #include "topology/ring.h"
 
 namespace atolldb::topology {
 namespace {
+
+using Left = std::pair<NodeNumber, RegionId>;
 
 Error refuse(std::string&& why) { return {Errc::refused, std::move(why)}; }
 
 // The number belongs to a node that has left, and this is not that node. It may return: after a change that
 // was taken back, for example.
 bool has_other_owner(const Revision& now, const Node& node) {
-  const auto left = std::ranges::find(now.left, node.number, &std::pair<NodeNumber, RegionId>::first);
+  const auto left = std::ranges::find(now.left, node.number, &Left::first);
   if (left == now.left.end()) return false;
   const std::pair<NodeNumber, std::string> returned(node.number, node.public_key);
-  return left->second != node.region || std::ranges::count(now.left_identities, returned) == 0;
+  const bool had_another_region = left->second != node.region && left->second != kNoRegion;
+  return had_another_region || std::ranges::count(now.left_identities, returned) == 0;
 }
 
 // What no change may touch. Empty: nothing of it.
 std::string never_changes(const Revision& now, const Topology& file) {
-  if (file.digest != now.file.digest)
-    return "name, seed and partitions of [cluster] stay for the cluster's life: copy the data into a new "
-           "cluster instead (docs/nodes.md)";
-  if (file.regions.size() != now.file.regions.size())
-    return "regions come and go with a changed file and a restart of all nodes (docs/nodes.md)";
-  for (const Region& region : now.file.regions) {
-    const Region& after = file.region(region.id);
-    if (after.name != region.name)
-      return "region " + after.name + " stands in the place of " + region.name +
-             ": regions keep their names and their order";
-    if (after.nodes.size() < after.n)
+  for (const Region& after : file.regions)
+    if (!is_gone(after) && after.nodes.size() < after.n)
       return "region " + after.name + " has " + std::to_string(after.nodes.size()) +
              " nodes for n = " + std::to_string(after.n) + ": add nodes, or lower n";
-  }
   const Topology known = now.with_leaving();
   for (const Node& node : file.nodes) {
     const std::string which = "node " + node.name + ": number " + std::to_string(raw(node.number));
     const Node* before = known.find(node.number);
     if (before != nullptr && before->region != node.region)
       return which + " belongs to region " + now.file.region(before->region).name +
-             ": a machine that moves to another region needs a new number";
-    if (has_other_owner(now, node))
-      return which + " was another node's: numbers are never used again. Take one that no node has had";
+             ": regions keep their names, and a machine that moves to another region needs a new number";
+    if (!has_other_owner(now, node)) continue;
+    const RegionId earlier = std::ranges::find(now.left, node.number, &Left::first)->second;
+    if (earlier != kNoRegion && !now.has_region(earlier))
+      return which + " belonged to region " + now.file.region(earlier).name +
+             ", which has left the cluster. If this file is outdated, start from `atoll topology show`. A "
+             "region can return only with new node numbers and empty data directories";
+    return which + " was another node's: numbers are never used again. Take one that no node has had";
   }
   if (std::string why = find_mixed_up(known, file); !why.empty()) return why;
   return find_moved_together(known, file);
 }
 
-// Notes nodes that were known before and are not any more, and forgets those that have returned.
+}  // namespace
+
 void note_left(const Revision& before, Revision& next) {
   const Topology present = next.with_leaving();
   const auto is_present = [&](const auto& one) { return present.find(one.first) != nullptr; };
@@ -58,12 +58,18 @@ void note_left(const Revision& before, Revision& next) {
   std::erase_if(next.left_identities, is_present);
   for (const Node& node : before.with_leaving().nodes) {
     if (present.find(node.number) != nullptr) continue;
-    next.left.emplace_back(node.number, node.region);
+    const bool has_place = raw(node.region) < next.file.regions.size();
+    next.left.emplace_back(node.number, has_place ? node.region : kNoRegion);
     if (!node.public_key.empty()) next.left_identities.emplace_back(node.number, node.public_key);
   }
 }
 
-}  // namespace
+Topology Revision::target() const {
+  Topology out = file;
+  for (const RegionState& state : regions)
+    if (is_leaving(state.region)) vacate(out, state.region);
+  return out;
+}
 
 Topology Revision::with_leaving() const {
   Topology out = file;
@@ -73,8 +79,14 @@ Topology Revision::with_leaving() const {
   return out;
 }
 
-Result<Revision> next_revision(const Revision& now, Topology file, bool ended) {
-  if (std::string why = never_changes(now, file); !why.empty()) return refuse(std::move(why));
+Result<Revision> next_revision(const Revision& now, const Topology& file, bool ended,
+                               const std::vector<RegionId>& dead) {
+  if (file.digest != now.file.digest)
+    return refuse(
+        "name, seed and partitions of [cluster] stay for the cluster's life: copy the data into a new "
+        "cluster instead (docs/nodes.md)");
+  auto placed = in_places_of(now.file, file);
+  if (!placed) return placed.error();
   Revision next = now;
   if (now.moves() && ended) {
     next.base = now.change;
@@ -82,9 +94,13 @@ Result<Revision> next_revision(const Revision& now, Topology file, bool ended) {
     next.dead.clear();
   }
   ++next.number;
-  const RegionPlacements after = placements_of(file);
-  if (after == placements_of(now.file)) {
-    next.file = std::move(file);
+  if (std::string why = never_changes(now, *placed); !why.empty()) return refuse(std::move(why));
+  auto stepped = step_regions(next, std::move(*placed), dead);
+  if (!stepped) return stepped.error();
+  next.file = std::move(*stepped);
+  const RegionPlacements after = placements_of(next.file);
+  // A file that changes the set of regions changes no ring.
+  if (present_regions(next.file) != present_regions(now.file) || after == placements_of(now.file)) {
     note_left(now, next);
     return next;
   }
@@ -94,7 +110,6 @@ Result<Revision> next_revision(const Revision& now, Topology file, bool ended) {
         "with its file shows it), or go back with --undo");
   if (!next.moves()) next.base = now.change;
   next.other = now.file;
-  next.file = std::move(file);
   ++next.change;
   next.began = next.number;
   note_left(now, next);
@@ -110,6 +125,7 @@ Result<Revision> revision_without(const Revision& now, const std::vector<NodeNum
   for (const Node& node : next.with_leaving().nodes)
     if (is_dead(node.number)) names += (names.empty() ? "" : ", ") + node.name;
   for (const Region& region : next.file.regions) {
+    if (is_gone(region)) continue;
     const Ring after(next.file, region.id), before(next.other, region.id);
     const uint32_t w_before = next.other.region(region.id).w;
     for (uint32_t p = 0; p < next.file.placement.partitions; ++p) {

@@ -9,11 +9,34 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "topology/places.h"
 #include "topology/topology.h"
 
 namespace atolldb::topology {
 
 inline constexpr uint64_t kMoveBytesPerSecond = 5u << 20;  // clients come first
+
+// Where a region stands on its way into or out of the cluster (region_steps.h). The numbers are persistent.
+enum class RegionStep : uint8_t {
+  serving = 0,
+  arriving = 1,       // It fetches the data, and refuses clients.
+  giving_notice = 2,  // It reports that it is not ready, and still serves.
+  closed = 3,         // It refuses clients, and sends its last writes.
+  levelling = 4,      // Its nodes have left, and the other regions pass its writes on to each other.
+  gone = 5,           // Nothing waits for it any more.
+};
+
+struct RegionState {
+  RegionId region{};
+  RegionStep step = RegionStep::serving;
+  uint64_t left_in = 0;  // the number of the first revision without its nodes, or 0
+  // The other fields concern a region that an operator has declared dead.
+  bool given_up = false;
+  uint64_t given_up_ms = 0;  // when that was, by the operator's clock
+  std::vector<Node> nodes;   // They are asked whether they run after all.
+  uint64_t safe_ms = 0;      // Its writes before this time have survived; 0 if that is unknown.
+  uint64_t safe_stamp = 0;   // Sessions have seen nothing there up to this stamp that is lost.
+};
 
 struct Revision {
   Revision() = default;
@@ -36,6 +59,26 @@ struct Revision {
   std::vector<NodeNumber> dead;
   // Hashes of the values that earlier files had and later ones replaced, the latest last (reverts.h).
   std::vector<uint64_t> replaced;
+  // The regions that do not simply serve. Only programs that read form 5 understand these.
+  std::vector<RegionState> regions;
+
+  const RegionState* state_of(RegionId region) const {
+    const auto at = std::ranges::find(regions, region, &RegionState::region);
+    return at == regions.end() ? nullptr : &*at;
+  }
+  RegionStep step_of(RegionId region) const {
+    const RegionState* state = state_of(region);
+    return state == nullptr ? RegionStep::serving : state->step;
+  }
+  bool has_region(RegionId region) const { return topology::has_region(file, region); }
+  bool is_leaving(RegionId region) const {
+    return step_of(region) == RegionStep::giving_notice || step_of(region) == RegionStep::closed;
+  }
+  bool changes_regions() const {
+    return std::ranges::any_of(regions, [](const auto& state) { return state.step != RegionStep::gone; });
+  }
+  // The file that the operator has applied: `file` without a region that is being removed.
+  Topology target() const;
 
   bool moves() const { return !other.regions.empty(); }
   // No file has the node any more, and none ever will: numbers are not used again.
@@ -47,8 +90,11 @@ struct Revision {
 };
 
 // What follows on `now` when `file` is applied. Errc::refused says why it cannot be. `ended`: all partitions
-// have ended the change that is under way.
-Result<Revision> next_revision(const Revision& now, Topology file, bool ended);
+// have ended the change that is under way. `dead`: regions that `file` lacks and that are given up.
+Result<Revision> next_revision(const Revision& now, const Topology& file, bool ended,
+                               const std::vector<RegionId>& dead = {});
+// Notes in `next` the nodes that only `before` has, and forgets those that have returned.
+void note_left(const Revision& before, Revision& next);
 // Declares nodes dead for the change that is under way; they must not run. Errc::refused: some writes may be
 // on their disks alone.
 Result<Revision> revision_without(const Revision& now, const std::vector<NodeNumber>& dead);
@@ -78,11 +124,17 @@ void fields(Io& io, Topology& t) {
      t.strict_disks, t.outbox_bytes_max, t.memtable_bytes, t.regions, t.nodes, t.links, t.digest);
 }
 template <typename Io>
+void fields(Io& io, RegionState& s) {
+  io(s.region, s.step, s.left_in, s.given_up, s.given_up_ms, s.nodes, s.safe_ms, s.safe_stamp);
+}
+template <typename Io>
 void fields(Io& io, Revision& r) {
   io(r.number, r.file, r.change, r.base, r.other, r.began, r.left, r.bytes_per_second);
-  io.behind(!r.left_identities.empty() || !r.dead.empty() || !r.replaced.empty(), r.left_identities);
-  io.behind(!r.dead.empty() || !r.replaced.empty(), r.dead);
-  io.behind(!r.replaced.empty(), r.replaced);
+  const bool replaced = !r.replaced.empty() || !r.regions.empty();
+  io.behind(!r.left_identities.empty() || !r.dead.empty() || replaced, r.left_identities);
+  io.behind(!r.dead.empty() || replaced, r.dead);
+  io.behind(replaced, r.replaced);
+  io.behind(!r.regions.empty(), r.regions);
 }
 
 }  // namespace atolldb::topology

@@ -4,6 +4,7 @@
 #include <cstdio>
 
 #include "topology/format.h"
+#include "topology/places.h"
 
 namespace atolldb::topology {
 
@@ -18,7 +19,8 @@ const Node* Topology::find(NodeNumber number) const {
 }
 
 const Region* Topology::find_region(std::string_view name) const {
-  const auto it = std::ranges::find(regions, name, &Region::name);
+  const auto it =
+      std::ranges::find_if(regions, [name](const Region& one) { return one.name == name && !is_gone(one); });
   return it == regions.end() ? nullptr : &*it;
 }
 

@@ -143,6 +143,14 @@ namespace atolldb {
   X(lost_updates_pulled_once, "a region that cannot pull its lost updates at once never does")        \
   X(missing_updates_stay, "updates that a replica lacks and nobody sends are not fetched")            \
   X(lag_is_a_difference, "updates that are still being sent count as a lasting difference")           \
+  X(new_region_votes_empty, "the nodes of a new region vote without having fetched the data")         \
+  X(region_opens_behind, "a new region serves before it has what the others had acknowledged")        \
+  X(closed_region_serves, "a region that is being removed goes on taking writes")                     \
+  X(region_leaves_early, "a region is removed before the others have its writes")                     \
+  X(departed_not_passed_on, "the updates of a departed region stay in the regions that have them")    \
+  X(levelling_ends_early, "a departed region is forgotten before its updates are everywhere")         \
+  X(removal_waits_for_gone, "expired keys wait for a region that is gone")                            \
+  X(unsent_writes_are_safe, "a region reports writes as replicated that it has not sent")             \
   X(any_rows_win, "a replica takes different rows from any other, whatever the vote says")            \
   X(late_by_present_clock, "what came while an exchange was asked for does not count as late")
 

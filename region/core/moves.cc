@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "topology/region_steps.h"
 
 namespace atolldb::region {
 
@@ -18,6 +19,8 @@ void Moves::tell_revision(NodeNumber to) {
 }
 
 void Moves::on_revised(NodeNumber from, const Revised& m) {
+  // The rest of the frame would come from a node that is unknown by then. Another peer tells the revision.
+  if (m.revision.has_left(from) && !m.revision.has_left(node_.self)) return;
   const Status taken = adopt(m.revision);
   if (!taken && taken.error().code != Errc::full)  // else it is told again, and has said so
     node_.note(LogLevel::error, "a peer's topology file was refused peer=" + node_.name_of(from) + " why=\"" +
@@ -27,11 +30,15 @@ void Moves::on_revised(NodeNumber from, const Revised& m) {
 Status Moves::adopt(const topology::Revision& revision) {
   if (revision.number <= node_.revision.number) return ok();
   if (revision.file.digest != node_.topology.digest) return {Errc::refused, "it is another cluster's"};
+  if (topology::has_split(node_.revision, node_.region, revision))
+    return {Errc::refused, "it belongs to regions that have split from this one"};
   const bool has_left = revision.has_left(node_.self);
-  if (!has_left && revision.with_leaving().find(node_.self) == nullptr)
-    return {Errc::refused,
-            "it does not have this node: where its region is new, restart all nodes with this file"};
+  const topology::Topology nodes = revision.with_leaving();
+  if (!has_left && nodes.find(node_.self) == nullptr) return {Errc::refused, "it does not have this node"};
   if (Status kept = node_.host.keep_file(revision); !kept) return kept;
+  // An operator's file does not show the places of removed regions, so a new node may have the wrong id.
+  work_.starts_again = !has_left && nodes.find(node_.self)->region != node_.region;
+  if (work_.starts_again) return ok();
   adopt_(revision);
   revised_ = true;
   if (has_left) {

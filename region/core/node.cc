@@ -113,7 +113,11 @@ bool Node::hear(NodeNumber from, const FrameHeader& header) {
     state_.work.out.send(from, Refuse{accepted.start, accepted.random});
     return false;
   }
-  if (header.revision < state_.revision.number) moves_.tell_revision(from);
+  if (header.revision < state_.revision.number) {
+    moves_.tell_revision(from);
+    // A coordinator that does not know that the region is closed must not commit anything (rule 28).
+    if (before.local && state_.step == topology::RegionStep::closed) return false;
+  }
   for (const auto& [node, start] : header.forgot)  // every frame says it
     if (node != state_.self && !state_.own.joining) memory_.note_forgot(node, start);
   // It spoke before it lost its memory: what it had acknowledged counts no more.
@@ -304,6 +308,12 @@ void Node::begin_drain(Now now) {
   state_.leaving = true;
   drain_began_ = now.monotonic;
   state_.note(LogLevel::info, "drains in_work=" + std::to_string(router_.in_work()));
+}
+
+// The nodes of a region that is being removed go on coordinating, since they have to send its last writes.
+void Node::end_notice(Now now) {
+  if (state_.unneeded) return begin_drain(now);
+  state_.has_given_notice = true;
 }
 
 bool Node::drained() const {

@@ -68,6 +68,7 @@ class Node {
   void handle_storage(Now now);
   void handle_tick(Now now);
   void begin_drain(Now now);
+  void end_notice(Now now);
   bool drained() const;
 
   Instant next_deadline() const {
@@ -98,6 +99,7 @@ class Node {
   std::string why_joining() const {
     return state_.own.joining && !memory_.joined() ? memory_.waits_for() : "";
   }
+  bool has_regained(const Partition& partition) const { return memory_.has_regained(partition); }
   Exchanges& exchanges() { return exchanges_; }
   size_t in_work() const { return router_.in_work(); }
   // The latest frame came from a process beside which another one of that node is at work.

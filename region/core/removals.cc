@@ -38,7 +38,8 @@ uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_m
   if (canary(Canary::removal_waits_for_nobody)) return now_ms;
   uint64_t out = now_ms;
   for (const topology::Region& region : node_.topology.regions) {
-    if (region.id == node_.region) continue;
+    const bool is_gone = node_.revision.step_of(region.id) == topology::RegionStep::gone;
+    if (region.id == node_.region || (is_gone && !canary(Canary::removal_waits_for_gone))) continue;
     const uint64_t covered_ms = partition.covered_of(region.id).wall_ms();
     const auto [wait, is_new] =
         waits_.try_emplace({partition.id, region.id}, Wait{covered_ms, node_.now.monotonic});
@@ -64,7 +65,9 @@ uint64_t Removals::marked(Coordinator& coordinator, PartitionId partition, uint6
 bool Removals::step(Partition& partition, uint64_t now_ms) {
   Coordinator* coordinator = partition.coordinator();
   if (coordinator != nullptr && (!coordinator->active() || coordinator->deposed())) return false;
-  const uint64_t later = coordinator == nullptr ? kFollowsAfterMs : raw(node_.region) * kTurnMs;
+  if (coordinator != nullptr && !node_.region_serves()) return false;  // such a region issues no updates
+  const RegionId turn = topology::position_in_file(node_.topology, node_.region);
+  const uint64_t later = coordinator == nullptr ? kFollowsAfterMs : raw(turn) * kTurnMs;
   uint64_t up_to = now_ms - std::min(now_ms, later);
   if (held_.deadlines.first_of(partition.id) > up_to) return false;
   if (coordinator != nullptr)

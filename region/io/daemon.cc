@@ -145,6 +145,7 @@ Status keep_file(const DaemonOptions& options, EventLog& log, Daemon& daemon,
                  const topology::Revision& revision) {
   KeptTopology next = daemon.kept;
   next.revision = revision;
+  note_followed(next, revision.target().file_hash());
   note_followed(next, revision.file.file_hash());
   const Status kept = keep_topology(options.data_directory, next);
   if (kept) daemon.kept = std::move(next);
@@ -162,6 +163,8 @@ Status keep_file(const DaemonOptions& options, EventLog& log, Daemon& daemon,
 void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision) {
   if (revision.has_left(daemon.self->number)) return;  // it goes on as it is until it ends
   daemon.topology = revision.with_leaving();
+  daemon.inquiry->adopt(revision);
+  daemon.tokens->adopt(daemon.topology);
   daemon.transport->adopt(system_now().monotonic, daemon.topology);
   daemon.transport->zap().set_departed(revision.left_identities);
   daemon.ring->adopt(daemon.topology, *daemon.self, daemon.secret_key);
@@ -346,6 +349,7 @@ void begin_inquiry(const DaemonOptions& options, Daemon& daemon) {
   const bool awaits_file = options.joins && daemon.kept.revision.number == 0;
   daemon.inquiry = std::make_unique<FileInquiry>(daemon.context.get(), daemon.topology, daemon.self->number,
                                                  daemon.secret_key, awaits_file);
+  daemon.inquiry->adopt(daemon.kept.revision);
   daemon.inquiry->ask_some(system_now().monotonic);
 }
 
@@ -414,6 +418,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
     return storage::raise_directory_format(options.data_directory, form);
   };
   if (daemon.tls) config.certificate_fault = [&tls = *daemon.tls] { return tls.fault(); };
+  config.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
   config.disk_space = [&room = *daemon.disk_room] { return room.space(); };
   daemon.engine = std::make_unique<node::Engine>(config, daemon.kept.revision, *daemon.store, log);
   const Status started = daemon.engine->start(system_now());
@@ -472,6 +477,7 @@ Refusal start(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
 struct Stop {
   ExitCode code = ExitCode::stopped;
   std::string last_words;  // for the log, once everything is closed
+  bool starts_again = false;
 };
 
 // Whether the cluster has agreed on this file, or on the one that follows it, while the node was away: then
@@ -485,7 +491,8 @@ bool has_missed_changes(const DaemonOptions& options, EventLog& log) {
   auto latest = ask_for_latest(*file, self->number, secret_key_of(options), kLatestWithin);
   if (!latest || latest->number <= (*kept ? (*kept)->revision.number : 0)) return false;
   const uint64_t hash = file->file_hash();
-  if (hash != latest->file.file_hash() && (!latest->moves() || hash != latest->other.file_hash()))
+  if (hash != latest->file.file_hash() && hash != latest->target().file_hash() &&
+      (!latest->moves() || hash != latest->other.file_hash()))
     return false;
   KeptTopology next = *kept ? std::move(**kept) : KeptTopology();
   next.revision = std::move(*latest);
@@ -527,9 +534,10 @@ Stop run(const DaemonOptions& options, Signals& signals, StderrLog& log, std::at
   }
   started = true;
   ServiceNews service(*daemon.engine, Duration::seconds(options.notice_s));
-  EventLoop loop({*daemon.self, *daemon.engine, *daemon.store, *daemon.transport, *daemon.ring,
-                  *daemon.clients, daemon.keyed_clients.get(), *daemon.resp, *daemon.http, *daemon.inquiry,
-                  *daemon.access, *daemon.tokens, signals, service, log, Duration::seconds(options.notice_s),
+  EventLoop loop({*daemon.self, daemon.topology, *daemon.engine, *daemon.store, *daemon.transport,
+                  *daemon.ring, *daemon.clients, daemon.keyed_clients.get(), *daemon.resp, *daemon.http,
+                  *daemon.inquiry, *daemon.access, *daemon.tokens, signals, service, log,
+                  Duration::seconds(options.notice_s),
                   options.log_file.empty() ? std::function<void()>() : [&log] { log.reopen(); },
                   [&](const topology::Revision& revision) { adopt(log, daemon, revision); }});
   const EventLoop::End end = loop.run();
@@ -537,6 +545,8 @@ Stop run(const DaemonOptions& options, Signals& signals, StderrLog& log, std::at
   daemon.clients->set_linger(kCloseLinger);
   if (daemon.keyed_clients) daemon.keyed_clients->set_linger(kCloseLinger);
   daemon.resp->part(kCloseLinger);
+  if (end.starts_again)
+    return {ExitCode::stopped, "starting again with the cluster's topology" + where(daemon), true};
   if (end.left)
     return {ExitCode::left,
             kHasLeft + where(daemon) + log_field("reason", why_it_ends(daemon.kept.revision))};
@@ -564,9 +574,11 @@ ExitCode run_daemon(const DaemonOptions& options) {
     log.flush();
     return static_cast<int>(started ? ExitCode::fatal : ExitCode::data_directory);
   });
-  const Stop stop = run(options, signals, log, started);
-  log.write(stop.code == ExitCode::stopped ? LogLevel::info : LogLevel::error, stop.last_words);
-  return stop.code;
+  while (true) {
+    const Stop stop = run(options, signals, log, started);
+    log.write(stop.code == ExitCode::stopped ? LogLevel::info : LogLevel::error, stop.last_words);
+    if (!stop.starts_again) return stop.code;
+  }
 }
 
 }  // namespace atolldb::region

@@ -12,6 +12,7 @@
 #include "region/node/engine.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_revision.h"
+#include "topology/region_steps.h"
 #include "wan/io/curve_keys.h"
 #include "wan/io/socket_options.h"
 #include "wan/io/zmq_message.h"
@@ -22,7 +23,10 @@ namespace {
 constexpr size_t kAskedMax = 16;  // at once: each takes a connection
 constexpr Duration kAnswerWithin = Duration::seconds(3);
 constexpr Duration kInquireEvery = Duration::seconds(1);
-constexpr Duration kLookEvery = Duration::millis(20);
+constexpr Duration kLookEvery = Duration::millis(20), kLookAtGivenUpEvery = Duration::millis(500);
+constexpr Duration kAskGivenUpEvery = Duration::seconds(4), kApartFor = Duration::seconds(120);
+constexpr uint64_t kAskGivenUpForMs = uint64_t{30} * 86'400'000;
+constexpr Duration kOwnRegionWithin = Duration::millis(150);
 
 Bytes question() {
   Request request;
@@ -50,6 +54,11 @@ std::string why_it_ends(const topology::Revision& revision) {
          "again, for a node with a new number";
 }
 
+void FileInquiry::adopt(const topology::Revision& revision) {
+  own_ = revision;
+  awaits_file_ = awaits_file_ && revision.number == 0;
+}
+
 void FileInquiry::ask_some(Instant now) {
   if (awaits_file_) return;
   for (size_t place = 0, more = 1; more > 0; ++place) {
@@ -58,7 +67,7 @@ void FileInquiry::ask_some(Instant now) {
       if (place >= region.nodes.size()) continue;
       ++more;
       if (questions_.size() < kAskedMax && region.nodes[place] != self_)
-        begin(now, *topology_.find(region.nodes[place]));
+        begin(now, *topology_.find(region.nodes[place]), Reason::start);
     }
   }
 }
@@ -67,13 +76,34 @@ void FileInquiry::ask(Instant now, NodeNumber node) {
   const topology::Node* const found = topology_.find(node);
   if (awaits_file_ || found == nullptr || questions_.size() >= kAskedMax || now < ask_again_) return;
   ask_again_ = now + kInquireEvery;
-  begin(now, *found);
+  begin(now, *found, Reason::refusal);
 }
 
-void FileInquiry::begin(Instant now, const topology::Node& node, bool keyed) {
+// The nodes take turns, so that a region of any size costs one connection at a time.
+void FileInquiry::ask_given_up(Instant now) {
+  if (now < ask_given_up_at_) return;
+  ask_given_up_at_ = now + kAskGivenUpEvery;
+  std::erase_if(apart_, [now](const auto& region) { return now - region.second > kApartFor; });
+  std::vector<const topology::Node*> nodes;
+  for (const topology::RegionState& state : own_.regions) {
+    const bool is_apart = apart_.contains(own_.file.region(state.region).name);
+    if (!is_apart && system_now().wall_ms > state.given_up_ms + kAskGivenUpForMs) continue;
+    for (const topology::Node& node : state.nodes) nodes.push_back(&node);
+  }
+  if (!nodes.empty()) begin(now, *nodes[next_given_up_++ % nodes.size()], Reason::given_up);
+}
+
+std::vector<std::string> FileInquiry::regions_apart() const {
+  std::vector<std::string> names;
+  for (const auto& [name, answered] : apart_) names.push_back(name);
+  return names;
+}
+
+void FileInquiry::begin(Instant now, const topology::Node& node, Reason reason, bool keyed) {
   Question& question = questions_.emplace_back();
   question.number = ++asked_;
-  question.node = node.number;
+  question.node = node;
+  question.reason = reason;
   question.keyed = keyed;
   question.until = now + kAnswerWithin;
   const topology::Address at = keyed ? topology::keyed_client(node.client) : node.client;
@@ -85,10 +115,9 @@ void FileInquiry::connect(Question& question, const sockaddr_storage& address) {
   if (!socket) return;
   wan::set_tcp_options(*socket, kClientFrameBytesMax);
   if (question.keyed) {
-    const topology::Node* const node = topology_.find(question.node);
     const auto own = wan::public_key_of(secret_key_);
-    if (node == nullptr || !own || !wan::is_key(node->public_key)) return;
-    socket->set(ZMQ_CURVE_SERVERKEY, node->public_key);
+    if (!own || !wan::is_key(question.node.public_key)) return;
+    socket->set(ZMQ_CURVE_SERVERKEY, question.node.public_key);
     socket->set(ZMQ_CURVE_PUBLICKEY, *own);
     socket->set(ZMQ_CURVE_SECRETKEY, secret_key_);
   }
@@ -106,39 +135,83 @@ void FileInquiry::take_addresses() {
       if (question.number == found.of && found.address) connect(question, *found.address);
 }
 
+bool FileInquiry::is_near(const topology::Node& node) const {
+  const topology::Node* const self = topology_.find(self_);
+  return self != nullptr && self->region == node.region;
+}
+
+void FileInquiry::note_answer(Instant now, const Question& question, topology::Revision&& revision) {
+  const topology::Node* const self = topology_.find(self_);
+  const bool has_left = revision.has_left(self_);
+  if (self != nullptr && topology::has_split(own_, self->region, revision)) {
+    if (raw(question.node.region) >= own_.file.regions.size()) return;
+    const std::string& name = own_.file.region(question.node.region).name;
+    if (apart_.insert_or_assign(name, now).second) newly_apart_.push_back(name);
+    return;
+  }
+  if (question.reason == Reason::given_up) return;
+  if (!latest_ || revision.number > latest_->number) latest_ = revision;
+  if (has_left) {
+    if (!left_) left_at_ = now;
+    left_ = std::move(revision);
+  } else if (is_near(question.node)) {
+    if (!home_ || revision.number > home_->number) home_ = std::move(revision);
+  } else if (revision.with_leaving().find(self_) == nullptr) {
+    strangers_.push_back(question.node.number);
+  }
+}
+
+// The node's own region may have gone on as a cluster of its own while this node was away.
+bool FileInquiry::may_be_contradicted(Instant now) const {
+  return now - left_at_ < kOwnRegionWithin &&
+         std::ranges::any_of(questions_, [this](const Question& one) { return is_near(one.node); });
+}
+
 std::optional<topology::Revision> FileInquiry::take(Instant now) {
+  ask_given_up(now);
   if (questions_.empty()) return std::nullopt;
   take_addresses();
-  std::optional<topology::Revision> left;
-  std::vector<NodeNumber> want_key;
+  std::vector<std::pair<topology::Node, Reason>> want_key;
   std::erase_if(questions_, [&](Question& question) {
     wan::Message answer;
     if (!question.socket || !answer.receive(question.socket->handle())) return question.until <= now;
     auto revision = file_in(answer.bytes());
-    if (!revision && revision.error().code == Errc::forbidden && !question.keyed)
-      want_key.push_back(question.node);
-    if (!revision || revision->file.digest != topology_.digest) return true;
-    if (!latest_ || revision->number > latest_->number) latest_ = *revision;
-    if (revision->has_left(self_)) left = std::move(*revision);
+    if (!revision && revision.error().code == Errc::forbidden && !question.keyed) {
+      want_key.emplace_back(question.node, question.reason);
+      // It is a node, it has refused this one, and it tells strangers nothing more.
+      if (question.reason == Reason::refusal && !is_near(question.node))
+        strangers_.push_back(question.node.number);
+    }
+    if (revision && revision->file.digest == topology_.digest)
+      note_answer(now, question, std::move(*revision));
     return true;
   });
-  for (const NodeNumber number : want_key)
-    if (const topology::Node* const node = topology_.find(number)) begin(now, *node, true);
-  if (left) questions_.clear();
-  return left;
+  for (const auto& [node, reason] : want_key) begin(now, node, reason, true);
+  const topology::Node* const self = topology_.find(self_);
+  if (left_ && home_ && self != nullptr && topology::has_split(*home_, self->region, *left_)) left_.reset();
+  if (!left_ || may_be_contradicted(now)) return std::nullopt;
+  questions_.clear();
+  return std::exchange(left_, std::nullopt);
 }
 
 std::optional<topology::Revision> FileInquiry::wait(Duration most) {
   const Instant until = system_now().monotonic + most;
   while (true) {
     const Instant now = system_now().monotonic;
-    if (auto left = take(now); left || questions_.empty() || now >= until) return left;
+    auto left = take(now);
+    if (left || !awaits_answers() || (now >= until && !left_)) return left;
     poll(nullptr, 0, 2);
   }
 }
 
+bool FileInquiry::awaits_answers() const {
+  return std::ranges::any_of(questions_, [](const Question& one) { return one.reason != Reason::given_up; });
+}
+
+// The engine's ticks wake the loop often enough to begin questions to regions that were given up.
 Instant FileInquiry::next_deadline(Instant now) const {
-  return questions_.empty() ? Instant::never() : now + kLookEvery;
+  if (questions_.empty()) return Instant::never();
+  return now + (awaits_answers() ? kLookEvery : kLookAtGivenUpEvery);
 }
 
 std::optional<topology::Revision> ask_for_latest(const topology::Topology& file, NodeNumber self,

@@ -4,10 +4,15 @@
 // clients say by which file the cluster goes (docs/internals/formats/client.md, `file`). A node with users
 // may tell that to those with keys only: it is asked again at their port, with this node's key.
 //
+// The nodes of a region that was given up are asked in the same way for a month. If they turn out to run as a
+// cluster of their own, both sides report that, and neither follows the other (rule 29).
+//
 // One thread, the protocol loop's, calls everything; only wait() blocks.
 
+#include <map>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "crdt/base/ids.h"
@@ -39,6 +44,8 @@ class FileInquiry {
         secret_key_(secret_key),
         awaits_file_(awaits_file) {}
 
+  // The revision that this node uses.
+  void adopt(const topology::Revision& revision);
   // Asks some nodes of every region, since all of one region may have left.
   void ask_some(Instant now);
   // Asks a node that has refused this one; one such question a second.
@@ -49,19 +56,31 @@ class FileInquiry {
   std::optional<topology::Revision> wait(Duration most);
   // The latest file that anybody has named since.
   const std::optional<topology::Revision>& latest() const { return latest_; }
+  // Nodes of other regions that have turned out to use a file that has never had this node.
+  std::vector<NodeNumber> take_strangers() { return std::exchange(strangers_, {}); }
+  // The names of the regions that have lately answered as a separate cluster, and those that are news.
+  std::vector<std::string> regions_apart() const;
+  std::vector<std::string> take_newly_apart() { return std::exchange(newly_apart_, {}); }
   // When take() is due.
   Instant next_deadline(Instant now) const;
 
  private:
+  enum class Reason : uint8_t { start, refusal, given_up };
   struct Question {
     uint64_t number = 0;
-    NodeNumber node{};
+    topology::Node node;
+    Reason reason = Reason::start;
     bool keyed = false;  // at the port for clients with keys
     Instant until;
     std::optional<wan::ZmqSocket> socket;  // once the node's address is known
   };
 
-  void begin(Instant now, const topology::Node& node, bool keyed = false);
+  void begin(Instant now, const topology::Node& node, Reason reason, bool keyed = false);
+  void ask_given_up(Instant now);
+  void note_answer(Instant now, const Question& question, topology::Revision&& revision);
+  bool is_near(const topology::Node& node) const;
+  bool awaits_answers() const;
+  bool may_be_contradicted(Instant now) const;
   void connect(Question& question, const sockaddr_storage& address);
   void take_addresses();
 
@@ -69,7 +88,16 @@ class FileInquiry {
   const topology::Topology& topology_;
   const NodeNumber self_;
   const std::string secret_key_;
-  const bool awaits_file_;
+  bool awaits_file_;
+  topology::Revision own_;
+  std::optional<topology::Revision> left_;  // says that this node has left
+  Instant left_at_;
+  std::optional<topology::Revision> home_;  // the latest that a node of this region has named
+  std::vector<NodeNumber> strangers_;
+  size_t next_given_up_ = 0;
+  Instant ask_given_up_at_{INT64_MIN};
+  std::map<std::string, Instant> apart_;  // by region: when it last answered
+  std::vector<std::string> newly_apart_;
   topology::Resolver resolver_;
   std::vector<Question> questions_;
   std::optional<topology::Revision> latest_;

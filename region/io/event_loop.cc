@@ -74,7 +74,8 @@ EventLoop::End EventLoop::run() {
   while (true) {
     const Now now = system_now();
     turn(now);
-    if (fatal_ || ended(now)) return {std::move(fatal_), parts_.engine.drained(), worked_.has_value()};
+    if (fatal_ || starts_again_ || ended(now))
+      return {std::move(fatal_), parts_.engine.drained(), worked_.has_value(), starts_again_ && !stopping_};
     Instant next = std::min({deadline_, parts_.transport.next_deadline(), parts_.ring.next_deadline(),
                              parts_.resp.next_deadline(), parts_.inquiry.next_deadline(now.monotonic)});
     ready_ = wait(std::min({next, next_end(), farewell_.next_deadline()}));
@@ -124,9 +125,21 @@ void EventLoop::turn(Now now) {
   if (finishing_) drain_engine(now);
   if (deadline_ <= now.monotonic) parts_.engine.handle_tick(now);
   parts_.service.tick(now.monotonic);
-  if (const auto left = parts_.inquiry.take(now.monotonic)) (void)parts_.engine.handle_revision(now, *left);
+  take_inquiry(now);
   carry_out(now);
   take_farewell_step(now);
+}
+
+void EventLoop::take_inquiry(Now now) {
+  if (const auto left = parts_.inquiry.take(now.monotonic)) (void)parts_.engine.handle_revision(now, *left);
+  for (const NodeNumber node : parts_.inquiry.take_strangers())
+    if (!worked_ && parts_.topology.find(node) != nullptr) parts_.engine.handle_refused(now, node);
+  for (const std::string& region : parts_.inquiry.take_newly_apart())
+    parts_.log.write(LogLevel::error,
+                     "a region runs as a separate cluster node=" + parts_.node.name +
+                         " other_region=" + region +
+                         " remedy=\"one side gave the other up, and they exchange no writes: keep one side, "
+                         "and add the other's machines to it as a new region\"");
 }
 
 bool EventLoop::take_peers(Now now) { return take(now, parts_.transport, far_, kFarFor); }
@@ -166,7 +179,8 @@ bool EventLoop::take(Now now, Links& links, Inbox& inbox, Duration time) {
     if (!change.refused) {
       parts_.engine.handle_link(now, change.peer, change.up);
     } else if (!worked_) {  // else it knows why
-      parts_.engine.handle_refused(now, change.peer);
+      // Between regions a proxy may have ended the handshake, so the inquiry has to confirm the refusal.
+      if (parts_.ring.has(change.peer)) parts_.engine.handle_refused(now, change.peer);
       parts_.inquiry.ask(now.monotonic, change.peer);
     }
   inbox.frames.clear();
@@ -279,6 +293,7 @@ void EventLoop::carry_out(Now now) {
   if (syncs) parts_.store.sync();  // behind the answers: who has one asks on meanwhile
   deadline_ = output.next_deadline;
   unneeded_ = output.unneeded;
+  starts_again_ = output.starts_again;
   fatal_ = std::move(output.fatal);
 }
 
@@ -305,6 +320,12 @@ void EventLoop::answer(node::ClientReply&& reply, Instant now) {
     return parts_.http.reply(reply.to, std::move(response));
   }
   count(http::DoorKind::client);
+  // C++ programs look this id up in their topology file, which has no places for regions that are gone.
+  if (response.behind) {
+    const bool is_present = topology::has_region(parts_.topology, response.behind->region);
+    response.behind->region = topology::position_in_file(
+        parts_.topology, is_present ? response.behind->region : parts_.node.region);
+  }
   server_of(reply.to).reply(reply.to, std::move(response));
 }
 
@@ -392,7 +413,7 @@ void EventLoop::take_farewell_step(Now now) {
       close_connections();
       return parts_.resp.flush(now.monotonic);
     case Farewell::Step::drain:
-      return parts_.engine.begin_drain(now);
+      return parts_.engine.end_notice(now);
     case Farewell::Step::resume:
       if (finishing_ || drain_until_) return;  // a signal is stopping the node
       parts_.resp.end_drain();

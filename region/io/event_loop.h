@@ -41,6 +41,7 @@ class EventLoop {
  public:
   struct Parts {  // all outlive the loop
     const topology::Node& node;
+    const topology::Topology& topology;  // which `adopt` changes
     node::Engine& engine;
     storage::Store& store;
     wan::Transport& transport;  // to other regions
@@ -64,6 +65,7 @@ class EventLoop {
     std::optional<std::string> fatal;  // what the engine cannot go on with; nothing: it was asked to stop
     bool drained = false;              // nothing was left waiting
     bool left = false;                 // the cluster goes on without this node
+    bool starts_again = false;         // see node::Output
   };
 
   explicit EventLoop(const Parts& parts);
@@ -99,6 +101,7 @@ class EventLoop {
   void adopt_access();
   Ready wait(Instant until);
   void turn(Now now);
+  void take_inquiry(Now now);
   bool take_peers(Now now);
   bool take_ring(Now now);
   void look_at_links(Now now);
@@ -144,7 +147,7 @@ class EventLoop {
   std::vector<RegionId> cut_;
   Queue clients_, http_;
   Gate gate_;
-  bool unneeded_ = false;  // see node::Output
+  bool unneeded_ = false, starts_again_ = false;  // see node::Output
   Farewell farewell_{parts_.notice};
   Inbox near_, far_;
 };

@@ -10,6 +10,7 @@
 #include "region/node/departures.h"
 #include "region/node/detour_port.h"
 #include "region/node/health.h"
+#include "region/node/region_report.h"
 #include "region/node/report.h"
 #include "region/node/wan_port.h"
 #include "region/request/dispatch.h"
@@ -45,6 +46,7 @@ class Engine::Impl {
     node.host().keep_file = config.keep_file;
     node.host().refuse_older = config.refuse_older;
     node.host().certificate_fault = config.certificate_fault;
+    node.host().regions_apart = config.regions_apart;
     node.host().interpreter = config.interpreter;
     node.host().scripts = config.scripts;
     node.host().gives_notice = config.gives_notice;
@@ -84,6 +86,12 @@ class Engine::Impl {
     port.set_relayed(message.relayed);
     if (const Status handled = streams.handle_message(now, message.from, message.bytes); !handled)
       note_broken(message.from, handled.error());
+  }
+
+  void follow_regions() {
+    if (regions == node.state().present) return;
+    regions = node.state().present;
+    streams.handle_regions(node.state().now);
   }
 
   void check_links(Now now) {
@@ -271,6 +279,8 @@ class Engine::Impl {
       const Status taken = revision ? node.handle_revision(node.state().now, *revision) : revision.error();
       if (!taken) response = region::rejected(taken.error());
     }
+    if (request.amount == region::kWithRegionReport)
+      response.values.push_back(region::encode_report(region_report(node, streams)));
     response.value = region::encode_revision(node.state().revision);
   }
 
@@ -308,6 +318,7 @@ class Engine::Impl {
   Cuts cuts;
   DetourPort detour_port;
   wan::Detours detours;
+  std::vector<RegionId> regions = node.state().present;  // as the streams know them
   Health health;
   Departures departures;
   region::FileVote vote;
@@ -368,6 +379,7 @@ bool Engine::takes_transactions() const {
 }
 void Engine::announce_stop() { impl_->node.host().stopping = true; }
 void Engine::begin_drain(Now now) { impl_->node.begin_drain(now); }
+void Engine::end_notice(Now now) { impl_->node.end_notice(now); }
 bool Engine::drained() const { return impl_->node.drained(); }
 const std::vector<RegionId>& Engine::cut_regions() const { return impl_->cuts.links(); }
 
@@ -384,6 +396,7 @@ void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& 
 
 void Engine::handle_tick(Now now) {
   impl_->node.handle_tick(now);
+  impl_->follow_regions();
   impl_->streams.handle_tick(now);
   impl_->detours.handle_tick(now);
   impl_->check_links(now);
@@ -396,10 +409,12 @@ bool Engine::has_much_output() const {
 
 Output Engine::take_output() {
   region::Outgoing& sent = impl_->node.work().out;
+  impl_->follow_regions();
   while (impl_->tell_streams()) continue;
   Output out;
   std::vector<std::pair<NodeNumber, Bytes>> frames;
   impl_->node.take_frames(frames);
+  for (auto& [to, bytes] : frames) impl_->streams.append_shipped(to, bytes);
   out.frames = impl_->route(std::move(frames));
   out.replies.reserve(sent.replies().size());
   for (auto& reply : sent.replies())
@@ -407,7 +422,9 @@ Output Engine::take_output() {
   sent.clear_replies();
   if (impl_->node.take_revised())
     out.revision = std::make_shared<topology::Revision>(impl_->node.state().revision);
-  out.unneeded = impl_->node.state().unneeded;
+  const region::NodeState& state = impl_->node.state();
+  out.unneeded = state.unneeded || state.revision.is_leaving(state.region);
+  out.starts_again = state.work.starts_again;
   out.renewals = impl_->reach.take_renewals();
   out.next_deadline = std::min(impl_->node.next_deadline(), impl_->streams.next_deadline());
   out.fatal = impl_->node.work().fatal;

@@ -51,8 +51,11 @@ struct Output {
   // with it, the engine drains as after begin_drain().
   std::shared_ptr<const topology::Revision> revision;
   // The topology file does not have this node, and no partition counts it any more. It reports that it is not
-  // ready. This stays true unless the removal is undone.
+  // ready. The same holds while its region is being removed. This stays true unless the removal is undone.
   bool unneeded = false;
+  // The cluster gives this node's region another id than the file that the engine was made with. The engine
+  // has to be made again, from the revision that EngineConfig::keep_file has taken.
+  bool starts_again = false;
   std::vector<NodeNumber> renewals;  // the connections to these peers carry nothing: replace them
   Instant next_deadline = Instant::never();
   std::optional<std::string> fatal;  // the node must stop: say this and exit with an error
@@ -81,10 +84,12 @@ struct EngineConfig {
   std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
   // Says what is wrong with the node's TLS certificate; empty if nothing is.
   std::function<std::string()> certificate_fault = [] { return std::string(); };
+  // Names the regions that run as a separate cluster since one side gave the other up.
+  std::function<std::vector<std::string>()> regions_apart = [] { return std::vector<std::string>(); };
   std::shared_ptr<region::Interpreter> interpreter;  // nullptr: scripts are refused
   // The texts that the node's Redis clients may name by their digests.
   std::shared_ptr<region::KnownScripts> scripts = std::make_shared<region::KnownScripts>();
-  // A node that is not needed any more serves on until begin_drain(); otherwise it drains at once.
+  // A node that is not needed any more serves on until end_notice(); otherwise it drains at once.
   bool gives_notice = false;
   std::string token_key = {};  // the fingerprint of the token secret; empty: there is none
   // Only the simulator turns this off. The node then skips the messages of detours, like version 0.3.
@@ -131,6 +136,8 @@ class Engine {
   void announce_stop();
   // SIGTERM: hands over what it coordinates, answers nothing new. drained() when nothing waits any more.
   void begin_drain(Now now);
+  // The clients of a node that is not needed any more have been let go.
+  void end_notice(Now now);
   bool drained() const;
 
   Output take_output();

@@ -63,6 +63,12 @@ json clock_json(const crdt::DotSet& clock) {
   return out;
 }
 
+const char* step_name(topology::RegionStep step) {
+  if (step == topology::RegionStep::arriving) return "arriving";
+  if (step == topology::RegionStep::giving_notice) return "giving_notice";
+  return step == topology::RegionStep::serving ? "serving" : "closed";
+}
+
 // Nodes that run with another topology file or version of the program than this one.
 struct Differing {
   json topology = json::array(), version = json::array();
@@ -195,10 +201,11 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       state.joined_at.ns > INT64_MIN && state.now.monotonic - state.joined_at > Duration::seconds(10);
   const auto alone = has_asked ? streams.alone() : wan::Streams::Alone();
   const uint64_t alone_since_ms = alone.oldest ? alone.oldest->wall_ms() : state.now.wall_ms;
-  const bool is_leaving = state.leaving || state.unneeded || state.host.stopping;
+  const bool is_leaving =
+      state.leaving || state.unneeded || state.host.stopping || state.revision.is_leaving(state.region);
   json regions = json::object();
   for (const topology::Region& region : state.topology.regions) {
-    if (region.id == state.region) continue;
+    if (region.id == state.region || topology::is_gone(region)) continue;
     const auto lag = streams.lag(region.id);
     const bool connected = std::any_of(region.nodes.begin(), region.nodes.end(),
                                        [&](NodeNumber n) { return state.peers.up(n); });
@@ -233,12 +240,15 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"awaits_upgrade_of", awaited_of(state)},
       {"too_old", too_old_of(state)},
       {"data_format", state.forms.logged},
+      {"data_format_max", region::kForms},
+      {"region_step", step_name(state.step)},
+      {"regions_apart", state.host.regions_apart()},
       {"why_joining", node.why_joining()},
       {"start", state.own.start},
       // Serves requests: what `atoll dev up` waits for.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},
-      {"ready",
-       unserved == 0 && !state.own.joining && !is_leaving && state.own.standing == region::Standing::vote},
+      {"ready", unserved == 0 && !state.own.joining && !is_leaving && state.region_serves() &&
+                    state.own.standing == region::Standing::vote},
       {"leaving", is_leaving},
       {"epochs_held", coordinated},
       {"partitions", held},

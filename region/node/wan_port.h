@@ -8,13 +8,11 @@ namespace atolldb::node {
 
 class WanPort final : public wan::Port {
  public:
-  explicit WanPort(region::Node& node) : node_(node) {
-    for (const topology::Region& region : node_.state().topology.regions) regions_.push_back(region.id);
-  }
+  explicit WanPort(region::Node& node) : node_(node) {}
 
   NodeNumber self() const override { return node_.state().self; }
   RegionId region() const override { return node_.state().region; }
-  const std::vector<RegionId>& regions() const override { return regions_; }
+  const std::vector<RegionId>& regions() const override { return node_.state().present; }
   RegionId region_of(NodeNumber node) const override { return node_.state().region_of(node); }
   std::span<const NodeNumber> replicas(RegionId region, PartitionId partition) const override {
     return node_.state().rings.replicas(region, partition);
@@ -30,6 +28,9 @@ class WanPort final : public wan::Port {
   }
   std::vector<PartitionId> coordinated() const override;
   bool coordinates(PartitionId partition) const override;
+  bool leads_surely(PartitionId partition) const override {
+    return coordinates(partition) && !node_.peek_coordinator(partition)->may_be_passed_over();
+  }
   const crdt::DotSet& settled(PartitionId partition) const override {
     return node_.peek(partition)->settled();
   }
@@ -78,7 +79,6 @@ class WanPort final : public wan::Port {
  private:
   region::Node& node_;
   bool relayed_ = false;
-  std::vector<RegionId> regions_;
 };
 
 }  // namespace atolldb::node

@@ -130,6 +130,7 @@ void Engine::handle_tick(Now now) {
 bool Engine::takes_transactions() const { return false; }
 void Engine::announce_stop() {}
 void Engine::begin_drain(Now) { impl_->draining = true; }
+void Engine::end_notice(Now now) { begin_drain(now); }
 bool Engine::drained() const { return impl_->draining && impl_->later.empty() && !impl_->stuck; }
 
 bool Engine::has_much_output() const { return false; }

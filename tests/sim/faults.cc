@@ -37,6 +37,7 @@ Faults::Faults(World& world, const Plan& plan)
   const bool copies = std::any_of(plan.faults.begin(), plan.faults.end(),
                                   [](const PlannedFault& f) { return f.kind == FaultKind::older_disk; });
   if (copies) snapshot();
+  follow_steps();
 }
 
 // Older copies of disks are made now and then, of running machines too.
@@ -106,6 +107,12 @@ bool Faults::commit(const PlannedFault& fault) {
       return clone_disk(fault);
     case FaultKind::change_ring:
       return change_ring(fault);
+    case FaultKind::add_region:
+      return add_region(fault);
+    case FaultKind::remove_region:
+      return remove_region(fault);
+    case FaultKind::give_up_region:
+      return give_up_region(fault);
     case FaultKind::large_frames:
     case FaultKind::deaf:
     case FaultKind::hanging_disk:
@@ -375,7 +382,8 @@ bool Faults::region_is_settling(uint32_t region) {
 
 bool Faults::lose_memory(const PlannedFault& fault) {
   const uint32_t machine = fault.a, region = world_.region_of(machine);
-  if (!world_.belongs(machine) || !world_.serves(machine) || !world_.has_vote(machine)) return false;
+  if (absent(region) || !world_.belongs(machine) || !world_.serves(machine) || !world_.has_vote(machine))
+    return false;
   if (!may_lose_memory(machine)) return false;
   Prng dice(fault.amount);
   if (fault.kind == FaultKind::flipped_row) {
@@ -400,40 +408,6 @@ bool Faults::lose_memory(const PlannedFault& fault) {
   world_.start(machine);
   lasting(fault, [this, machine] { calm_when_remembered(machine); });
   return true;
-}
-
-// For good. The others keep what had reached any of them.
-bool Faults::lose_region(const PlannedFault& fault) {
-  if (lost_[fault.a] || !another_region()) return false;
-  lost_[fault.a] = true;
-  disturb(fault.a, true);
-  note_kept();
-  for (uint32_t j = 0; j < world_.options().nodes; ++j) {
-    const uint32_t machine = world_.machine(fault.a, j);
-    world_.kill(machine, true);
-    world_.wipe(machine);
-    ++counts_.crashes;
-  }
-  return true;
-}
-
-// What W synced logs of one region have is there whatever happens next, unless that region is lost, too.
-void Faults::note_kept() {
-  const WorldOptions& options = world_.options();
-  kept_.assign(options.partitions, {});
-  for (const Update& update : world_.facts().updates()) {
-    if (!lost_[update.region]) continue;
-    for (uint32_t region = 0; region < options.regions; ++region) {
-      const auto has = [&](NodeNumber node) {
-        return world_.facts().synced(world_.machine(node), update.partition).contains(update.dot);
-      };
-      const auto settled_in = [&](const region::RingMembers& ring) {
-        return std::ranges::count_if(ring.nodes, has) >= ring.w;
-      };
-      if (!lost_[region] && std::ranges::all_of(world_.members(region, update.partition), settled_in))
-        kept_[raw(update.partition)].insert(update.dot);
-    }
-  }
 }
 
 // Not all but one are lost.

@@ -40,6 +40,7 @@ class Faults {
   const FaultCounts& counts() const { return counts_; }
   // Regions that are gone for good.
   bool lost(uint32_t region) const { return lost_[region]; }
+  bool absent(uint32_t region) const { return lost_[region] || !world_.has_region(region); }
   // Times in which no fault touched a region's inside, or one machine's alone, up to now.
   std::vector<Calm> calm_times(Instant now) const { return calm_.until(now); }
   // By partition, updates of lost regions that were settled in another one when the last region was lost;
@@ -49,6 +50,8 @@ class Faults {
   bool memory_was_lost() const { return memory_lost_; }
   // Of two processes of one node, one did not stop, or the wrong one did.
   const std::optional<std::string>& two_act() const { return two_act_; }
+  // A region has taken its next step although another one lacked an update.
+  const std::optional<std::string>& wrong_step() const { return wrong_step_; }
   std::function<void(const PlannedFault&)> on_fault;
 
  private:
@@ -77,6 +80,15 @@ class Faults {
   void lose_until_all_is_well(const PlannedFault& fault, const std::vector<uint32_t>& machines);
   bool all_within_reach();
   bool change_ring(const PlannedFault& fault);
+  bool add_region(const PlannedFault& fault);
+  bool remove_region(const PlannedFault& fault);
+  bool give_up_region(const PlannedFault& fault);
+  bool serves_clients(uint32_t region) const;
+  bool another_serves(uint32_t region) const;
+  void follow_steps();
+  void look_at_regions();
+  void check_step(const topology::RegionState& state);
+  bool region_has(uint32_t region, const Update& update) const;
   bool clone_disk(const PlannedFault& fault);
   void watch_clone(uint64_t hears, Instant resumes);
   void end_clone();
@@ -124,7 +136,12 @@ class Faults {
   std::vector<bool> memoryless_;             // machines that have not been seen to vote since their disk went
   // Machines with a damaged row that nobody has met yet, and how often they had begun again then.
   std::map<uint32_t, uint64_t> latent_;
-  std::multiset<uint32_t> half_broken_;  // once for each fault
+  std::multiset<uint32_t> half_broken_;                         // once for each fault
+  std::vector<bool> closed_ = std::vector<bool>(lost_.size());  // by region, as `calm_` has been told
+  region::RegionProgress steps_;
+  std::set<uint32_t> answered_before_arrival_;  // indices of updates
+  std::optional<std::string> wrong_step_;
+  bool operator_waits_ = false;
   bool memory_lost_ = false;
   bool healing_ = false;
 };

@@ -19,7 +19,7 @@ const Quorum* fitting(const std::vector<Quorum>& quorums, size_t nodes, Prng& di
 bool Faults::change_ring(const PlannedFault& fault) {
   static const std::vector<Quorum> kQuorums{{3, 2, 2}, {3, 1, 3}, {3, 3, 1}, {5, 3, 3},
                                             {4, 2, 3}, {1, 1, 1}, {2, 1, 2}};
-  if (lost_[fault.a]) return false;
+  if (!serves_clients(fault.a)) return false;
   Prng dice(fault.amount);
   const topology::Revision& now = world_.revision();
   const auto apply = [&](const topology::Topology& file) {
@@ -31,7 +31,7 @@ bool Faults::change_ring(const PlannedFault& fault) {
     for (uint32_t j = 0; j < world_.options().nodes; ++j)
       if (world_.give_up(world_.machine(fault.a, j))) return true;
   if (now.moves() && dice.chance(1, 3)) return apply(now.other);
-  topology::Topology file = now.file;
+  topology::Topology file = now.target();
   std::vector<NodeNumber>& nodes = file.regions[fault.a].nodes;
   topology::Region& region = file.regions[fault.a];
   const uint64_t what = dice.below(4);

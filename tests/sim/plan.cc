@@ -28,6 +28,8 @@ WorldOptions draw_world(const Scenario& scenario, uint64_t seed, Prng& dice) {
   out.nodes = static_cast<uint32_t>(scenario.nodes.draw(dice));
   if (scenario.spares.most > 0)
     out.spares = std::min(static_cast<uint32_t>(scenario.spares.draw(dice)), out.nodes - 1);
+  if (scenario.spare_regions.most > 0)
+    out.spare_regions = std::min(static_cast<uint32_t>(scenario.spare_regions.draw(dice)), out.regions - 1);
   std::vector<Quorum> fitting;
   for (const Quorum& quorum : scenario.quorums)
     if (quorum.n <= out.nodes - out.spares) fitting.push_back(quorum);
@@ -397,7 +399,7 @@ std::vector<FaultKind> draw_kinds(const Scenario& scenario, const WorldOptions& 
                           kind == FaultKind::lose_region || kind == FaultKind::return_region;
     if (regional && world.regions < 2) continue;
     if (kind == FaultKind::change_ring && scenario.spares.most == 0) continue;
-    if (kind == FaultKind::blackout && scenario.faults.empty())
+    if (kind >= FaultKind::blackout && scenario.faults.empty())
       continue;  // only where a scenario asks for it
     if (std::find(scenario.without.begin(), scenario.without.end(), name_of(kind)) != scenario.without.end())
       continue;
@@ -428,7 +430,8 @@ void draw_faults(const Scenario& scenario, Plan& plan, Prng& dice) {
     const bool regional = fault.kind == FaultKind::cut_regions || fault.kind == FaultKind::isolate_region ||
                           fault.kind == FaultKind::kill_region || fault.kind == FaultKind::lose_region ||
                           fault.kind == FaultKind::return_region || fault.kind == FaultKind::lost_disks ||
-                          fault.kind == FaultKind::change_ring || fault.kind == FaultKind::blackout;
+                          fault.kind == FaultKind::change_ring || fault.kind == FaultKind::blackout ||
+                          fault.kind == FaultKind::remove_region || fault.kind == FaultKind::give_up_region;
     const uint32_t places = regional ? plan.world.regions : machines;
     fault.a = static_cast<uint32_t>(dice.below(places));
     fault.b = static_cast<uint32_t>(dice.below(places));
@@ -442,12 +445,12 @@ void draw_faults(const Scenario& scenario, Plan& plan, Prng& dice) {
 
 std::string name_of(FaultKind kind) {
   static constexpr const char* kNames[kFaultKinds] = {
-      "kill",        "power loss",     "drain",          "pause",       "cut pair",      "cut one way",
-      "isolate",     "cut regions",    "isolate region", "loss",        "clog",          "wall clock",
-      "drift",       "slow disk",      "full disk",      "failed sync", "older disk",    "lost disk",
-      "flipped row", "flipped record", "kill region",    "lose region", "return region", "lost disks",
-      "cloned disk", "stranded link",  "large frames",   "deaf",        "hanging disk",  "stutter",
-      "change ring", "blackout"};
+      "kill",        "power loss",     "drain",          "pause",         "cut pair",      "cut one way",
+      "isolate",     "cut regions",    "isolate region", "loss",          "clog",          "wall clock",
+      "drift",       "slow disk",      "full disk",      "failed sync",   "older disk",    "lost disk",
+      "flipped row", "flipped record", "kill region",    "lose region",   "return region", "lost disks",
+      "cloned disk", "stranded link",  "large frames",   "deaf",          "hanging disk",  "stutter",
+      "change ring", "blackout",       "add region",     "remove region", "give up region"};
   return kNames[static_cast<size_t>(kind)];
 }
 

@@ -50,17 +50,20 @@ enum class FaultKind : uint8_t {
   flipped_row,     // a bit of a row in a checkpoint
   flipped_record,  // of the log, or of rows that a checkpoint had written together, found at the next start
   kill_region,
-  lose_region,    // all its machines and disks, for good
-  return_region,  // all its machines and disks, and they begin again with nothing
-  lost_disks,     // W disks of a partition at once, and their machines begin again with nothing
-  cloned_disk,    // a second process, on a copy of a running one's disk
-  stranded_link,  // one machine's connection to another carries nothing until it opens a new one
-  large_frames,   // of one machine's region, to it or from it or both, get stuck; small ones pass
-  deaf,           // a machine receives nothing of its region, and goes on sending
-  hanging_disk,   // syncs take as long as the fault lasts
-  stutter,        // SIGSTOP and SIGCONT again and again
-  change_ring,    // another topology file is applied: nodes come and go, other quorums, or back again
-  blackout,       // the power of a region fails, or of all, and one machine of each stays away for long
+  lose_region,     // all its machines and disks, for good
+  return_region,   // all its machines and disks, and they begin again with nothing
+  lost_disks,      // W disks of a partition at once, and their machines begin again with nothing
+  cloned_disk,     // a second process, on a copy of a running one's disk
+  stranded_link,   // one machine's connection to another carries nothing until it opens a new one
+  large_frames,    // of one machine's region, to it or from it or both, get stuck; small ones pass
+  deaf,            // a machine receives nothing of its region, and goes on sending
+  hanging_disk,    // syncs take as long as the fault lasts
+  stutter,         // SIGSTOP and SIGCONT again and again
+  change_ring,     // another topology file is applied: nodes come and go, other quorums, or back again
+  blackout,        // the power of a region fails, or of all, and one machine of each stays away for long
+  add_region,      // a spare region joins
+  remove_region,   // while it runs, or that is taken back
+  give_up_region,  // it burns down or still runs, and the cluster goes on without it
   count_
 };
 inline constexpr size_t kFaultKinds = static_cast<size_t>(FaultKind::count_);

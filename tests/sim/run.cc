@@ -1,6 +1,7 @@
 #include "tests/sim/run.h"
 
 #include <algorithm>
+#include <map>
 #include <nlohmann/json.hpp>
 #include <set>
 
@@ -74,7 +75,7 @@ class Runner {
   // The change that is under way ends: before, no other ring can follow.
   bool takes_another_change() {
     for (uint32_t r = 0; r < plan_.world.regions; ++r)
-      if (faults_.lost(r)) return true;
+      if (faults_.lost(r) && world_.has_region(r)) return true;
     return world_.run_until([this] { return world_.end_change(); }, kChangeBound, Duration::millis(500));
   }
 
@@ -141,7 +142,7 @@ class Runner {
     world_.run_until(look, Duration::seconds(400), Duration::seconds(2));
     if (!clocks_are_untouched()) left_behind_.clear();  // deadlines may be hours off
     for (uint32_t r = 0; r < world_.options().regions; ++r)
-      if (faults_.lost(r)) left_behind_.clear();  // it is waited for, for a day
+      if (faults_.lost(r) && world_.has_region(r)) left_behind_.clear();  // it is waited for, for a day
     world_.run_until([this] { return world_.converged(); }, kConvergenceBound, Duration::millis(500));
   }
 
@@ -268,7 +269,7 @@ class Runner {
   // A machine that holds the partition, in the first region that is there.
   uint32_t holder(PartitionId partition) const {
     for (uint32_t r = 0; r < world_.options().regions; ++r) {
-      if (faults_.lost(r)) continue;
+      if (faults_.absent(r)) continue;
       for (const NodeNumber node : world_.ring(r).replicas(partition))
         if (world_.running(world_.machine(node))) return world_.machine(node);
     }
@@ -290,6 +291,17 @@ class Runner {
       if (fault.kind == FaultKind::wall_clock) wrong.insert(fault.a);
     }
     return wrong.size() * 2 < world_.machines();
+  }
+
+  // By region that was given up, the true time before which the operator was told that its writes are safe.
+  std::map<uint32_t, Instant> safe_moments() {
+    std::map<uint32_t, Instant> out;
+    const auto wall_ms = static_cast<int64_t>(world_.clock(0).now(world_.now()).wall_ms);
+    for (const topology::RegionState& state : world_.revision().regions)
+      if (state.safe_ms > 0 && clocks_are_untouched())
+        out[raw(state.region)] =
+            world_.now() + Duration::millis(static_cast<int64_t>(state.safe_ms) - wall_ms - 1);
+    return out;
   }
 
   void judge(bool finished, bool converged) {
@@ -319,6 +331,7 @@ class Runner {
     for (uint32_t r = 0; r < plan_.world.regions; ++r)
       if (faults_.lost(r)) evidence.lost_regions.push_back(r);
     evidence.kept = faults_.kept();
+    evidence.safe_until = safe_moments();
     evidence.calm = faults_.calm_times(world_.now());
     std::ranges::copy_if(expiring_, std::back_inserter(evidence.expiring),
                          [](const Operation& o) { return !is_of_gone(o.key); });
@@ -347,6 +360,8 @@ class Runner {
     for (const auto& [key, held] : evidence.scripted) keys.insert(key_of(key));
     if (converged) check_listed(keys);
     if (!result_.violation && faults_.two_act()) result_.violation = Violation{"G12", *faults_.two_act(), {}};
+    if (!result_.violation && faults_.wrong_step())
+      result_.violation = Violation{"regions", *faults_.wrong_step(), {}};
     if (!result_.violation && !finished)
       result_.violation =
           Violation{"finished", "a client does not come to an end after everything has healed", {}};

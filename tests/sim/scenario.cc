@@ -111,11 +111,12 @@ Load read_load(const Section& section) {
 }
 
 void read_cluster(const Section& section, Scenario& out) {
-  section.allow({"regions", "nodes", "partitions", "spares", "quorums", "memtable_kib", "log_kib",
-                 "walked_max", "link_bytes_per_second", "detours"});
+  section.allow({"regions", "nodes", "partitions", "spares", "spare_regions", "quorums", "memtable_kib",
+                 "log_kib", "walked_max", "link_bytes_per_second", "detours"});
   span(section, "regions", 1, 7, out.regions);
   span(section, "nodes", 1, 9, out.nodes);
   span(section, "spares", 0, 8, out.spares);
+  span(section, "spare_regions", 0, 6, out.spare_regions);
   span(section, "partitions", 1, 4096, out.partitions);
   span(section, "memtable_kib", 64, 1 << 20, out.memtable_kib);
   span(section, "log_kib", 64, 1 << 20, out.log_kib);

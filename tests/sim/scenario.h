@@ -57,7 +57,8 @@ struct Scenario {
   std::string name = "everything";
   // [cluster]
   Span regions{1, 4}, nodes{1, 6}, partitions{1, 8};
-  Span spares{0, 0};  // of the nodes: they come with later topology files, which are applied then
+  Span spare_regions{0, 0};  // of the regions: the fault "add region" brings them
+  Span spares{0, 0};         // of the nodes: they come with later topology files, which are applied then
   std::vector<Quorum> quorums{{3, 2, 2}, {3, 2, 2}, {3, 2, 2}, {3, 1, 3}, {3, 3, 1},
                               {5, 3, 3}, {4, 2, 3}, {1, 1, 1}, {2, 1, 2}};
   Span memtable_kib{128, 1024}, log_kib{64, 4096};

@@ -75,9 +75,11 @@ topology::Topology make_topology(const WorldOptions& options) {
 namespace {
 topology::Topology first_file(const WorldOptions& options, const topology::Topology& all) {
   topology::Topology out = all;
+  out.regions.resize(options.regions - options.spare_regions);
   for (topology::Region& region : out.regions) region.nodes.resize(options.nodes - options.spares);
   std::erase_if(out.nodes, [&](const topology::Node& node) {
-    return std::ranges::count(out.region(node.region).nodes, node.number) == 0;
+    return !has_region(out, node.region) ||
+           std::ranges::count(out.region(node.region).nodes, node.number) == 0;
   });
   return out;
 }
@@ -116,7 +118,8 @@ World::World(const WorldOptions& options)
   revision_ = std::make_shared<topology::Revision>(first_);
   present_ = first_;
   least_w_ = std::min(options.w, options.n);
-  for (const auto& region : topology_.regions) rings_.emplace_back(revision_->file, region.id);
+  for (const auto& region : topology_.regions)
+    rings_.emplace_back(revision_->has_region(region.id) ? first_ : topology_, region.id);
   for (uint32_t i = 0; i < slots(); ++i) {
     if (i < machines()) machine_of_[raw(node(i))] = i;
     Machine& machine = machines_[i];
@@ -231,7 +234,7 @@ void World::wipe(uint32_t i) {
   machines_[i].revision.reset();
   // People take the file from another machine, and start the node with --join.
   if (revision_->number > 0 && revision_->file.find(node(i)) != nullptr) {
-    give_topology(i, revision_->file);
+    give_topology(i, without_empty_places(revision_->file));
     machines_[i].joins = true;
   }
   if (options_.keep_facts) facts_.forget(i);
@@ -519,6 +522,10 @@ void World::flush(uint32_t i, std::string_view event, size_t bytes) {
     machine.fatal = *out.fatal;
     line(i, LogLevel::error, "it stops why=\"" + *out.fatal + "\"");
     end(i, false, true);
+  } else if (out.starts_again) {
+    machine.revision = machine.kept;
+    end(i, false, true);
+    start(i);
   }
 }
 

@@ -17,6 +17,7 @@
 #include "crdt/base/prng.h"
 #include "region/core/cluster/rings.h"
 #include "region/node/engine.h"
+#include "region/request/region_progress.h"
 #include "storage/virtual_disk.h"
 #include "tests/sim/clock.h"
 #include "tests/sim/event_queue.h"
@@ -40,6 +41,7 @@ struct WorldOptions {
   uint64_t seed = 1;
   uint32_t regions = 3, nodes = 3;  // nodes: in each region
   uint32_t spares = 0;              // of these, the last ones: the first topology file does not have them
+  uint32_t spare_regions = 0;       // likewise, the last regions
   uint32_t n = 3, r = 2, w = 2;
   uint32_t zones = 3;
   uint32_t partitions = 4;
@@ -97,7 +99,12 @@ class World {
   uint32_t least_w() const { return least_w_; }  // of all files so far
   bool belongs(uint32_t machine) const { return present_.find(node(machine)) != nullptr; }
   // An operator applies another file, as `atoll topology apply` does. False: the nodes do not take it.
-  bool apply(const topology::Topology& file, uint64_t dice);
+  bool apply(const topology::Topology& file, uint64_t dice, const std::vector<RegionId>& dead = {});
+  void take(const topology::Revision& next, uint64_t dice);  // the nodes have agreed on it
+  bool has_region(uint32_t region) const {
+    return revision_->has_region(RegionId{static_cast<uint16_t>(region)});
+  }
+  region::RegionReport report_on_regions(uint32_t machine);
   void apply_again();  // hands the last file to all that run
   // Somebody says that this machine, whose process is gone, does not run: the change under way goes on
   // without it, and all others of its region hear that at once. False: they cannot, or do not take it.
@@ -228,6 +235,7 @@ class World {
     MachineClock clock;
     std::unique_ptr<topology::Topology> topology;        // nullptr: the world's
     std::shared_ptr<const topology::Revision> revision;  // on its disk; nullptr: none
+    std::shared_ptr<const topology::Revision> kept;      // the last one that its process has stored
     std::unique_ptr<Process> process;
     bool paused = false, mute = false;
     bool joins = false;   // it has come with a later file

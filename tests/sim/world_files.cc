@@ -18,26 +18,29 @@ topology::Revision World::revision_of(uint32_t i) const {
   return machine.topology ? *machine.topology : first_;
 }
 
+bool World::apply(const topology::Topology& file, uint64_t dice, const std::vector<RegionId>& dead) {
+  const auto next = topology::next_revision(*revision_, file, has_arrived(), dead);
+  if (next) take(*next, dice);
+  return static_cast<bool>(next);
+}
+
 // Nodes that are new are started first, with the new file.
-bool World::apply(const topology::Topology& file, uint64_t dice) {
-  const auto next = topology::next_revision(*revision_, file, has_arrived());
-  if (!next) return false;
-  if (next->change != revision_->change) {
+void World::take(const topology::Revision& next, uint64_t dice) {
+  if (next.change != revision_->change) {
     knew_.clear();
     for (uint32_t i = 0; i < machines(); ++i)
       if (serves(i) && revision_of(i).number == revision_->number) knew_.insert(i);
   }
   const topology::Topology before = present_;
-  const std::shared_ptr<const topology::Revision> was = revision_;  // `file` may be part of it
-  revision_ = std::make_shared<topology::Revision>(*next);
-  present_ = next->with_leaving();
-  rings_.clear();
-  for (const auto& region : topology_.regions) rings_.emplace_back(next->file, region.id);
+  const auto was = std::exchange(revision_, std::make_shared<topology::Revision>(next));
+  const topology::Topology& file = next.file;
+  present_ = next.with_leaving();
+  for (const RegionId id : present_regions(file)) rings_[raw(id)] = topology::Ring(file, id);
   arrived_.clear();
   for (const auto& region : file.regions) least_w_ = std::min({least_w_, region.w, region.n});
   for (uint32_t i = 0; i < machines(); ++i)
     if (before.find(node(i)) == nullptr && belongs(i)) {
-      give_topology(i, file);
+      give_topology(i, without_empty_places(file));
       machines_[i].joins = true;
       machines_[i].known = false;
       await_joining(i);
@@ -48,15 +51,16 @@ bool World::apply(const topology::Topology& file, uint64_t dice) {
     if (before.find(node(i)) != nullptr && was->file.find(node(i)) == nullptr &&
         file.find(node(i)) != nullptr)
       welcome_back(i);
-  for (uint32_t i = 0; i < machines(); ++i)
-    if (!belongs(i)) retire(i);
+  for (uint32_t i = 0; i < machines(); ++i) {
+    const topology::RegionState* state = next.state_of(topology_.nodes[i].region);
+    if (!belongs(i) && (state == nullptr || !state->given_up)) retire(i);
+  }
   Prng choice(dice);
   std::vector<uint32_t> told, missed;
   for (uint32_t i = 0; i < machines(); ++i)
     if (serves(i) && belongs(i)) (choice.chance(1, 2) ? told : missed).push_back(i);
   if (told.empty() && !missed.empty()) told.push_back(missed.front());  // else nobody has applied it
   for (const uint32_t i : told) hand_over(i);
-  return true;
 }
 
 // Nobody needs it any more: it is stopped as people stop services.
@@ -99,7 +103,7 @@ void World::await_joining(uint32_t i) {
 std::vector<uint32_t> World::known_to_clients(uint32_t region) {
   std::vector<uint32_t> out, leaving, coming;
   for (uint32_t i = 0; i < machines(); ++i) {
-    if (region_of(i) != region || !belongs(i)) continue;
+    if (region_of(i) != region || (!belongs(i) && has_region(region))) continue;
     const bool stays = revision_->file.find(node(i)) != nullptr;
     (!machines_[i].known ? coming : stays ? out : leaving).push_back(i);
   }
@@ -151,7 +155,7 @@ void World::settle() {
 
 bool World::end_change() {
   if (revision_->moves() && has_arrived(true)) settle();
-  return !revision_->moves();
+  return !revision_->moves() && !revision_->changes_regions();
 }
 
 void World::hand_over(uint32_t i) {
@@ -170,7 +174,7 @@ bool World::has_arrived(bool where_nobody_runs) {
   }
   std::set<uint32_t> regions;
   for (uint32_t i = 0; i < machines(); ++i)
-    if (where_nobody_runs || running(i)) regions.insert(region_of(i));
+    if (has_region(region_of(i)) && (where_nobody_runs || running(i))) regions.insert(region_of(i));
   return std::ranges::all_of(regions, [this](uint32_t region) {
     const auto first = arrived_.lower_bound({region, 0}), last = arrived_.lower_bound({region + 1, 0});
     return std::distance(first, last) == int64_t{options_.partitions};

@@ -17,12 +17,16 @@ struct World::Process final : EventLog {
               world_in.options_.keep_facts ? &world_in.facts_ : nullptr, world_in.probes_, world_in.now_),
         knows(world_in.revision_of(machine_in).with_leaving()),
         engine(config_of(world_in, machine_in, seed), world_in.revision_of(machine_in), store, *this) {}
-  static node::EngineConfig config_of(const World& world, uint32_t machine, uint64_t seed) {
+  static node::EngineConfig config_of(World& world, uint32_t machine, uint64_t seed) {
     node::EngineConfig config{world.node(machine), seed, world.options_.clears};
     config.walked_max = world.options_.walked_max;
     config.joins = world.machines_[machine].joins;
     config.interpreter = world.interpreter_;
     config.detours = world.options_.detours && world.machines_[machine].detours;
+    config.keep_file = [&kept = world.machines_[machine].kept](const topology::Revision& revision) {
+      kept = std::make_shared<topology::Revision>(revision);
+      return ok();
+    };
     return config;
   }
   void write(LogLevel level, std::string_view text) override { world.line(machine, level, text); }

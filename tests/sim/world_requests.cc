@@ -55,6 +55,16 @@ std::string World::ask(uint32_t i, region::Op op, const Key& key) {
   return std::move(asked_->value);
 }
 
+region::RegionReport World::report_on_regions(uint32_t i) {
+  region::Request request;
+  request.op = region::Op::file;
+  request.amount = region::kWithRegionReport;
+  machines_[i].process->engine.handle_request(now_for(i), {"world"},
+                                              *region::Access().admit({}, std::move(request)));
+  flush(i, kNotCounted);
+  return *region::decode_report(asked_->values.back());
+}
+
 bool World::has_vote(uint32_t i) {
   return running(i) && nlohmann::json::parse(ask(i, region::Op::status))["standing"] == "vote";
 }

@@ -79,4 +79,19 @@ inline Topology one_region(std::string_view zones, uint32_t n, uint64_t seed = 7
   return topology;
 }
 
+// Regions of one node each, named by letters ("abd"). The node of region "a" has the number 1, and so on.
+inline Topology small_regions(std::string_view names) {
+  Topology topology;
+  topology.cluster = "test";
+  for (const char letter : names) {
+    Node node;
+    node.number = NodeNumber{static_cast<uint16_t>(letter - 'a' + 1)};
+    node.name = std::string(1, letter) + "-1";
+    node.region = RegionId{static_cast<uint16_t>(topology.regions.size())};
+    topology.regions.push_back({std::string(1, letter), node.region, 1, 1, 1, {node.number}});
+    topology.nodes.push_back(node);
+  }
+  return topology;
+}
+
 }  // namespace atolldb::topology::testing

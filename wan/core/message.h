@@ -27,7 +27,9 @@ enum class MessageType : uint8_t {
   inventory = 40,
   unheard = 42,
   via = 43,
-  probe = 44
+  probe = 44,
+  holds = 50,
+  shipped = 51
 };
 
 struct Open {  // what do you have of my region's? Answered by an Ack.
@@ -87,6 +89,17 @@ struct Inventory {  // these regions have been silent here for long: take what y
   std::vector<std::pair<RegionId, crdt::Hlc>> silent;
   bool answer = false;  // to one that lacked something
 };
+// Answers an Exchange that offers updates of departed regions: the sender's region has committed these.
+struct Holds {
+  PartitionId partition{};
+  crdt::DotSet dots;
+};
+// The receiver's region has acknowledged all that the sender's region wrote in these partitions before a
+// time.
+struct Shipped {
+  uint64_t until_ms = 0;  // by the sender's wall clock
+  BytesView partitions;   // a bit for each partition
+};
 struct Unheard {};  // the sender hears nothing of the receiver: its connection carries nothing (reach.h)
 
 // A frame of node `from` for node `to`, which a node of a third region passes on unchanged (detours.h).
@@ -116,6 +129,8 @@ void encode(const AskMarker& message, Bytes& out);
 void encode(const SessionMarker& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
 void encode(const SameMarkers& message, Bytes& out);
 void encode(const Inventory& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
+void encode(const Holds& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
+void encode(const Shipped& message, Bytes& out);
 void encode(const Unheard& message, Bytes& out);
 void encode(const Via& message, Bytes& out);
 void encode(const Probe& message, Bytes& out);
@@ -136,6 +151,8 @@ class MessageHandler {
   virtual void on(const Inventory&) {}
   virtual void on(const Via&) {}
   virtual void on(const Probe&) {}
+  virtual void on(const Holds&) {}
+  virtual void on(const Shipped&) {}
 };
 
 // One message. Types that this version does not know are passed over. Errc::corrupt.

@@ -47,6 +47,14 @@ void fields(Io& io, Inventory& m) {
   io(m.partition, m.clock, m.silent, m.answer);
 }
 template <typename Io>
+void fields(Io& io, Holds& m) {
+  io(m.partition, m.dots);
+}
+template <typename Io>
+void fields(Io& io, Shipped& m) {
+  io(m.until_ms, m.partitions);
+}
+template <typename Io>
 void fields(Io&, Unheard&) {}
 template <typename Io>
 void fields(Io& io, Via& m) {
@@ -96,6 +104,10 @@ void encode(const SameMarkers& m, Bytes& out) { encode_typed(type(MessageType::s
 void encode(const Inventory& m, Bytes& out, crdt::DotForm dots) {
   encode_typed(type(MessageType::inventory), m, out, dots);
 }
+void encode(const Holds& m, Bytes& out, crdt::DotForm dots) {
+  encode_typed(type(MessageType::holds), m, out, dots);
+}
+void encode(const Shipped& m, Bytes& out) { encode_typed(type(MessageType::shipped), m, out); }
 
 void encode(const Unheard& m, Bytes& out) { encode_typed(type(MessageType::unheard), m, out); }
 
@@ -137,6 +149,10 @@ Status dispatch(BytesView message, MessageHandler& handler) {
       return deliver<Via>(reader, elements, handler);
     case MessageType::probe:
       return deliver<Probe>(reader, elements, handler);
+    case MessageType::holds:
+      return deliver<Holds>(reader, elements, handler);
+    case MessageType::shipped:
+      return deliver<Shipped>(reader, elements, handler);
     case MessageType::unheard:  // its reader is another one
       break;
   }

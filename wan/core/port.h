@@ -22,7 +22,7 @@ class Port {
 
   virtual NodeNumber self() const = 0;
   virtual RegionId region() const = 0;
-  virtual const std::vector<RegionId>& regions() const = 0;  // all of the cluster
+  virtual const std::vector<RegionId>& regions() const = 0;  // all that the cluster has now
   virtual RegionId region_of(NodeNumber node) const = 0;
   virtual std::span<const NodeNumber> replicas(RegionId region, PartitionId partition) const = 0;
   virtual bool up(NodeNumber node) const = 0;
@@ -36,6 +36,8 @@ class Port {
   // Partitions whose active coordinator is this node.
   virtual std::vector<PartitionId> coordinated() const = 0;
   virtual bool coordinates(PartitionId partition) const = 0;
+  // It coordinates the partition, and hears so many replicas that no other node can have taken over.
+  virtual bool leads_surely(PartitionId partition) const { return coordinates(partition); }
   virtual const crdt::DotSet& settled(PartitionId partition) const = 0;
   virtual const crdt::DotSet& clock(PartitionId partition) const = 0;
   // The highest stamp up to which all that entered is settled; nothing while that cannot be said.

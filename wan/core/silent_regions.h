@@ -33,6 +33,12 @@ class SilentRegions {
     if (at->second.since.empty()) partitions_.erase(at);
   }
   void forget(PartitionId partition) { partitions_.erase(partition); }
+  template <typename Which>
+  void forget_regions(const Which& which) {
+    for (auto& [partition, silence] : partitions_)
+      std::erase_if(silence.since, [&](const auto& one) { return which(one.first); });
+    std::erase_if(partitions_, [](const auto& one) { return one.second.since.empty(); });
+  }
   // Another region can be told that may have missed it before.
   void begin_again(PartitionId partition) {
     if (const auto at = partitions_.find(partition); at != partitions_.end()) at->second.told.reset();

@@ -91,6 +91,7 @@ void Streams::on(const Ack& m) {
     sending.session_mark_due = marked_ != crdt::Hlc{};
     if (sending.session_mark_due) port_.mark(m.partition, marked_, false);
   }
+  if (opened || another) sending.holds.clear();
   sending.target = m.coordinator;
   sending.process = process;
   wake({m.partition, region}, sending);
@@ -144,7 +145,7 @@ void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
       crdt::minus(of_region(port_.settled(partition), port_.region()), sending.stream.acked());
   const bool has_lost =
       !port_.clock(partition).covers(sending.stream.acked()) && !canary(Canary::lost_updates_pulled_once);
-  sending.complete = lacks.empty() && !has_lost;
+  sending.complete = offer_departed(partition, sending) && lacks.empty() && !has_lost;
   if (has_lost && port_.may_enter(partition) && !port_.pulls(partition))
     port_.pull(partition, sending.target, crdt::minus(sending.stream.acked(), port_.clock(partition)));
   if (lacks.empty() || port_.outbox(partition).dots().covers(lacks)) return;
@@ -244,7 +245,7 @@ void Streams::handle_settled(Now now, const News& news) {
     for (auto at = uncovered_.lower_bound({partition, RegionId{0}});
          at != uncovered_.end() && at->first == partition;)
       look_if_covered(*at++);
-    if (issuer != port_.region()) {
+    if (issuer != port_.region() && is_present(issuer)) {
       const auto at = receiving_.find({partition, issuer});
       if (at == receiving_.end()) continue;
       if (at->second.unacked >= kAckBytes)
@@ -341,6 +342,7 @@ void Streams::sweep() {
   next_sweep_ = now_.monotonic + kSweepEvery;
   drop_gone();
   tell_of_silent_regions();
+  prepare_shipped();
   for (const Key& key : std::exchange(restless_, {})) wake(key, open_sending(key.first, key.second));
   const auto tell = [this](const Key& key) {  // their senders are to be patient
     if (const auto at = receiving_.find(key); at != receiving_.end()) ack_soon(key, at->second);
@@ -521,7 +523,7 @@ void Streams::on(const Marker& m) {
 void Streams::on(const Exchange& m) {
   if (relay_elsewhere(m.partition)) return;
   // It may be here, and not settled yet: others are down, or a takeover is counting.
-  if (!m.lacks.empty() && port_.clock(m.partition).covers(m.lacks)) return;
+  if (!m.lacks.empty() && port_.clock(m.partition).covers(m.lacks)) return confirm_departed(m);
   port_.pull(m.partition, from_, m.lacks);
 }
 

@@ -34,6 +34,7 @@
 #include "wan/core/convergence.h"
 #include "wan/core/message.h"
 #include "wan/core/port.h"
+#include "wan/core/shipments.h"
 #include "wan/core/silent_regions.h"
 
 namespace atolldb::wan {
@@ -79,6 +80,8 @@ class Streams final : private MessageHandler {
   // was sent before may be gone: streams to its region begin again now, not when patience with an answer has
   // ended.
   void handle_peer_up(Now now, NodeNumber peer);
+  // Port::regions() has changed.
+  void handle_regions(Now now);
   void handle_tick(Now now);
   Instant next_deadline() const {
     Instant next = idle() ? next_sweep_ : next_tick_;
@@ -107,6 +110,12 @@ class Streams final : private MessageHandler {
   };
   Alone alone() const;
 
+  // Updates of a departed region wait here to enter the partition.
+  bool holds_departed(PartitionId partition) const;
+  // Adds a Shipped message to a frame that leaves anyway, at most once a sweep for each node.
+  void append_shipped(NodeNumber to, Bytes& frame);
+  const Shipments& shipments() const { return shipments_; }
+
  private:
   struct SessionMark {
     crdt::Hlc stamp;
@@ -129,6 +138,7 @@ class Streams final : private MessageHandler {
     Instant asked{INT64_MIN / 2};
     Instant exchange_asked{INT64_MIN / 2};
     ConvergenceSample sample;
+    crdt::DotSet holds;  // updates of departed regions that the target has confirmed
   };
   struct Receiving {
     NodeNumber sender{};
@@ -165,6 +175,8 @@ class Streams final : private MessageHandler {
   void on(const SessionMarker& m) override;
   void on(const SameMarkers& m) override;
   void on(const Inventory& m) override;
+  void on(const Holds& m) override;
+  void on(const Shipped& m) override;
 
   // Both create the stream if it does not exist. The second one also records `from` as its sender.
   Sending& open_sending(PartitionId partition, RegionId region);
@@ -211,6 +223,11 @@ class Streams final : private MessageHandler {
   void tell_of_silent_regions();
   Inventory inventory(PartitionId partition, const std::vector<RegionId>& silent) const;
   void ask_for_exchange(PartitionId partition, Sending& sending);
+  bool is_present(RegionId region) const;
+  bool offer_departed(PartitionId partition, Sending& sending);
+  void confirm_departed(const Exchange& offer);
+  std::optional<uint64_t> shipped_until_ms(PartitionId partition, RegionId region) const;
+  void prepare_shipped();
   void update_regions_have(PartitionId partition);
   void ack_soon(const Key& key, Receiving& receiving);
   void acknowledge(PartitionId partition, RegionId region, Receiving& receiving, bool again = false);
@@ -244,6 +261,9 @@ class Streams final : private MessageHandler {
   std::set<Key> missing_;    // invited, and what was dropped may not be there yet
   std::set<Key> uncovered_;  // session markers wait for what they name
   SilentRegions silent_;
+  Shipments shipments_;
+  std::map<RegionId, Bytes> shipped_;  // the encoded message for each region, as of the last sweep
+  std::vector<uint32_t> shipped_to_;   // by node number: the sweep whose message the node has got
   std::map<Key, Sending> sending_;
   struct Losses {
     uint64_t streams = 0, stalls = 0, exchanges = 0;

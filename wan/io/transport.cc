@@ -177,6 +177,14 @@ ZmqTransport::~ZmqTransport() {
 
 void ZmqTransport::adopt(Instant now, const topology::Topology& topology) {
   zap_->adopt(topology);
+  // The links to known regions keep their shapers, which may hold frames.
+  std::vector<LinkShaper> shapers = make_shapers(topology, region_);
+  std::vector<bool> is_kept(shapers.size());
+  for (const auto& [number, peer] : peers_)
+    if (const size_t region = raw(peer.node.region); region < shapers.size() && !is_kept[region]) {
+      is_kept[region] = true;
+      shapers[region] = std::move(shapers_[region]);
+    }
   const auto is_far = [this](const topology::Node* node) {
     return node != nullptr && node->region != region_;
   };
@@ -188,6 +196,8 @@ void ZmqTransport::adopt(Instant now, const topology::Topology& topology) {
     if (!stays && peer.link) end(now, peer, "the topology has changed");
   }
   std::erase_if(peers_, [&](const auto& one) { return !is_far(topology.find(one.first)); });
+  shapers_ = std::move(shapers);
+  cut_.resize(shapers_.size());
   for (const topology::Node& node : topology.nodes)
     if (is_far(&node)) peers_[node.number].node = node;
   next_try_ = now;
@@ -440,6 +450,7 @@ void ZmqTransport::handle_link_events(Instant now, Peer& peer) {
         : refused ? "the handshake failed"
                   : "nobody takes connections there");
     if (!refused) continue;
+    if (!cut(peer)) changes_.push_back({peer.node.number, false, true});
     if (const auto held_back = peer.rejected_log.allow(now))
       log(LogLevel::warn, "peer handshake failed",
           "peer=" + peer.node.name + " address=" + peer.node.peer.endpoint() +

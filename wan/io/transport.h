@@ -67,7 +67,7 @@ class Transport {
                                                  EventLog& log);
   virtual ~Transport() = default;
 
-  // Another topology counts, with the same regions: connections come and go with its nodes, their addresses
+  // Another topology counts: connections come and go with its regions and nodes, their addresses
   // and their keys.
   virtual void adopt(Instant now, const topology::Topology& topology) = 0;
   // Never blocks. False: the peer's queue is full, the link is cut, or the peer is not in another region; the

@@ -425,7 +425,10 @@ bool Coordinator::decide_by_id(const Request& request, const ReplyTo& to, Instan
   if (!takes_request_id(request.op))
     return answer(Outcome::rejected, Errc::invalid, "only increments take a request id");
   const bool first = request.attempt <= 1;
-  if (id.region != node_.region && !canary(Canary::request_id_of_elsewhere))
+  // A client numbers the regions by its own file, which does not show the places of removed regions.
+  const RegionId named = node_.region_of(id.epoch.node);
+  const RegionId origin = named == topology::kNoRegion ? id.region : named;
+  if (origin != node_.region && !canary(Canary::request_id_of_elsewhere))
     return answer(
         first ? Outcome::rejected : Outcome::unknown, Errc::behind,
         "the request id was made in another region: only that region can tell whether it was counted");

@@ -13,17 +13,22 @@ std::optional<crdt::DotSet> Horizons::issued_without(const crdt::DotSet& seen) c
   return partition_.data().clock();
 }
 
+// A departed region cannot answer. The others answer for it once they all have the same updates of it.
 void Horizons::begin() {
+  if (std::ranges::count(node_.revision.regions, topology::RegionStep::levelling,
+                         &topology::RegionState::step) > 0)
+    return;
   const crdt::DotSet& settled = partition_.settled();
   const auto issued = issued_without(settled);
   if (!issued) return;
-  round_ = std::make_unique<Round>(Round{settled, *issued, {}, node_.now.monotonic});
-  for (const topology::Region& region : node_.topology.regions)
-    if (region.id != node_.region) round_->answered[region.id] = false;
+  round_ = std::make_unique<Round>(Round{settled, *issued, {}, node_.now.monotonic, node_.present});
+  for (const RegionId region : node_.present)
+    if (region != node_.region) round_->answered[region] = false;
 }
 
 void Horizons::advance() {
-  if (round_ && node_.now.monotonic - round_->began > kPatience) round_.reset();
+  if (round_ && (node_.now.monotonic - round_->began > kPatience || round_->regions != node_.present))
+    round_.reset();
   if (!round_) begin();
   if (!round_) return;
   for (const auto& [region, has_answered] : round_->answered) {
@@ -35,7 +40,7 @@ void Horizons::advance() {
 }
 
 void Horizons::on_answer(RegionId region, const Horizon& answer) {
-  if (!round_ || !answer.seen.covers(round_->seen)) return;
+  if (!round_ || round_->regions != node_.present || !answer.seen.covers(round_->seen)) return;
   const auto at = round_->answered.find(region);
   if (at == round_->answered.end() || at->second) return;
   at->second = true;

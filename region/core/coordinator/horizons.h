@@ -36,6 +36,7 @@ class Horizons {
     crdt::DotSet seen, issued;
     std::map<RegionId, bool> answered;  // the other regions
     Instant began;
+    std::vector<RegionId> regions;  // the round is void once the cluster has other regions
   };
 
   void begin();

@@ -28,7 +28,7 @@ void ProgressReports::confirm() {
   crdt::DotSet confirmed = quorum_.held_by_all();
   confirmed.intersect(here);
   const auto ours = [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; };
-  if (node_.topology.regions.size() > 1)
+  if (node_.has_other_regions())
     confirmed.subtract(crdt::minus(crdt::restrict_to(confirmed, ours), partition_.regions_have()));
   const crdt::DotSet fresh = crdt::minus(std::move(confirmed), partition_.confirmed());
   if (!fresh.empty()) partition_.note_confirmed(fresh);

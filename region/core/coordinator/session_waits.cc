@@ -12,13 +12,20 @@ namespace {
 constexpr size_t kBehindBytesMax = 64u << 20;  // of a node
 }
 
+// A region that was removed alive has handed over everything that it ever showed (rule 28).
+crdt::Hlc SessionWaits::covered_of(RegionId region) const {
+  const topology::RegionState* state = node_.revision.state_of(region);
+  if (state == nullptr || state->left_in == 0) return partition_.covered_of(region);
+  return std::max(partition_.covered_of(region), crdt::Hlc{state->given_up ? state->safe_stamp : UINT64_MAX});
+}
+
 // What this region itself has answered needs no look: its coordinator has it, and a quorum confirms that.
-std::optional<Behind> SessionWaits::behind(const Request& request) const {
+std::optional<Behind> SessionWaits::most_missing(const Request& request, bool with_gone) const {
   if (canary(Canary::token_ignored)) return std::nullopt;
   std::optional<Behind> out;
   for (const SeenIn& seen : request.seen) {
-    if (seen.region == node_.region) continue;
-    const crdt::Hlc covered = partition_.covered_of(seen.region);
+    if (seen.region == node_.region || (!with_gone && is_gone(seen.region))) continue;
+    const crdt::Hlc covered = covered_of(seen.region);
     const crdt::Hlc wanted{seen.stamp};
     if (wanted <= covered) continue;
     const bool known = covered != crdt::Hlc{};
@@ -37,13 +44,16 @@ Response SessionWaits::too_far_behind(const Behind& behind) const {
                 " has sent no watermark for this key's partition since the local coordinator was elected"
           : "region " + here + " is " + std::to_string(behind.ms) +
                 " ms behind what this session has seen in " + there;
-  Response response = rejected(Errc::behind, by_how_much);
+  const std::string lost = "region " + there +
+                           " was given up, and some of what this session has seen there may be lost: begin a "
+                           "new session";
+  Response response = rejected(Errc::behind, is_gone(behind.region) ? lost : by_how_much);
   response.behind = behind;
   return response;
 }
 
 bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadline) {
-  const auto missing = behind(request);
+  const auto missing = request.on_behind == OnBehind::refuse ? behind(request) : awaited(request);
   if (!missing || request.on_behind == OnBehind::stale) return false;
   if (request.on_behind == OnBehind::refuse) {
     replies_.send_unsettled(request, to, too_far_behind(*missing));
@@ -64,7 +74,7 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
 void SessionWaits::want_markers(const Request& request) {
   for (const SeenIn& seen : request.seen) {
     const crdt::Hlc stamp{seen.stamp};
-    if (seen.region == node_.region || stamp <= partition_.covered_of(seen.region)) continue;
+    if (seen.region == node_.region || stamp <= covered_of(seen.region)) continue;
     crdt::Hlc& wanted = work_.effects.for_streams().wanted[{partition_.id, seen.region}];
     wanted = std::max(wanted, stamp);
   }
@@ -79,7 +89,7 @@ std::list<SessionWaits::Waiter> SessionWaits::take_ready() {
   std::list<Waiter> ready;
   for (auto at = waiters_.begin(); at != waiters_.end();) {
     const auto next = std::next(at);
-    if (!behind(at->request)) {
+    if (!awaited(at->request)) {
       forget(*at);
       ready.splice(ready.end(), waiters_, at);
     }
@@ -90,7 +100,7 @@ std::list<SessionWaits::Waiter> SessionWaits::take_ready() {
 
 void SessionWaits::tick() {
   for (auto at = waiters_.begin(); at != waiters_.end();) {
-    const auto missing = behind(at->request);
+    const auto missing = awaited(at->request);
     if (node_.now.monotonic < at->deadline || (!missing && !partition_.merging())) {
       want_markers(at->request);  // asked again where an answer was lost
       ++at;

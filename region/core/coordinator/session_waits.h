@@ -23,7 +23,7 @@ class SessionWaits {
 
   bool empty() const { return waiters_.empty(); }
   // Of the regions that the session has seen, the one of which most is missing here.
-  std::optional<Behind> behind(const Request& request) const;
+  std::optional<Behind> behind(const Request& request) const { return most_missing(request, true); }
   // True: the request waits, or was answered, because this region is behind its session.
   bool hold(const Request& request, const ReplyTo& to, Instant deadline);
   // Takes out those for which everything is here.
@@ -34,6 +34,11 @@ class SessionWaits {
   void return_all();
 
  private:
+  // The same without the regions that are gone, since waiting would bring nothing of theirs.
+  std::optional<Behind> awaited(const Request& request) const { return most_missing(request, false); }
+  std::optional<Behind> most_missing(const Request& request, bool with_gone) const;
+  crdt::Hlc covered_of(RegionId region) const;
+  bool is_gone(RegionId region) const { return node_.revision.step_of(region) == topology::RegionStep::gone; }
   void want_markers(const Request& request);
   Response too_far_behind(const Behind& behind) const;
   void forget(const Waiter& waiter) const;

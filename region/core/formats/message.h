@@ -172,8 +172,9 @@ struct Position {
   uint32_t known_start = 0;
   storage::LogPosition known_position;
   uint32_t highest_start = 0;
-  bool running = false;  // another process of this node was heard of just now
-  crdt::Hlc marked;      // the highest marker of its region that was heard: it issues stamps above that
+  bool running = false;   // another process of this node was heard of just now
+  crdt::Hlc marked;       // the highest marker of its region that was heard: it issues stamps above that
+  bool has_data = false;  // the sender is of another region, and holds updates
 };
 struct NeedExchange {
   PartitionId partition{};

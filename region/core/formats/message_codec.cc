@@ -65,7 +65,8 @@ void fields(Io& io, Hello& m) {
 template <typename Io>
 void fields(Io& io, Position& m) {
   io(m.start, m.random, m.known_start, m.known_position.value, m.highest_start, m.running);
-  io.behind(m.marked != crdt::Hlc{}, m.marked);
+  io.behind(m.marked != crdt::Hlc{} || m.has_data, m.marked);
+  io.behind(m.has_data, m.has_data);
 }
 template <typename Io>
 void fields(Io& io, NeedExchange& m) {

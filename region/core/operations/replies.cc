@@ -23,7 +23,7 @@ void Replies::send_unsettled(const Request& request, const ReplyTo& to, Response
 
 void Replies::note_session(Response& response, crdt::Hlc stamp) const {
   response.seen = stamp.value;
-  if (node_.topology.regions.size() == 1) return;
+  if (!node_.has_other_regions()) return;
   work_.effects.for_streams().sessions = true;
   work_.sessions.note_answer(node_.now.monotonic, stamp);
 }

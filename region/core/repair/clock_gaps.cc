@@ -31,7 +31,7 @@ void ClockGaps::tell_delivered(NodeNumber peer, bool peer_leads, const Partition
                              [&](const Actor& actor) { return node_.region_of(actor.node) == node_.region; });
     dots.join(crdt::restrict_to(partition.settled(), [&](const Actor& actor) {
       const RegionId issuer = node_.region_of(actor.node);
-      return issuer == there || raw(issuer) >= node_.topology.regions.size();
+      return issuer == there || !node_.is_present(issuer);
     }));
   }
   dots.intersect(partition.data().clock());  // a replica that was reset remembers what was confirmed

@@ -426,8 +426,22 @@ void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {
   want(gone.partition, from, lost);
 }
 
+// A node of a departed region will never answer.
+void Exchanges::drop_departed() {
+  const auto has_departed = [this](NodeNumber node) { return !node_.is_present(node_.region_of(node)); };
+  std::erase_if(queue_, [&](const Wanted& wanted) { return has_departed(wanted.from); });
+  if (!node_.store.has_reserve()) return;
+  storage::Batch batch;
+  for (auto at = pulls_.begin(); at != pulls_.end();) {
+    const auto& [partition, running] = *at++;
+    if (has_departed(running.from)) stop(PartitionId(partition), batch);
+  }
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+}
+
 void Exchanges::tick() {
   const Instant now = node_.now.monotonic;
+  if (!pulls_.empty() || !queue_.empty()) drop_departed();
   if (!node_.own.joining)  // a log that is being judged stays as it is
     for (const PartitionId partition : std::set<PartitionId>(applying_)) apply_some(partition);
   for (auto at = pulls_.begin(); at != pulls_.end();) {

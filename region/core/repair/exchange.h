@@ -178,6 +178,7 @@ class Exchanges {
   bool is_near(NodeNumber node) const { return node_.region_of(node) == node_.region; }
   void stop(PartitionId partition, storage::Batch& batch);
   void start_next();
+  void drop_departed();
   bool gives_way(PartitionId partition, const Running& running, bool silent) const;
   void ask(PartitionId partition, Running& running);
   void compare(const Partition& partition, Running& running) const;

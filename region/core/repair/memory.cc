@@ -55,7 +55,11 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
   answer.known_position = peer.synced;
   answer.highest_start = std::max(peer.start, peer.forgot);
   answer.running = peer.runs_beside(hello.random, node_.now.monotonic);
-  if (!peer.local) answer.marked = highest_marker(peer.region);
+  if (!peer.local) {
+    answer.marked = highest_marker(peer.region);
+    answer.has_data =
+        std::ranges::any_of(partitions_(), [](Partition* one) { return !one->data().clock().empty(); });
+  }
   work_.out.send(from, node_.configuration());  // first: the answer counts only where both agree
   work_.out.send(from, answer);
 }
@@ -94,7 +98,10 @@ void Memory::on_position(NodeNumber from, const Position& position) {
   const uint32_t beyond = disk_start_ == 0 && position.highest_start > 0 ? kStartsUnheard : 1;
   own_.start = std::max(own_.start, position.highest_start + beyond);
   agreed_.insert(from);
-  regions_.insert(peers_.find(from)->region);
+  const Peer& peer = *peers_.find(from);
+  regions_.insert(peer.region);
+  // Older versions do not say whether they have data.
+  if (position.has_data || (!peer.local && peer.vote && peer.forms < kFormsRegions)) others_have_data_ = true;
   try_join();
 }
 
@@ -119,6 +126,23 @@ std::vector<NodeNumber> Memory::missing_at_first_start() const {
 
 bool Memory::is_to_be_told() const {
   return node_.host.awaits_file && disk_start_ == 0 && node_.revision.number == 0;
+}
+
+// Whether the node starts for the first time, and may be the one to whom its region turns for data that it
+// has never had. A ring change teaches its new nodes, and a voting replica has what the region has.
+bool Memory::may_be_of_new_region() const {
+  if (disk_start_ != 0 || lost_ || canary(Canary::new_region_votes_empty)) return false;
+  if (node_.revision.moves() && node_.revision.other.find(node_.self) == nullptr) return false;
+  const auto votes = [this](NodeNumber node) { return peers_.votes(node); };
+  return std::ranges::any_of(
+      partitions_(), [&](const Partition* one) { return std::ranges::none_of(one->members().all(), votes); });
+}
+
+// The first node of a region that answers may hold only empty partitions.
+bool Memory::awaits_word_of_data() const {
+  return !others_have_data_ && std::ranges::any_of(peers_.all(), [this](const auto& one) {
+    return !one.second.local && one.second.up && one.second.vote && !agreed_.contains(one.first);
+  });
 }
 
 std::string Memory::waits_for() const {
@@ -172,6 +196,12 @@ void Memory::try_join() {
   // regions know the starts that have been.
   if (canary(Canary::start_waits_for_regions) && !regions_answered()) return;
   if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
+  if (may_be_of_new_region()) {
+    if (awaits_word_of_data() && age < kFarAnswersWithin) return;
+    lost_ = is_of_new_region_ = others_have_data_ || node_.step == topology::RegionStep::arriving;
+    if (lost_)
+      node_.note(LogLevel::info, "this node is of a new region, and fetches the data before it serves");
+  }
   join(std::exchange(on_joining_, {}));
 }
 
@@ -233,11 +263,14 @@ std::vector<NodeNumber> Memory::witnesses(const Partition& partition) const {
   return out;
 }
 
-// One of each other region: who has given back its part, else the first that is up and answers.
+// One of each other region: who has given back its part, else the first that is up and answers. A node that
+// is fetching the data itself is no witness, or two new regions would wait for each other.
 std::vector<NodeNumber> Memory::far_witnesses(const Partition& partition) const {
   const auto done = exchanged_.find(partition.id);
   const auto gave = [&](NodeNumber n) { return done != exchanged_.end() && done->second.any.contains(n); };
-  const auto up = [&](NodeNumber n) { return peers_.up(n); };
+  const auto up = [&](NodeNumber n) {
+    return peers_.up(n) && (peers_.find(n)->vote || peers_.find(n)->joining);
+  };
   const auto answers = [&](NodeNumber n) { return up(n) && exchanges_.answers(partition.id, n); };
   std::vector<NodeNumber> out;
   for (const topology::Region& region : node_.topology.regions) {
@@ -271,7 +304,9 @@ bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& 
   const Members& members = partition.members();
   if (!is_alone(partition)) return std::ranges::all_of(members.rings(), is_given_back);
   const auto far = far_witnesses(partition);
-  return (far.empty() || std::ranges::any_of(far, has)) &&
+  // With nothing of its own and no source, it would answer that existing keys are absent.
+  const bool may_do_without = !node_.has_other_regions() || !partition.data().clock().empty();
+  return (far.empty() ? may_do_without : std::ranges::any_of(far, has)) &&
          (!node_.rings.moves(partition.id) || is_given_back(node_.rings.target(partition.id)));
 }
 
@@ -298,7 +333,7 @@ bool Memory::regained(const Partition& partition) const {
   const auto have = [&](NodeNumber node) { return done.any.contains(node); };
   const auto near = witnesses(partition), far = far_witnesses(partition);
   return std::all_of(near.begin(), near.end(), have) && std::all_of(far.begin(), far.end(), have) &&
-         (!far.empty() || node_.topology.regions.size() == 1);
+         (!far.empty() || !node_.has_other_regions());
 }
 
 void Memory::on_exchanged(const Exchanges::Pulled& pulled) {
@@ -315,7 +350,8 @@ void Memory::regain() {
     if (last_resort || is_alone(*partition))  // nobody can tell which increments have been counted
       ids_forgotten_ms =
           std::max(work_.hlc.highest().wall_ms(), node_.now.wall_ms) + crdt::HybridClock::kDriftMaxMs;
-    if (last_resort && !std::exchange(told_too_few_, true))
+    const bool is_new = is_of_new_region_ || node_.step == topology::RegionStep::arriving;
+    if (last_resort && !is_new && !std::exchange(told_too_few_, true))
       node_.note(LogLevel::error,
                  "too many replicas have lost their disks: what only they had acknowledged is lost, the rest "
                  "comes from all that are left and from other regions");

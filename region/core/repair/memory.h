@@ -60,8 +60,10 @@ class Memory {
   std::string waits_for() const;
   // Somebody else holds the partition, if not now.
   bool can_regain(const Partition& partition) const {
-    return !is_alone(partition) || node_.topology.regions.size() > 1;
+    return !is_alone(partition) || node_.has_other_regions();
   }
+  // The node has joined, and has fetched enough of the partition to vote again.
+  bool has_regained(const Partition& partition) const { return !own_.joining && regained(partition); }
   // And somebody has it now, or all that are left of them have lost something, too (rule 16).
   bool can_regain_now(const Partition& partition) const;
   void tick();
@@ -76,6 +78,8 @@ class Memory {
   void try_join();
   bool gives_way_to(const Peer& peer) const;
   bool is_to_be_told() const;
+  bool may_be_of_new_region() const;
+  bool awaits_word_of_data() const;
   std::vector<NodeNumber> missing_at_first_start() const;
   void tell_if_waiting();
   void join(storage::Batch&& batch);
@@ -102,7 +106,9 @@ class Memory {
   storage::LogPosition disk_position_;
   storage::Batch on_joining_;
   bool lost_ = false;
-  bool joined_ = false;  // the start has been logged
+  bool others_have_data_ = false;  // another region has said so
+  bool is_of_new_region_ = false;  // it has lost nothing, but fetches the data in the same way (rule 27)
+  bool joined_ = false;            // the start has been logged
   bool regaining_done_ = false;
   Instant began_, looked_, asked_{INT64_MIN / 2};
   std::optional<Instant> twin_since_;  // another process of this node is running

@@ -51,7 +51,8 @@ Error would_move(const std::string& what) {
 
 Status NodeDisk::check_placement(const topology::RegionPlacements& kept) {
   if (node_.revision.number > 0) return ok();  // partitions may be anywhere between two rings
-  const std::string moved = topology::difference(node_.configurations.own().placement, kept);
+  const topology::RegionPlacements& own = node_.configurations.own().placement;
+  const std::string moved = topology::difference(own, topology::without_removed(kept, own));
   if (!moved.empty()) return would_move(moved);
   if (!kept.empty()) own_.logged.placement = kept;
   return ok();

@@ -448,7 +448,7 @@ void Partition::note_confirmed(const crdt::DotSet& dots) {
 }
 
 void Partition::note_update_ages() {
-  if (node_.topology.regions.size() < 2) return;
+  if (!node_.has_other_regions()) return;
   const bool is_first = !std::exchange(ages_noted_, true);
   if (ages_.groups().empty() && confirmed_.covers(data_.clock())) return;
   crdt::DotSet waiting = crdt::restrict_to(

@@ -47,6 +47,15 @@ PartitionId partition_of(const Placement& placement, const Request& request) {
   const auto hash = place_of(request);
   return placement.partition_of(hash ? *hash : 0);
 }
+
+// Returns why the region takes no requests, or an empty string.
+std::string why_closed(const NodeState& node) {
+  const bool arrives = node.step == topology::RegionStep::arriving;
+  if (node.region_serves() || (!arrives && canary(Canary::closed_region_serves))) return {};
+  return "region " + node.home().name +
+         (arrives ? " is being added to the cluster, and serves once `atoll topology apply` has completed"
+                  : " is being removed from the cluster; use another region");
+}
 }  // namespace
 
 // True: the client was told why.
@@ -94,6 +103,7 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) c
   if (in_work() >= kInWorkMax)
     return refuse(Errc::busy, "this node has too many requests in flight; try again soon");
   if (node_.leaving) return refuse(Errc::unavailable, "this node is stopping; use another one");
+  if (std::string why = why_closed(node_); !why.empty()) return refuse(Errc::unavailable, std::move(why));
   return false;
 }
 
@@ -194,6 +204,14 @@ void Router::take_returned() {
 }
 
 Placed Router::place(Job& job) {
+  // The request may have been parked since before the region closed.
+  if (std::string why = why_closed(node_); !why.empty()) {
+    if (job.unsure)
+      unsure_.answer_unknown(job);
+    else
+      reject(node_, work_, job.to, Errc::unavailable, std::move(why));
+    return Placed::yes;
+  }
   if (Coordinator* coordinator = coordinators_.wake(job.partition)) return place_here(job, *coordinator);
   partitions_.wake(job.partition);  // The next tick decides whether this node takes the partition over.
   if (job.request.forwarded) {

@@ -85,6 +85,8 @@ struct Host {
   std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
   // Says what is wrong with the node's TLS certificate; empty if nothing is.
   std::function<std::string()> certificate_fault = [] { return std::string(); };
+  // Names the regions that run as a separate cluster since one side gave the other up.
+  std::function<std::vector<std::string>()> regions_apart = [] { return std::vector<std::string>(); };
   std::shared_ptr<Interpreter> interpreter;  // nullptr: scripts are refused
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   // The process warns its clients when the node is not needed any more, and begins the drain by itself.
@@ -163,7 +165,10 @@ struct NodeState {
 
   Now now;  // of the event that is being handled
   Instant joined_at{INT64_MIN};
-  bool unneeded = false;  // the topology file does not have this node, and no partition counts it
+  std::vector<RegionId> present;  // the regions that have nodes, including this one
+  topology::RegionStep step = topology::RegionStep::serving;  // of this region
+  bool has_given_notice = false;  // the region is being removed, and this node's clients have been let go
+  bool unneeded = false;          // the topology file does not have this node, and no partition counts it
   bool leaving = false;
   bool full = false;  // has had no room for writes for some seconds
 
@@ -176,6 +181,11 @@ struct NodeState {
   Journal journal;
   HeldRows held;
 
+  bool has_other_regions() const { return present.size() > 1; }
+  bool is_present(RegionId id) const { return topology::has_region(topology, id); }
+  bool region_serves() const {
+    return step == topology::RegionStep::serving || step == topology::RegionStep::giving_notice;
+  }
   Actor actor() const { return {self, own.start, own.random}; }
   // What this node tells others of itself.
   Configuration configuration() const {
@@ -212,8 +222,11 @@ struct NodeState {
     };
     for (const topology::Node& node : topology.nodes) note(node.number, node.region);
     for (const auto& [node, where] : revision.left) note(node, where);
+    present = topology::present_regions(topology);
+    step = revision.step_of(region);
+    has_given_notice = has_given_notice && revision.is_leaving(region);
   }
-  static constexpr RegionId kNowhere{0xffff};
+  static constexpr RegionId kNowhere = topology::kNoRegion;
   std::vector<RegionId> regions_;  // by node number: asked for every actor of a clock
 };
 

@@ -5,8 +5,17 @@
 
 namespace atolldb::region {
 
+namespace {
+// The last writes of a departed region are concurrent with all others until they have been levelled.
+size_t writing_regions(const NodeState& node) {
+  const auto levelling = std::ranges::count(node.revision.regions, topology::RegionStep::levelling,
+                                            &topology::RegionState::step);
+  return node.present.size() + static_cast<size_t>(levelling);
+}
+}  // namespace
+
 size_t value_share(const NodeState& node) {
-  return std::min(crdt::kSiblingsBytesMax, crdt::kRowValuesBytesMax / node.topology.regions.size());
+  return std::min(crdt::kSiblingsBytesMax, crdt::kRowValuesBytesMax / writing_regions(node));
 }
 
 Status check_value_share(const NodeState& node, const crdt::Replica& data, const crdt::Delta& delta) {
@@ -15,7 +24,7 @@ Status check_value_share(const NodeState& node, const crdt::Replica& data, const
   const size_t held = data.largest_register(delta);
   if (held <= share) return ok();
   const std::string bytes = std::to_string(held), limit = std::to_string(share),
-                    regions = std::to_string(node.topology.regions.size());
+                    regions = std::to_string(writing_regions(node));
   node.note(LogLevel::warn, "a value exceeds the region's share of a key bytes=" + bytes +
                                 " at_most=" + limit + " regions=" + regions);
   return {Errc::too_large, "the write leaves " + bytes + " bytes in one key or field; with " + regions +

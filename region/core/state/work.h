@@ -62,6 +62,7 @@ struct Work {
   crdt::HybridClock hlc;
   Prng prng;
   std::optional<std::string> fatal;  // the node must stop
+  bool starts_again = false;         // see node::Output
 };
 
 }  // namespace atolldb::region

@@ -9,10 +9,12 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/encoding/digest.h"
+#include "region/core/formats/forms.h"
 #include "region/request/versioned.h"
 #include "storage/files/directory.h"
 #include "storage/files/posix_files.h"
 #include "topology/region_placement.h"
+#include "topology/region_steps.h"
 
 namespace atolldb::region {
 
@@ -71,8 +73,9 @@ Result<std::optional<Bytes>> read_whole(const std::string& path, const char* rem
 }
 
 Status write_topology(const std::string& data_directory, const KeptTopology& kept) {
-  // Version 0.1 would not know the epochs that follow.
-  if (Status raised = storage::raise_directory_format(data_directory, 2); !raised) return raised;
+  // Version 0.1 would not know the epochs that follow, and version 0.3 would not know the regions' states.
+  const unsigned format = kept.revision.regions.empty() ? 2 : kFormsRegions;
+  if (Status raised = storage::raise_directory_format(data_directory, format); !raised) return raised;
   return write_whole(data_directory, path_of(data_directory), encode_versioned(kKeptVersion, kept));
 }
 }  // namespace
@@ -129,14 +132,20 @@ Result<topology::Revision> choose_revision(const std::optional<KeptTopology>& ke
   const uint64_t hash = file.file_hash();
   topology::Revision revision = kept->revision;
   if (std::ranges::count(kept->followed, hash) > 0) return revision;
-  const std::string moved =
-      topology::difference(topology::placements_of(file), topology::placements_of(revision.file));
-  // Regions come and go with restarts.
-  if (revision.moves() && file.regions.size() != revision.file.regions.size())
+  auto edited = topology::with_edited_file(revision, file);
+  std::string moved = edited ? "" : edited.error().message;
+  if (edited) {
+    const topology::RegionPlacements after = topology::placements_of(edited->file);
+    moved =
+        topology::difference(after, topology::without_removed(topology::placements_of(revision.file), after));
+  }
+  const bool has_other_regions = edited && present_regions(edited->file) != present_regions(revision.file);
+  if (has_other_regions && (revision.moves() || revision.changes_regions()))
     return {Errc::refused,
             path +
-                " has other regions, and the last change is still moving partitions: start this node with "
-                "the file that it had, and wait for the end of `atoll topology apply`"};
+                " has other regions, and the last change is still moving partitions or regions: "
+                "start this node with the file that it had, and wait for the end of `atoll "
+                "topology apply`"};
   if (!moved.empty())
     return {Errc::refused,
             path +
@@ -145,8 +154,7 @@ Result<topology::Revision> choose_revision(const std::optional<KeptTopology>& ke
                 std::to_string(revision.number) + "): " + moved +
                 ". Nothing was changed: `atoll topology apply " + path +
                 "` changes it for all nodes; or start this node with the file that it had"};
-  revision.file = std::move(file);
-  return revision;
+  return edited;
 }
 
 }  // namespace atolldb::region

@@ -20,6 +20,7 @@ class TokenKey {
   // `secret` may be empty.
   TokenKey(const topology::Topology& topology, BytesView secret);
 
+  void adopt(const topology::Topology& topology) { regions_ = topology.regions.size(); }
   Bytes make(const Seen& seen) const;
   // What parse_token() says; Errc::corrupt: a piece that no node with this key has made. Errc::invalid: of a
   // region that the topology does not have.

@@ -71,11 +71,12 @@ struct Evidence {
   std::optional<Duration> clock_error;
   bool clocks_in_bounds = false;  // as far as stamps are believed
   bool converged = true;
-  std::string not_converged;           // what differs
-  std::vector<std::string> unequal;    // replicas with equal clocks and other rows, at any time
-  uint64_t equal_pairs = 0;            // of replicas with equal clocks that were compared
-  std::vector<uint32_t> lost_regions;  // for good
-  std::vector<crdt::DotSet> kept;      // by partition, if any was lost: what others had settled of those
+  std::string not_converged;               // what differs
+  std::vector<std::string> unequal;        // replicas with equal clocks and other rows, at any time
+  uint64_t equal_pairs = 0;                // of replicas with equal clocks that were compared
+  std::vector<uint32_t> lost_regions;      // for good
+  std::vector<crdt::DotSet> kept;          // by partition, if any was lost: what others had settled of those
+  std::map<uint32_t, Instant> safe_until;  // by region that was given up: earlier answers still hold
   std::vector<Calm> calm;
   // Most machines' clocks are no further ahead of true time, and all can hear each other; nothing: who knows.
   std::optional<Duration> clocks_ahead_max;

@@ -22,7 +22,9 @@ Verdict check_durable(const Evidence& e) {
       verdict.fail("acknowledged with " + std::to_string(o.holders) + " synced logs, W is " +
                        std::to_string(e.w) + ": " + describe(o) + ", dot " + to_string(update.dot),
                    {o.key});
-    if (e.converged && !e.had[raw(update.partition)].contains(update.dot) && !e.exposed(update))
+    const auto safe = e.safe_until.find(update.region);
+    const bool may_be_lost = e.exposed(update) && (safe == e.safe_until.end() || o.returned >= safe->second);
+    if (e.converged && !e.had[raw(update.partition)].contains(update.dot) && !may_be_lost)
       verdict.fail("acknowledged, and gone in the end: " + describe(o) + ", dot " + to_string(update.dot),
                    {o.key});
   }

@@ -63,7 +63,7 @@ Verdict check_sessions(const Evidence& e) {
       const Update& update = e.facts.updates()[static_cast<size_t>(o.update)];
       const bool goes_ahead =
           o.carries && o.on_behind == region::OnBehind::stale;  // without what it has seen
-      if (session.observed != nullptr && !goes_ahead) {
+      if (session.observed != nullptr && !goes_ahead && !e.exposed(*session.observed)) {
         ++verdict.judged;
         if (!update.saw(crdt::string_row(), session.observed->dot))
           verdict.fail("a session's write has not seen what the session has: " + describe(*session.by) +

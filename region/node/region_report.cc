@@ -1,0 +1,33 @@
+#include "region/node/region_report.h"
+
+namespace atolldb::node {
+
+region::RegionReport region_report(const region::Node& node, const wan::Streams& streams) {
+  const region::NodeState& state = node.state();
+  const bool is_closed = state.step == topology::RegionStep::closed;
+  region::RegionReport out;
+  out.revision = state.revision.number;
+  out.votes = !state.own.joining && state.own.standing == region::Standing::vote;
+  out.has_given_notice = state.has_given_notice || !state.host.gives_notice;
+  out.is_idle = state.work.load.waiting == 0;
+  out.shipped_ms = streams.shipments().until_ms(state.topology.placement.partitions);
+  for (const auto& [id, partition] : node.partitions()) {
+    if (!partition->is_member()) continue;
+    ++out.held;
+    if (out.votes || node.has_regained(*partition)) ++out.fetched;
+    const bool leads = region::leads(*partition);
+    if (!leads && !is_closed) continue;
+    const bool busy =
+        partition->applying() || streams.holds_departed(id) || (is_closed && !partition->pending().empty());
+    out.replicas.push_back({id,
+                            leads,
+                            busy,
+                            partition->promised(),
+                            partition->data().clock(),
+                            partition->settled(),
+                            {partition->covered().begin(), partition->covered().end()}});
+  }
+  return out;
+}
+
+}  // namespace atolldb::node

@@ -1,0 +1,260 @@
+#include "region/request/region_progress.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/causality/restrict.h"
+#include "region/request/versioned.h"
+#include "topology/places.h"
+#include "topology/region_steps.h"
+
+namespace atolldb::region {
+
+using topology::RegionState;
+using topology::RegionStep;
+
+template <typename Io>
+void fields(Io& io, ReplicaReport& r) {
+  io(r.partition, r.leads, r.busy, r.promised, r.clock, r.settled, r.covered);
+}
+template <typename Io>
+void fields(Io& io, RegionReport& r) {
+  io(r.revision, r.votes, r.has_given_notice, r.is_idle, r.held, r.fetched, r.replicas, r.shipped_ms);
+}
+
+namespace {
+
+constexpr uint8_t kReportVersion = 1;
+
+// Departed regions are levelled first, because the other steps compare the remaining regions.
+const RegionState& next_to_step(const topology::Revision& now) {
+  const auto levelling = std::ranges::find(now.regions, RegionStep::levelling, &RegionState::step);
+  if (levelling != now.regions.end()) return *levelling;
+  return *std::ranges::find_if(now.regions, [](const auto& state) { return state.step != RegionStep::gone; });
+}
+
+}  // namespace
+
+Bytes encode_report(const RegionReport& report) { return encode_versioned(kReportVersion, report); }
+Result<RegionReport> decode_report(BytesView bytes) {
+  return decode_versioned<RegionReport>(kReportVersion, bytes, "a node's report on regions");
+}
+
+uint64_t shipped_until_ms(const RegionReports& reports, RegionId region) {
+  uint64_t latest = 0;
+  for (const auto& [node, report] : reports)
+    for (const auto& [from, ms] : report.shipped_ms)
+      if (from == region) latest = std::max(latest, ms);
+  return latest;
+}
+
+// The reports of the voting nodes that use the present revision, by region and partition.
+class RegionProgress::View {
+ public:
+  struct Replica {
+    const RegionReport* node;
+    const ReplicaReport* report;
+  };
+
+  View(const topology::Revision& revision, const RegionReports& all)
+      : now(revision), nodes(revision.with_leaving()), present(present_regions(revision.file)), reports(all) {
+    for (const auto& [number, report] : reports) {
+      const topology::Node* node = nodes.find(number);
+      if (node == nullptr || report.revision != now.number || !report.votes) continue;
+      for (const ReplicaReport& replica : report.replicas)
+        replicas_[{node->region, replica.partition}].push_back({&report, &replica});
+    }
+  }
+
+  const std::vector<Replica>& replicas(RegionId region, PartitionId partition) const {
+    const auto at = replicas_.find({region, partition});
+    return at == replicas_.end() ? none_ : at->second;
+  }
+  // Returns the coordinator under the highest epoch that any reporting replica has promised, or nullptr.
+  const Replica* leader(RegionId region, PartitionId partition) const {
+    const std::vector<Replica>& all = replicas(region, partition);
+    const auto rank = [](const Replica& one) { return std::pair(one.report->promised, one.report->leads); };
+    const auto best = std::ranges::max_element(all, {}, rank);
+    return best != all.end() && best->report->leads ? &*best : nullptr;
+  }
+  RegionId region_of(NodeNumber number) const {
+    if (const topology::Node* node = nodes.find(number)) return node->region;
+    const auto left = std::ranges::find(now.left, number, &std::pair<NodeNumber, RegionId>::first);
+    return left == now.left.end() ? topology::kNoRegion : left->second;
+  }
+  crdt::DotSet issued_in(RegionId region, const crdt::DotSet& dots) const {
+    return crdt::restrict_to(dots, [&](const Actor& actor) { return region_of(actor.node) == region; });
+  }
+  std::string name(RegionId region) const { return "region " + now.file.region(region).name; }
+  // Says which of the region's nodes keep it from reporting a partition.
+  std::string trouble(RegionId region) const {
+    std::string silent;
+    size_t count = 0;
+    for (const NodeNumber node : now.file.region(region).nodes) {
+      if (reports.contains(node)) continue;
+      silent += (count++ == 0 ? "" : ", ") + nodes.find(node)->name;
+    }
+    if (count == now.file.region(region).nodes.size())
+      return name(region) +
+             " does not answer: start it, or give it up with a file that lacks it and --dead " +
+             now.file.region(region).name;
+    return name(region) + " does not serve all partitions under the new file yet" +
+           (silent.empty() ? "" : " (no answer from " + silent + ")");
+  }
+
+  const topology::Revision& now;
+  const topology::Topology nodes;
+  const std::vector<RegionId> present;
+  const RegionReports& reports;
+
+ private:
+  std::map<std::pair<RegionId, PartitionId>, std::vector<Replica>> replicas_;
+  const std::vector<Replica> none_;
+};
+
+bool RegionProgress::wait(const std::string& why) {
+  if (waits_.empty()) waits_ = why;
+  return false;
+}
+
+bool RegionProgress::has_given_notice(const View& view, RegionId region) {
+  subject_ = "nodes of " + view.name(region) + " have closed their clients' connections";
+  all_ = done_ = 0;
+  for (const NodeNumber node : view.now.file.region(region).nodes) {
+    const auto report = view.reports.find(node);
+    if (report == view.reports.end()) continue;
+    ++all_;
+    if (report->second.revision == view.now.number && report->second.has_given_notice) ++done_;
+  }
+  if (all_ > 0) return done_ == all_;
+  all_ = 1;
+  return wait(view.trouble(region));
+}
+
+// The nodes of a new region fetch their partitions by rule 16. A node that stops afterwards holds up nothing.
+bool RegionProgress::has_fetched(const View& view, RegionId region) {
+  uint64_t held = 0, fetched = 0;
+  for (const NodeNumber node : view.now.file.region(region).nodes) {
+    const auto report = view.reports.find(node);
+    if (report == view.reports.end()) {
+      wait("the new node " + view.nodes.find(node)->name +
+           " does not answer: start it, or go back with --undo");
+      continue;
+    }
+    held += report->second.held;
+    fetched += report->second.fetched;
+  }
+  if (fetched == held) return true;
+  subject_ = "replicas of " + view.name(region) + " have fetched their data";
+  done_ = fetched;
+  all_ = held;
+  return false;
+}
+
+bool RegionProgress::covers(const View& view, RegionId region, PartitionId partition,
+                            const crdt::DotSet& dots) {
+  const View::Replica* leader = view.leader(region, partition);
+  if (leader == nullptr) return wait(view.trouble(region));
+  return leader->report->settled.covers(dots) ||
+         wait(view.name(region) +
+              " lacks updates of other regions; `atoll status` shows whether they are connected");
+}
+
+// What the regions other than `region` had committed when their coordinators first all used the revision.
+const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& view, RegionId region,
+                                                                    PartitionId partition) {
+  if (const auto at = snapshots_.find(partition); at != snapshots_.end()) return &at->second;
+  Snapshot snapshot;
+  for (const RegionId other : view.present) {
+    if (other == region) continue;
+    const View::Replica* leader = view.leader(other, partition);
+    if (leader == nullptr) {
+      wait(view.trouble(other));
+      return nullptr;
+    }
+    snapshot.dots.join(leader->report->settled);
+    for (const auto& [of, stamp] : leader->report->covered)
+      if (of == region) snapshot.covered = std::max(snapshot.covered, stamp);
+  }
+  return &snapshots_.emplace(partition, std::move(snapshot)).first->second;
+}
+
+bool RegionProgress::has_arrived(const View& view, RegionId region, PartitionId partition) {
+  const Snapshot* snapshot = snapshot_of_leaders(view, region, partition);
+  if (snapshot == nullptr) return false;
+  return covers(view, region, partition,
+                canary(Canary::region_opens_behind) ? crdt::DotSet() : snapshot->dots);
+}
+
+// Every acknowledged write is on one of N-W+1 closed replicas, and they let no coordinator add another.
+bool RegionProgress::has_handed_over(const View& view, RegionId region, PartitionId partition) {
+  const topology::Region& leaving = view.now.file.region(region);
+  const std::vector<View::Replica>& replicas = view.replicas(region, partition);
+  const View::Replica* leader = view.leader(region, partition);
+  if (leader == nullptr || replicas.size() + leaving.w <= leaving.n) return wait(view.trouble(region));
+  const auto is_busy = [](const View::Replica& one) { return one.report->busy; };
+  if (!leader->node->is_idle || std::ranges::any_of(replicas, is_busy))
+    return wait(view.name(region) + " is finishing its last requests");
+  crdt::DotSet held;
+  for (const View::Replica& one : replicas) held.join(one.report->clock);
+  // The region goes on receiving the updates of others, but its sessions have seen only those up to now.
+  crdt::DotSet needed = snapshots_.try_emplace(partition, Snapshot{held, {}}).first->second.dots;
+  needed.subtract(view.issued_in(region, needed));
+  needed.join(view.issued_in(region, held));
+  return canary(Canary::region_leaves_early) || std::ranges::all_of(view.present, [&](RegionId other) {
+           return other == region || covers(view, other, partition, needed);
+         });
+}
+
+bool RegionProgress::is_level(const View& view, RegionId region, PartitionId partition) {
+  const Snapshot* snapshot = snapshot_of_leaders(view, region, partition);
+  if (snapshot == nullptr) return false;
+  crdt::DotSet needed = snapshot->dots;
+  for (const RegionId other : view.present) {
+    const View::Replica* leader = view.leader(other, partition);
+    if (leader == nullptr) return wait(view.trouble(other));
+    if (leader->report->busy) return wait(view.name(other) + " is still merging updates");
+    needed.join(view.issued_in(region, leader->report->clock));
+  }
+  return canary(Canary::levelling_ends_early) || std::ranges::all_of(view.present, [&](RegionId other) {
+           return covers(view, other, partition, needed);
+         });
+}
+
+bool RegionProgress::is_complete(const View& view, const RegionState& state) {
+  const RegionId region = state.region;
+  if (state.step == RegionStep::giving_notice) return has_given_notice(view, region);
+  if (state.step == RegionStep::arriving && !has_fetched(view, region)) return false;
+  auto is_done = &RegionProgress::is_level;
+  subject_ = "partitions have the same writes of " + view.name(region) + " in all regions";
+  if (state.step == RegionStep::arriving) {
+    is_done = &RegionProgress::has_arrived;
+    subject_ = "partitions of " + view.name(region) + " have caught up";
+  } else if (state.step == RegionStep::closed) {
+    is_done = &RegionProgress::has_handed_over;
+    subject_ = "partitions of " + view.name(region) + " are complete in all other regions";
+  }
+  all_ = view.now.file.placement.partitions;
+  done_ = 0;
+  for (uint64_t p = 0; p < all_; ++p)
+    if ((this->*is_done)(view, region, PartitionId{static_cast<uint16_t>(p)})) ++done_;
+  return done_ == all_;
+}
+
+std::optional<topology::Revision> RegionProgress::note(const topology::Revision& now,
+                                                       const RegionReports& reports) {
+  if (std::exchange(number_, now.number) != std::optional(now.number)) snapshots_.clear();
+  waits_.clear();
+  const RegionState& state = next_to_step(now);
+  if (!is_complete(View(now, reports), state)) return std::nullopt;
+  topology::Revision next = topology::after_step(now, state.region);
+  if (state.step != RegionStep::levelling || !state.given_up) return next;
+  RegionState& gone = *std::ranges::find(next.regions, state.region, &RegionState::region);
+  gone.safe_ms = shipped_until_ms(reports, state.region);
+  gone.safe_stamp = UINT64_MAX;
+  for (const auto& [partition, snapshot] : snapshots_)
+    gone.safe_stamp = std::min(gone.safe_stamp, snapshot.covered.value);
+  return next;
+}
+
+}  // namespace atolldb::region

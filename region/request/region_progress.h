@@ -1,0 +1,88 @@
+#pragma once
+// Decides when a region has completed a step of its arrival or departure (docs/internals/replication.md,
+// rules 27 to 29). `atoll topology apply` and the simulator ask all nodes for a RegionReport, and feed the
+// answers to RegionProgress. Nothing here is durable: a command that starts again merely takes a later
+// snapshot.
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/result.h"
+#include "crdt/causality/dot_set.h"
+#include "crdt/causality/hlc.h"
+#include "topology/revision.h"
+
+namespace atolldb::region {
+
+// With this `amount`, Op::file also returns a RegionReport as its last value.
+inline constexpr int64_t kWithRegionReport = 1;
+
+struct ReplicaReport {
+  PartitionId partition{};
+  bool leads = false;  // the node is the partition's active coordinator
+  bool busy = false;   // it holds updates that are not in `clock` yet
+  Epoch promised;
+  crdt::DotSet clock, settled;
+  std::vector<std::pair<RegionId, crdt::Hlc>> covered;  // the watermarks of other regions (rule 18)
+};
+
+struct RegionReport {
+  uint64_t revision = 0;
+  bool votes = false;
+  bool has_given_notice = false;
+  bool is_idle = false;            // no request is in flight at the node
+  uint32_t held = 0, fetched = 0;  // its partitions, and those of them that it does not have to fetch
+  // The partitions that the node coordinates. A node of a closed region reports all its replicas.
+  std::vector<ReplicaReport> replicas;
+  // For each other region, the time before which this node's region has all its writes; see wan::Shipments.
+  std::vector<std::pair<RegionId, uint64_t>> shipped_ms;
+};
+using RegionReports = std::map<NodeNumber, RegionReport>;
+
+Bytes encode_report(const RegionReport& report);
+// Errc::corrupt, Errc::version.
+Result<RegionReport> decode_report(BytesView bytes);
+
+// Returns the time before which another region is known to have all writes of `region`, or 0.
+uint64_t shipped_until_ms(const RegionReports& reports, RegionId region);
+
+class RegionProgress {
+ public:
+  // Returns the next revision if the reports show that a step is complete. Requires: now.changes_regions().
+  std::optional<topology::Revision> note(const topology::Revision& now, const RegionReports& reports);
+
+  // These describe the step that the last call of note() has looked at.
+  uint64_t done() const { return done_; }
+  uint64_t all() const { return all_; }
+  const std::string& subject() const { return subject_; }  // what done() and all() count
+  const std::string& waits() const { return waits_; }      // the first obstacle; empty if there is none
+
+ private:
+  class View;
+  struct Snapshot {
+    crdt::DotSet dots;  // what the regions must have before the step ends
+    crdt::Hlc covered;  // sessions of a departed region up to this stamp have seen no more than that
+  };
+
+  bool has_given_notice(const View& view, RegionId region);
+  bool has_fetched(const View& view, RegionId region);
+  bool has_arrived(const View& view, RegionId region, PartitionId partition);
+  bool has_handed_over(const View& view, RegionId region, PartitionId partition);
+  bool is_level(const View& view, RegionId region, PartitionId partition);
+  const Snapshot* snapshot_of_leaders(const View& view, RegionId region, PartitionId partition);
+  bool covers(const View& view, RegionId region, PartitionId partition, const crdt::DotSet& dots);
+  bool is_complete(const View& view, const topology::RegionState& state);
+  bool wait(const std::string& why);
+
+  std::optional<uint64_t> number_;  // of the revision that the snapshots belong to
+  std::map<PartitionId, Snapshot> snapshots_;
+  uint64_t done_ = 0, all_ = 1;
+  std::string subject_, waits_;
+};
+
+}  // namespace atolldb::region

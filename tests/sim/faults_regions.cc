@@ -1,0 +1,171 @@
+// Operators add, remove and give up regions, as `atoll topology apply` does (docs/internals/replication.md,
+// rules 27 to 29). They are interrupted now and then, and some nodes do not answer them.
+
+#include <algorithm>
+
+#include "tests/sim/faults.h"
+#include "topology/places.h"
+
+namespace atolldb::sim {
+
+namespace {
+using topology::RegionStep;
+
+constexpr Duration kLookEvery = Duration::millis(300);
+
+RegionId id_of(uint32_t region) { return RegionId{static_cast<uint16_t>(region)}; }
+}  // namespace
+
+bool Faults::serves_clients(uint32_t region) const {
+  return !absent(region) && world_.revision().step_of(id_of(region)) == RegionStep::serving;
+}
+
+bool Faults::another_serves(uint32_t region) const {
+  for (uint32_t other = 0; other < world_.options().regions; ++other)
+    if (other != region && serves_clients(other)) return true;
+  return false;
+}
+
+// Region ids are the world's numbers, so the spare regions come in their order.
+bool Faults::add_region(const PlannedFault& fault) {
+  topology::Topology file = world_.revision().target();
+  const auto region = static_cast<uint32_t>(file.regions.size());
+  if (region == world_.options().regions || lost_[region]) return false;
+  file.regions.push_back(world_.topology().regions[region]);
+  file.regions.back().nodes.resize(world_.options().nodes - world_.options().spares);
+  for (const NodeNumber node : file.regions.back().nodes) file.nodes.push_back(*world_.topology().find(node));
+  if (!world_.apply(file, fault.amount)) return false;
+  answered_before_arrival_.clear();
+  for (const Update& update : world_.facts().updates())
+    if (update.op >= 0) answered_before_arrival_.insert(update.index);
+  follow_steps();
+  return true;
+}
+
+// This also withdraws a region that is arriving, and sometimes takes a removal back.
+bool Faults::remove_region(const PlannedFault& fault) {
+  const topology::Revision& now = world_.revision();
+  if (absent(fault.a) || !another_serves(fault.a)) return false;
+  const bool is_undone = now.is_leaving(id_of(fault.a));
+  if (!serves_clients(fault.a) && fault.amount % 2 == 0) return false;
+  topology::Topology file = is_undone ? now.file : now.target();
+  if (!is_undone) vacate(file, id_of(fault.a));
+  if (!world_.apply(file, fault.amount)) return false;
+  follow_steps();
+  return true;
+}
+
+// For good. The others keep what had reached any of them.
+bool Faults::lose_region(const PlannedFault& fault) {
+  if (lost_[fault.a] || !another_region()) return false;
+  lost_[fault.a] = true;
+  disturb(fault.a, true);
+  note_kept();
+  for (uint32_t j = 0; j < world_.options().nodes; ++j) {
+    const uint32_t machine = world_.machine(fault.a, j);
+    world_.kill(machine, true);
+    world_.wipe(machine);
+    ++counts_.crashes;
+  }
+  return true;
+}
+
+// What W synced logs of one region have is there whatever happens next, unless that region is lost, too.
+void Faults::note_kept() {
+  const WorldOptions& options = world_.options();
+  kept_.assign(options.partitions, {});
+  for (const Update& update : world_.facts().updates()) {
+    if (!lost_[update.region]) continue;
+    for (uint32_t region = 0; region < options.regions; ++region) {
+      const auto has = [&](NodeNumber node) {
+        return world_.facts().synced(world_.machine(node), update.partition).contains(update.dot);
+      };
+      const auto settled_in = [&](const region::RingMembers& ring) {
+        return std::ranges::count_if(ring.nodes, has) >= ring.w;
+      };
+      if (!absent(region) && std::ranges::all_of(world_.members(region, update.partition), settled_in))
+        kept_[raw(update.partition)].insert(update.dot);
+    }
+  }
+}
+
+// The region burns down and is given up later. Or it is given up at once although it still runs.
+bool Faults::give_up_region(const PlannedFault& fault) {
+  const uint32_t region = fault.a;
+  if (absent(region) || !another_serves(region)) return false;
+  const auto burn = [this, region] {
+    for (uint32_t j = 0; j < world_.options().nodes; ++j) world_.kill(world_.machine(region, j), true);
+  };
+  const auto give_up = [this, region, dice = fault.amount] {
+    topology::Topology file = world_.revision().target();
+    vacate(file, id_of(region));
+    ensure(!world_.has_region(region) || world_.apply(file, dice, {id_of(region)}),
+           "a dead region can be given up");
+    follow_steps();
+  };
+  lost_[region] = true;
+  note_kept();
+  follow_steps();
+  const bool still_runs = fault.amount % 4 == 0;
+  still_runs ? give_up() : burn();
+  lasting(fault, still_runs ? std::function<void()>(burn) : give_up);
+  return true;
+}
+
+// A region that does not serve clients is outside G2.
+void Faults::follow_steps() {
+  for (uint32_t region = 0; region < world_.options().regions; ++region)
+    if (closed_[region] == serves_clients(region)) disturb(region, closed_[region] = !closed_[region]);
+  if (!world_.revision().changes_regions() || std::exchange(operator_waits_, true)) return;
+  world_.at(world_.now() + kLookEvery, [this] {
+    operator_waits_ = false;
+    if (world_.revision().changes_regions()) look_at_regions();
+    follow_steps();
+  });
+}
+
+void Faults::look_at_regions() {
+  Prng dice(static_cast<uint64_t>(world_.now().ns) ^ plan_.seed);
+  if (!healing_ && dice.chance(1, 30)) steps_ = {};
+  if (dice.chance(1, 10)) world_.apply_again();
+  region::RegionReports reports;
+  for (uint32_t i = 0; i < world_.machines(); ++i)
+    if (world_.serves(i) && world_.belongs(i) && (healing_ || !dice.chance(1, 20)))
+      reports[world_.node(i)] = world_.report_on_regions(i);
+  const topology::Revision now = world_.revision();
+  const auto next = steps_.note(now, reports);
+  if (!next) return;
+  for (const topology::RegionState& state : now.regions)
+    if (next->step_of(state.region) != state.step) check_step(state);
+  world_.take(*next, dice.next());
+}
+
+bool Faults::region_has(uint32_t region, const Update& update) const {
+  const auto has = [&](NodeNumber node) {
+    return world_.facts().had(world_.machine(node), update.partition).contains(update.dot);
+  };
+  return std::ranges::any_of(world_.topology().regions[region].nodes, has);
+}
+
+// `state` is the step that has just been completed.
+void Faults::check_step(const topology::RegionState& state) {
+  const uint32_t region = raw(state.region);
+  const auto expect = [&](uint32_t in, const Update& update, const char* when) {
+    if (absent(in) || region_has(in, update) || wrong_step_) return;
+    wrong_step_ = "region r" + std::to_string(in) + " lacks " + to_string(update.dot) + " of " + update.key +
+                  " when region r" + std::to_string(region) + when;
+  };
+  for (const Update& update : world_.facts().updates()) {
+    const bool is_answered = update.op >= 0 && !lost_[update.region];
+    if (state.step == RegionStep::arriving && is_answered && answered_before_arrival_.contains(update.index))
+      expect(region, update, " opens");
+    if (update.region != region) continue;
+    const bool is_kept = !kept_.empty() && kept_[raw(update.partition)].contains(update.dot);
+    for (uint32_t other = 0; other < world_.options().regions; ++other) {
+      if (state.step == RegionStep::closed && is_answered) expect(other, update, " leaves");
+      if (state.step == RegionStep::levelling && is_kept) expect(other, update, " is gone");
+    }
+  }
+}
+
+}  // namespace atolldb::sim

@@ -1,0 +1,105 @@
+// The streams' part when regions come and go (rules 27 to 29 of docs/internals/replication.md). A departed
+// region cannot send its updates again, so each remaining region offers those that it has to the others.
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/causality/restrict.h"
+#include "wan/core/streams.h"
+
+namespace atolldb::wan {
+
+namespace {
+constexpr size_t kExtendedMax = 4u << 20;  // extending a frame copies it
+}  // namespace
+
+bool Streams::is_present(RegionId region) const { return std::ranges::count(port_.regions(), region) > 0; }
+
+void Streams::handle_regions(Now now) {
+  now_ = now;
+  const auto has_departed = [this](const Key& key) { return !is_present(key.second); };
+  std::erase_if(sending_, [&](const auto& stream) { return has_departed(stream.first); });
+  std::erase_if(restless_, has_departed);
+  silent_.forget_regions([this](RegionId region) { return !is_present(region); });
+  for (const PartitionId partition : port_.coordinated()) {
+    have_due_.insert(partition);
+    for (const RegionId region : port_.regions()) {
+      if (region == port_.region()) continue;
+      Sending& stream = open_sending(partition, region);
+      stream.exchange_asked = Instant{INT64_MIN / 2};
+      wake({partition, region}, stream);
+    }
+  }
+  next_tick_ = std::min(next_tick_, now.monotonic + kTickEvery);
+}
+
+// Returns true if the stream's region is known to have all that departed regions have left here.
+bool Streams::offer_departed(PartitionId partition, Sending& sending) {
+  if (canary(Canary::departed_not_passed_on)) return true;
+  const crdt::DotSet departed = crdt::restrict_to(port_.settled(partition), [this](const Actor& actor) {
+    return !is_present(port_.region_of(actor.node));
+  });
+  if (sending.holds.covers(departed)) return true;
+  send(sending.target, Exchange{partition, departed});
+  return false;
+}
+
+void Streams::confirm_departed(const Exchange& offer) {
+  const RegionId sender = port_.region_of(from_);
+  if (of_region(offer.lacks, sender) != offer.lacks && port_.settled(offer.partition).covers(offer.lacks))
+    send(from_, Holds{offer.partition, offer.lacks});
+}
+
+void Streams::on(const Holds& m) {
+  const auto at = sending_.find({m.partition, port_.region_of(from_)});
+  if (at != sending_.end()) at->second.holds.join(m.dots);
+}
+
+bool Streams::holds_departed(PartitionId partition) const {
+  return std::ranges::any_of(
+      backlog_.streams(), [&](const Key& key) { return key.first == partition && !is_present(key.second); });
+}
+
+// -- the moment up to which a region's writes are safe
+
+// Returns the time before which `region` has acknowledged all writes of this region, or nothing.
+std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionId region) const {
+  if (at_rest(partition, region) || canary(Canary::unsent_writes_are_safe)) return now_.wall_ms;
+  const auto at = sending_.find({partition, region});
+  crdt::DotSet lacks =
+      crdt::minus(of_region(port_.settled(partition), port_.region()), port_.confirmed(partition));
+  if (at != sending_.end()) lacks.subtract(at->second.stream.acked());
+  if (lacks.empty()) return now_.wall_ms;
+  const auto oldest = port_.first_stamp(partition, lacks);
+  return oldest ? std::optional(std::min(oldest->wall_ms(), now_.wall_ms)) : std::nullopt;
+}
+
+void Streams::prepare_shipped() {
+  if (port_.regions().size() < 2) return;
+  const std::vector<PartitionId> coordinated = port_.coordinated();
+  for (const RegionId region : port_.regions()) {
+    if (region == port_.region()) continue;
+    Bytes partitions;
+    uint64_t until_ms = UINT64_MAX;
+    for (const PartitionId partition : coordinated) {
+      const auto ms = port_.leads_surely(partition) ? shipped_until_ms(partition, region) : std::nullopt;
+      if (!ms) continue;
+      Shipments::add(partitions, partition);
+      until_ms = std::min(until_ms, *ms);
+    }
+    Bytes& message = shipped_[region];
+    message.clear();
+    if (!partitions.empty()) encode(Shipped{until_ms, partitions}, message);
+  }
+}
+
+void Streams::append_shipped(NodeNumber to, Bytes& frame) {
+  const RegionId region = port_.region_of(to);
+  if (region == port_.region() || frame.size() > kExtendedMax) return;
+  if (shipped_to_.size() <= raw(to)) shipped_to_.resize(size_t{raw(to)} + 1);
+  if (std::exchange(shipped_to_[raw(to)], sweeps_) != sweeps_) frame += shipped_[region];
+}
+
+void Streams::on(const Shipped& m) { shipments_.note(port_.region_of(from_), m); }
+
+}  // namespace atolldb::wan
