@@ -18,6 +18,9 @@ namespace atolldb::client {
 class Absences {
  public:
   explicit Absences(size_t regions) : regions_(regions) {}
+  void grow(size_t regions) { regions_.resize(regions); }
+  // The region has left the cluster, so nobody asks whether it is back.
+  void forget(RegionId id) { regions_[raw(id)].away = false; }
 
   // `key`: one that it did not answer for.
   void leave(Instant now, RegionId id, const Key& key) {

@@ -7,6 +7,7 @@
 
 #include "crdt/base/ensure.h"
 #include "region/request/request_codec.h"
+#include "topology/places.h"
 
 namespace atolldb::client {
 namespace {
@@ -50,8 +51,14 @@ Core::Core(const CoreConfig& config, const topology::Topology& topology)
 }
 
 void Core::adopt(const topology::Topology& topology) {
-  topology_ = &topology;
   routes_.adopt(topology);
+  hedges_.grow(topology.regions.size());
+  absences_.grow(topology.regions.size());
+  for (const topology::Region& region : topology.regions) {
+    if (is_gone(region)) absences_.forget(region.id);
+    if (raw(region.id) >= topology_->regions.size()) config_.regions.push_back(region.id);
+  }
+  topology_ = &topology;
   for (const topology::Node& node : topology.nodes) {
     if (std::ranges::count(nodes_, node.number) > 0) continue;
     const size_t number = raw(node.number);
@@ -144,7 +151,7 @@ void Core::mark_tried(Slot& slot, NodeNumber node) { slot.tried |= uint64_t{1} <
 std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane) {
   if (slot.target.node)
     order_.assign(1, *slot.target.node);
-  else if (slot.request.key.empty())
+  else if (slot.request.key.empty() || !has_region(*topology_, slot.region))
     order_ = topology_->region(slot.region).nodes;
   else
     routes_.order(slot.region, slot.partition, slot.request.local ? Routes::Ask::replicas : Routes::Ask::all,
@@ -179,9 +186,16 @@ bool Core::may_yet_answer(const Slot& slot) const {
 void Core::end_round(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   slot.tried = 0;
-  if (config_.any_region && !slot.target.node && !slot.target.region && is_lost(slot.region))
+  const bool has_left = !has_region(*topology_, slot.region);
+  if (config_.any_region && !slot.target.node && !slot.target.region && !has_left && is_lost(slot.region))
     absences_.leave(now, slot.region, slot.request.key);
   if (next_region(slot)) return route(now, index);
+  if (has_left && !has_region(*topology_, slot.region)) {
+    doubts_topology_ = true;  // a new region may take its name
+    return fail(index, Errc::unavailable,
+                "region " + topology_->region(slot.region).name +
+                    " has left the cluster; open the client with another region, or with any_region");
+  }
   const bool for_good = slot.last_code == Errc::version || slot.last_code == Errc::forbidden;
   if (for_good || slot.question || !(config_.wait_for_nodes || may_yet_answer(slot)))
     return fail(index, slot.last_code, last_words(slot));
@@ -199,7 +213,7 @@ bool Core::next_region(Slot& slot) {
 bool Core::to_next_rank(Slot& slot) {
   const size_t begin = slot.rank + 1;
   for (slot.rank = begin; slot.rank < config_.regions.size(); ++slot.rank)
-    if (!absences_.away(config_.regions[slot.rank])) break;
+    if (may_ask(config_.regions[slot.rank])) break;
   const bool found = slot.rank < config_.regions.size();
   if (!found) slot.rank = first_rank();
   slot.region = config_.regions[slot.rank];

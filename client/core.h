@@ -93,8 +93,8 @@ class Core {
   void handle_link_down(Instant now, LinkId link, const std::string& why, Errc code = Errc::unavailable);
   void handle_tick(Instant now);
   void set_regions(std::vector<RegionId> nearest_first);
-  // The cluster goes by another file, of the same regions and partitions. Nodes that it lacks and that were
-  // known before stand among its nodes still, but in no region: they may owe answers.
+  // The cluster uses another file. `topology` comes from learned_topology(), and the previous one still
+  // exists.
   void adopt(const topology::Topology& topology);
   // Completes all that is under way: rejected where nothing was sent, otherwise unknown.
   void close();
@@ -216,6 +216,7 @@ class Core {
   void measure(Instant now, const Slot& slot);
   void hedge(Instant now, uint32_t index);
   size_t first_rank() const;
+  bool may_ask(RegionId region) const;
   bool is_lost(RegionId region) const;
   void ask_whether_back(Instant now, RegionId region, const Key& key);
   void upkeep(Instant now);

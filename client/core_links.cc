@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "client/core.h"
+#include "topology/places.h"
 
 namespace atolldb::client {
 namespace {
@@ -116,8 +117,14 @@ void Core::hedge(Instant now, uint32_t index) {
 size_t Core::first_rank() const {
   if (!config_.any_region) return 0;
   for (size_t rank = 0; rank < config_.regions.size(); ++rank)
-    if (!absences_.away(config_.regions[rank])) return rank;
+    if (may_ask(config_.regions[rank])) return rank;
+  for (size_t rank = 0; rank < config_.regions.size(); ++rank)
+    if (has_region(*topology_, config_.regions[rank])) return rank;
   return 0;
+}
+
+bool Core::may_ask(RegionId region) const {
+  return !absences_.away(region) && has_region(*topology_, region);
 }
 
 bool Core::is_lost(RegionId region) const {

@@ -17,6 +17,7 @@ namespace atolldb::client {
 class Hedges {
  public:
   explicit Hedges(size_t regions) : regions_(regions) {}
+  void grow(size_t regions) { regions_.resize(regions); }
 
   // A read was sent for the first time.
   void earn() { credit_ = std::min(credit_ + 1, kCreditMax); }

@@ -14,6 +14,7 @@
 #include <system_error>
 #include <utility>
 
+#include "client/learned_topology.h"
 #include "crdt/base/ensure.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_revision.h"
@@ -24,6 +25,7 @@ namespace {
 constexpr Duration kProgressEvery = Duration::millis(50);  // well below CoreConfig::silence
 constexpr Duration kIdleMax = Duration::seconds(10);
 constexpr Duration kAskForTopologyEvery = Duration::seconds(5);
+constexpr Duration kRefreshTopologyEvery = Duration::seconds(10);
 constexpr uint32_t kTopologyDeadlineMs = 2'000;
 
 // How often this process has been forked off: the child counts, before it goes on.
@@ -76,6 +78,7 @@ Result<std::unique_ptr<Loop>> Loop::start(const CoreConfig& config, topology::To
 Loop::Loop(const CoreConfig& config, topology::Topology topology, ClientKey key, void* context, int wake_fd)
     : topology_(std::move(topology)),
       in_flight_max_(config.in_flight_max),
+      any_region_(config.any_region),
       context_(context),
       wake_fd_(wake_fd),
       forks_(forks.load()),
@@ -185,29 +188,35 @@ void Loop::look_for_progress() {
   for (const LinkId link : links_.take_progress()) core_.handle_progress(now_, link);
 }
 
-// A node of the home region says by which file the cluster goes. Older ones know no such question.
+// A node of the home region says by which file the cluster goes. Older ones know no such question. If the
+// home region does not answer, it may have left, so the other regions are asked in turn. A client that may
+// use any region also asks without a reason, to hear of new regions before it needs them.
 void Loop::ask_for_topology() {
-  if (now_ < ask_for_topology_at_ || !core_.take_doubt()) return;
+  if (now_ < ask_for_topology_at_) return;
+  if (refresh_topology_at_ == Instant()) refresh_topology_at_ = now_ + kRefreshTopologyEvery;
+  if (!core_.take_doubt() && (!any_region_ || now_ < refresh_topology_at_)) return;
   ask_for_topology_at_ = now_ + kAskForTopologyEvery;
+  refresh_topology_at_ = now_ + kRefreshTopologyEvery;
   region::Request request;
   request.op = region::Op::file;
   request.deadline_ms = kTopologyDeadlineMs;
-  const bool taken = core_.submit(now_, std::move(request), Target{},
+  Target target;
+  const std::vector<RegionId> regions = present_regions(*present_);
+  if (failed_questions_ > 0) target.region = regions[failed_questions_ % regions.size()];
+  const bool taken = core_.submit(now_, std::move(request), target,
                                   [this](region::Response&& response) { take_topology(response); });
   if (taken) in_flight_.fetch_add(1);
 }
 
 void Loop::take_topology(const region::Response& response) {
+  failed_questions_ = response.outcome == region::Outcome::done ? 0 : failed_questions_ + 1;
   if (response.outcome != region::Outcome::done) return;
   const auto revision = region::decode_revision(response.value);
-  if (!revision || revision->file.file_hash() == present_hash_ || revision->file.digest != present_->digest ||
-      revision->file.regions.size() != present_->regions.size())
+  if (!revision || revision->file.digest != present_->digest || revision->number < present_number_ ||
+      (revision->number == present_number_ && revision->file.file_hash() == present_hash_))
     return;
-  auto next = std::make_unique<topology::Topology>(revision->file);
-  for (const topology::Node& node : present_->nodes)
-    if (next->find(node.number) == nullptr)
-      next->nodes.insert(std::ranges::lower_bound(next->nodes, node.number, {}, &topology::Node::number),
-                         node);
+  auto next = std::make_unique<topology::Topology>(learned_topology(*present_, *revision));
+  present_number_ = revision->number;
   core_.adopt(*next);
   links_.grow(core_.links());
   present_ = std::move(next);

@@ -62,6 +62,7 @@ class Loop final : private Links::Handler {
 
   const topology::Topology topology_;
   const uint32_t in_flight_max_;
+  const bool any_region_;
   std::unique_ptr<void, ContextEnd> context_;
   const int wake_fd_;
 
@@ -79,7 +80,9 @@ class Loop final : private Links::Handler {
   std::unique_ptr<const topology::Topology>
       present_;                // that the cluster goes by, as far as this client has heard
   uint64_t present_hash_ = 0;  // 0: not heard of
-  Instant ask_for_topology_at_, look_for_progress_at_;
+  uint64_t present_number_ = 0;
+  size_t failed_questions_ = 0;  // for the topology, since the last answer
+  Instant ask_for_topology_at_, refresh_topology_at_, look_for_progress_at_;
   Core core_;
   Links links_;
   Instant now_;

@@ -10,8 +10,15 @@ Routes::Routes(const topology::Topology& topology)
       known_(topology.regions.size() * topology.placement.partitions) {}
 
 void Routes::adopt(const topology::Topology& topology) {
+  known_.resize(topology.regions.size() * topology.placement.partitions);
+  // A new region may have the name of one that has left, and starts with low epochs.
+  for (const topology::Region& before : topology_->regions)
+    if (std::ranges::find_first_of(before.nodes, topology.region(before.id).nodes) == before.nodes.end())
+      std::fill_n(known_.begin() + static_cast<ptrdiff_t>(index(before.id, PartitionId{})),
+                  topology.placement.partitions, Known());
   topology_ = &topology;
-  for (std::optional<topology::Ring>& ring : rings_) ring.reset();
+  rings_.clear();
+  rings_.resize(topology.regions.size());
 }
 
 size_t Routes::index(RegionId region, PartitionId partition) const {

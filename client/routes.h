@@ -17,8 +17,8 @@ class Routes {
  public:
   // `topology` outlives the routes, or their next adopt().
   explicit Routes(const topology::Topology& topology);
-  // `topology` has the same regions and partitions, on other nodes. What was heard of coordinators still
-  // holds.
+  // `topology` has the same region ids and partitions, and may have more regions. What was heard of
+  // coordinators still holds.
   void adopt(const topology::Topology& topology);
 
   struct Known {

@@ -1,13 +1,13 @@
 client_test = executable('client_test',
   'client_test.cc', 'core_faults_test.cc', 'core_links_test.cc', 'core_sessions_test.cc', 'core_test.cc',
-  'distance_test.cc', 'histogram_test.cc', 'links_test.cc', 'request_codec_test.cc', 'session_test.cc',
+  'distance_test.cc', 'histogram_test.cc', 'learned_topology_test.cc', 'links_test.cc', 'request_codec_test.cc', 'session_test.cc',
   '../wan/name_server.cc',
   dependencies: [client_dep, request_dep, zmq_dep, catch_main_dep],
   cpp_args: ['-DATOLL_SLOW_CHECKS'],
   override_options: batch_options)
 foreach name, files : {
   'request_codec': '[#request_codec_test]',
-  'core': '[#core_test],[#core_faults_test],[#core_links_test],[#core_sessions_test]',
+  'core': '[#core_test],[#learned_topology_test],[#core_faults_test],[#core_links_test],[#core_sessions_test]',
   'distance': '[#distance_test]',
   'histogram': '[#histogram_test]',
   'library': '[#client_test],[#links_test]',
