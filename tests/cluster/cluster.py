@@ -42,13 +42,14 @@ class Failed(AssertionError):
 
 class Cluster:
     def __init__(self, regions="eu,us,ap", nodes=3, wan_delay="5ms", environment=None, secure=False, program=ATOLL,
-                 partitions=None, **defaults):
+                 partitions=None, room_for=ports.REGIONS_MAX, **defaults):
         """`environment`: what the nodes have in theirs on top. `secure`: with a user and certificates. `defaults`: what the topology's section of that name is
         to say instead. `program`: the `atoll` that runs commands, and starts the `atolld` beside it.
-        `partitions`: how many the cluster has outside the suite long. A node moves at most four a second."""
+        `partitions`: how many the cluster has outside the suite long. A node moves at most four a second.
+        `room_for`: how many regions the cluster may have at a time."""
         if partitions and not LONG_RUN:
             defaults["partitions"] = partitions
-        self.program = program
+        self.program, self.room_for = program, room_for
         self.regions, self.nodes, self.wan_delay, self.defaults = regions.split(","), nodes, wan_delay, defaults
         self.environment, self.ports = {**os.environ, **(environment or {})}, None
         assert len(self.regions) <= ports.REGIONS_MAX
@@ -72,7 +73,7 @@ class Cluster:
         self._remove()
 
     def _up(self):
-        self.ports = ports.free_ports()
+        self.ports = ports.free_ports(self.room_for)
         self.base_port = self.ports.base
         self.dev("up", "--regions", ",".join(self.regions), "--nodes", str(self.nodes), "--base-port",
                  str(self.base_port), "--wan-delay", self.wan_delay, *self.secure)

@@ -47,8 +47,9 @@ void read(Client& client, const topology::Topology& topology, Told& told, const 
     const std::lock_guard lock(told.mutex);
     ++told.reads;
     told.longest_us = std::max<int64_t>(told.longest_us, took.count());
+    const topology::Node* node = topology.find(reply.node);
     if (reply.done())
-      ++told.regions[topology.region(topology.find(reply.node)->region).name];
+      ++told.regions[node == nullptr ? "new" : topology.region(node->region).name];
     else
       ++told.failed, told.last_error = reply.message;
   }

@@ -79,6 +79,17 @@ test('cluster detour', python, args: [files('detour_test.py'), 'Detour'], env: d
 test('cluster detours, hard cases', python, args: [files('detour_test.py'), 'HardDetours'], env: detour_environment,
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 
+foreach name, suite : {'Operators': 'cluster', 'Disasters': 'long', 'UnderLoad': 'long'}
+  test('cluster regions ' + name, python,
+    args: [files('regions_test.py'), name],
+    env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(),
+          'LIBRARY_READER': library_reader.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
+    depends: [atoll_exe, atolld_exe, cluster_load, library_reader],
+    suite: suite,
+    is_parallel: name != 'UnderLoad',
+    timeout: 1800)
+endforeach
+
 # The referee kills nodes for a minute. The others install libraries from the npm registry.
 foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactions_long', 'transactions_node']
   test('cluster ' + name.replace('_', ' '), python,

@@ -11,6 +11,10 @@ RANGES = (0, 1000, 2000, 3000, 4000, 5000)
 BASES = [span + CLUSTER_PORTS * part for span in range(FIRST, END, SPAN) for part in range(3)]
 
 
+# The last cluster of a span has the 100 ports behind it for a fourth region.
+WIDE_BASES = BASES[2::3]
+
+
 class Ports:
     """Those of a dev cluster from `base` on. No other test is given them until close() or the process's end."""
 
@@ -44,8 +48,9 @@ def nothing_listens(base):
     return True
 
 
-def free_ports():
-    for base in random.sample(BASES, len(BASES)):
+def free_ports(regions=REGIONS_MAX):
+    bases = BASES if regions <= REGIONS_MAX else WIDE_BASES
+    for base in random.sample(bases, len(bases)):
         ports = own(base)
         if ports is None:
             continue

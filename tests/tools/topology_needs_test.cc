@@ -106,7 +106,7 @@ TEST_CASE("topology needs: w = n and one is dead, to start it or to say that it 
   const Texts needs = find_needs(Revision(all), most, statuses);
   REQUIRE(needs.size() == 1);
   CHECK(needs[0].starts_with("the change would wait without end for eu-3"));
-  CHECK(find_needs(Revision(all), most, statuses, {NodeNumber{3}}).empty());
+  CHECK(find_needs(Revision(all), most, statuses, {{NodeNumber{3}}, {}}).empty());
   CHECK(find_needs(Revision(most), all, statuses).empty());
   CHECK(find_needs(Revision(all), all, statuses).empty());
 }

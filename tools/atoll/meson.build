@@ -62,6 +62,7 @@ dev_tools_lib = static_library('dev_tools',
   'setup/dev_cluster.cc',
   'setup/dev_files.cc',
   'setup/dev_members.cc',
+  'setup/dev_regions.cc',
   'setup/node_files.cc',
   'status/access_remarks.cc',
   'status/differing.cc',
@@ -75,11 +76,12 @@ dev_tools_lib = static_library('dev_tools',
   'topology/topology_arrivals.cc',
   'topology/topology_moves.cc',
   'topology/topology_needs.cc',
+  'topology/topology_regions.cc',
   include_directories: root_inc,
   override_options: command_options,
-  dependencies: [access_rules_dep, client_dep, json_dep, topology_dep, zmq_dep])
+  dependencies: [access_rules_dep, client_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc,
-  dependencies: [access_rules_dep, client_dep, json_dep, topology_dep, zmq_dep])
+  dependencies: [access_rules_dep, client_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
 atoll_command_deps = [
   cli11_dep,
   dev_tools_dep,

@@ -1,5 +1,5 @@
 #pragma once
-// The monotonic clock, for commands that measure or wait.
+// The clocks, for commands that measure, wait or record a time.
 
 #include <chrono>
 
@@ -10,6 +10,11 @@ namespace atolldb::tools {
 inline Instant monotonic_now() {
   const auto since = std::chrono::steady_clock::now().time_since_epoch();
   return {std::chrono::duration_cast<std::chrono::nanoseconds>(since).count()};
+}
+
+inline uint64_t wall_now_ms() {
+  const auto since = std::chrono::system_clock::now().time_since_epoch();
+  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(since).count());
 }
 
 }  // namespace atolldb::tools

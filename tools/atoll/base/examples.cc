@@ -83,6 +83,8 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll dev cut", "eu us"},
     {"atoll dev cut", "--link eu us"},
     {"atoll dev heal", "eu us"},
+    {"atoll dev add", "sa"},
+    {"atoll dev remove", "eu --dead"},
     {"atoll dev down", "--wipe"},
     {"atoll bench", "--region eu --mix get=90,set=10 --seconds 30"},
     {"atoll drill", "--in-flight 2 --limit 3000"},

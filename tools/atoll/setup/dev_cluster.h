@@ -11,6 +11,7 @@
 #include "crdt/base/time.h"
 #include "region/request/request.h"
 #include "tools/atoll/base/process.h"
+#include "tools/atoll/base/progress.h"
 #include "tools/atoll/connect/dev_layout.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "topology/topology.h"
@@ -68,6 +69,11 @@ class DevCluster {
   // It has been applied, and takes the place of the present one. Whoever is not in it ends, and its files go.
   Status adopt_next();
 
+  // ---- dev_regions.cc
+  Status add_region(const std::string& name, Progress& progress);
+  // `is_dead` gives the region up. Its nodes must then be down.
+  Status remove_region(const std::string& name, bool is_dead, Progress& progress);
+
  private:
   DevCluster(DevPaths paths, DevSpec spec, topology::Topology topology)
       : paths_(std::move(paths)), spec_(std::move(spec)), topology_(std::move(topology)) {}
@@ -76,6 +82,8 @@ class DevCluster {
   Result<NodeList> start_with(const NodeList& nodes, const std::vector<std::string>& how);
   Result<ProcessId> spawn(const topology::Node& node, const std::string& daemon,
                           const std::vector<std::string>& how) const;
+  Result<topology::Topology> with_region(const std::string& name) const;
+  Status apply_next(std::vector<std::string> dead, Progress& progress);
   Status check_regions(const std::string& a, const std::string& b) const;
   bool is_alone(const topology::Node& node) const;
   NodeList running_in(const std::string& region) const;

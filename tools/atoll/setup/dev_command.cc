@@ -27,7 +27,7 @@ struct DevOptions {
   std::string wan_delay = "40ms";
   std::string target;
   std::vector<std::string> pair;
-  bool wipe = false, secure = false, link_only = false;
+  bool wipe = false, secure = false, link_only = false, dead = false;
   CLI::Option* regions_given = nullptr;
   CLI::Option* nodes_given = nullptr;
   CLI::Option* base_port_given = nullptr;
@@ -284,6 +284,20 @@ Status heal(const DevOptions& options, const Globals& globals) {
   return ok();
 }
 
+Status change_regions(const DevOptions& options, const Globals& globals, bool adds) {
+  auto cluster = DevCluster::open(options.dir);
+  if (!cluster) return cluster.error();
+  {
+    Progress progress(stderr);
+    const Status done = adds ? cluster->add_region(options.target, progress)
+                             : cluster->remove_region(options.target, options.dead, progress);
+    if (!done) return done;
+  }
+  const std::string what = adds ? "added" : "removed";
+  say(globals, {{what, options.target}}, what + " region " + options.target + "\n" + next_steps(*cluster));
+  return ok();
+}
+
 Status down(const DevOptions& options, const Globals& globals) {
   auto cluster = DevCluster::open(options.dir);
   if (!cluster) return cluster.error();
@@ -331,6 +345,20 @@ void add_up(CLI::App& dev, Globals& globals, const Options& options) {
   command.callback([options, &globals] { finish(globals, [&] { return up(*options, globals); }); });
 }
 
+void add_region_commands(CLI::App& dev, Globals& globals, const Options& options) {
+  CLI::App& adding = add(dev, globals, options, "add", "Add a region to the running cluster");
+  adding.add_option("region", options->target, "The name of the new region")->required();
+  adding.callback(
+      [options, &globals] { finish(globals, [&] { return change_regions(*options, globals, true); }); });
+  CLI::App& removing =
+      add(dev, globals, options, "remove", "Remove a region from the running cluster, and delete its files");
+  removing.add_option("region", options->target, "The name of the region")->required();
+  removing.add_flag("--dead", options->dead,
+                    "Give up a region whose nodes are down; its unsent writes are lost");
+  removing.callback(
+      [options, &globals] { finish(globals, [&] { return change_regions(*options, globals, false); }); });
+}
+
 }  // namespace
 
 void register_dev(CLI::App& app, Globals& globals) {
@@ -360,6 +388,7 @@ void register_dev(CLI::App& app, Globals& globals) {
   heal_command.add_option("regions", options->pair, "Two regions, such as eu us (default: all links)")
       ->expected(0, 2);
   heal_command.callback([options, &globals] { finish(globals, [&] { return heal(*options, globals); }); });
+  add_region_commands(dev, globals, options);
   CLI::App& down_command = add(dev, globals, options, "down", "Stop every node");
   down_command.add_flag("--wipe", options->wipe, "Also delete the cluster's files");
   down_command.callback([options, &globals] { finish(globals, [&] { return down(*options, globals); }); });

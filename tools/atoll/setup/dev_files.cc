@@ -77,13 +77,6 @@ Status write_secure_files(const DevPaths& paths) {
   return ok();
 }
 
-Status write_manifest(const DevPaths& paths, const DevSpec& spec) {
-  const json manifest = {
-      {"version", kManifestVersion}, {"regions", spec.regions},           {"nodes", spec.nodes},
-      {"base_port", spec.base_port}, {"wan_delay_ms", spec.wan_delay_ms}, {"secure", spec.secure}};
-  return replace_file(paths.manifest(), manifest.dump(2) + "\n", 0644);
-}
-
 Result<DevSpec> spec_of(const json& manifest, const std::string& path) {
   try {
     if (const int version = manifest.at("version").get<int>(); version != kManifestVersion) {
@@ -154,6 +147,13 @@ Result<std::string> make_node_key(const DevPaths& paths, const std::string& node
   const Status written = replace_file(paths.key(node), std::string(secret_key) + "\n", 0600);
   if (!written) return written.error();
   return std::string(public_key);
+}
+
+Status write_manifest(const DevPaths& paths, const DevSpec& spec) {
+  const json manifest = {
+      {"version", kManifestVersion}, {"regions", spec.regions},           {"nodes", spec.nodes},
+      {"base_port", spec.base_port}, {"wan_delay_ms", spec.wan_delay_ms}, {"secure", spec.secure}};
+  return replace_file(paths.manifest(), manifest.dump(2) + "\n", 0644);
 }
 
 Status write_topology(const std::string& path, const topology::Topology& topology) {

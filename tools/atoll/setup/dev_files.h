@@ -18,6 +18,7 @@ namespace atolldb::tools {
 // nullopt: DIR does not exist or is empty, so that a cluster may be made there. Errc::refused: it holds
 // something that `atoll dev up` did not make. Errc::version, Errc::corrupt: a dev.json that cannot be read.
 Result<std::optional<DevSpec>> read_manifest(const DevPaths& paths);
+Status write_manifest(const DevPaths& paths, const DevSpec& spec);
 
 // Writes what is missing of dev.json, the key pairs and topology.toml, the topology last: where it stands,
 // the others do. Made once; a second call changes nothing.

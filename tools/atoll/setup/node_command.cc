@@ -195,8 +195,9 @@ int print_section(const InitOptions& options, const topology::Topology* known) {
       << "\nAppend this text to the cluster's topology file. No other node may ever have had the number "
       << raw(node.number) << "; --number chooses another one.\n";
   if (is_new_region)
-    std::cerr << "If the cluster is already running, a new region needs a restart of every node: see "
-                 "docs/nodes.md#adding-a-region\n";
+    std::cerr << "If the cluster is already running, first add all nodes of the new region to a copy of the "
+                 "file, and set n for the region. Start each of these nodes with that copy and --join, then "
+                 "run `atoll topology apply` with it: see docs/regions.md#adding-a-region\n";
   else if (known != nullptr)
     tell_how_to_join(options, *known, *in);
   return 0;

@@ -1,8 +1,10 @@
 #include "tools/atoll/status/topology_remarks.h"
 
 #include <algorithm>
+#include <set>
 
 #include "tools/atoll/topology/topology_agreement.h"
+#include "tools/atoll/topology/topology_regions.h"
 
 namespace atolldb::tools {
 namespace {
@@ -32,11 +34,28 @@ std::string remark_on_moves(const TopologyNews& news) {
          (arrivals.waits().empty() ? "" : ". It waits: " + arrivals.waits());
 }
 
+std::vector<std::string> remarks_on_split(const Statuses& statuses) {
+  std::set<std::string> regions;
+  for (const auto& [node, status] : statuses)
+    for (const auto& name : status.value("regions_apart", nlohmann::ordered_json::array()))
+      regions.insert(name.get<std::string>());
+  std::vector<std::string> lines;
+  for (const std::string& name : regions)
+    lines.push_back("region " + name +
+                    " was given up, but runs as a separate cluster and may still accept writes: see "
+                    "docs/regions.md#two-regions-gave-each-other-up");
+  return lines;
+}
+
 }  // namespace
 
 std::vector<std::string> remarks_on(const TopologyNews& news) {
   std::vector<std::string> lines;
   if (news.now.moves()) lines.push_back(remark_on_moves(news));
+  for (const topology::RegionState& state : news.now.regions)
+    if (state.step != topology::RegionStep::gone)
+      lines.push_back(describe_step(news.now, state.region) +
+                      "; `atoll topology apply --resume` completes the change");
   if (news.is_half_begun)
     lines.push_back(
         number_of(news.now.number + 1) +
@@ -58,9 +77,11 @@ std::vector<std::string> find_topology_remarks(const Topology& known,
   std::vector<NodeNumber> answering;
   for (const auto& [node, status] : statuses) answering.push_back(node);
   if (answering.empty()) return {};
+  const std::vector<std::string> apart = remarks_on_split(statuses);
   const auto now = ask_revision(known, answering);
-  if (!now) return {};
-  const bool is_outdated = now->number == 0 ? !fits : known.file_hash() != now->file.file_hash();
+  if (!now) return now.error().code == Errc::refused ? std::vector{now.error().message} : apart;
+  const bool is_outdated =
+      now->number == 0 ? !fits : known.file_hash() != without_empty_places(now->target()).file_hash();
   TopologyNews news{is_outdated, *now, {}, find_begun(*now, answering).has_value()};
   if (now->moves()) {
     const Topology present = now->with_leaving();
@@ -70,6 +91,13 @@ std::vector<std::string> find_topology_remarks(const Topology& known,
     news.arrivals.note(*now, statuses);
   }
   std::vector<std::string> lines = remarks_on(news);
+  lines.insert(lines.end(), apart.begin(), apart.end());
+  for (const topology::RegionState& state : now->regions) {
+    const std::string& name = now->file.region(state.region).name;
+    const bool is_listed = known.find_region(name) != nullptr && now->file.find_region(name) == nullptr;
+    if (state.step == topology::RegionStep::gone && is_listed)
+      lines.push_back(describe_step(*now, state.region));
+  }
   for (const auto& [node, status] : statuses)
     if (status.value("awaits_restart", false))
       lines.push_back(status.value("node", "?") + " has another address or public key in " +

@@ -39,6 +39,12 @@ bool has_most(const Region& region, const std::set<NodeNumber>& nodes) {
   return is_most(has);
 }
 
+std::vector<RegionId> voting_regions(const Revision& now) {
+  std::vector<RegionId> ids = present_regions(now.file);
+  std::erase_if(ids, [&](RegionId id) { return now.step_of(id) == topology::RegionStep::arriving; });
+  return ids;
+}
+
 std::string another_file(uint64_t number) {
   return "the nodes have begun to agree on another file with number " + std::to_string(number) +
          ": somebody applies one now, or was interrupted. Try again in a minute; `atoll topology apply "
@@ -131,17 +137,23 @@ Key key_of_file(uint64_t number, const Region& region) {
   return Key("atoll:topology:" + std::to_string(number) + ":" + region.name);
 }
 
-bool are_enough(const Topology& file, const std::set<NodeNumber>& nodes) {
+bool are_enough(const Revision& now, const std::set<NodeNumber>& nodes, const std::vector<RegionId>& dead) {
   std::vector<bool> has;
-  for (const Region& region : file.regions) has.push_back(has_most(region, nodes));
-  return is_most(has);
+  bool all_survivors = !dead.empty();
+  for (const RegionId id : voting_regions(now)) {
+    has.push_back(has_most(now.file.region(id), nodes));
+    all_survivors &= has.back() || std::ranges::count(dead, id) > 0;
+  }
+  return all_survivors || is_most(has);
 }
 
-std::string find_missing(const Topology& file, const std::set<NodeNumber>& nodes) {
+std::string find_missing(const Revision& now, const std::set<NodeNumber>& nodes,
+                         const std::vector<RegionId>& dead) {
   std::string out;
-  if (are_enough(file, nodes)) return out;
-  for (const Region& region : file.regions) {
-    if (has_most(region, nodes)) continue;
+  if (are_enough(now, nodes, dead)) return out;
+  for (const RegionId id : voting_regions(now)) {
+    const Region& region = now.file.region(id);
+    if (has_most(region, nodes) || std::ranges::count(dead, id) > 0) continue;
     const auto count =
         std::ranges::count_if(region.nodes, [&](NodeNumber node) { return nodes.contains(node); });
     out += (out.empty() ? "region " : ", region ") + region.name + ": " + std::to_string(count) + " of " +
@@ -150,13 +162,15 @@ std::string find_missing(const Topology& file, const std::set<NodeNumber>& nodes
   return out;
 }
 
-Status agree_on(const Revision& now, const Revision& next) {
+Status agree_on(const Revision& now, const Revision& next, const std::vector<RegionId>& dead) {
   const Bytes bytes = region::encode_revision(next);
   const Topology present = now.with_leaving();
-  const Statuses statuses = ask_statuses(present, numbers_in(present));
+  const Statuses statuses = ask_statuses(present, numbers_outside(present, dead));
   std::random_device entropy;
-  bool in_all = true;  // regions
+  const bool has_keys = now.regions.empty() && next.regions.empty();  // no older version reads the others
+  bool in_all = has_keys;                                             // regions
   for (const Region& region : now.file.regions) {
+    if (!has_keys) break;
     Written written = Written::not_now;  // a takeover may be under way
     for (const Instant end = monotonic_now() + kWriteWithin; written == Written::not_now; pause(entropy)) {
       written = write_key(now.file, region, next.number, bytes, statuses);
@@ -179,13 +193,13 @@ Status agree_on(const Revision& now, const Revision& next) {
       if (votes.known >= next.number) return {Errc::refused, another_file(next.number)};
       if (votes.accepted.accepted > 0 && votes.accepted.file != bytes)
         return {Errc::refused, another_file(next.number)};
-      missing = find_missing(now.file, votes.given);
+      missing = find_missing(now, votes.given, dead);
       older.clear();
       for (const NodeNumber node : votes.older)
         older += (older.empty() ? "" : ", ") + now.file.find(node)->name;
       std::set<NodeNumber> all = votes.given;
       all.insert(votes.older.begin(), votes.older.end());
-      if (!missing.empty() && in_all && are_enough(now.file, all)) return ok();
+      if (!missing.empty() && in_all && are_enough(now, all)) return ok();
       if (!missing.empty()) break;
       if (accept) return ok();
     }
@@ -204,6 +218,7 @@ std::optional<Revision> find_begun(const Revision& now, const std::vector<NodeNu
   const Votes votes = ask_for_votes(now.file, nodes, {number, 0, {}});
   if (votes.accepted.accepted > 0)
     if (auto found = region::decode_revision(votes.accepted.file)) return *found;
+  if (!now.regions.empty()) return std::nullopt;
   region::Request read;
   read.op = region::Op::get;
   const Region& first = now.file.regions.front();

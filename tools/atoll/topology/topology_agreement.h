@@ -18,14 +18,18 @@ namespace atolldb::tools {
 Key key_of_file(uint64_t number, const topology::Region& region);
 
 // Whether these nodes can agree: more than half of the regions have more than half of their nodes among them;
-// or half, with the first one.
-bool are_enough(const topology::Topology& file, const std::set<NodeNumber>& nodes);
+// or half, with the first one. A region that is still arriving has no vote. If the operator has declared
+// regions `dead`, all other regions together are enough, too.
+bool are_enough(const topology::Revision& now, const std::set<NodeNumber>& nodes,
+                const std::vector<RegionId>& dead = {});
 // Names the regions that lack nodes for that: "region eu: 1 of 3". Empty: none.
-std::string find_missing(const topology::Topology& file, const std::set<NodeNumber>& nodes);
+std::string find_missing(const topology::Revision& now, const std::set<NodeNumber>& nodes,
+                         const std::vector<RegionId>& dead = {});
 
 // `now`: what the nodes go by. Errc::refused: another file gets the number. Errc::unavailable: too few nodes
 // answer; nobody has been told of the file.
-Status agree_on(const topology::Revision& now, const topology::Revision& next);
+Status agree_on(const topology::Revision& now, const topology::Revision& next,
+                const std::vector<RegionId>& dead = {});
 
 // The next file, which somebody has begun to agree on and not handed over; these nodes are asked.
 std::optional<topology::Revision> find_begun(const topology::Revision& now,

@@ -1,10 +1,12 @@
 #include "tools/atoll/topology/topology_answers.h"
 
+#include <algorithm>
 #include <optional>
 #include <string>
 #include <utility>
 
 #include "region/request/request_revision.h"
+#include "topology/region_steps.h"
 
 namespace atolldb::tools {
 namespace {
@@ -20,12 +22,42 @@ bool is_silent(const NodeAnswer& answer) {
           response.code == Errc::unavailable);
 }
 
+// Says which regions have given each other up. `answers` has the revision that each node uses.
+std::string find_split(const std::map<NodeNumber, topology::Revision>& answers) {
+  for (const auto& [number, own] : answers) {
+    const topology::Node* node = own.file.find(number);
+    if (node == nullptr || own.regions.empty()) continue;
+    for (const auto& [other_number, other] : answers) {
+      const topology::Node* apart = other.file.find(other_number);
+      if (apart == nullptr || !topology::has_split(own, node->region, other)) continue;
+      return "nodes " + node->name + " and " + apart->name +
+             " run as separate clusters, because a region was given up while it was only cut off. Keep one "
+             "of "
+             "them, and pass a file with only its nodes as -t "
+             "(docs/regions.md#two-regions-gave-each-other-up)";
+    }
+  }
+  return {};
+}
+
+// A node of a new region has the number 0 until it joins, and was started with the next file.
+bool is_later(const topology::Revision& one, const topology::Revision& other) {
+  if (one.number != other.number) return one.number > other.number;
+  return one.file.regions.size() < other.file.regions.size();
+}
+
 }  // namespace
 
-std::vector<NodeNumber> numbers_in(const topology::Topology& topology) {
+std::vector<NodeNumber> numbers_outside(const topology::Topology& topology,
+                                        const std::vector<RegionId>& regions) {
   std::vector<NodeNumber> out;
-  for (const topology::Node& node : topology.nodes) out.push_back(node.number);
+  for (const topology::Node& node : topology.nodes)
+    if (std::ranges::count(regions, node.region) == 0) out.push_back(node.number);
   return out;
+}
+
+std::vector<NodeNumber> numbers_in(const topology::Topology& topology) {
+  return numbers_outside(topology, {});
 }
 
 std::vector<NodeAnswer> ask_nodes(const topology::Topology& topology, const std::vector<NodeNumber>& nodes,
@@ -53,17 +85,21 @@ Result<topology::Revision> ask_revision(const topology::Topology& known) {
 Result<topology::Revision> ask_revision(const topology::Topology& known,
                                         const std::vector<NodeNumber>& nodes) {
   std::optional<topology::Revision> latest;
+  std::map<NodeNumber, topology::Revision> answers;
   std::string older;
   for (const NodeAnswer& answer : ask_nodes(known, nodes, region::Op::file)) {
     if (is_silent(answer)) continue;
     if (answer.response->code == Errc::forbidden)
       return {Errc::forbidden, known.find(answer.node)->name + ": " + answer.response->message};
     const auto revision = region::decode_revision(answer.response->value);
-    if (answer.response->outcome != region::Outcome::done || !revision)
+    if (answer.response->outcome != region::Outcome::done || !revision) {
       older = known.find(answer.node)->name;
-    else if (!latest || revision->number > latest->number)
-      latest = *revision;
+      continue;
+    }
+    if (!latest || is_later(*revision, *latest)) latest = *revision;
+    answers[answer.node] = *revision;
   }
+  if (std::string why = find_split(answers); !why.empty()) return {Errc::refused, std::move(why)};
   if (!older.empty())
     return {
         Errc::version,

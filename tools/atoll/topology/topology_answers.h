@@ -17,13 +17,15 @@ namespace atolldb::tools {
 using Statuses = std::map<NodeNumber, nlohmann::ordered_json>;
 
 std::vector<NodeNumber> numbers_in(const topology::Topology& topology);
+std::vector<NodeNumber> numbers_outside(const topology::Topology& topology,
+                                        const std::vector<RegionId>& regions);
 // Asks these nodes of `topology`, all at once.
 std::vector<NodeAnswer> ask_nodes(const topology::Topology& topology, const std::vector<NodeNumber>& nodes,
                                   region::Op op, Bytes value = {});
 Statuses ask_statuses(const topology::Topology& topology, const std::vector<NodeNumber>& nodes);
 
 // The latest file that any node of `known` goes by. Errc::version: a node takes files at its start only.
-// Errc::unavailable: no node answers.
+// Errc::unavailable: no node answers. Errc::refused: the nodes have split into two clusters.
 Result<topology::Revision> ask_revision(const topology::Topology& known);
 Result<topology::Revision> ask_revision(const topology::Topology& known,
                                         const std::vector<NodeNumber>& nodes);

@@ -1,5 +1,6 @@
 #include "tools/atoll/topology/topology_apply.h"
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <thread>
@@ -12,6 +13,7 @@
 #include "tools/atoll/topology/topology_answers.h"
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_needs.h"
+#include "tools/atoll/topology/topology_regions.h"
 #include "topology/change.h"
 #include "topology/known_nodes.h"
 #include "topology/reverts.h"
@@ -33,6 +35,12 @@ bool is_done(const NodeAnswer& answer) {
   return answer.response && answer.response->outcome == region::Outcome::done;
 }
 
+bool is_given_up(const Revision& now, NodeNumber node) {
+  return std::ranges::any_of(now.regions, [node](const topology::RegionState& state) {
+    return std::ranges::count(state.nodes, node, &topology::Node::number) > 0;
+  });
+}
+
 class Applying {
  public:
   Applying(const Topology& known, const ApplyOptions& options, Progress& progress)
@@ -42,9 +50,10 @@ class Applying {
     auto now = ask_revision(known_);
     if (!now) return now;
     now_ = std::move(*now);
-    if (Status named = find_dead(); !named) return named.error();
-    if (Status begun = options_.resume ? resume() : begin(); !begun) return begun.error();
-    if (!now_.moves() || options_.no_wait) return now_;
+    if (Status begun = begin(); !begun) return begun.error();
+    if (options_.no_wait) return now_;
+    if (Status followed = follow_regions(); !followed) return followed.error();
+    if (!now_.moves()) return now_;
     if (Status followed = follow(); !followed) return followed.error();
     if (!now_.moves()) return now_;  // somebody else followed, too, and has ended the change
     if (const Status settled = agree(topology::settled_revision(now_)); !settled) {
@@ -55,57 +64,72 @@ class Applying {
   }
 
  private:
-  Status find_dead() {
-    const Topology present = now_.with_leaving();
-    for (const std::string& name : options_.dead) {
-      const auto node = std::ranges::find(present.nodes, name, &topology::Node::name);
-      if (node == present.nodes.end())
-        return {Errc::invalid, "--dead " + name + ": the cluster has no node of this name"};
-      dead_.push_back(node->number);
+  // Returns the file that the operator asks for, as an operator would write it.
+  Result<Topology> wanted_file() const {
+    if (options_.resume) return without_empty_places(now_.target());
+    if (!options_.undo) {
+      auto loaded = topology::load(options_.file);
+      if (!loaded) return loaded;
+      if (std::string why = why_outdated(known_, now_, *loaded); !why.empty())
+        return {Errc::refused, std::move(why)};
+      return loaded;
     }
-    if (dead_.empty()) return ok();
-    for (const auto& [node, status] : ask_statuses(present, dead_))
+    if (now_.moves()) return without_empty_places(now_.other);
+    for (const topology::RegionState& state : now_.regions) {
+      if (state.left_in != 0) continue;
+      Topology file = now_.file;
+      if (state.step == topology::RegionStep::arriving) vacate(file, state.region);
+      return without_empty_places(file);
+    }
+    if (now_.changes_regions())
       return {Errc::refused,
-              "--dead " + present.find(node)->name +
-                  ": it answers. Say this only of nodes that do not run: what they still do would be lost"};
-    return ok();
+              "the region has already left, and can return only as a new region: `atoll topology apply "
+              "--resume` completes the change"};
+    return {Errc::refused, "no change is in progress: apply the file that you want back"};
   }
 
   // Leaves the nodes of --dead out of the change. A change that moves nothing waits for nobody.
   Status give_up_dead(Revision& next) const {
-    if (dead_.empty() || !next.moves()) return ok();
+    if (dead_.nodes.empty() || !next.moves()) return ok();
     // All silent nodes are checked, not only the named ones: a partition needs a replica that runs.
     const Topology present = now_.with_leaving();
-    std::vector<NodeNumber> silent = numbers_in(present);
+    std::vector<NodeNumber> silent = numbers_outside(present, dead_.regions);
     for (const auto& [node, status] : ask_statuses(present, silent)) std::erase(silent, node);
     if (const auto possible = topology::revision_without(next, silent); !possible) return possible.error();
-    auto without = topology::revision_without(next, dead_);
+    auto without = topology::revision_without(next, dead_.nodes);
     if (!without) return without.error();
     next = std::move(*without);
     return ok();
   }
 
   Status begin() {
-    if (options_.undo && !now_.moves())
-      return {Errc::refused, "no change is in progress: apply the file that you want back"};
-    Topology file;
-    if (options_.undo) {
-      file = now_.other;
-    } else {
-      auto loaded = topology::load(options_.file);
-      if (!loaded) return loaded.error();
-      file = std::move(*loaded);
-      if (std::string why = why_outdated(known_, now_, file); !why.empty())
-        return {Errc::refused, std::move(why)};
-    }
-    if (file.file_hash() == now_.file.file_hash()) return go_on();
-    auto next = topology::next_revision(now_, std::move(file), !now_.moves() || have_all_arrived());
+    const auto file = wanted_file();
+    if (!file) return file.error();
+    auto dead = find_dead(now_, *file, options_.dead);
+    if (!dead) return dead.error();
+    dead_ = std::move(*dead);
+    if (dead_.regions.empty()) return options_.resume ? resume() : change_to(*file);
+    // Nobody else could complete a begun file without the dead regions.
+    if (const auto begun = find_begun(now_, numbers_outside(now_.file, dead_.regions)))
+      if (Status agreed = agree(*begun); !agreed) return agreed;
+    return change_to(*file);
+  }
+
+  Status change_to(const Topology& file) {
+    const auto is_present = [&](RegionId id) { return now_.has_region(id); };
+    const Topology target = now_.target();
+    if (std::ranges::none_of(dead_.regions, is_present) &&
+        file.file_hash() == without_empty_places(target).file_hash())
+      return go_on();
+    auto next = topology::next_revision(now_, file, !now_.moves() || have_all_arrived(), dead_.regions);
     if (!next) return next.error();
-    topology::note_replaced(now_.file, *next);
+    for (topology::RegionState& state : next->regions)
+      if (state.given_up && state.left_in == next->number) state.given_up_ms = wall_now_ms();
+    topology::note_replaced(target, *next);
     if (!now_.moves()) next->bytes_per_second = topology::kMoveBytesPerSecond;  // not that of earlier changes
     if (options_.megabytes_per_second > 0) next->bytes_per_second = options_.megabytes_per_second << 20;
     if (Status given_up = give_up_dead(*next); !given_up) return given_up;
-    for (const std::string& what : topology::change_of(now_.file, next->file).done) say(what);
+    for (const std::string& what : topology::change_of(target, file).done) say(what);
     if (Status ready = check_needs(*next); !ready) return ready;
     const Topology before = now_.file;
     if (Status agreed = agree(*next); !agreed) return agreed;
@@ -142,7 +166,9 @@ class Applying {
   Status check_needs(const Revision& next) {
     std::vector<std::string> needs;
     for (const Instant end = monotonic_now() + kReadyWithin; monotonic_now() < end; sleep_for(kLookEvery)) {
-      needs = find_needs(now_, next.file, ask_old_and_new(now_, next.file), dead_);
+      const Statuses statuses = ask_old_and_new(now_, next.file, dead_.regions);
+      needs = find_region_needs(now_, next, statuses);
+      for (std::string& need : find_needs(now_, next.file, statuses, dead_)) needs.push_back(std::move(need));
       if (needs.empty()) return ok();
     }
     std::string text = "nothing was handed over; first:";
@@ -151,12 +177,12 @@ class Applying {
   }
 
   Status agree(const Revision& next) {
-    if (Status agreed = agree_on(now_, next); !agreed) return agreed;
+    if (Status agreed = agree_on(now_, next, dead_.regions); !agreed) return agreed;
     const Topology before = now_.with_leaving();
-    now_ = next;
     const size_t told = hand_over(next, before);
     say("topology file number " + std::to_string(next.number) + " is with " + std::to_string(told) + " of " +
         std::to_string(next.with_leaving().nodes.size()) + " nodes; they tell the others");
+    adopt(next);
     return ok();
   }
 
@@ -164,7 +190,7 @@ class Applying {
   // under way.
   Status resume() {
     if (const auto next = find_begun(now_, numbers_in(now_.file))) return agree(*next);
-    if (now_.moves()) return go_on();
+    if (now_.moves() || now_.changes_regions()) return go_on();
     say("no change is in progress, and nobody was interrupted");
     hand_over(now_, now_.file);
     return ok();
@@ -190,7 +216,8 @@ class Applying {
     for (const Topology* earlier : {&before, &known_}) {
       std::vector<NodeNumber> left = numbers_in(*earlier);
       std::erase_if(left, [&](NodeNumber node) {
-        return present.find(node) != nullptr || (earlier == &known_ && before.find(node) != nullptr);
+        return present.find(node) != nullptr || is_given_up(revision, node) ||
+               (earlier == &known_ && before.find(node) != nullptr);
       });
       if (!left.empty()) ask_nodes(*earlier, left, region::Op::file, bytes);
     }
@@ -201,6 +228,53 @@ class Applying {
     const Topology present = now_.with_leaving();
     arrivals_.note(now_, ask_statuses(present, numbers_in(present)));
     return arrivals_.complete();
+  }
+
+  // Leads the regions through their steps (topology/region_steps.h). Several operators may do so at once.
+  Status follow_regions() {
+    region::RegionProgress steps;
+    std::pair<uint64_t, uint64_t> before;
+    Instant news = monotonic_now();
+    while (now_.changes_regions()) {
+      const region::RegionReports reports = ask_reports(now_);
+      const auto is_ahead = [&](const auto& one) { return one.second.revision > now_.number; };
+      if (std::ranges::any_of(reports, is_ahead)) {
+        if (Status same = look_again(); !same) return same;
+        continue;
+      }
+      if (const auto next = steps.note(now_, reports)) {
+        progress_.show(steps.all(), steps.all(), steps.subject());
+        if (Status taken = take_step(*next); !taken) return taken;
+        continue;
+      }
+      if (const std::pair state(now_.number, steps.done()); std::exchange(before, state) != state)
+        news = monotonic_now();
+      const bool stuck = monotonic_now() - news > kTellAfter && !steps.waits().empty();
+      progress_.update(steps.done(), steps.all(),
+                       steps.subject() + (stuck ? "; waits: " + steps.waits() : ""));
+      sleep_for(kLookEvery);
+    }
+    return ok();
+  }
+
+  Status take_step(const Revision& next) {
+    const uint64_t number = now_.number;
+    const Status agreed = agree(next);
+    if (agreed || agreed.error().code != Errc::refused) return agreed;
+    // Somebody else has taken the step, or was interrupted while taking it.
+    if (Status same = look_again(); !same || now_.number > number) return same;
+    const auto begun = find_begun(now_, numbers_in(now_.file));
+    if (begun && begun->target().file_hash() == now_.target().file_hash() && agree(*begun)) return ok();
+    if (Status same = look_again(); !same || now_.number > number) return same;
+    return agreed;
+  }
+
+  void adopt(const Revision& next) {
+    const Revision before = std::exchange(now_, next);
+    for (const RegionId id : present_regions(before.file))
+      if (raw(id) >= now_.file.regions.size()) say("region " + before.file.region(id).name + " is not added");
+    for (const topology::Region& region : now_.file.regions)
+      if (before.step_of(region.id) != now_.step_of(region.id)) say(describe_step(now_, region.id));
   }
 
   Status follow() {
@@ -227,12 +301,12 @@ class Applying {
   Status look_again() {
     auto latest = ask_revision(now_.with_leaving());
     if (!latest) return latest.error();
-    if (latest->file.file_hash() != now_.file.file_hash())
+    if (latest->target().file_hash() != now_.target().file_hash())
       return {Errc::refused,
               "the nodes use another topology file since, number " + std::to_string(latest->number) +
                   ": somebody has taken this change back, or applied the next one. `atoll "
                   "topology show` prints their file; `atoll topology apply --resume` follows it"};
-    now_ = std::move(*latest);
+    adopt(*latest);
     return ok();
   }
 
@@ -241,7 +315,7 @@ class Applying {
   const ApplyOptions options_;
   const Topology& known_;
   Progress& progress_;
-  std::vector<NodeNumber> dead_;
+  Dead dead_;
   Revision now_;
   Arrivals arrivals_;
 };

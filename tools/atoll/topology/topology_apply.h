@@ -6,6 +6,8 @@
 //   agree with them that file n+1 is this one (topology_agreement.h)
 //   hand it to the nodes, who tell each other
 //   wait until every partition has arrived; then the same with file n+2, which forgets who has left
+//
+// A region comes or goes in several steps, each with a number of its own (topology/region_steps.h).
 
 #include <string>
 #include <vector>
@@ -18,10 +20,10 @@ namespace atolldb::tools {
 
 struct ApplyOptions {
   std::string file;
-  bool undo = false;    // back to the file before the last change, as long as something moves
+  bool undo = false;    // back to the file before the last change, as long as that is in progress
   bool resume = false;  // goes on with what somebody has begun and not handed over
   bool no_wait = false;
-  std::vector<std::string> dead;      // names of nodes that do not run, and are not waited for
+  std::vector<std::string> dead;      // names of nodes or regions that do not run, and are not waited for
   uint64_t megabytes_per_second = 0;  // 0: as the change under way has it, or 5 for a new one
 };
 

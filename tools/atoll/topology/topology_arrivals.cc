@@ -33,13 +33,13 @@ void Arrivals::note_unmoved(const topology::Revision& now) {
   if (std::exchange(noted_, now.number) == std::optional(now.number) || !now.moves()) return;
   const topology::RegionPlacements after = topology::placements_of(now.file),
                                    before = topology::placements_of(now.other);
-  for (const topology::Region& region : now.file.regions)
-    if (after[raw(region.id)] == before[raw(region.id)])
-      for (uint32_t p = 0; p < now.file.placement.partitions; ++p) arrived_.emplace(raw(region.id), p);
+  for (const RegionId id : present_regions(now.file))
+    if (after[raw(id)] == before[raw(id)])
+      for (uint32_t p = 0; p < now.file.placement.partitions; ++p) arrived_.emplace(raw(id), p);
 }
 
 void Arrivals::note(const topology::Revision& now, const Statuses& statuses) {
-  all_ = now.file.regions.size() * now.file.placement.partitions;
+  all_ = present_regions(now.file).size() * now.file.placement.partitions;
   note_unmoved(now);
   waits_.clear();
   for (const topology::Node& node : now.with_leaving().nodes) {

@@ -26,6 +26,7 @@
 #include "tools/atoll/topology/topology_answers.h"
 #include "tools/atoll/topology/topology_apply.h"
 #include "tools/atoll/topology/topology_plan.h"
+#include "tools/atoll/topology/topology_regions.h"
 #include "topology/format.h"
 #include "topology/ring.h"
 
@@ -195,6 +196,15 @@ extern "C" void tell_and_end(int) {
   ::_exit(128 + SIGINT);
 }
 
+Json given_up_json(const topology::Revision& now) {
+  Json out = Json::array();
+  for (const topology::RegionState& state : now.regions)
+    if (state.given_up)
+      out.push_back({{"region", now.file.region(state.region).name},
+                     {"safe_until_ms", state.safe_ms == 0 ? Json() : Json(state.safe_ms)}});
+  return out;
+}
+
 int apply(const Globals& globals, const ApplyOptions& options) {
   const auto known = load_topology(globals);
   if (!known) return report("topology apply", known.error());
@@ -205,10 +215,13 @@ int apply(const Globals& globals, const ApplyOptions& options) {
   if (!now) return report("topology apply", now.error());
   if (globals.json)
     std::cout << Json{{"file_number", now->number},
-                      {"moving", now->moves()},
-                      {"topology", now->file.file_digest()}}
+                      {"moving", now->moves() || now->changes_regions()},
+                      {"topology", without_empty_places(now->target()).file_digest()},
+                      {"given_up", given_up_json(*now)}}
                      .dump()
               << "\n";
+  else if (now->changes_regions())
+    std::cout << "The change of regions has begun, and needs `atoll topology apply --resume` to complete.\n";
   else if (now->moves())
     std::cout << "Partitions are moving. `atoll topology apply --resume` follows them, completes the change "
                  "and stops the removed nodes.\n";
@@ -223,12 +236,18 @@ int show(const Globals& globals) {
   if (!known) return report("topology show", known.error());
   const auto now = ask_revision(*known);
   if (!now) return report("topology show", now.error());
-  if (globals.json)
-    std::cout << topology_json(now->file).dump(2) << "\n";
-  else
-    std::cout << "# File number " << now->number << " of cluster " << now->file.cluster
-              << ", as its nodes use it.\n"
-              << topology::format_to_edit(now->file);
+  const Topology file = without_empty_places(now->target());
+  if (globals.json) {
+    Json out = topology_json(file);
+    out["given_up"] = given_up_json(*now);
+    std::cout << out.dump(2) << "\n";
+    return 0;
+  }
+  std::cout << "# File number " << now->number << " of cluster " << file.cluster
+            << ", as its nodes use it.\n";
+  for (const topology::RegionState& state : now->regions)
+    std::cout << "# Note: " << describe_step(*now, state.region) << ".\n";
+  std::cout << topology::format_to_edit(file);
   return 0;
 }
 
@@ -272,7 +291,12 @@ void register_topology(CLI::App& app, Globals& globals) {
   const auto changed = std::make_shared<std::string>();
   plan_command->add_option("NEW", *changed, "The changed topology file; -t names the current file")
       ->required();
-  plan_command->callback([&globals, changed] { globals.exit_status = run_plan(globals, *changed); });
+  const auto dead = std::make_shared<std::vector<std::string>>();
+  plan_command->add_option("--dead", *dead, "Plan as if `apply` were called with this option (repeatable)")
+      ->type_name("NAME")
+      ->allow_extra_args(false);
+  plan_command->callback(
+      [&globals, changed, dead] { globals.exit_status = run_plan(globals, *changed, *dead); });
 
   CLI::App* apply_command = topology->add_subcommand(
       "apply", "Apply a changed topology file to the running cluster, and wait until the data has moved");
@@ -281,13 +305,14 @@ void register_topology(CLI::App& app, Globals& globals) {
   apply_command->add_option("NEW", how->file, "The changed topology file; -t names the current file");
   apply_command->add_flag(
       "--undo", how->undo,
-      "Return to the previous topology file; possible only while partitions are still moving");
+      "Return to the previous topology file; possible only while the change is in progress");
   apply_command->add_flag("--resume", how->resume,
                           "Continue an interrupted change, and wait until the data has moved");
   apply_command->add_flag("--no-wait", how->no_wait, "Do not wait until the data has moved");
   apply_command
       ->add_option("--dead", how->dead,
-                   "Do not wait for this node, which must stay down until the change completes (repeatable)")
+                   "Do not wait for this node, which must stay down until the change completes; or give up "
+                   "this region, which the file lacks (repeatable)")
       ->type_name("NAME")
       ->allow_extra_args(false);
   apply_command

@@ -4,6 +4,7 @@
 #include <set>
 
 #include "topology/known_nodes.h"
+#include "topology/places.h"
 #include "topology/ring.h"
 
 namespace atolldb::tools {
@@ -30,6 +31,7 @@ uint32_t NodeMoves::comes() const {
 std::map<NodeNumber, NodeMoves> moves_between(const topology::Topology& from, const topology::Topology& to) {
   std::map<NodeNumber, NodeMoves> out;
   for (const topology::Region& region : to.regions) {
+    if (is_gone(region)) continue;
     const topology::Ring old_ring(from, region.id), new_ring(to, region.id);
     for (uint32_t p = 0; p < to.placement.partitions; ++p) {
       const PartitionId partition{static_cast<uint16_t>(p)};
@@ -48,6 +50,7 @@ std::map<NodeNumber, NodeMoves> moves_between(const topology::Topology& from, co
 uint32_t seconds_of_steps(const topology::Topology& from, const topology::Topology& to) {
   std::map<NodeNumber, uint32_t> led;  // of those that move
   for (const topology::Region& region : to.regions) {
+    if (is_gone(region)) continue;
     const topology::Region& before = from.region(region.id);
     const bool all = before.n != region.n || before.r != region.r || before.w != region.w;
     const topology::Ring old_ring(from, region.id), new_ring(to, region.id);

@@ -169,7 +169,7 @@ std::string find_overlooked(const Topology& known, const Topology& present, cons
 }
 
 std::string why_outdated(const Topology& known, const Revision& now, const Topology& file) {
-  if (std::string why = find_overlooked(known, now.file, file); !why.empty()) return why;
+  if (std::string why = find_overlooked(known, now.target(), file); !why.empty()) return why;
   std::string names;
   for (const std::string& name : topology::find_reverts(known, now, file))
     names += (names.empty() ? "" : ", ") + name;
@@ -180,9 +180,9 @@ std::string why_outdated(const Topology& known, const Revision& now, const Topol
          "make your change there. To take these changes back on purpose, pass the topology in use as -t";
 }
 
-Statuses ask_old_and_new(const Revision& now, const Topology& file) {
+Statuses ask_old_and_new(const Revision& now, const Topology& file, const std::vector<RegionId>& dead) {
   const Topology known = now.with_leaving();
-  Statuses out = ask_statuses(known, numbers_in(known));
+  Statuses out = ask_statuses(known, numbers_outside(known, dead));
   std::vector<NodeNumber> fresh = numbers_in(file);
   std::erase_if(fresh, [&](NodeNumber node) { return known.find(node) != nullptr; });
   out.merge(ask_statuses(file, fresh));
@@ -190,20 +190,21 @@ Statuses ask_old_and_new(const Revision& now, const Topology& file) {
 }
 
 std::vector<std::string> find_needs(const Revision& now, const Topology& file, const Statuses& statuses,
-                                    const std::vector<NodeNumber>& dead) {
+                                    const Dead& dead) {
   std::vector<std::string> needs;
   const auto need = [&needs](std::string&& what) {
     if (!what.empty()) needs.push_back(std::move(what));
   };
   std::set<NodeNumber> answering;
   for (const auto& [node, status] : statuses) answering.insert(node);
-  if (const std::string missing = find_missing(now.file, answering); !missing.empty())
+  if (const std::string missing = find_missing(now, answering, dead.regions); !missing.empty())
     need("too few nodes answer to agree on a topology file (" + missing + "): start more of them");
   const Topology known = now.with_leaving();
   for (const Region& region : file.regions) {
-    need(need_of_moved_node(known, file, region, statuses, dead));
+    if (is_gone(region) || !now.has_region(region.id)) continue;
+    need(need_of_moved_node(known, file, region, statuses, dead.nodes));
     if (!now.moves()) need(need_of_silent_node(now, file, region, statuses));
-    need(need_of_old_ring(now, file, region, statuses, dead));
+    need(need_of_old_ring(now, file, region, statuses, dead.nodes));
   }
   for (const Node& node : file.nodes)
     if (known.find(node.number) == nullptr) need(need_of_new_node(now, node, statuses));

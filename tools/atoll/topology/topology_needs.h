@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "tools/atoll/topology/topology_answers.h"
+#include "tools/atoll/topology/topology_regions.h"
 
 namespace atolldb::tools {
 
@@ -20,11 +21,12 @@ std::string why_outdated(const topology::Topology& known, const topology::Revisi
                          const topology::Topology& file);
 
 // Asks the nodes that the cluster has, at their present addresses, and those that `file` adds.
-Statuses ask_old_and_new(const topology::Revision& now, const topology::Topology& file);
+Statuses ask_old_and_new(const topology::Revision& now, const topology::Topology& file,
+                         const std::vector<RegionId>& dead = {});
 
 // Lists what to do, in this order; empty: nothing. `statuses`: from ask_old_and_new(). `dead`: nobody waits
-// for these.
+// for these. `file` has the region ids of the cluster.
 std::vector<std::string> find_needs(const topology::Revision& now, const topology::Topology& file,
-                                    const Statuses& statuses, const std::vector<NodeNumber>& dead = {});
+                                    const Statuses& statuses, const Dead& dead = {});
 
 }  // namespace atolldb::tools

@@ -10,8 +10,8 @@
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_moves.h"
 #include "tools/atoll/topology/topology_needs.h"
+#include "tools/atoll/topology/topology_regions.h"
 #include "topology/change.h"
-#include "topology/region_placement.h"
 
 namespace atolldb::tools {
 namespace {
@@ -25,9 +25,8 @@ constexpr uint64_t kMemtables = 7;  // an empty node takes the room of so many (
 
 struct Plan {
   topology::Change change;
-  bool answered = false;      // by a node; else -t is compared with
-  bool is_outdated = false;   // -t is another file than that of the nodes
-  bool with_restart = false;  // regions come or go
+  bool answered = false;     // by a node; else -t is compared with
+  bool is_outdated = false;  // -t is another file than that of the nodes
   uint64_t file_number = 0;
   std::vector<std::string> needs, risks;
   Json moves = Json::array();
@@ -37,14 +36,18 @@ struct Plan {
 
 std::string megabytes(uint64_t bytes) { return std::to_string((bytes + (1u << 20) - 1) >> 20) + " MB"; }
 
-// Which partitions come to whom, and how many bytes that is.
-void add_moves(const Revision& now, const Topology& to, const Statuses& statuses, Plan& plan) {
+uint64_t bytes_per_partition(const Statuses& statuses) {
   uint64_t bytes = 0, partitions = 0;  // of those that answer
   for (const auto& [node, status] : statuses) {
     bytes += status.value("map_bytes", uint64_t{0});
     partitions += status.value("partitions", uint64_t{0});
   }
-  const uint64_t each = partitions == 0 ? 0 : bytes / partitions;
+  return partitions == 0 ? 0 : bytes / partitions;
+}
+
+// Which partitions come to whom, and how many bytes that is.
+void add_moves(const Revision& now, const Topology& to, const Statuses& statuses, Plan& plan) {
+  const uint64_t each = bytes_per_partition(statuses);
   const Topology& from = now.file;
   std::map<NodeNumber, uint64_t> sent;
   for (const auto& [number, moves] : moves_between(from, to)) {
@@ -74,31 +77,59 @@ void add_moves(const Revision& now, const Topology& to, const Statuses& statuses
   plan.seconds = std::max<uint64_t>(plan.seconds, seconds_of_steps(from, to));
 }
 
-Plan make_plan(const Topology& known, const Topology& to) {
+void add_region_changes(const Revision& now, const Revision& next, const Statuses& statuses, Plan& plan) {
+  for (const topology::RegionState& state : next.regions) {
+    if (now.step_of(state.region) == state.step) continue;
+    const topology::Region& region = next.file.region(state.region);
+    if (state.step == topology::RegionStep::arriving) {
+      plan.bytes = bytes_per_partition(statuses) * next.file.placement.partitions * region.n;
+      plan.change.done.push_back("region " + region.name + ": its nodes fetch about " +
+                                 megabytes(plan.bytes) +
+                                 " from the other regions, and refuse clients until they have caught up");
+    } else if (state.given_up) {
+      plan.risks.push_back(
+          describe_loss(region.name, region::shipped_until_ms(ask_reports(now), state.region)));
+    } else {
+      plan.change.done.push_back(
+          "region " + region.name +
+          ": it turns its clients away, sends its last writes to the other regions, and stops");
+    }
+  }
+}
+
+Plan make_plan(const Topology& known, const Topology& file, const std::vector<std::string>& dead_names) {
   Plan plan;
   auto asked = ask_revision(known);
   plan.answered = asked || asked.error().code != Errc::unavailable;
   const Revision now = asked ? *asked : Revision(known);
   plan.file_number = now.number;
-  plan.is_outdated = asked && now.file.file_hash() != known.file_hash();
-  plan.change = topology::change_of(now.file, to);
+  plan.is_outdated = asked && without_empty_places(now.target()).file_hash() != known.file_hash();
+  plan.change = topology::change_of(now.target(), file);
   std::vector<std::string>& refused = plan.change.refused;
-  plan.with_restart = now.file.regions.size() != to.regions.size();
-  if (std::string why = why_outdated(known, now, to); !why.empty()) refused.push_back(why);
+  if (std::string why = why_outdated(known, now, file); !why.empty()) refused.push_back(why);
   if (!asked && plan.answered) refused.push_back(asked.error().message);
+  const auto dead = find_dead(now, file, dead_names);
+  if (!dead) refused.push_back(dead.error().message);
   if (!refused.empty()) return plan;
-  plan.risks = risks_of(to);
-  if (plan.with_restart) return plan;
-  const Statuses statuses = plan.answered ? ask_old_and_new(now, to) : Statuses();
+  plan.risks = risks_of(file);
+  const Statuses statuses = plan.answered ? ask_old_and_new(now, file, dead->regions) : Statuses();
   Arrivals arrivals;
   arrivals.note(now, statuses);
-  if (const auto next = topology::next_revision(now, to, !now.moves() || arrivals.complete()); !next) {
+  const auto next = topology::next_revision(now, file, !now.moves() || arrivals.complete(), dead->regions);
+  if (!next) {
     refused.push_back(next.error().message);
     return plan;
   }
+  const Topology& to = next->file;
   for (std::string& risk : risks_of_moved_nodes(now.file, to)) plan.risks.push_back(std::move(risk));
-  if (plan.answered && !plan.change.done.empty()) plan.needs = find_needs(now, to, statuses);
-  if (topology::placements_of(now.file) != topology::placements_of(to)) add_moves(now, to, statuses, plan);
+  for (const RegionId id : dead->regions)
+    plan.change.done.push_back("gives up region " + now.file.region(id).name);
+  add_region_changes(now, *next, statuses, plan);
+  if (plan.answered && !plan.change.done.empty()) {
+    plan.needs = find_region_needs(now, *next, statuses);
+    for (std::string& need : find_needs(now, to, statuses, *dead)) plan.needs.push_back(std::move(need));
+  }
+  if (next->change != now.change) add_moves(now, to, statuses, plan);
   return plan;
 }
 
@@ -139,9 +170,6 @@ void print_verdict(const Plan& plan, const std::string& file) {
                  "file. Start them, or name their file with -t\n";
   } else if (plan.change.done.empty()) {
     std::cout << "nothing changes\n";
-  } else if (plan.with_restart) {
-    std::cout << "The nodes will take this file. Copy it to all machines, then restart one node after the "
-                 "other: docs/nodes.md\n";
   } else if (plan.needs.empty()) {
     std::cout << "The nodes will take this file: " << apply << "\n";
   } else {
@@ -176,7 +204,7 @@ Json json_of(const Plan& plan) {
 
 }  // namespace
 
-int run_plan(const Globals& globals, const std::string& file) {
+int run_plan(const Globals& globals, const std::string& file, const std::vector<std::string>& dead) {
   const auto known = load_topology(globals);
   if (!known) return report("topology plan", known.error());
   const auto to = topology::load(file);
@@ -184,11 +212,13 @@ int run_plan(const Globals& globals, const std::string& file) {
     std::cerr << to.error().message << "\n";
     return kFailedStatus;
   }
-  const Plan plan = make_plan(*known, *to);
+  const Plan plan = make_plan(*known, *to, dead);
+  std::string arguments = file;
+  for (const std::string& name : dead) arguments += " --dead " + name;
   if (globals.json)
     std::cout << json_of(plan).dump(2) << "\n";
   else
-    print(plan, file);
+    print(plan, arguments);
   return plan.is_taken() ? 0 : kFailedStatus;
 }
 

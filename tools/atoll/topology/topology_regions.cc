@@ -1,0 +1,171 @@
+#include "tools/atoll/topology/topology_regions.h"
+
+#include <algorithm>
+#include <array>
+#include <ctime>
+
+#include "region/core/formats/forms.h"
+#include "topology/places.h"
+
+namespace atolldb::tools {
+namespace {
+
+using topology::Node;
+using topology::Region;
+using topology::RegionStep;
+using topology::Revision;
+using topology::Topology;
+
+constexpr Duration kReportWithin = Duration::seconds(3);
+
+void append(std::string& list, const std::string& name) { list += (list.empty() ? "" : ", ") + name; }
+
+std::string utc_text(uint64_t ms) {
+  const auto seconds = static_cast<std::time_t>(ms / 1000);
+  std::tm parts{};
+  ::gmtime_r(&seconds, &parts);
+  std::array<char, 32> text{};
+  return {text.data(), std::strftime(text.data(), text.size(), "%Y-%m-%d %H:%M:%S UTC", &parts)};
+}
+
+bool was_given_up(const Revision& now, const std::string& name) {
+  return std::ranges::any_of(now.regions, [&](const topology::RegionState& state) {
+    return state.given_up && (now.file.region(state.region).name == name ||
+                              std::ranges::count(state.nodes, name, &Node::name) > 0);
+  });
+}
+
+// Until the cluster has agreed on the form, a silent node may run a version that cannot read the revision.
+std::string need_of_versions(const Revision& now, const Revision& next, const Statuses& statuses) {
+  const auto has = [](const auto& status, const char* field) {
+    return status.second.value(field, uint32_t{0}) >= region::kFormsRegions;
+  };
+  const bool agreed = !now.regions.empty() ||
+                      std::ranges::any_of(statuses, [&](const auto& one) { return has(one, "data_format"); });
+  std::string older, silent;
+  for (const Node& node : next.with_leaving().nodes) {
+    const auto status = statuses.find(node.number);
+    if (status != statuses.end() && !has(*status, "data_format_max")) append(older, node.name);
+    if (status == statuses.end() && !agreed && now.file.find(node.number) != nullptr)
+      append(silent, node.name);
+  }
+  if (!older.empty())
+    return "upgrade " + older + ": older versions cannot add or remove regions while they run";
+  if (silent.empty()) return {};
+  return "start " + silent + ": the cluster does not know yet that all its nodes can add and remove regions";
+}
+
+// Every partition of the region has to be served during the change.
+std::string need_of_region(const Region& region, const Statuses& statuses, bool is_removed) {
+  const auto answers = [&](NodeNumber node) { return statuses.contains(node); };
+  if (std::ranges::any_of(region.nodes, answers)) return {};
+  return "region " + region.name + " does not answer, and may have writes that the other regions lack. " +
+         "Start it. If it is lost for good, give it up" +
+         (is_removed ? ": repeat this command with"
+                     : " first: apply a file that lacks only this region, with") +
+         " --dead " + region.name;
+}
+
+}  // namespace
+
+Result<Dead> find_dead(const Revision& now, const Topology& file, const std::vector<std::string>& names) {
+  const Topology present = now.with_leaving();
+  const auto is_named = [&](const std::string& name) { return std::ranges::count(names, name) > 0; };
+  Dead dead;
+  std::vector<NodeNumber> silent;
+  for (const RegionId id : present_regions(present)) {
+    const Region& region = present.region(id);
+    const auto is_dead = [&](NodeNumber node) { return is_named(present.find(node)->name); };
+    const bool is_kept = file.find_region(region.name) != nullptr;
+    if (!is_kept && (is_named(region.name) || std::ranges::all_of(region.nodes, is_dead)))
+      dead.regions.push_back(id);
+  }
+  for (const Node& node : present.nodes) {
+    const bool is_given_up = std::ranges::count(dead.regions, node.region) > 0;
+    if (is_given_up || is_named(node.name)) silent.push_back(node.number);
+    if (!is_given_up && is_named(node.name)) dead.nodes.push_back(node.number);
+  }
+  for (const std::string& name : names) {
+    const bool is_region = present.find_region(name) != nullptr;
+    if (present.find(name) != nullptr || (is_region && file.find_region(name) == nullptr)) continue;
+    if (is_region)
+      return {Errc::invalid, "--dead " + name + ": the file still has this region. To give the region up, " +
+                                 "apply a file without its section, its nodes and its links"};
+    if (!was_given_up(now, name))  // otherwise the command is being repeated
+      return {Errc::invalid, "--dead " + name + ": the cluster has no node or region of this name"};
+  }
+  if (silent.empty()) return dead;
+  for (const auto& [number, status] : ask_statuses(present, silent)) {
+    const Node& node = *present.find(number);
+    if (std::ranges::count(dead.regions, node.region) > 0)
+      return {Errc::refused, "--dead " + present.region(node.region).name + ": its node " + node.name +
+                                 " answers. Without --dead, the region is removed and no write is lost. To " +
+                                 "give it up nevertheless, first stop all its nodes"};
+    return {Errc::refused,
+            "--dead " + node.name +
+                ": it answers. Say this only of nodes that do not run: what they still do would be lost"};
+  }
+  return dead;
+}
+
+std::vector<std::string> find_region_needs(const Revision& now, const Revision& next,
+                                           const Statuses& statuses) {
+  std::vector<std::string> needs;
+  if (!next.changes_regions()) return needs;
+  if (std::string need = need_of_versions(now, next, statuses); !need.empty())
+    needs.push_back(std::move(need));
+  const auto begins = [&](const topology::RegionState& state) {
+    return state.left_in == 0 && now.state_of(state.region) == nullptr;
+  };
+  if (std::ranges::none_of(next.regions, begins)) return needs;
+  for (const RegionId id : present_regions(now.file))
+    if (std::string need = need_of_region(now.file.region(id), statuses, next.is_leaving(id)); !need.empty())
+      needs.push_back(std::move(need));
+  return needs;
+}
+
+region::RegionReports ask_reports(const Revision& now) {
+  const Topology present = now.with_leaving();
+  region::Request request;
+  request.op = region::Op::file;
+  request.amount = region::kWithRegionReport;
+  region::RegionReports reports;
+  for (const NodeAnswer& answer : ask_nodes(present, numbers_in(present), request, kReportWithin)) {
+    if (!answer.response || answer.response->values.empty()) continue;
+    if (auto report = region::decode_report(answer.response->values.back()))
+      reports[answer.node] = std::move(*report);
+  }
+  return reports;
+}
+
+std::string describe_step(const Revision& now, RegionId region) {
+  const std::string name = "region " + now.file.region(region).name;
+  switch (now.step_of(region)) {
+    case RegionStep::serving:
+      return name + " serves clients";
+    case RegionStep::arriving:
+      return name + " is being added: it fetches the data, and refuses clients until it has caught up";
+    case RegionStep::giving_notice:
+      return name + " is being removed: its nodes report that they are not ready, and still serve";
+    case RegionStep::closed:
+      return name + " is being removed: it refuses clients, and sends its last writes to the other regions";
+    case RegionStep::levelling:
+      return name + " has left the cluster, and the other regions pass its last writes on to each other";
+    case RegionStep::gone:
+      break;
+  }
+  const topology::RegionState& state = *now.state_of(region);
+  if (state.given_up) return describe_loss(now.file.region(region).name, state.safe_ms);
+  return name + " was removed, and the other regions have all its writes";
+}
+
+std::string describe_loss(const std::string& region, uint64_t safe_ms) {
+  const std::string subject = "region " + region + " is given up: ";
+  if (safe_ms == 0)
+    return subject + "writes that it had not sent to another region are lost, and no running node knows " +
+           "since when it had sent none";
+  return subject + "all writes that it acknowledged before " + utc_text(safe_ms) +
+         " are safe, and later ones may be lost";
+}
+
+}  // namespace atolldb::tools
