@@ -139,6 +139,8 @@ namespace atolldb {
   X(transaction_overtaken, "requests pass a large transaction of their key between its steps")        \
   X(transaction_on_unsettled_rows, "a transaction does not wait for its key's uncommitted writes")    \
   X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                        \
+  X(put_back_without_baselines, "a restored sum leaves the increments that it includes")              \
+  X(put_back_with_fresh_stamps, "restored values get the timestamp of the restore")                   \
   X(script_sum_in_value, "a script's increment behind its SET becomes part of the value")             \
   X(lost_updates_pulled_once, "a region that cannot pull its lost updates at once never does")        \
   X(missing_updates_stay, "updates that a replica lacks and nobody sends are not fetched")            \

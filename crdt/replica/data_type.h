@@ -19,6 +19,8 @@
 
 namespace atolldb::crdt {
 
+class PieceType;  // a type that clients see also has one of these, for backups (piece_type.h)
+
 // Which writes of one update every node can read under the same dot. A draft folds the others into one.
 enum class DotSharing : uint8_t {
   none,

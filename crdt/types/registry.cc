@@ -1,6 +1,7 @@
 // Connects each row tag to its implementation. This is the only file that includes all data types.
 #include "crdt/deltas/common_rows.h"
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/piece_type.h"
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
@@ -36,6 +37,20 @@ const ValueType& value_type() { return strings::kType; }
 const CollectionType& collection_type(RowTag tag) {
   ensure(is_item(tag), "only items belong to a collection");
   return static_cast<const CollectionType&>(row_type(tag));
+}
+
+const PieceType& piece_type(Type type) {
+  switch (type) {
+    case Type::string:
+      return strings::kPieces;
+    case Type::set:
+      return sets::kPieces;
+    case Type::map:
+      return maps::kPieces;
+    case Type::none:
+      break;
+  }
+  ensure_failed("type != Type::none", "the kind of a piece is checked when it is read", __FILE__, __LINE__);
 }
 
 }  // namespace atolldb::crdt

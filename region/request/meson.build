@@ -2,6 +2,7 @@
 request_lib = static_library('request',
   'file_vote.cc',
   'request_access.cc',
+  'request_backup.cc',
   'request_conflict.cc',
   'request_codec.cc',
   'request_own_keys.cc',

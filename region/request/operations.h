@@ -25,15 +25,16 @@ enum class OpEffect : uint8_t {
 
 // The right that a request needs.
 enum class Need : uint8_t {
-  nothing,    // anybody may
-  user,       // whoever has signed in
-  read,       // the key
-  write,      // the key
-  all_read,   // every key
-  all_write,  // every key
-  any_write,  // at least one key, or the right to change the cluster
-  status,     // what the node says of itself
-  operate,    // what changes the cluster
+  nothing,      // anybody may
+  user,         // whoever has signed in
+  read,         // the key
+  write,        // the key
+  all_read,     // every key
+  all_write,    // every key
+  any_write,    // at least one key, or the right to change the cluster
+  status,       // what the node says of itself
+  operate,      // what changes the cluster
+  prefix_read,  // every key that begins with Request::value
 };
 
 // Where the handler runs, and what it is given.
@@ -103,6 +104,8 @@ inline constexpr uint32_t kListsKeys = 1U << 15;
 inline constexpr uint32_t kNamesDatabase = 1U << 16;
 // The reply shows siblings, so a user may go on to resolve them (request_resolve.h).
 inline constexpr uint32_t kShowsSiblings = 1U << 24;
+// The reply shows any keys of the partition, so it waits until all earlier updates of the partition commit.
+inline constexpr uint32_t kReadsPartition = 1U << 17;
 
 inline constexpr const char* kTransactions = "transactions run as one update, and keys can be watched,";
 

@@ -20,11 +20,14 @@ bool any_matches(const std::vector<KeyPattern>& patterns, BytesView key) {
                      [&](const KeyPattern& pattern) { return pattern.matches(key); });
 }
 
-bool all(const std::vector<KeyPattern>& patterns) {
-  return std::any_of(patterns.begin(), patterns.end(), [](const KeyPattern& pattern) {
-    return pattern.all_that_begin_so && pattern.text.empty();
+// Whether one of the patterns matches every key that begins with `prefix`.
+bool covers(const std::vector<KeyPattern>& patterns, BytesView prefix) {
+  return std::any_of(patterns.begin(), patterns.end(), [&](const KeyPattern& pattern) {
+    return pattern.all_that_begin_so && pattern.matches(prefix);
   });
 }
+
+bool all(const std::vector<KeyPattern>& patterns) { return covers(patterns, {}); }
 
 // The right that an operation on one key takes.
 Need of_key(const Request& request, Need need) {
@@ -47,6 +50,8 @@ std::string why_not(Need need) {
     case Need::all_read:
     case Need::all_write:
       return "this user has no permissions to access every key";
+    case Need::prefix_read:
+      return "this user has no permissions to read every key with that prefix";
     case Need::any_write:
       return "this user has no permissions to run this command, because it may not write any key";
     case Need::status:
@@ -126,6 +131,8 @@ bool Access::may(Who who, Need need, KeyView key) const {
       return any_matches(user->write, key.bytes()) || any_matches(user->read, key.bytes());
     case Need::write:
       return any_matches(user->write, key.bytes());
+    case Need::prefix_read:
+      return covers(user->write, key.bytes()) || covers(user->read, key.bytes());
     case Need::all_read:
       return all(user->write) || all(user->read);
     case Need::all_write:
@@ -148,7 +155,8 @@ Result<Admitted> Access::admit(Who who, Request&& request) const {
     if (who == kOtherNode && !asks_for_file)
       return {Errc::forbidden,
               "this key is a node's, which may only ask for the topology file; users have keys of their own"};
-    if (who != kOtherNode && !may(who, *need, request.key))
+    const KeyView key = *need == Need::prefix_read ? KeyView(request.value) : KeyView(request.key);
+    if (who != kOtherNode && !may(who, *need, key))
       return {Errc::forbidden, why_not(knows(who) ? *need : Need::user)};
   }
   return Admitted(std::move(request));

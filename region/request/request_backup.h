@@ -36,9 +36,9 @@ Result<DumpQuery> dump_query_of(const Request& request);
 // Requires: the response is `done`. Errc::corrupt, Errc::version.
 Result<DumpPage> dump_page_of(const Response& response);
 
-// A put-back is safe to repeat, whatever its outcome was. In the mode `beneath_increments`, a piece with a
-// context needs the backup's session token in Request::token. Otherwise increments that the piece includes
-// could arrive afterwards and count again.
+// A put-back is safe to repeat, whatever its outcome was. In the modes `beneath_increments` and `replace`, a
+// piece with a context needs the backup's session token in Request::token. Otherwise increments that the
+// piece includes could arrive afterwards and count again.
 Request put_back_request(const crdt::PutBack& put_back);
 // Errc::invalid, Errc::corrupt, Errc::version.
 Result<crdt::PutBack> put_back_of(const Request& request);

@@ -211,17 +211,11 @@ TEST_CASE("access: every Redis command, those who may are served, the others cha
 }
 
 Does what(Op op) {
-  static const std::map<Op, Does> kWithoutKey{{Op::ping, Does::greet},
-                                              {Op::keys, Does::ask},
-                                              {Op::status, Does::ask_node},
-                                              {Op::digest, Does::ask_node},
-                                              {Op::scan, Does::all},
-                                              {Op::cut, Does::operate},
-                                              {Op::heal, Does::operate},
-                                              {Op::file, Does::operate},
-                                              {Op::script_alone, Does::ask},
-                                              {Op::find_scripts, Does::ask},
-                                              {Op::forget_scripts, Does::write_any}};
+  static const std::map<Op, Does> kWithoutKey{
+      {Op::ping, Does::greet},       {Op::keys, Does::ask},         {Op::status, Does::ask_node},
+      {Op::digest, Does::ask_node},  {Op::scan, Does::all},         {Op::dump, Does::all},
+      {Op::cut, Does::operate},      {Op::heal, Does::operate},     {Op::file, Does::operate},
+      {Op::script_alone, Does::ask}, {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any}};
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
   return reads_key(op) || op == Op::inspect || op == Op::route ? Does::read : Does::write;
 }

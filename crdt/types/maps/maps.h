@@ -20,6 +20,7 @@ RowName field_row(BytesView field);
 namespace maps {
 
 extern const CollectionType& kType;
+extern const PieceType& kPieces;
 
 // Returns nothing if there is no such field. Errc::overflow if the field's sum exceeds 64 bits.
 Result<std::optional<Bytes>> get(Replica& replica, KeyView name, BytesView field);

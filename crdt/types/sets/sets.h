@@ -17,6 +17,7 @@ RowName element_row(BytesView element);
 namespace sets {
 
 extern const CollectionType& kType;
+extern const PieceType& kPieces;
 
 Result<bool> contains(Replica& replica, KeyView name, BytesView element);
 Result<uint64_t> count(Replica& replica, KeyView name);

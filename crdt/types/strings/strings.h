@@ -10,6 +10,7 @@
 namespace atolldb::crdt::strings {
 
 extern const ValueType& kType;
+extern const PieceType& kPieces;
 
 // What a plain read shows.
 struct Shown {

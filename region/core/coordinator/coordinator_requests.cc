@@ -175,6 +175,7 @@ void Coordinator::answer_read(const Request& request, const ReplyTo& to, Instant
   answer.r = request.r;
   answer.confirm = quorum_.needs_confirming(answer.r) && !canary(Canary::read_without_confirming);
   wait_for_row(answer, partition_.unsettled_of(request.key));
+  answer.of_all_keys = has_trait(request.op, op_table::kReadsPartition);
   if (const uint64_t passed = partition_.data().passed(); passed > 0 && !canary(Canary::expired_not_raised)) {
     answer.raised = crdt::Hlc::from_wall(passed);
     if (markers_->latest() < answer.raised) markers_->want(answer.raised, false);

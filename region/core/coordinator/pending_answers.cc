@@ -49,6 +49,8 @@ void PendingAnswers::forget(const PendingAnswer& answer) const {
 bool PendingAnswers::is_ripe(const PendingAnswer& answer) const {
   if (answer.own && partition_.is_unsettled(*answer.own)) return false;
   if (answer.of_key && !answer.of_key->empty() && answer.of_key->first() <= answer.up_to) return false;
+  const auto is_earlier = [&](const auto& update) { return update.second.number <= answer.up_to; };
+  if (answer.of_all_keys && std::ranges::any_of(partition_.unsettled(), is_earlier)) return false;
   if (answer.bulk && !partition_.unsettled_bulk().empty()) return false;
   if (answer.raised > raised_) return false;
   if (answer.copies > 0 && !quorum_.has_copies(answer.dot, answer.copies)) return false;

@@ -22,7 +22,8 @@ struct PendingAnswer {
   std::optional<Dot> own;                      // this update
   std::shared_ptr<const KeyUnsettled> of_key;  // the key's updates up to number `up_to`
   uint64_t up_to = 0;
-  bool bulk = false;  // what an exchange has brought
+  bool of_all_keys = false;  // the updates of all keys up to that number
+  bool bulk = false;         // what an exchange has brought
   // The client asked for more than W copies of `dot`.
   uint32_t copies = 0;
   Dot dot;

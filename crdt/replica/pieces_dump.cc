@@ -1,0 +1,187 @@
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/replica/journal.h"
+#include "crdt/replica/piece_type.h"
+#include "crdt/replica/pieces.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+constexpr size_t kDumpedBytesMax = 256U << 10;
+
+// The stages of a key's dump are its string and its collections, numbered as their types, and then its
+// journal.
+constexpr uint8_t kJournalStage = UINT8_MAX;
+
+struct DumpPosition {
+  static constexpr size_t kSkipBytes = 4, kBytes = 1 + sizeof(RowId) + kSkipBytes;
+
+  uint8_t stage = 0;
+  RowId row{};
+  size_t skip = 0;  // what has been dumped of that row: 1 for its item, and 1 more for each hidden value
+
+  Bytes encode() const {
+    Bytes out(1, static_cast<char>(stage));
+    out.append(row.data(), row.size());
+    append_big_endian(out, skip, kSkipBytes);
+    return out;
+  }
+  // Requires: `bytes` is empty, or has kBytes.
+  static DumpPosition decode(BytesView bytes) {
+    if (bytes.empty()) return {};
+    DumpPosition out{.stage = static_cast<uint8_t>(bytes.front())};
+    std::copy_n(bytes.data() + 1, out.row.size(), out.row.data());
+    out.skip = read_big_endian(bytes.substr(kBytes - kSkipBytes));
+    return out;
+  }
+};
+
+// Returns the id after which a walk must begin in order to include `id`.
+Bytes id_before(RowId id) {
+  for (size_t i = id.size(); i-- > 0;)
+    if (std::exchange(id[i], static_cast<char>(id[i] - 1)) != 0) return {id.data(), id.size()};
+  return {};
+}
+
+size_t bytes_in(const PieceItem& item) {
+  size_t bytes = item.name.size() + item.context.size();
+  for (const PieceValue& value : item.values) bytes += sizeof value.stamp + value.value.size();
+  return bytes;
+}
+
+class KeyDump {
+ public:
+  KeyDump(const Replica& replica, KeyView name, const DumpPosition& from)
+      : key_(replica, name, KeyState::to_read), from_(from), until_ms_(to_piece_time(key_.deadline())) {}
+
+  DumpedKey read() {
+    if (key_.has_value() && is_due(static_cast<uint8_t>(Type::string)))
+      add_row(Type::string, {}, piece_type(Type::string).held(key_, string_row()));
+    for (const Collection& collection : kCollections)
+      if (is_due(static_cast<uint8_t>(collection.type)) && key_.holds(collection)) read_items(collection);
+    if (is_due(kJournalStage)) read_journal();
+    return std::move(out_);
+  }
+
+ private:
+  bool is_due(uint8_t stage) const { return stage >= from_.stage && out_.next.empty(); }
+  RowId first_row_of(uint8_t stage) const { return stage == from_.stage ? from_.row : RowId{}; }
+
+  // Returns false if the result is full, and makes the next call begin at `position`.
+  bool make_room(const DumpPosition& position) {
+    if (items_ < kPieceItemsMax && bytes_ < kDumpedBytesMax) return true;
+    out_.next = position.encode();
+    return false;
+  }
+
+  Piece& begin_piece(Type type, Piece::State state, uint64_t until_ms) {
+    return out_.pieces.emplace_back(Piece{.key = Key(key_.name()),
+                                          .kind = static_cast<Piece::Kind>(type),
+                                          .state = state,
+                                          .until_ms = until_ms});
+  }
+
+  // Returns the one piece that this call yields of the key's string or collection.
+  Piece& piece_of(Type type) {
+    if (type != open_type_) {
+      open_type_ = type;
+      open_ = out_.pieces.size();
+      const bool is_shown = type == key_.type();
+      begin_piece(type, is_shown ? Piece::State::shown : Piece::State::hidden, is_shown ? until_ms_ : 0);
+    }
+    return out_.pieces[open_];
+  }
+
+  void add(Piece& piece, PieceItem&& item) {
+    ++items_;
+    bytes_ += bytes_in(item);
+    piece.items.push_back(std::move(item));
+  }
+
+  void add_row(Type type, const RowId& id, Row&& row) {
+    DumpPosition position{static_cast<uint8_t>(type), id};
+    if (position.stage == from_.stage && id == from_.row) position.skip = from_.skip;
+    if (!make_room(position)) return;
+    ItemContent content = piece_type(type).content_of(std::move(row), key_.name());
+    const Bytes name = content.hidden.empty() ? Bytes() : content.item.name;
+    if (position.skip == 0) {
+      add(piece_of(type), std::move(content.item));
+      ++position.skip;
+    }
+    for (; position.skip <= content.hidden.size() && make_room(position); ++position.skip) {
+      PieceItem item{.name = name};
+      PieceValue& value = item.values.emplace_back(std::move(content.hidden[position.skip - 1]));
+      Piece& piece = begin_piece(type, Piece::State::hidden, std::exchange(value.until_ms, 0));
+      add(piece, std::move(item));
+    }
+  }
+
+  void read_items(const Collection& collection) {
+    const auto visit = [&](BytesView row_key, BytesView bytes) {
+      const RowName name = name_in(row_key);
+      if (holds_live(bytes)) add_row(collection.type, name.id, decode_stored(name, bytes));
+      return out_.next.empty();
+    };
+    const Bytes after = id_before(first_row_of(static_cast<uint8_t>(collection.type)));
+    key_.walk_items(collection.tag, after, std::cref(visit));
+  }
+
+  void add_lost(Conflict&& lost) {
+    PieceItem item;
+    if (is_item(lost.row) && !is_item_with_value(lost.row)) {
+      item.name = std::move(lost.value);
+    } else {
+      item.name = lost.field.value_or(Bytes());
+      item.values.push_back({std::move(lost.value), lost.hlc.value});
+    }
+    add(begin_piece(type_of(lost.row), Piece::State::lost, to_piece_time(lost.until_ms)), std::move(item));
+  }
+
+  void read_journal() {
+    const RowName first{RowTag::journal, first_row_of(kJournalStage)};
+    const auto visit = [&](BytesView row_key, BytesView bytes) {
+      const RowName name = name_in(row_key);
+      if (name < first || !holds_live(bytes)) return true;
+      Row row = decode_stored(name, bytes);
+      key_.strip(name, row);
+      if (row.live.empty()) return true;
+      JournalRecord record = stored_record(row);
+      if (is_loss(record, row.live) && make_room({kJournalStage, name.id}))
+        add_lost(lost_conflict(std::move(record), row.live));
+      return out_.next.empty();
+    };
+    key_.walk_stored(RowTag::journal, std::cref(visit));
+  }
+
+  const KeyState key_;
+  const DumpPosition from_;
+  const uint64_t until_ms_;
+  DumpedKey out_;
+  Type open_type_ = Type::none;  // of the piece that takes further items
+  size_t open_ = 0;
+  size_t items_ = 0, bytes_ = 0;
+};
+
+}  // namespace
+
+Result<DumpedKey> dump_key(const Replica& replica, KeyView name, BytesView from) {
+  if (!from.empty() && from.size() != DumpPosition::kBytes)
+    return {Errc::invalid, "the cursor is not from a dump of this key"};
+  return KeyDump(replica, name, DumpPosition::decode(from)).read();
+}
+
+std::optional<Piece> dump_single_row(const Replica& replica, const RowKeyParts& place, BytesView row) {
+  if (place.name.tag != RowTag::string) return std::nullopt;
+  Row string = decode_stored(place.name, row);
+  if (string.live.size() != 1 || !string.timers.empty()) return std::nullopt;
+  Live& only = string.live.front();
+  if (only.until_ms <= replica.time()) return std::nullopt;
+  Piece out{.key = Key(place.key), .until_ms = to_piece_time(only.until_ms)};
+  out.items.emplace_back().values.push_back({std::move(only.value), only.hlc.value});
+  return out;
+}
+
+}  // namespace atolldb::crdt

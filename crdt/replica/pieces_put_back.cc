@@ -1,0 +1,199 @@
+// The numbered rules are those of docs/internals/backup.md. Their executable form is
+// tests/model/backup_model.py.
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/deltas/context_codec.h"
+#include "crdt/replica/data_type.h"
+#include "crdt/replica/piece_type.h"
+#include "crdt/replica/pieces.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+// A value with a timestamp in the future wins against all concurrent writes until then.
+constexpr uint64_t kStampAheadMaxMs = uint64_t{24} * 3'600'000;
+
+Status check_piece(const Piece& piece) {
+  if (Status checked = check_key(piece.key); !checked) return checked;
+  if (piece.state != Piece::State::shown) return {Errc::invalid, "hidden and lost values cannot be put back"};
+  const size_t items_max = piece.kind == Piece::Kind::string ? 1 : kPieceItemsMax;
+  if (piece.items.empty() || piece.items.size() > items_max)
+    return {Errc::invalid, "found " + std::to_string(piece.items.size()) + " items, expected 1 to " +
+                               std::to_string(items_max) + " in one put-back"};
+  for (const PieceItem& item : piece.items)
+    if (Status checked = piece_type(static_cast<Type>(piece.kind)).check(item); !checked) return checked;
+  return ok();
+}
+
+Result<Hlc> stamp_of(const PieceValue& value, const PutBack& put, Hlc now) {
+  const uint64_t wall_ms = value.stamp == 0 ? put.time_ms : Hlc{value.stamp}.wall_ms();
+  if (value.stamp == 0 && put.time_ms == 0)
+    return {Errc::invalid, "a value has no timestamp, and the put-back names no time"};
+  if (wall_ms > now.wall_ms() + kStampAheadMaxMs)
+    return {Errc::invalid, "a value's timestamp, " + std::to_string(wall_ms) +
+                               " ms after 1970, is more than a day ahead of this node's clock"};
+  if (canary(Canary::put_back_with_fresh_stamps)) return now;
+  return value.stamp == 0 ? Hlc::from_wall(wall_ms) : Hlc{value.stamp};
+}
+
+// Rule 1. Each value ends up above the next one, so that siblings keep their order under new dots.
+Result<std::vector<Live>> values_of(PieceItem& item, const PutBack& put, const Dot& dot, Hlc now) {
+  std::vector<Live> out(std::max<size_t>(1, item.values.size()),
+                        {.dot = dot, .until_ms = from_piece_time(put.piece.until_ms)});
+  for (size_t i = item.values.size(); i-- > 0;) {
+    const Result<Hlc> stamp = stamp_of(item.values[i], put, now);
+    if (!stamp) return stamp.error();
+    out[i].hlc = i + 1 < out.size() ? std::max(*stamp, Hlc{out[i + 1].hlc.value + 1}) : *stamp;
+    out[i].value = std::move(item.values[i].value);
+    if (i > 0 && put.piece.kind == Piece::Kind::string)
+      out[i].until_ms = from_piece_time(item.values[i].until_ms);
+  }
+  std::erase_if(out, [&](const Live& l) { return l.until_ms <= now.wall_ms(); });
+  return out;
+}
+
+// Returns the unexpired items in row order. Of several items with one name, the last one counts.
+Result<std::vector<WantedItem>> wanted_items(PutBack& put, const Dot& dot, Hlc now) {
+  const PieceType& type = piece_type(static_cast<Type>(put.piece.kind));
+  const bool may_go_beneath = put.mode == PutBackMode::beneath_increments;
+  std::vector<WantedItem> out;
+  out.reserve(put.piece.items.size());
+  for (auto item = put.piece.items.rbegin(); item != put.piece.items.rend(); ++item) {
+    auto values = values_of(*item, put, dot, now);
+    if (!values) return values.error();
+    if (values->empty()) continue;
+    const RowName row = type.row_of(item->name);
+    out.push_back({row, std::move(item->name), std::move(*values), may_go_beneath});
+    if (item->context.empty() || !may_go_beneath) continue;
+    auto totals = decode_context(item->context, put.piece.key);
+    if (!totals) return totals.error();
+    if (!canary(Canary::put_back_without_baselines)) out.back().totals = std::move(*totals);
+  }
+  if (out.size() > 1) std::ranges::stable_sort(out, {}, &WantedItem::row);
+  const auto same_row = [](const WantedItem& a, const WantedItem& b) { return a.row == b.row; };
+  out.erase(std::unique(out.begin(), out.end(), same_row), out.end());
+  return out;
+}
+
+Mutation with_result(PutBackResult result, std::optional<Delta> delta = std::nullopt) {
+  return {std::move(delta), static_cast<int64_t>(result)};
+}
+
+// Makes the update of one put-back.
+class PutBackUpdate {
+ public:
+  // Requires: `wanted` is not empty.
+  PutBackUpdate(Replica& replica, const PutBack& put, std::vector<WantedItem>&& wanted, Hlc hlc)
+      : replica_(replica),
+        key_(replica, put.piece.key, KeyState::to_write),
+        type_(static_cast<Type>(put.piece.kind)),
+        replaces_(put.mode == PutBackMode::replace && key_.type() != Type::none),
+        wanted_(std::move(wanted)),
+        dot_(wanted_.front().values.front().dot),
+        hlc_(hlc),
+        until_ms_(wanted_.front().values.front().until_ms) {}
+
+  Mutation make() {
+    if (replaces_ && is_equal()) return with_result(PutBackResult::equal);
+    if (!replaces_ && key_.is_other_than(type_)) return with_result(PutBackResult::differs);
+    Delta delta = replaces_ ? replace() : add_missing();
+    if (delta.parts.empty()) return with_result(is_equal() ? PutBackResult::equal : PutBackResult::differs);
+    give_expiry_time(delta);
+    replica_.remember(std::move(key_));
+    return with_result(has_more_ ? PutBackResult::again : PutBackResult::written, std::move(delta));
+  }
+
+ private:
+  // Whether clients read the same from the item as from the piece. Timestamps do not count.
+  bool reads_alike(const WantedItem& wanted) const {
+    Row row = piece_type(type_).held(key_, wanted.row);
+    if (row.live.empty()) return false;
+    const auto values = piece_type(type_).content_of(std::move(row), key_.name()).item.values;
+    if (values.empty()) return true;  // a member
+    if (!std::ranges::equal(values, wanted.values, {}, &PieceValue::value, &Live::value)) return false;
+    for (size_t i = 1; i < values.size() && type_ == Type::string; ++i)
+      if (from_piece_time(values[i].until_ms) != wanted.values[i].until_ms) return false;
+    return true;
+  }
+
+  bool is_equal() const {
+    if (key_.type() != type_ || key_.deadline() != until_ms_) return false;
+    const RowTag tag = wanted_.front().row.tag;
+    if (replaces_ && is_item(tag) && key_.count_items(tag) != wanted_.size()) return false;
+    return std::ranges::all_of(wanted_, [this](const WantedItem& wanted) { return reads_alike(wanted); });
+  }
+
+  Delta replace() {
+    Delta delta = key_.remove_all(dot_);
+    std::vector<Part> further, journalled_already;
+    for (WantedItem& wanted : wanted_) {
+      const auto removal = std::ranges::lower_bound(delta.parts, wanted.row, {}, &Part::name);
+      Part& part = removal != delta.parts.end() && removal->name == wanted.row
+                       ? *removal
+                       : further.emplace_back(data_type(wanted.row.tag)
+                                                  .remove_row(key_, wanted.row,
+                                                              piece_type(type_).held(key_, wanted.row), dot_,
+                                                              journalled_already));
+      has_more_ = has_more_ || wanted.values.size() > 1;
+      insert_sorted(part.live, std::move(wanted.values.front()));
+      part.subject = std::move(wanted.name);
+    }
+    std::ranges::move(further, std::back_inserter(delta.parts));
+    sort_parts(delta.parts);
+    return delta;
+  }
+
+  Delta add_missing() {
+    Delta delta = key_.begin_delta(dot_);
+    delta.contexts.push_back(key_.clock());
+    for (WantedItem& wanted : wanted_)
+      if (piece_type(type_).add_missing(key_, wanted, delta.parts) > 1) has_more_ = true;
+    return delta;
+  }
+
+  // Rule 6. A losing sibling of a string has an expiry time of its own.
+  void give_expiry_time(Delta& delta) {
+    const bool begins = replaces_ || key_.type() == Type::none;
+    std::optional<uint64_t> until_ms;
+    if (begins)
+      until_ms = until_ms_;
+    else if (!key_.string().live.empty())
+      until_ms = find(find_part(delta, string_row())->live, dot_)->until_ms;
+    if (!replica_.dated() && until_ms_ == kNever && until_ms.value_or(kNever) == kNever) return;
+    replica_.date(delta, until_ms, type_ == Type::string && !begins);
+    if (begins && type_ != Type::string && until_ms_ != kNever) add_timer(delta);
+  }
+
+  // Without a timer, each later write would have to look at all items to find the collection's expiry time.
+  void add_timer(Delta& delta) const {
+    auto string = std::ranges::lower_bound(delta.parts, string_row(), {}, &Part::name);
+    if (string == delta.parts.end() || string->name != string_row())
+      string = delta.parts.insert(string, Part{.name = string_row()});
+    string->timers.push_back({.dot = dot_, .since = hlc_, .until_ms = until_ms_, .of_items = true});
+  }
+
+  Replica& replica_;
+  KeyState key_;
+  const Type type_;
+  const bool replaces_;
+  std::vector<WantedItem> wanted_;
+  const Dot dot_;
+  const Hlc hlc_;
+  const uint64_t until_ms_;  // of the piece
+  bool has_more_ = false;
+};
+
+}  // namespace
+
+Result<Mutation> put_back(Replica& replica, PutBack&& put, const Dot& dot, Hlc hlc) {
+  if (Status checked = check_piece(put.piece); !checked) return checked.error();
+  auto wanted = wanted_items(put, dot, hlc);
+  if (!wanted) return wanted.error();
+  if (wanted->empty()) return with_result(PutBackResult::expired);
+  return PutBackUpdate(replica, put, std::move(*wanted), hlc).make();
+}
+
+}  // namespace atolldb::crdt

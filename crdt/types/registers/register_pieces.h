@@ -1,0 +1,26 @@
+#pragma once
+// Dumps and put-backs of a register (docs/internals/backup.md). Each function takes the whole register as one
+// row, as a field stores it.
+
+#include "crdt/replica/piece_type.h"
+#include "crdt/types/registers/register.h"
+
+namespace atolldb::crdt {
+
+// Errc::invalid, Errc::too_large.
+Status check_register(const PieceItem& item);
+
+// `has_own_times`: the losing siblings keep their expiry times, as those of a string do.
+ItemContent register_content(Row&& row, KeyView key, bool has_own_times);
+
+// Rules 2 to 4: the wanted values that a register is to get.
+struct MissingValues {
+  size_t first = 0;  // index into WantedItem::values
+  size_t count = 0;
+};
+MissingValues missing_values(const Row& held, const WantedItem& wanted);
+
+// Adds `value` to a part that has seen the register, and keeps the register's siblings.
+void add_beside_siblings(const Row& held, Live&& value, Part& part);
+
+}  // namespace atolldb::crdt

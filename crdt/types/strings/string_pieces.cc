@@ -1,0 +1,51 @@
+// Dumps and put-backs of a key's string, together with its counter (crdt/replica/piece_type.h).
+#include "crdt/types/registers/register_pieces.h"
+#include "crdt/types/strings/strings.h"
+
+namespace atolldb::crdt::strings {
+
+namespace {
+
+class StringPieces final : public PieceType {
+ public:
+  Status check(const PieceItem& item) const override {
+    if (!item.name.empty()) return {Errc::invalid, "the item of a string has no name"};
+    return check_register(item);
+  }
+
+  RowName row_of(BytesView) const override { return string_row(); }
+
+  Row held(const KeyState& key, const RowName&) const override {
+    Row out{.live = key.string().live};
+    for (const HeldRow& total : key.totals()) {
+      out.live.insert(out.live.end(), total.row.live.begin(), total.row.live.end());
+      if (total.row.baseline) join_baseline(out.baselines, actor_of(total.name), *total.row.baseline);
+    }
+    return out;
+  }
+
+  ItemContent content_of(Row&& row, KeyView key) const override {
+    return register_content(std::move(row), key, true);
+  }
+
+  size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const override {
+    const MissingValues missing = missing_values(held(key, wanted.row), wanted);
+    if (missing.count == 0) return 0;
+    Part& string = parts.emplace_back(key.seen_part(wanted.row, key.string()));
+    add_beside_siblings(key.string(), std::move(wanted.values[missing.first]), string);
+    for (const HeldRow& total : key.totals()) {  // rule 5
+      Part& part = parts.emplace_back(Part{.name = total.name, .baseline = total.row.baseline});
+      for (const Live& l : total.row.live)
+        part.baseline = later(part.baseline, named_baseline(l, wanted.totals));
+    }
+    return missing.count;
+  }
+};
+
+constexpr StringPieces kStringPieces;
+
+}  // namespace
+
+constinit const PieceType& kPieces = kStringPieces;
+
+}  // namespace atolldb::crdt::strings

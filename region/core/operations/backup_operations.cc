@@ -1,0 +1,202 @@
+// The handlers of `dump` and `put_back` (docs/internals/backup.md).
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/ensure.h"
+#include "crdt/replica/pieces.h"
+#include "region/core/operations/conditions.h"
+#include "region/core/operations/handlers.h"
+#include "region/core/replica/partition.h"
+#include "region/core/state/node_state.h"
+#include "region/request/request_backup.h"
+#include "region/request/request_own_keys.h"
+
+namespace atolldb::region {
+
+namespace {
+
+// Other clients wait while a page is read, so a page is much shorter than a page of `keys`. Its work is
+// counted in rows that the walk passes. It ends between two keys, and may exceed these limits by one piece.
+constexpr size_t kDumpWorkMax = 512, kDumpBytesMax = 128U << 10;
+constexpr size_t kWorkOfItem = 2, kWorkOfLookUp = 8;
+// After this many rows of one key, the walk jumps to the next key.
+constexpr size_t kRowsBeforeJump = 4;
+
+constexpr size_t kRowKeyPartitionBytes = sizeof(uint16_t), kCursorHashBytes = sizeof(uint64_t);
+
+// A cursor is a key's prefix in the store without the partition, followed by a position within that key. Only
+// keys that the query selects are named so. All other cursors are a hash alone, which reveals no name.
+struct DumpCursor {
+  uint64_t hash = 0;
+  std::optional<Key> key;
+  Bytes within;
+};
+
+Result<DumpCursor> parse_dump_cursor(BytesView bytes, const Placement& placement, PartitionId partition) {
+  if (bytes.empty()) return DumpCursor{.hash = placement.first_hash(raw(partition))};
+  const Error foreign{Errc::invalid, "the cursor is not from a dump of this partition"};
+  if (bytes.size() < kCursorHashBytes) return foreign;
+  DumpCursor out{.hash = read_big_endian(bytes.substr(0, kCursorHashBytes))};
+  if (placement.partition_of(out.hash) != partition) return foreign;
+  bytes.remove_prefix(kCursorHashBytes);
+  if (bytes.empty()) return out;
+  if (bytes.size() < sizeof(uint16_t)) return foreign;
+  const uint64_t database_and_size = read_big_endian(bytes.substr(0, sizeof(uint16_t)));
+  const size_t size = crdt::key_size_of(database_and_size);
+  bytes.remove_prefix(sizeof(uint16_t));
+  if (size > std::min(bytes.size(), kKeyBytesMax)) return foreign;
+  out.key = Key(Bytes(bytes.substr(0, size)), static_cast<uint8_t>(database_and_size >> 12));
+  out.within = bytes.substr(size);
+  if (placement.place(*out.key).hash != out.hash) return foreign;
+  return out;
+}
+
+// Reads one page. Most keys are one row, which the walk decodes as it passes. Other keys are looked up.
+class DumpWalk {
+ public:
+  DumpWalk(const NodeState& node, Partition& partition, const DumpQuery& query)
+      : partition_(partition), query_(query), work_max_(std::min(kDumpWorkMax, node.host.walked_max)) {}
+
+  Result<Response> read(const DumpCursor& cursor) {
+    hash_ = cursor.hash;
+    Bytes from = crdt::key_prefix({partition_.id, hash_}, cursor.key.value_or(Key()));
+    if (cursor.key) {
+      if (!selects(*cursor.key)) return {Errc::invalid, "the cursor is from a dump of other keys"};
+      prefix_ = from;
+      if (Status read = look_up(*cursor.key, cursor.within); !read) return read.error();
+      from = crdt::key_end(from);
+    }
+    while (!from.empty() && !has_ended()) from = walk(from);
+    return std::move(page_);
+  }
+
+ private:
+  bool has_ended() const { return !page_.value.empty(); }
+  bool is_full() const { return work_ >= work_max_ || bytes_ >= kDumpBytesMax; }
+  bool selects(KeyView key) const {
+    return key.starts_with(query_.prefix) && query_.database.value_or(key.database()) == key.database() &&
+           !is_own(key);
+  }
+
+  // Returns where the walk goes on, or nothing at the partition's end.
+  Bytes walk(const Bytes& from) {
+    storage::Steps steps{work_max_, {}};  // They also count erased rows, which the visitor never sees.
+    const size_t work_before = work_;
+    partition_.rows().walk(
+        from, crdt::partition_end(partition_.id),
+        [this](BytesView key, BytesView row) { return visit(key, row); }, steps);
+    work_ = std::max(work_, work_before + work_max_ - steps.left);
+    if (steps.stopped_at.empty()) {
+      take_single_row();
+      return std::exchange(jump_to_, {});
+    }
+    if (single_row_ && !steps.stopped_at.starts_with(prefix_)) take_single_row();
+    const uint64_t hash =
+        read_big_endian(BytesView(steps.stopped_at).substr(kRowKeyPartitionBytes, kCursorHashBytes));
+    if (hash != hash_) append_big_endian(page_.value, hash);
+    if (single_row_) look_up_again();
+    return steps.stopped_at.starts_with(prefix_) && !prefix_.empty() ? crdt::key_end(prefix_)
+                                                                     : steps.stopped_at;
+  }
+
+  bool visit(BytesView row_key, BytesView row) {
+    const auto parts = crdt::parse_row_key(row_key);
+    ensure(parts.has_value(), "the store holds row keys");
+    ++work_;
+    if (parts->prefix != BytesView(prefix_)) return visit_key(*parts, row);
+    if (single_row_) look_up_again();
+    if (++rows_of_key_ < kRowsBeforeJump) return !has_ended();
+    jump_to_ = crdt::key_end(prefix_);
+    return false;
+  }
+
+  bool visit_key(const crdt::RowKeyParts& first, BytesView row) {
+    take_single_row();
+    const bool selected = selects(first.key);
+    if (is_full() && (selected || first.place.hash != hash_)) {
+      page_.value = first.prefix.substr(kRowKeyPartitionBytes,
+                                        first.place.hash != hash_ ? kCursorHashBytes : BytesView::npos);
+      return false;
+    }
+    prefix_ = first.prefix;
+    hash_ = first.place.hash;
+    rows_of_key_ = 1;
+    if (!selected) return true;
+    single_row_ = crdt::dump_single_row(partition_.data(), first, row);
+    if (!single_row_) look_up_whole(first.key);
+    return !has_ended();
+  }
+
+  void take_single_row() {
+    if (single_row_) add(*std::exchange(single_row_, std::nullopt));
+  }
+  // The key has turned out to have more than one row.
+  void look_up_again() { look_up_whole(std::exchange(single_row_, std::nullopt)->key); }
+  void look_up_whole(KeyView key) { ensure(look_up(key, {}).has_value(), "every key has a beginning"); }
+
+  Status look_up(KeyView key, BytesView within) {
+    work_ += kWorkOfLookUp;
+    auto dumped = crdt::dump_key(partition_.data(), key, within);
+    if (!dumped) return dumped.error();
+    for (crdt::Piece& piece : dumped->pieces) add(std::move(piece));
+    if (!dumped->next.empty()) page_.value = prefix_.substr(kRowKeyPartitionBytes) + dumped->next;
+    return ok();
+  }
+
+  void add(crdt::Piece&& piece) {
+    piece.hash = hash_;
+    work_ += kWorkOfItem * piece.items.size();
+    bytes_ += page_.values.emplace_back(encode(piece)).size();
+  }
+
+  Partition& partition_;
+  const DumpQuery& query_;
+  const size_t work_max_;
+  Response page_;  // Its `value` is the next cursor, which is set when the page ends.
+  size_t work_ = 0, bytes_ = 0;
+  Bytes jump_to_;
+  // The key that the walk is at.
+  Bytes prefix_;
+  uint64_t hash_ = 0;
+  size_t rows_of_key_ = 0;
+  std::optional<crdt::Piece> single_row_;  // its content, provided that no further row follows
+};
+
+// A dump would report the keys of these rows as deleted.
+bool lacks_rows(const NodeState& node, PartitionId partition) {
+  const auto first = node.held.missing.lower_bound({partition, 0});
+  return first != node.held.missing.end() && first->first.first == partition;
+}
+
+// After a failover, a conditional write that the former coordinator has acknowledged may be in no row yet.
+bool has_inherited_writes(const NodeState& node, const Partition& partition) {
+  return std::ranges::any_of(partition.pending(),
+                             [&](const auto& write) { return write.first.actor != node.actor(); });
+}
+
+}  // namespace
+
+Result<Response> dump_page(const NodeState& node, Partition& partition, const Request& request) {
+  const auto query = dump_query_of(request);
+  if (!query) return query.error();
+  const auto cursor = parse_dump_cursor(query->cursor, node.topology.placement, partition.id);
+  if (!cursor) return cursor.error();
+  if (lacks_rows(node, partition.id))
+    return {Errc::unavailable,
+            "rows of this partition are missing, and no other replica has supplied them yet"};
+  if (has_inherited_writes(node, partition))
+    return {Errc::unavailable, "the partition's new coordinator is still applying earlier writes"};
+  return DumpWalk(node, partition, *query).read(*cursor);
+}
+
+Result<crdt::Mutation> put_back_piece(const NodeState&, Partition& partition, const Request& request,
+                                      const Dot& dot, crdt::Hlc stamp) {
+  if (has_condition(request)) return takes_no_condition(request.op);
+  auto put = put_back_of(request);
+  if (!put) return put.error();
+  return crdt::put_back(partition.data(), std::move(*put), dot, stamp);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,158 @@
+#include "region/request/request_backup.h"
+
+#include <algorithm>
+#include <string>
+
+#include "crdt/encoding/fields.h"
+
+namespace atolldb::crdt {
+
+template <typename Io>
+void fields(Io& io, PieceValue& value) {
+  io(value.value, value.stamp, value.until_ms);
+}
+
+template <typename Io>
+void fields(Io& io, PieceItem& item) {
+  io(item.name, item.values, item.context);
+}
+
+template <typename Io>
+void fields(Io& io, Piece& piece) {
+  io(piece.key, piece.hash, piece.kind, piece.state, piece.until_ms, piece.items);
+}
+
+// The request itself names the key, because rights and routing depend on it.
+template <typename Io>
+void fields(Io& io, PutBack& put) {
+  io(put.mode, put.time_ms, put.piece.kind, put.piece.state, put.piece.until_ms, put.piece.items);
+}
+
+}  // namespace atolldb::crdt
+
+namespace atolldb::region {
+
+namespace {
+
+constexpr uint8_t kPieceVersion = 1;
+
+template <typename Message>
+Status decode_versioned(BytesView bytes, const char* what, Message& message) {
+  crdt::Reader reader(bytes);
+  const size_t elements = reader.array();
+  if (const uint64_t version = reader.uint(); reader.ok() && version != kPieceVersion)
+    return {Errc::version, std::string(what) + ": version " + std::to_string(version) + ", expected 1"};
+  if (!crdt::decode_typed(reader, elements, message) || !reader.done()) return reader.error(what);
+  return ok();
+}
+
+bool is_of_known_kind(const crdt::Piece& piece) {
+  return piece.kind >= crdt::Piece::Kind::string && piece.kind <= crdt::Piece::Kind::map &&
+         piece.state <= crdt::Piece::State::lost;
+}
+
+// Returns 0 if nothing in the piece expires.
+uint64_t latest_expiry_of(const crdt::Piece& piece) {
+  uint64_t latest = piece.until_ms;
+  for (const crdt::PieceItem& item : piece.items)
+    for (const crdt::PieceValue& value : item.values) latest = std::max(latest, value.until_ms);
+  return latest;
+}
+
+}  // namespace
+
+std::vector<Key> routing_keys(const Placement& placement) {
+  std::vector<Key> keys(placement.partitions);
+  for (uint64_t number = 0, missing = placement.partitions; missing > 0; ++number) {
+    Key key = "atoll:dump:" + std::to_string(number);
+    Key& of_partition = keys[raw(placement.place(key).partition)];
+    if (!of_partition.empty()) continue;
+    of_partition = std::move(key);
+    --missing;
+  }
+  return keys;
+}
+
+Request dump_request(const Key& routing_key, const DumpQuery& query) {
+  Request request;
+  request.op = Op::dump;
+  request.key = routing_key;
+  request.value = query.prefix;
+  if (!query.cursor.empty()) request.args = {query.cursor};
+  request.amount = query.database ? *query.database + 1 : 0;
+  return request;
+}
+
+Result<DumpQuery> dump_query_of(const Request& request) {
+  if (request.args.size() > 1)
+    return {Errc::invalid,
+            "a dump takes one cursor; found " + std::to_string(request.args.size()) + " arguments"};
+  if (request.amount < 0 || request.amount > kDatabases)
+    return {Errc::invalid, "a dump selects one of the databases 0 to 15, or all of them"};
+  DumpQuery query;
+  query.prefix = request.value;
+  if (!request.args.empty()) query.cursor = request.args.front();
+  if (request.amount > 0) query.database = static_cast<uint8_t>(request.amount - 1);
+  return query;
+}
+
+Result<DumpPage> dump_page_of(const Response& response) {
+  DumpPage page;
+  page.next = response.value;
+  page.pieces.reserve(response.values.size());
+  for (const Bytes& bytes : response.values) {
+    crdt::Piece& piece = page.pieces.emplace_back();
+    if (Status read = decode_versioned(bytes, "dumped key", piece); !read) return read.error();
+    if (!is_of_known_kind(piece))
+      return {Errc::version, "the node has dumped a type that this program does not know: upgrade it"};
+  }
+  return page;
+}
+
+// Request::expiry makes every node refuse the request for as long as the cluster cannot store TTLs.
+Request put_back_request(const crdt::PutBack& put_back) {
+  Request request;
+  request.op = Op::put_back;
+  request.key = put_back.piece.key;
+  crdt::encode_typed(kPieceVersion, put_back, request.value);
+  if (const uint64_t latest = latest_expiry_of(put_back.piece); latest > 0)
+    request.expiry = {Expiry::Kind::at, std::min(latest, kExpiryMsMax)};
+  return request;
+}
+
+Result<crdt::PutBack> put_back_of(const Request& request) {
+  crdt::PutBack put;
+  if (Status read = decode_versioned(request.value, "put-back", put); !read) return read.error();
+  if (!is_of_known_kind(put.piece) || put.mode > crdt::PutBackMode::replace)
+    return {Errc::version, "the put-back has a type or mode that this node does not know: upgrade the node"};
+  const uint64_t latest = latest_expiry_of(put.piece);
+  if (latest > kExpiryMsMax)
+    return {Errc::invalid, "the expiry time " + std::to_string(latest) + " is after the latest possible, " +
+                               std::to_string(kExpiryMsMax)};
+  if (request.expiry != (latest > 0 ? Expiry{Expiry::Kind::at, latest} : Expiry{}))
+    return {Errc::invalid, "the expiry of a put-back must be the latest expiry time of its values"};
+  put.piece.key = request.key;
+  return put;
+}
+
+Result<crdt::PutBackResult> put_back_result_of(const Response& response) {
+  if (response.number < 0 || response.number > static_cast<int64_t>(crdt::PutBackResult::expired))
+    return {Errc::version, "a put-back has the result " + std::to_string(response.number) +
+                               ", which this program does not know: upgrade it"};
+  return static_cast<crdt::PutBackResult>(response.number);
+}
+
+Bytes encode(const crdt::Piece& piece) {
+  constexpr size_t kFixedBytes = 48, kValueFixedBytes = 24;
+  size_t size = kFixedBytes + piece.key.size();
+  for (const crdt::PieceItem& item : piece.items) {
+    size += kValueFixedBytes + item.name.size() + item.context.size();
+    for (const crdt::PieceValue& value : item.values) size += kValueFixedBytes + value.value.size();
+  }
+  Bytes out;
+  out.reserve(size);
+  crdt::encode_typed(kPieceVersion, piece, out);
+  return out;
+}
+
+}  // namespace atolldb::region
