@@ -145,6 +145,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::watch_on_unsettled_rows, "transactions", 7'001'308, 7'001'400},
       {Canary::failed_script_writes, "scripts", 1, 20},
       {Canary::script_sum_in_value, "scripts", 1, 100},
+      {Canary::put_back_without_baselines, "backups", 1, 40},
+      {Canary::put_back_with_fresh_stamps, "backups", 1, 40},
       {Canary::lost_updates_pulled_once, "planted: restore", 1, 3},
       {Canary::missing_updates_stay, "planted: region lacks", 1, 1},
       {Canary::lag_is_a_difference, "planted: lag", 1, 1},

@@ -462,6 +462,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   plan.ends = Instant{(kWarmUpSeconds + static_cast<int64_t>(scenario.seconds.draw(dice))) * 1'000'000'000};
   Prng operations(dice.next()), faults(dice.next());
   plan.clocks_off_s = scenario.clocks_off_s;
+  plan.backup = scenario.backup;
   draw_operations(scenario, plan, operations);
   draw_deadlines(plan);
   draw_faults(scenario, plan, faults);

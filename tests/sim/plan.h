@@ -84,6 +84,7 @@ struct Plan {
   Instant ends;  // of operations and faults; then everything heals
   uint32_t clients = 0;
   uint64_t clocks_off_s = 0;                 // what a jump of a wall clock is at most
+  bool backup = false;                       // see Scenario::backup
   std::vector<PlannedOperation> operations;  // in the order of time
   std::vector<PlannedFault> faults;          // likewise
 };

@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "tests/sim/backup_story.h"
 #include "tests/sim/driver.h"
 #include "tests/sim/field_key.h"
 
@@ -51,11 +52,16 @@ class Runner {
   RunResult run() {
     world_.start_all();
     compare_later();
+    if (plan_.backup) backup_.emplace(world_, plan_);
     world_.run_until(plan_.ends);
     faults_.heal();
     const bool changes = takes_another_change();
     const bool finished =
         world_.run_until([this] { return driver_.idle(); }, Duration::seconds(240), Duration::millis(500));
+    if (backup_) {
+      result_.verdicts.push_back(backup_->finish());
+      result_.violation = result_.verdicts.back().violation;
+    }
     const bool converged =
         world_.run_until([this] { return world_.converged(); }, kConvergenceBound + time_on_slow_links(plan_),
                          Duration::millis(500));
@@ -426,6 +432,7 @@ class Runner {
   World world_;
   Faults faults_;
   Driver driver_;
+  std::optional<BackupStory> backup_;
   std::vector<std::string> unequal_, left_behind_;
   std::vector<Operation> expiring_;
   uint64_t equal_pairs_ = 0;

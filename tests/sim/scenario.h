@@ -70,6 +70,7 @@ struct Scenario {
   uint32_t moving_percent = 15;  // of the clients
   uint32_t local_reads_percent = 5;
   uint32_t sessions_percent = 50;  // of the clients: they carry tokens
+  bool backup = false;             // the story of backup_story.h runs beside the loads
   // [[load]]; none: each kind, some of them in each run
   std::vector<Load> loads;
   // [faults], keys `kinds` (an empty list: no faults) `every_ms` (the mean time between two faults) and
