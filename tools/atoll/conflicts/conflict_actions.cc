@@ -17,6 +17,7 @@
 #include "crdt/base/utf8.h"
 #include "region/request/request_resolve.h"
 #include "tools/atoll/base/progress.h"
+#include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/conflicts/conflict_story.h"
 #include "tools/atoll/conflicts/conflict_text.h"

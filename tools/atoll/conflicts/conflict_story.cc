@@ -4,6 +4,7 @@
 #include <set>
 
 #include "crdt/base/utf8.h"
+#include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/conflicts/conflict_text.h"
 

@@ -1,10 +1,10 @@
 #include "tools/atoll/conflicts/conflict_text.h"
 
-#include <ctime>
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
 #include "tools/atoll/base/json_bytes.h"
+#include "tools/atoll/base/times.h"
 
 namespace atolldb::tools {
 
@@ -40,35 +40,6 @@ std::string names_text(const std::set<std::string>& names) {
   std::string out;
   for (const std::string& name : names) out += (out.empty() ? "" : " ") + name;
   return out.empty() ? "-" : out;
-}
-
-std::string time_of(uint64_t wall_ms) {
-  const auto seconds = static_cast<time_t>(wall_ms / 1000);
-  std::tm parts{};
-  char text[32];
-  if (wall_ms == 0 || gmtime_r(&seconds, &parts) == nullptr ||
-      std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts) == 0)
-    return "-";
-  return text;
-}
-
-uint64_t span_ms(const std::string& text) {
-  if (text.size() < 2 || text.size() > 8) return 0;
-  const std::string digits = text.substr(0, text.size() - 1);
-  if (digits.find_first_not_of("0123456789") != std::string::npos) return 0;
-  const uint64_t number = std::stoull(digits);
-  switch (text.back()) {
-    case 's':
-      return number * 1'000;
-    case 'm':
-      return number * 60'000;
-    case 'h':
-      return number * 3'600'000;
-    case 'd':
-      return number * 86'400'000;
-    default:
-      return 0;
-  }
 }
 
 }  // namespace atolldb::tools

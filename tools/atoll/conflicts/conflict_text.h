@@ -15,9 +15,5 @@ std::set<std::string> regions_of(const topology::Topology& topology, const regio
 // A conflict as --json prints it.
 nlohmann::ordered_json conflict_json(const topology::Topology& topology, const region::ConflictEntry& entry);
 std::string names_text(const std::set<std::string>& names);
-// "2026-11-21T10:50:23Z", or "-".
-std::string time_of(uint64_t wall_ms);
-// "90s", "30m", "2h" or "7d", in milliseconds; 0: it is none.
-uint64_t span_ms(const std::string& text);
 
 }  // namespace atolldb::tools

@@ -18,6 +18,7 @@
 
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
+#include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/conflicts/conflict_actions.h"
 #include "tools/atoll/conflicts/conflict_story.h"

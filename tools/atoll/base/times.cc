@@ -1,0 +1,108 @@
+#include "tools/atoll/base/times.h"
+
+#include <chrono>
+#include <ctime>
+#include <string_view>
+
+namespace atolldb::tools {
+namespace {
+
+// Consumes the parts of a time from left to right.
+class TimeText {
+ public:
+  explicit TimeText(std::string_view text) : rest_(text) {}
+
+  bool skip(std::string_view any_of) {
+    if (rest_.empty() || any_of.find(rest_.front()) == std::string_view::npos) return false;
+    rest_.remove_prefix(1);
+    return true;
+  }
+  bool number(size_t digits, int max, int& out) {
+    if (std::min(rest_.size(), rest_.find_first_not_of("0123456789")) < digits) return false;
+    out = std::stoi(std::string(rest_.substr(0, digits)));
+    rest_.remove_prefix(digits);
+    return out <= max;
+  }
+  int fraction_ms() {
+    int ms = 0;
+    for (int digit = 0, weight = 100; number(1, 9, digit); weight /= 10) ms += digit * weight;
+    return ms;
+  }
+  // Returns how many minutes the zone is ahead of UTC.
+  std::optional<int> zone() {
+    if (skip("Zz")) return 0;
+    const int sign = rest_.starts_with('-') ? -1 : 1;
+    int hours = 0, minutes = 0;
+    if (!skip("+-") || !number(2, 23, hours)) return std::nullopt;
+    if ((skip(":") || !at_end()) && !number(2, 59, minutes)) return std::nullopt;
+    return sign * (60 * hours + minutes);
+  }
+  bool at_end() const { return rest_.empty(); }
+
+ private:
+  std::string_view rest_;
+};
+
+}  // namespace
+
+uint64_t wall_now_ms() {
+  const auto since = std::chrono::system_clock::now().time_since_epoch();
+  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(since).count());
+}
+
+std::string time_of(uint64_t wall_ms) {
+  const auto seconds = static_cast<time_t>(wall_ms / 1000);
+  std::tm parts{};
+  char text[32];
+  if (wall_ms == 0 || gmtime_r(&seconds, &parts) == nullptr ||
+      std::strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts) == 0)
+    return "-";
+  return text;
+}
+
+std::optional<uint64_t> parse_time(const std::string& text) {
+  namespace chrono = std::chrono;
+  TimeText in(text);
+  int year = 0, month = 0, day = 0, hour = 0, minute = 0, second = 0;
+  const bool has_minute = in.number(4, 9999, year) && in.skip("-") && in.number(2, 12, month) &&
+                          in.skip("-") && in.number(2, 31, day) && in.skip("Tt ") && in.number(2, 23, hour) &&
+                          in.skip(":") && in.number(2, 59, minute);
+  if (!has_minute || (in.skip(":") && !in.number(2, 60, second))) return std::nullopt;
+  const int ms = in.skip(".,") ? in.fraction_ms() : 0;
+  const std::optional<int> zone = in.zone();
+  const chrono::year_month_day date = chrono::year(year) / month / day;
+  if (!zone || !in.at_end() || !date.ok()) return std::nullopt;
+  const chrono::milliseconds since = chrono::sys_days(date).time_since_epoch() + chrono::hours(hour) +
+                                     chrono::minutes(minute - *zone) + chrono::seconds(second) +
+                                     chrono::milliseconds(ms);
+  if (since.count() <= 0) return std::nullopt;
+  return static_cast<uint64_t>(since.count());
+}
+
+uint64_t span_ms(const std::string& text) {
+  if (text.size() < 2 || text.size() > 8) return 0;
+  const std::string digits = text.substr(0, text.size() - 1);
+  if (digits.find_first_not_of("0123456789") != std::string::npos) return 0;
+  const uint64_t number = std::stoull(digits);
+  switch (text.back()) {
+    case 's':
+      return number * 1'000;
+    case 'm':
+      return number * 60'000;
+    case 'h':
+      return number * 3'600'000;
+    case 'd':
+      return number * 86'400'000;
+    default:
+      return 0;
+  }
+}
+
+std::string span_text(uint64_t ms) {
+  const uint64_t seconds = ms / 1'000, minutes = seconds / 60, hours = minutes / 60;
+  if (seconds < 120) return std::to_string(seconds) + "s";
+  if (minutes < 120) return std::to_string(minutes) + "m";
+  return hours < 48 ? std::to_string(hours) + "h" : std::to_string(hours / 24) + "d";
+}
+
+}  // namespace atolldb::tools

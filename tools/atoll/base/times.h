@@ -1,0 +1,23 @@
+#pragma once
+// Times and durations as people write and read them.
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+namespace atolldb::tools {
+
+// Returns the wall clock in milliseconds since 1970.
+uint64_t wall_now_ms();
+
+// Returns a time such as "2026-11-21T10:50:23Z", or "-" for 0.
+std::string time_of(uint64_t wall_ms);
+// Parses an RFC 3339 time, whose seconds may be left out. A time without a zone is ambiguous, and is refused.
+std::optional<uint64_t> parse_time(const std::string& text);
+
+// Parses "90s", "30m", "2h" or "7d" into milliseconds. Returns 0 for any other text.
+uint64_t span_ms(const std::string& text);
+// Returns a duration in that form, rounded down to the largest unit of which it has at least two.
+std::string span_text(uint64_t ms);
+
+}  // namespace atolldb::tools
