@@ -70,6 +70,7 @@ fmt_dep = dependency('fmt')
 json_dep = dependency('nlohmann_json')
 cli11_dep = dependency('CLI11')
 libedit_dep = dependency('libedit')
+zstd_dep = dependency('libzstd')
 uring_dep = dependency('liburing')
 lua_dep = dependency('lua5.1-c++')  # its errors are exceptions
 boost_dep = dependency('boost')  # headers alone
