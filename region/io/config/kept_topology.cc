@@ -147,13 +147,15 @@ Result<topology::Revision> choose_revision(const std::optional<KeptTopology>& ke
                 "start this node with the file that it had, and wait for the end of `atoll "
                 "topology apply`"};
   if (!moved.empty())
-    return {Errc::refused,
-            path +
-                " was changed by hand, and its partitions lie elsewhere than in the file that the "
-                "cluster has agreed on (number " +
-                std::to_string(revision.number) + "): " + moved +
-                ". Nothing was changed: `atoll topology apply " + path +
-                "` changes it for all nodes; or start this node with the file that it had"};
+    return {
+        Errc::refused,
+        path +
+            " was changed by hand, and its partitions lie elsewhere than in the file that the "
+            "cluster has agreed on (number " +
+            std::to_string(revision.number) + "): " + moved +
+            ". Nothing was changed. Start this node with the file that it had; for a copied data directory, "
+            "that is the file that was saved with the copy. Once the cluster runs, `atoll topology apply` "
+            "changes the file for all nodes"};
   return edited;
 }
 
