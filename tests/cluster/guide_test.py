@@ -31,6 +31,9 @@ class GuideTest(PageTest):
     def test_locks(self):
         self.run_page("docs/guide/locks.md", commands_min=4)
 
+    def test_undo_flushall(self):
+        self.run_page("docs/guide/undo-flushall.md")
+
 
 if __name__ == "__main__":
     main()

@@ -99,3 +99,18 @@ foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactio
     suite: 'long',
     timeout: 600)
 endforeach
+
+backup_environment = {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(),
+                      'ATOLL_RELEASE_DIR': meson.project_build_root()}
+test('cluster backup', python, args: [files('backup_test.py'), '-k', 'bring_everything_back'],
+  env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+# The last of these builds the last release, as the upgrade test does.
+foreach name : ['backup', 'backup_faults', 'backup_upgrade']
+  test('cluster ' + name.replace('_', ' ') + ', all cases', python,
+    args: [files(name + '_test.py')],
+    env: backup_environment,
+    depends: [atoll_exe, atolld_exe, cluster_load],
+    suite: 'long',
+    is_parallel: name != 'backup_upgrade',
+    timeout: 1800)
+endforeach

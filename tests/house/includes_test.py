@@ -44,7 +44,8 @@ SUB_FOLDERS = {
                     "repair"],
     "region/resp": ["protocol", "dispatch", "commands"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
-    "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "keys", "status", "bench", "drill"],
+    "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "keys", "status", "bench", "drill",
+                    "backup/format", "backup"],
 }
 
 # Library header -> files that may include it. Tests and benchmarks may include any.
@@ -56,6 +57,7 @@ LIBRARIES = [
     (r"liburing", r"region/io/os/socket_batch\.cc"),
     (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),
+    (r"zstd", r"tools/atoll/backup/format/backup_(file|writer)\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/base/line_editor\.cc"),
     (r"nlohmann", r"(region/node|region/io|region/resp|region/http|client|tools)/.*"),

@@ -2,6 +2,7 @@
 tools_tests = executable('tools_test',
   'access_remarks_test.cc',
   'access_text_test.cc',
+  'backup_test.cc',
   'convergence_test.cc',
   'dev_files_test.cc',
   'dev_layout_test.cc',
@@ -16,10 +17,11 @@ tools_tests = executable('tools_test',
   'topology_remarks_test.cc',
   'unreached_test.cc',
   'unserved_test.cc',
-  dependencies: [catch_main_dep, dev_tools_dep], override_options: batch_options)
+  dependencies: [backup_dep, catch_main_dep, dev_tools_dep], override_options: batch_options)
 test('tools alerts', python3, args: [files('alerts_test.py')], suite: ['fast', 'tools'])
 test('tools', tools_tests, suite: ['fast', 'tools'])
 test('tools access', python3, args: [files('access_command_test.py'), atoll_exe], suite: ['fast', 'tools'])
+test('tools backup', python3, args: [files('backup_files_test.py'), atoll_exe], suite: ['fast', 'tools'])
 test('tools node', python3, args: [files('node_command_test.py'), atoll_exe], suite: ['fast', 'tools'])
 test('tools reference', python3, depends: [atoll_exe, atolld_exe], suite: ['fast', 'tools'],
   args: [files('reference_test.py'), meson.project_source_root(), meson.project_build_root()])

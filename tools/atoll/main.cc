@@ -50,7 +50,9 @@ void register_all(CLI::App& app, Globals& globals) {
   register_dev(app, globals);
   register_bench(app, globals);
   register_drill(app, globals);
-  if (globals.shell == nullptr) register_shell(app, globals);
+  if (globals.shell != nullptr) return;
+  register_backup(app, globals);  // These commands use the standard streams, which belong to the shell.
+  register_shell(app, globals);
 }
 
 namespace {

@@ -2,6 +2,7 @@
 # lands at build/atoll.
 atoll_command_sources = files(
   'access/access_command.cc',
+  'backup/backup_commands.cc',
   'base/checked_options.cc',
   'base/examples.cc',
   'base/json_bytes.cc',
@@ -83,7 +84,41 @@ dev_tools_lib = static_library('dev_tools',
   dependencies: [access_rules_dep, client_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc,
   dependencies: [access_rules_dep, client_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
+# The files of backups and imports, which need no cluster.
+backup_format_lib = static_library('backup_format',
+  'backup/format/backup_file.cc',
+  'backup/format/backup_writer.cc',
+  'backup/format/chain.cc',
+  'backup/format/envelope.cc',
+  'backup/format/file.cc',
+  'backup/format/folder.cc',
+  'backup/format/import_file.cc',
+  'backup/format/json_writer.cc',
+  'backup/format/line_parser.cc',
+  include_directories: root_inc,
+  override_options: command_options,
+  dependencies: [dev_tools_dep, openssl_dep, zstd_dep])
+# `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
+backup_lib = static_library('backup',
+  'backup/cluster.cc',
+  'backup/dump.cc',
+  'backup/load_steps.cc',
+  'backup/loader.cc',
+  'backup/metrics_file.cc',
+  'backup/plan.cc',
+  'backup/run_backup.cc',
+  'backup/run_export.cc',
+  'backup/run_import.cc',
+  'backup/run_inspection.cc',
+  'backup/run_restore.cc',
+  'backup/witnesses.cc',
+  include_directories: root_inc,
+  override_options: command_options,
+  link_with: backup_format_lib,
+  dependencies: dev_tools_dep)
+backup_dep = declare_dependency(link_with: backup_lib, dependencies: [dev_tools_dep, openssl_dep, zstd_dep])
 atoll_command_deps = [
+  backup_dep,
   cli11_dep,
   dev_tools_dep,
   client_dep,

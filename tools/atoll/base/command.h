@@ -32,6 +32,7 @@ void register_key_list(CLI::App& app, Globals& globals);  // keys
 void register_cluster(CLI::App& app, Globals& globals);   // status, digest, inspect
 void register_bench(CLI::App& app, Globals& globals);     // bench
 void register_drill(CLI::App& app, Globals& globals);     // drill
+void register_backup(CLI::App& app, Globals& globals);    // backup, restore, export, import
 void register_shell(CLI::App& app, Globals& globals);     // shell
 
 }  // namespace atolldb::tools

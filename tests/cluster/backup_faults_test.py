@@ -1,0 +1,183 @@
+#!/usr/bin/env python3
+"""Backups and restores under load, with dying nodes, cut regions, restricted users and a full disk."""
+
+import json
+import os
+import random
+import subprocess
+import threading
+
+from backups import BackupTest, OtherShape, content, every_kind, write
+from cluster import Cluster, main, wait_until
+from resp_client import Client
+
+COUNTERS = 40
+
+
+class Incrementing:
+    """Increments counters and the fields of a hash in every region, and counts the acknowledged increments."""
+
+    def __init__(self, cluster):
+        self.ending, self.failures = threading.Event(), []
+        self.added = {region: [0] * (2 * COUNTERS) for region in cluster.regions}
+        self.threads = [threading.Thread(target=self.run, args=(cluster.port(region + "-1"), added))
+                        for region, added in self.added.items()]
+
+    def __enter__(self):
+        for thread in self.threads:
+            thread.start()
+        self.go_on()
+        return self
+
+    def __exit__(self, *_):
+        self.ending.set()
+        for thread in self.threads:
+            thread.join()
+        assert not self.failures, self.failures
+
+    def run(self, port, added):
+        with Client(port, timeout=120) as client:
+            while not self.ending.wait(0.01):
+                n = random.randrange(2 * COUNTERS)
+                reply = client.call(*(("INCR", "c:%d" % n) if n < COUNTERS else ("HINCRBY", "fields", n, 1)))
+                if not isinstance(reply, int):
+                    self.failures.append(reply)
+                added[n] += 1
+
+    def go_on(self):
+        before = {region: sum(added) for region, added in self.added.items()}
+        wait_until("all regions increment", lambda: all(sum(self.added[one]) > before[one] + 30 for one in before))
+
+    def totals(self):
+        return [sum(each) for each in zip(*self.added.values())]
+
+
+def counters(cluster, region):
+    reads = [("GET", "c:%d" % n) if n < COUNTERS else ("HGET", "fields", n) for n in range(2 * COUNTERS)]
+    return [int(value or 0) for value in write(cluster, reads, region + "-1")]
+
+
+def converge(cluster):
+    cluster.atoll("digest", "--wait", "80")
+
+
+class Faults(BackupTest):
+    def test_a_backup_under_load_with_a_killed_node_restores_into_other_partitions(self):
+        with OtherShape(256, regions="eu,us") as source:
+            folder = os.path.join(source.root, "backups")
+            write(source, [*every_kind(3000), *(("SET", "key:%d" % n, n) for n in range(1000)),
+                           ("SET", "large", os.urandom(16 << 20)), ("HSET", "large field", "f", "\n" * (16 << 20))])
+            converge(source)
+            source.cut("eu", "us")
+            for region, seconds in (("eu", 200_000), ("us", 100_000)):
+                write(source, [("SET", "siblings", region, "EX", seconds),
+                               ("HSET", "user", "city", region), ("INCRBY", "counter", 5)], region + "-1")
+            _, said = self.atoll(source, "export", "--region", "eu", "--prefix", "x")
+            self.assertIn("is cut off from region us", said)
+            source.heal()
+            converge(source)
+            expected = content(source)
+            self.assertEqual((len(expected[0, b"siblings"][1]), len(expected[0, b"user"][1][b"city"])), (2, 2))
+            with source.load("eu") as load:
+                load.wait(50)
+                backup = self.start(source, "backup", "--to", folder, "--region", "eu", "--rate", 1000)
+                self.wait_for_progress(backup, "backing up")
+                source.kill("eu-2")
+                self.assertIsNone(backup.poll())
+                self.finish(backup)
+            source.dev("down")
+            with OtherShape(7, regions="eu") as target:
+                restore = self.start(target, "restore", folder, "--rate", 1000)
+                self.wait_for_progress(restore, "restoring")
+                target.kill("eu-3")
+                self.assertIsNone(restore.poll())
+                self.finish(restore)
+                restored = content(target)
+                self.assertGreater(len(restored), len(expected))  # It has keys of the load, too.
+                self.assert_same({key: restored.get(key) for key in expected}, expected)
+                plan = self.result(target, "restore", folder, "--dry-run")["plan"]
+                self.assertEqual({name for name, count in plan.items() if count}, {"equal"})
+
+    def test_counters_survive_a_flush_and_killed_repeated_and_concurrent_restores(self):
+        with Cluster(nodes=1, wan_delay="40ms") as cluster:
+            folder = os.path.join(cluster.root, "backups")
+            write(cluster, [("INCRBY", "c:%d" % n, 10_000) if n < COUNTERS else ("HINCRBY", "fields", n, 10_000)
+                            for n in range(2 * COUNTERS)])
+            with Incrementing(cluster) as load:
+                self.atoll(cluster, "backup", "--to", folder, "--region", "eu")
+                load.go_on()
+                write(cluster, [("FLUSHALL",)])
+                load.go_on()
+            converge(cluster)
+            unseen = counters(cluster, "eu")
+            self.assertLess(max(unseen), 10_000)
+            with Incrementing(cluster) as load:
+                killed = self.start(cluster, "restore", folder, "--yes", "--region", "us", "--rate", 10)
+                self.wait_for_progress(killed, "restoring")
+                killed.kill()
+                for _ in range(2):
+                    both = [self.start(cluster, "restore", folder, "--yes", "--region", one) for one in ("eu", "ap")]
+                    for restore in both:
+                        self.assertIn("all regions have the keys", self.finish(restore))
+                    load.go_on()
+            converge(cluster)
+            saved = {}
+            for line in map(json.loads, self.atoll(cluster, "export", "--from", folder)[0].splitlines()):
+                for item in line.get("fields", [line]):
+                    saved[int(item.get("field", line["key"][2:]))] = int(item["value"])
+            expected = [saved[n] + unseen[n] + later for n, later in enumerate(load.totals())]
+            for region in cluster.regions:
+                self.assertEqual(counters(cluster, region), expected, region)
+
+    def test_a_region_that_lacks_increments_of_the_backup_waits_for_them(self):
+        with Cluster(regions="eu,us", nodes=1) as cluster:
+            folder = os.path.join(cluster.root, "backups")
+            cluster.cut("eu", "us")
+            write(cluster, [("INCRBY", "counter", 400), ("SET", "string", 1)])
+            self.atoll(cluster, "backup", "--to", folder, "--region", "eu")
+            in_us = ["restore", folder, "--region", "us", "--yes", "--retry-limit", 3, "--wait", 1]
+            self.assertIn("--lost-region eu", self.refusal(cluster, *in_us))
+            self.assertEqual(content(cluster, "us-1"), {})
+            self.assertIn("region eu has not confirmed", self.atoll(cluster, *in_us, "--prefix", "string")[1])
+            cluster.kill("eu")
+            self.atoll(cluster, *in_us, "--lost-region", "eu")
+            self.assertEqual(write(cluster, [("GET", "counter")], "us-1"), [b"400"])
+
+    def test_a_user_reaches_only_its_own_keys_and_is_refused_before_any_write(self):
+        with Cluster(regions="eu", nodes=1, secure=True) as cluster:
+            folder, key = os.path.join(cluster.root, "backups"), os.path.join(cluster.root, "shop.key")
+            cluster.run("access", "add", "shop", "--write", "shop:*", "--write", "motd", "--read", "s*", "--key", key,
+                        "--file", os.path.join(cluster.dir, "access.toml"))
+            wait_until("shop is known", lambda: cluster.atoll("set", "motd", "1", "--key", key, check=False) == "OK")
+            for name in ("shop:1", "secret"):
+                cluster.atoll("set", name, "1")
+            self.assertIn("may not read all keys", self.refusal(cluster, "backup", "--to", folder, "--key", key))
+            self.assertEqual(self.result(cluster, "backup", "--to", folder, "--key", key, "--prefix", "s")["keys"], 2)
+            cluster.atoll("del", "shop:1", "secret", "motd")
+            self.assertIn('may not write the key "secret"', self.refusal(cluster, "restore", folder, "--key", key))
+            own = b'{"key":"shop:2","value":"1"}\n{"key":"motd","value":"1"}\n'
+            self.atoll(cluster, "import", "-", "--key", key, feed=own + b'{"key":"secret","value":"1"}', status=1)
+            self.assertEqual(cluster.atoll("keys"), "")
+            self.atoll(cluster, "import", "-", "--key", key, feed=own)
+            self.atoll(cluster, "restore", folder, "--key", key, "--prefix", "shop:", "--delete", "--yes")
+            self.assertEqual(sorted(cluster.atoll("keys").split()), ["motd", "shop:1"])
+
+    def test_a_full_disk_leaves_the_earlier_backups_and_no_other_file(self):
+        with Cluster(regions="eu", nodes=1) as cluster:
+            folder = os.path.join(cluster.root, "backups")
+            os.mkdir(folder)
+            if subprocess.run(["mount", "-t", "tmpfs", "-o", "size=256k", "tmpfs", folder]).returncode != 0:
+                self.skipTest("cannot mount a small tmpfs")
+            try:
+                self.atoll(cluster, "backup", "--to", folder)
+                files = os.listdir(folder)
+                write(cluster, [("SET", "noise", os.urandom(500_000))])
+                self.assertIn("No space left", self.refusal(cluster, "backup", "--to", folder))
+                self.assertEqual(os.listdir(folder), files)
+                cluster.run("backup", "verify", folder)
+            finally:
+                subprocess.run(["umount", "--lazy", folder], check=True)
+
+
+if __name__ == "__main__":
+    main()

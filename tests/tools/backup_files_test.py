@@ -1,0 +1,179 @@
+#!/usr/bin/env python3
+"""The commands read stored backups, and refuse damaged backups and wrong import files before they look for a cluster.
+
+    backup_files_test.py ATOLL
+
+The backups in golden/backups were written by version 0.4.0, and must stay readable. Never regenerate them."""
+
+import hashlib
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+import unittest
+from pathlib import Path
+
+ATOLL = os.path.abspath(sys.argv.pop())
+GOLDEN = Path(__file__).resolve().with_name("golden")
+FULL, SECOND, THIRD = sorted(path.name for path in (GOLDEN / "backups").iterdir())
+MAGIC, BLOCK_BYTES = b"\x28\xb5\x2f\xfd", 1 << 17
+KEY = b'{"hash":"0000000000000001","key":"a","value":"1"}\n'
+
+
+def block(kind, size, content, last=False):
+    return (size << 3 | kind << 1 | last).to_bytes(3, "little") + content
+
+
+def backup(lines=KEY, padding_blocks=0, header=None, **claims):
+    """Builds a backup as docs/internals/formats/backup.md describes it. A padding block is 128 KiB of blanks."""
+    header = {"atoll": 1, "cluster": "shop", "cluster_id": "id", "region": "eu", "began_ms": 1, "parent": None,
+              **(header or {})}
+    text = json.dumps(header).encode() + b"\n" + lines
+    data = MAGIC + b"\x00\x38" + block(0, len(text), text) + block(1, BLOCK_BYTES, b" ") * padding_blocks
+    end = {"end": True, "keys": 1, "changed": 1, "deleted": 0, "bytes": len(lines), "ended_ms": 2, "token": "",
+           **claims, "sha256": "0" * 64}
+    line = json.dumps(end, separators=(",", ":")).encode() + b"\n"
+    checked = (data + block(0, 0, b"", last=True) + MAGIC + b"\x00\x00" + block(0, len(line), line, last=True))[:-67]
+    return checked + hashlib.sha256(checked).hexdigest().encode() + b'"}\n'
+
+
+class Files(unittest.TestCase):
+    def setUp(self):
+        made = tempfile.TemporaryDirectory(prefix="atoll-backups-")
+        self.addCleanup(made.cleanup)
+        self.dir = Path(made.name)
+        self.folder = Path(shutil.copytree(GOLDEN / "backups", self.dir / "b"))
+
+    def atoll(self, *words, status=0, feed=b""):
+        done = subprocess.run([ATOLL, *words], cwd=self.dir, input=feed, capture_output=True, timeout=120,
+                              env={"ATOLL_TOPOLOGY": "no-cluster.toml"})
+        self.assertEqual(done.returncode, status, (words, done.stderr))
+        return (done.stderr if status else done.stdout).decode()
+
+    def assert_refused(self, *texts, path="b", commands=(["backup", "verify"], ["restore"], ["export", "--from"])):
+        for command in commands:
+            said = self.atoll(*command, path, status=1)
+            for text in texts:
+                self.assertIn(text, said)
+
+    def test_the_golden_backups_yield_their_keys(self):
+        self.assertEqual(self.atoll("export", "--from", "b"), (GOLDEN / "backup.jsonl").read_text())
+        self.assertEqual(re.findall(r"(\S+): ok", self.atoll("backup", "verify", "b")), [FULL, SECOND, THIRD])
+        self.assertIn(": ok", self.atoll("backup", "verify", "-", feed=(self.folder / FULL).read_bytes()))
+
+    @unittest.skipIf(shutil.which("zstd") is None, "needs zstd")
+    def test_zstd_reads_a_backup_as_json_lines(self):
+        text = subprocess.check_output(["zstd", "-dc", self.folder / FULL])
+        header, *_, end = map(json.loads, text.splitlines())
+        checksum = hashlib.sha256((self.folder / FULL).read_bytes()[:-67]).hexdigest()
+        self.assertEqual((header["atoll"], end["sha256"]), (1, checksum))
+
+    def test_before_chooses_the_last_backup_that_had_ended(self):
+        def before(ms, status=0):
+            text = time.strftime("%Y-%m-%dT%H:%M:%S.{:03}Z".format(ms % 1000), time.gmtime(ms // 1000))
+            return self.atoll("export", "--from", "b", "--before", text, status=status)
+
+        ended = [json.loads(line)["ended_ms"] for line in self.atoll("backup", "list", "b", "--json").splitlines()]
+        first, second = (self.atoll("export", "--from", "b/" + name) for name in (FULL, SECOND))
+        self.assertNotEqual(first, second)
+        self.assertEqual((before(ended[1]), before(ended[1] + 1)), (first, second))
+        self.assertIn("no backup in b that ended before", before(ended[0], status=1))
+        (self.folder / SECOND).unlink()
+        self.assertIn("number 2, which is missing", before(ended[1] + 1, status=1))
+
+    def test_newer_than_fails_for_old_backups(self):
+        for name in (FULL, SECOND, THIRD):
+            (self.folder / name).unlink()
+        (self.folder / FULL).write_bytes(backup(ended_ms=int(1000 * time.time()) - 7_200_000))
+        self.atoll("backup", "list", "b", "--newer-than", "1d")
+        self.assertIn("2h ago", self.atoll("backup", "list", "b", "--newer-than", "15m", status=1))
+
+    def test_a_flipped_bit_or_a_truncated_file_is_named(self):
+        for name in (FULL, SECOND, THIRD):
+            whole = (self.folder / name).read_bytes()
+            middle = len(whole) // 2
+            for damaged in (whole[:middle] + bytes([whole[middle] ^ 4]) + whole[middle + 1:], whole[:-1]):
+                (self.folder / name).write_bytes(damaged)
+                self.assert_refused("b/" + name + " is ", "damaged")
+            (self.folder / name).write_bytes(whole)
+
+    def test_a_missing_backup_is_named(self):
+        self.assert_refused("is an increment", path=shutil.copy(self.folder / THIRD, self.dir / "alone"))
+        (self.folder / SECOND).unlink()
+        self.assert_refused(THIRD, "number 2, which is missing")
+        self.assert_refused("number 2, which is missing", commands=[["backup", "list"]])
+
+    def test_a_foreign_backup_is_named(self):
+        ours = re.search(r"id (\w+)\): move", self.refuse_foreign({}, "another cluster"))[1]
+        self.refuse_foreign({"cluster_id": ours}, "another chain")
+
+    def refuse_foreign(self, header, text):
+        name = "000004-20300101T000000Z-incr.jsonl.zst"
+        (self.folder / name).write_bytes(backup(header={"parent": "f" * 64, **header}))
+        self.assert_refused(name, text)
+        return self.atoll("restore", "b", status=1)
+
+    def test_a_renamed_backup_is_not_passed_over(self):
+        (self.folder / THIRD).rename(self.folder / "newest.jsonl.zst")
+        self.assert_refused("newest.jsonl.zst")
+
+    def test_a_file_with_a_right_checksum_and_wrong_content_is_named(self):
+        (self.dir / "x").write_bytes(backup())
+        self.assertEqual(self.atoll("export", "--from", "x"), '{"key":"a","value":"1"}\n')
+        for data, text in ((backup(padding_blocks=80_000), "decompresses to more than the 50 bytes"),
+                           (backup(lines=KEY[:-2], padding_blocks=80_000, bytes=1 << 40), "bytes in one line"),
+                           (backup(bytes=51), "claims 51"),
+                           (backup(keys=2), "claims 2"),
+                           (backup(KEY + KEY), "appears twice"),
+                           (backup(KEY + KEY.replace(b'1","key', b'0","key')), "line 3: the key \"a\" is out of order"),
+                           (backup(KEY.replace(b"}", b',"more":true}')), 'has "more"'),
+                           (backup(KEY.replace(b"value", b"list")), 'line 2: found the name "list"'),
+                           (backup(header={"atoll": 2}), "format 2"),
+                           (KEY, "is not a backup"),
+                           (b"", "is empty")):
+            with self.subTest(text):
+                (self.dir / "x").write_bytes(data)
+                self.assert_refused(": x", text, path="x", commands=[["backup", "verify"]])
+
+    def test_a_mistake_in_an_import_is_reported_with_its_line(self):
+        for line, text in (('{"key":"b","value":"1"', "invalid JSON at line 4"),
+                           ('{"key":"b,"value":"1"}', "invalid JSON at column 12"),
+                           ('{"key":"b","value":"1"},', 'found ","'),
+                           ('{"key":"b","value":"1","ttl":5}', 'the name "ttl"'),
+                           ('{"key":"b","value":"1","value":"2"}', '"value" twice'),
+                           ('{"key":"b","value":{"x":1}}', 'an object for "value"'),
+                           ('{"key":"b","value":null}', 'null for "value"'),
+                           ('{"key":"b"}', "no content"),
+                           ('{"value":"1"}', 'without "key"'),
+                           ('{"key":"b","value":"1","members":["x"]}', "exactly one"),
+                           ('{"key":"b","members":[]}', "empty"),
+                           ('{"key":"b","members":[["x"]]}', 'an array in "members"'),
+                           ('{"key":"b","fields":{"x":"1","x":"2"}}', 'field "x" twice'),
+                           ('{"key":"b","value":"1","expires_ms":1798300000}', "milliseconds since 1970"),
+                           ('{"key":"b","value":"1","database":16}', "0 to 15"),
+                           ('{"key":"b","value":{"base64":"!"}}', "base64 with padding"),
+                           ('{"key":"%s","value":"1"}' % ("k" * 481), "at most 480"),
+                           ('{"key":"atoll:topology:1","value":"1"}', "belong to the cluster"),
+                           ('{"key":"a","value":"2"}', "the key of line 1 again"),
+                           ('[{"key":"b","value":"1"}]', "jq -c")):
+            with self.subTest(line):
+                feed = '{"key":"a","value":"1"}\r\n\r\n' + line + '\r\n{"key":"z","value":"1"}'
+                said = self.atoll("import", "-", status=1, feed=feed.encode())
+                self.assertIn("standard input:3: ", said)
+                self.assertIn(text, said)
+        for feed, text in ((KEY.decode().encode("utf-16"), "UTF-16"), (backup(), "atoll restore"),
+                           (b'{"key":"a","members":["x"],"more":true}\n', "a further line")):
+            self.assertIn(text, self.atoll("import", "-", status=1, feed=feed))
+
+    def test_a_wrong_command_line_is_refused(self):
+        for words in ("backup", "backup --to - --every 5m", "backup --to b --keep 14", "restore b --rate 0",
+                      "restore b --before 2026-12-25T21:40", "restore b --prefix=", "export --before 1h"):
+            self.atoll(*words.split(), status=2)
+
+
+if __name__ == "__main__":
+    unittest.main()

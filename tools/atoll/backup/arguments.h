@@ -1,0 +1,52 @@
+#pragma once
+// The commands of this folder, apart from their command lines. Each prints its result to standard output, and
+// its progress and warnings to standard error. The caller reports the error that a command returns.
+
+#include <cstdint>
+#include <functional>
+#include <iostream>
+#include <optional>
+#include <string>
+
+#include "tools/atoll/backup/cluster.h"
+#include "tools/atoll/backup/format/line.h"
+
+namespace atolldb::tools::backup {
+
+struct Arguments {
+  std::string command;  // as in "backup list"
+  std::function<Result<Cluster>()> connect;
+  std::string path;  // The folder or file that the command reads or writes. "-" is a standard stream.
+  Selection selection;
+  uint64_t rate = 0;
+  bool json = false;
+
+  // atoll backup
+  bool full = false;
+  uint64_t every_ms = 0, keep_ms = 0, overdue_after_ms = 0, newer_than_ms = 0;
+  std::string metrics_file;
+
+  // atoll restore, export and import
+  std::optional<uint64_t> before_ms;
+  bool dry_run = false, replace = false, deletes = false, yes = false;
+  std::string lost_region;
+  uint32_t wait_seconds = 30;
+
+  void warn(const std::string& text) const {
+    std::cerr << "atoll " << command << ": warning: " << text << "\n";
+  }
+};
+
+Status run_backup(const Arguments& arguments);
+Status run_list(const Arguments& arguments);
+Status run_verify(const Arguments& arguments);
+Status run_restore(const Arguments& arguments);
+Status run_export(const Arguments& arguments);
+Status run_import(const Arguments& arguments);
+
+// Returns "1 key" or "2 keys".
+inline std::string counted(uint64_t count, const std::string& noun) {
+  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
+}
+
+}  // namespace atolldb::tools::backup

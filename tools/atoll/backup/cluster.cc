@@ -1,0 +1,114 @@
+#include "tools/atoll/backup/cluster.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+#include <set>
+#include <utility>
+
+#include "region/request/request_backup.h"
+#include "region/request/request_revision.h"
+#include "tools/atoll/backup/calls.h"
+#include "tools/atoll/base/times.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+constexpr uint32_t kConnectMsMax = 10'000;
+// A large page takes a while, and the client notices a dead node by its silence anyway.
+constexpr uint32_t kAttemptTimeoutMs = 5'000;
+constexpr uint32_t kQuestionMs = 3'000;
+constexpr size_t kVersionProbesMax = 4096;
+constexpr uint64_t kLagWorthWarningMs = 60'000;
+
+Error too_old(const std::string& nodes) {
+  return {Errc::version, "found nodes of a version without online backups (" + nodes +
+                             "), expected version 0.4 or later: upgrade them, or use --region"};
+}
+
+bool comes_from_old_node(const region::Response& response) {
+  return response.message.ends_with("is not one that this node knows") ||
+         response.message.ends_with("this node does not know who may do that");
+}
+
+}  // namespace
+
+Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Options options,
+                                 uint32_t retry_limit_ms) {
+  options.attempt_timeout_ms = kAttemptTimeoutMs;
+  options.hedge_reads = false;
+  auto client = client::Client::open(topology, options);
+  if (!client) return client.error();
+  const region::Response answer =
+      (*client)->call({.op = region::Op::file, .deadline_ms = std::min(retry_limit_ms, kConnectMsMax)});
+  if (answer.outcome != region::Outcome::done)
+    return {answer.code,
+            "cannot use region " + topology.region((*client)->region()).name + ": " + answer.message};
+  auto revision = region::decode_revision(answer.value);
+  if (!revision) return revision.error();
+  // With another seed or number of partitions, a dump would miss keys.
+  if (revision->file.digest != topology.digest || raw((*client)->region()) >= revision->file.regions.size())
+    return {Errc::invalid,
+            "the nodes belong to a cluster with another name, seed or number of partitions than the topology "
+            "file describes; `atoll topology show` prints their file"};
+  // A client can only address the regions of the file with which it was opened.
+  if (revision->file.regions.size() != topology.regions.size()) {
+    options.region = topology.region((*client)->region()).name;
+    client = client::Client::open(revision->file, options);
+    if (!client) return client.error();
+  }
+  Cluster cluster;
+  cluster.topology_ = std::move(revision->file);
+  cluster.client_ = std::move(*client);
+  cluster.retry_limit_ms_ = retry_limit_ms;
+  return cluster;
+}
+
+// A coordinator that knows the operation rejects the probe for its database number, without reading anything.
+Status Cluster::check_versions() const {
+  std::set<std::string> names;
+  const auto note = [&](region::Response&& response) {
+    if (comes_from_old_node(response)) names.insert(name_of(response.node));
+    return ok();
+  };
+  Calls calls(*client_);
+  for (Key& key : region::routing_keys(topology_.placement)) {
+    calls.start({.op = region::Op::dump, .key = std::move(key), .amount = -1, .deadline_ms = kQuestionMs},
+                region().id, note);
+    if (Status ran = calls.run_until_at_most(kVersionProbesMax); !ran) return ran;
+  }
+  if (Status ran = calls.run_until_at_most(0); !ran || names.empty()) return ran;
+  std::string list;
+  for (const std::string& name : names) list += (list.empty() ? "" : ", ") + name;
+  return too_old(list);
+}
+
+std::string Cluster::name_of(NodeNumber number) const {
+  const topology::Node* const node = topology_.find(number);
+  return node != nullptr ? node->name : "node " + std::to_string(raw(number));
+}
+
+Error Cluster::failure(const region::Response& response) const {
+  if (!comes_from_old_node(response)) return {response.code, response.message};
+  const Status all = check_versions();
+  return all ? too_old(name_of(response.node)) : all.error();
+}
+
+std::vector<std::string> Cluster::cut_off_regions() const {
+  if (topology_.regions.size() == 1) return {};
+  const region::Response answer = client_->call({.op = region::Op::status, .deadline_ms = kQuestionMs});
+  const auto status = nlohmann::json::parse(answer.value, nullptr, false);
+  if (!status.contains("regions")) return {};
+  std::vector<std::string> sentences;
+  for (const auto& [name, link] : status["regions"].items()) {
+    if (!link.is_object()) continue;
+    const uint64_t behind_ms = link.value("behind_ms", uint64_t{0});
+    const bool is_cut = !link.value("connected", true) || link.value("cut", false);
+    if (!is_cut && behind_ms < kLagWorthWarningMs) continue;
+    sentences.push_back("region " + region().name +
+                        (is_cut ? " is cut off from" : " lags " + span_text(behind_ms) + " behind") +
+                        " region " + name + ", so the latest writes of " + name + " may be missing");
+  }
+  return sentences;
+}
+
+}  // namespace atolldb::tools::backup

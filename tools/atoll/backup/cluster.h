@@ -1,0 +1,44 @@
+#pragma once
+// The region of a running cluster that a command reads from or writes to.
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "client/client.h"
+#include "topology/topology.h"
+
+namespace atolldb::tools::backup {
+
+class Cluster {
+ public:
+  // Fails if the region does not answer, or if its nodes belong to another cluster than `topology` describes.
+  // A failing request is retried for `retry_limit_ms`.
+  static Result<Cluster> connect(const topology::Topology& topology, client::Options options,
+                                 uint32_t retry_limit_ms);
+
+  // Returns the topology that the nodes use, which may be newer than the local file.
+  const topology::Topology& topology() const { return topology_; }
+  const topology::Region& region() const { return topology_.region(client_->region()); }
+  client::Client& client() const { return *client_; }
+  uint32_t retry_limit_ms() const { return retry_limit_ms_; }
+
+  // Fails with the names of the region's coordinators that are too old for backups.
+  Status check_versions() const;
+  // Describes a response that is not `done`.
+  Error failure(const region::Response& response) const;
+  // Returns a sentence for each region whose latest writes this region may lack. Only a user who may see the
+  // state of nodes learns of such regions.
+  std::vector<std::string> cut_off_regions() const;
+
+ private:
+  Cluster() = default;
+  std::string name_of(NodeNumber number) const;
+
+  topology::Topology topology_;
+  std::unique_ptr<client::Client> client_;
+  uint32_t retry_limit_ms_ = 0;
+};
+
+}  // namespace atolldb::tools::backup

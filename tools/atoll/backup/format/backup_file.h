@@ -1,0 +1,78 @@
+#pragma once
+// Reads one backup file. The file stays open, so `atoll backup --keep` may remove it meanwhile.
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "tools/atoll/backup/format/envelope.h"
+#include "tools/atoll/backup/format/file.h"
+
+struct ZSTD_DCtx_s;
+
+namespace atolldb::tools::backup {
+
+// Every error of this class and of LineCursor names the file.
+class BackupFile {
+ public:
+  // Reads only the header and the end line.
+  static Result<Envelope> read_envelope(const std::string& path);
+  // Also checks the checksum of the whole file. "-" is standard input.
+  static Result<BackupFile> open(const std::string& path);
+
+  const std::string& name() const { return file_.name(); }
+  const Envelope& envelope() const { return envelope_; }
+  // Returns "NAME is damaged: REASON".
+  Error damage(const std::string& reason) const;
+
+ private:
+  friend class LineCursor;
+  explicit BackupFile(File file) : file_(std::move(file)) {}
+  static Result<BackupFile> open(const std::string& path, bool check);
+  Status read_end();
+  Status check_checksum() const;
+  Status read_header();
+
+  File file_;
+  Envelope envelope_;
+  uint64_t compressed_bytes_ = 0;  // The size of the file without its end frame.
+};
+
+// Walks over the lines of a file's keys. It holds at most one line in memory, checks the order of the keys,
+// and stops as soon as the file yields more bytes than its end line claims.
+class LineCursor {
+ public:
+  // The file must outlive the cursor.
+  explicit LineCursor(const BackupFile& file);
+
+  // Moves to the next line, and reads its head. Requires: the line before has been taken.
+  Status advance();
+  // The following functions describe the line to which advance() has moved.
+  bool at_end() const { return at_end_; }
+  const Place& place() const { return place_; }
+  bool is_deletion() const { return is_deletion_; }
+  // Returns the line's text, which is valid until the next call.
+  Result<BytesView> take();
+  // Parses the text that take() has returned.
+  Result<Line> parse(BytesView text) const;
+
+ private:
+  friend class BackupFile;
+  Error damage_in_line(const std::string& reason) const;
+  // Decompresses until the buffer holds a line feed, `wanted` bytes, or the rest of the file.
+  Result<BytesView> peek(size_t wanted);
+  Status decompress();
+
+  const BackupFile* file_;
+  std::unique_ptr<ZSTD_DCtx_s, size_t (*)(ZSTD_DCtx_s*)> context_;
+  uint64_t file_offset_ = 0;
+  Bytes input_, buffer_;
+  size_t input_used_ = 0, buffer_used_ = 0;
+  bool frame_ended_ = false, drained_ = false;
+  uint64_t lines_taken_ = 0, bytes_taken_ = 0;  // `bytes_taken_` does not count the header.
+  bool at_end_ = false, is_deletion_ = false;
+  Place place_;
+};
+
+}  // namespace atolldb::tools::backup

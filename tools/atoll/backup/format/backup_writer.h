@@ -1,0 +1,52 @@
+#pragma once
+// Writes one backup file from the lines of all keys, which it receives in the order of their Place. For an
+// increment, it compares those lines with the parent chain in one merge pass. It then writes each changed key
+// whole, and each deleted key by name.
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "tools/atoll/backup/format/chain.h"
+
+struct ZSTD_CCtx_s;
+
+namespace atolldb::tools::backup {
+
+class BackupWriter {
+ public:
+  // `parent` is null for a full backup. `out` and `parent` must outlive the writer. While a large key equals
+  // its parent's version, the key's lines wait in a temporary file in `spool_folder`.
+  BackupWriter(File& out, Header header, const std::string& topology, const Chain* parent,
+               std::string spool_folder);
+
+  Status add(const Line& line);
+  // Writes the end line and syncs the file. Without the end line, no reader accepts the file.
+  Result<Envelope> finish(uint64_t ended_ms, Bytes token);
+
+ private:
+  Status begin_key(Place place);
+  // Writes a deletion for each key of the parent before `place`, or for all remaining keys if `place` is
+  // null.
+  Status delete_keys_before(const Place* place);
+  Status compare(BytesView text);
+  Status write(BytesView text);
+  Status compress(bool is_last);
+
+  File& out_;
+  Envelope envelope_;
+  std::unique_ptr<ZSTD_CCtx_s, size_t (*)(ZSTD_CCtx_s*)> context_;
+  Sha256 checksum_;
+  std::string text_, plain_, compressed_;
+
+  std::unique_ptr<ChainCursor> parent_;
+  bool parent_must_move_ = true;  // The parent's current key has been dealt with.
+  KeyCounter counter_;
+  std::optional<Place> place_;
+  bool within_key_ = false;
+  bool unchanged_ = false;  // All lines of the current key so far equal the parent's, and wait in `held_`.
+  Spool held_;
+};
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,76 @@
+#pragma once
+// What surrounds the keys of a backup file: the header line, and the end line with the file's checksum
+// (docs/internals/formats/backup.md). This format is stored data, which every later version must read.
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "tools/atoll/backup/format/line.h"
+
+struct evp_md_ctx_st;
+
+namespace atolldb::tools::backup {
+
+inline constexpr uint64_t kFormatVersion = 1;
+// A reader refuses a larger zstd window, which bounds its memory for each file of a chain.
+inline constexpr int kWindowLog = 18;
+
+struct Header {
+  std::string cluster, cluster_id, region;
+  uint64_t began_ms = 0;
+  std::string parent;  // The checksum of the backup that this increment follows; empty in a full backup.
+  Selection selection;
+
+  bool is_full() const { return parent.empty(); }
+};
+
+struct Summary {
+  uint64_t keys = 0;     // The keys that a restore of this backup yields.
+  uint64_t changed = 0;  // The keys whose content is in this file.
+  uint64_t deleted = 0;
+  uint64_t bytes = 0;  // The uncompressed size of the lines between header and end line.
+  uint64_t ended_ms = 0;
+  Bytes token;         // The session token that covers everything that the backup has seen.
+  std::string sha256;  // The checksum of all bytes of the file that precede the checksum's digits.
+};
+
+struct Envelope {
+  Header header;
+  Summary summary;
+  uint64_t file_bytes = 0;
+};
+
+class Sha256 {
+ public:
+  Sha256();
+  void add(BytesView bytes);
+  // Returns 64 hexadecimal digits.
+  std::string finish();
+
+ private:
+  std::unique_ptr<evp_md_ctx_st, void (*)(evp_md_ctx_st*)> context_;
+};
+
+// `topology` is the cluster's topology file, which is saved for whoever has to rebuild the cluster.
+std::string header_line(const Header& header, const std::string& topology);
+// Errc::version, Errc::corrupt.
+Result<Header> parse_header(std::string_view line);
+
+// The end line is a zstd frame of its own, which is not compressed. A reader therefore finds it at the end of
+// the file, and knows what the file claims before it decompresses anything.
+inline constexpr size_t kEndFrameBytesMax = 1024;
+inline constexpr size_t kUncheckedBytes = 64 + 3;  // The checksum's digits, a quote, a brace and a line feed.
+
+// Returns the end frame and sets summary.sha256. `checksum` covers all earlier bytes of the file.
+Bytes end_frame(Summary& summary, Sha256& checksum);
+
+struct EndFrame {
+  Summary summary;
+  size_t bytes = 0;
+};
+// Finds the frame in the last kEndFrameBytesMax bytes of a file.
+std::optional<EndFrame> parse_end_frame(BytesView tail);
+
+}  // namespace atolldb::tools::backup

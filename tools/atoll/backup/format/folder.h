@@ -1,0 +1,78 @@
+#pragma once
+// A folder of backups. A file is named like 000042-20261225T214000Z-incr.jsonl.zst. The number orders the
+// files, so a clock that jumps cannot reorder them. Each increment follows the file with the next lower
+// number. A file gets its name only when it is complete and synced, and never changes afterwards.
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "tools/atoll/backup/format/chain.h"
+
+namespace atolldb::tools::backup {
+
+// The backups that a folder held when it was read. Readers need no lock.
+class Folder {
+ public:
+  struct Entry {
+    std::string name, path;
+    uint64_t number = 0;
+    Result<Envelope> envelope;  // The checksum has not been checked.
+  };
+
+  static Result<Folder> read(const std::string& path);
+
+  const std::string& path() const { return path_; }
+  // The oldest backup comes first.
+  const std::vector<Entry>& entries() const { return entries_; }
+  // Fails if the folder has no backup, has backups of several clusters, or has a backup under another name. A
+  // restore could then silently use the wrong data.
+  Status check() const;
+  // Fails unless the entry is a full backup, or an increment of the entry before it.
+  Status check_link(size_t index) const;
+  Result<Chain> open_chain(size_t index) const;
+  // Returns the newest backup that ended before the time.
+  Result<size_t> last_before(uint64_t time_ms) const;
+
+ private:
+  std::string path_;
+  std::vector<Entry> entries_;
+  std::vector<std::string> misnamed_;
+};
+
+// The right to add and remove the backups of a folder, which one process has at a time.
+class FolderWriter {
+ public:
+  // Creates the folder if necessary. Errc::busy: another process writes to the folder.
+  static Result<FolderWriter> lock(const std::string& path);
+
+  // Returns the backups from the time of locking.
+  const Folder& folder() const { return folder_; }
+  // Lets `write` fill a new file, and returns the file's path. A failure leaves no file behind.
+  Result<Folder::Entry> add(const std::function<Result<Envelope>(File&)>& write);
+  // Removes each chain whose newest backup ended before the time, except for the newest chain. Returns the
+  // number of removed files.
+  Result<size_t> remove_chains_before(uint64_t time_ms);
+
+ private:
+  FolderWriter(Descriptor lock, Folder folder) : lock_(std::move(lock)), folder_(std::move(folder)) {}
+
+  Descriptor lock_;
+  Folder folder_;
+};
+
+// The backup that a command line names, and the backups that precede it in its folder.
+struct ChosenBackup {
+  Chain chain;
+  std::vector<Folder::Entry> earlier;
+};
+
+// `path` is a folder, one backup file, or "-". In a folder, chooses the newest backup, or the newest one that
+// ended before `before_ms`.
+Result<ChosenBackup> choose_backup(const std::string& path, std::optional<uint64_t> before_ms);
+
+bool is_folder(const std::string& path);
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,101 @@
+#pragma once
+// One line of a backup or an export (docs/internals/formats/backup.md). A line holds one piece of a key. The
+// lines of a key are consecutive, and all but the last of them have `more` set.
+
+#include <compare>
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+
+#include "crdt/base/key.h"
+#include "crdt/base/printable.h"
+#include "crdt/base/result.h"
+#include "crdt/deltas/piece.h"
+
+namespace atolldb::tools::backup {
+
+// The largest piece has 17 MiB, and JSON escapes at most double its size.
+inline constexpr size_t kLineBytesMax = 64u << 20;
+
+struct Line {
+  crdt::Piece piece;
+  bool more = false;
+  bool deleted = false;             // Only increments have such lines, and their pieces have no items.
+  uint64_t number = 0, offset = 0;  // The line's number and position in an imported file.
+
+  bool is_shown() const { return piece.state == crdt::Piece::State::shown; }
+};
+
+// Returns the size of all siblings of a string or field.
+inline size_t value_bytes(const crdt::PieceItem& item) {
+  size_t bytes = 0;
+  for (const crdt::PieceValue& value : item.values) bytes += value.value.size();
+  return bytes;
+}
+
+// An error that the visitor returns ends the walk, and is returned by it.
+using LineVisitor = std::function<Status(Line&&)>;
+
+// Counts the keys that have content, which leaves out keys that have only hidden or lost values.
+class KeyCounter {
+ public:
+  // Returns whether the line is the first line with content of its key.
+  bool add(const Line& line) {
+    const bool is_first = line.is_shown() && !has_content_;
+    has_content_ = line.more && (has_content_ || is_first);
+    keys_ += is_first ? 1 : 0;
+    return is_first;
+  }
+  uint64_t keys() const { return keys_; }
+
+ private:
+  uint64_t keys_ = 0;
+  bool has_content_ = false;
+};
+
+// The position of a key in a backup. A dump yields the keys of a cluster in this order.
+struct Place {
+  uint64_t hash = 0;
+  Key key;
+
+  friend bool operator==(const Place& a, const Place& b) { return a.hash == b.hash && a.key == b.key; }
+  friend std::strong_ordering operator<=>(const Place& a, const Place& b) {
+    if (a.hash != b.hash) return a.hash <=> b.hash;
+    if (a.key.database() != b.key.database()) return a.key.database() <=> b.key.database();
+    if (a.key.size() != b.key.size()) return a.key.size() <=> b.key.size();
+    return a.key.bytes() <=> b.key.bytes();
+  }
+};
+
+// The keys that --prefix and --database select.
+struct Selection {
+  Bytes prefix;
+  std::optional<uint8_t> database;
+
+  bool has(KeyView key) const {
+    return key.starts_with(prefix) && (!database || *database == key.database());
+  }
+  bool is_everything() const { return prefix.empty() && !database; }
+  // Returns the keys that both selections have, or nothing if they share no key.
+  std::optional<Selection> shared_with(const Selection& other) const {
+    if (!prefix.starts_with(other.prefix) && !other.prefix.starts_with(prefix)) return std::nullopt;
+    if (database && other.database && database != other.database) return std::nullopt;
+    return Selection{prefix.size() > other.prefix.size() ? prefix : other.prefix,
+                     database ? database : other.database};
+  }
+  std::string text() const {
+    if (is_everything()) return "all keys";
+    return "the keys" + (prefix.empty() ? "" : " with the prefix \"" + printable(prefix) + "\"") +
+           (database ? " in database " + std::to_string(*database) : "");
+  }
+  friend bool operator==(const Selection&, const Selection&) = default;
+};
+
+// Names a key in a message.
+inline std::string key_text(KeyView key) {
+  return "\"" + printable(key.bytes()) + "\"" +
+         (key.database() == 0 ? "" : " in database " + std::to_string(key.database()));
+}
+
+}  // namespace atolldb::tools::backup

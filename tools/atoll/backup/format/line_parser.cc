@@ -1,0 +1,374 @@
+#include "tools/atoll/backup/format/line_parser.h"
+
+#include <algorithm>
+#include <array>
+#include <charconv>
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "crdt/base/base64.h"
+#include "crdt/encoding/sizes.h"
+#include "region/request/request.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+using crdt::Piece;
+
+enum class Name : uint8_t {
+  key,
+  value,
+  members,
+  fields,
+  database,
+  expires_ms,
+  field,
+  stamp,
+  siblings,
+  context,
+  more,
+  state,
+  hash,
+  deleted,
+  base64,
+};
+constexpr std::array<std::string_view, 15> kNames = {"key",        "value", "members", "fields",   "database",
+                                                     "expires_ms", "field", "stamp",   "siblings", "context",
+                                                     "more",       "state", "hash",    "deleted",  "base64"};
+
+template <typename... Names>
+constexpr uint32_t bits(Names... names) {
+  return ((1u << static_cast<unsigned>(names)) | ...);
+}
+
+constexpr uint32_t kOfString = bits(Name::value, Name::stamp, Name::siblings, Name::context);
+constexpr uint32_t kOfContent = bits(Name::value, Name::members, Name::fields, Name::deleted);
+constexpr uint32_t kOfHead = bits(Name::hash, Name::key, Name::database, Name::deleted);
+
+// The arrays and objects of a line. A `field_map` is the short form of fields, {"name":"Ada"}.
+enum class Within : uint8_t { line, members, field_list, field_map, field, siblings, sibling, base64 };
+
+constexpr uint32_t names_within(Within within) {
+  if (within == Within::line) return ~bits(Name::field, Name::base64);
+  if (within == Within::field) return kOfString | bits(Name::field);
+  return within == Within::sibling ? bits(Name::value, Name::stamp, Name::expires_ms) : bits(Name::base64);
+}
+
+std::string in_quotes(std::string_view text) {
+  const BytesView beginning = utf8_beginning(text, 40);
+  return "\"" + printable(beginning) + (beginning.size() < text.size() ? "...\"" : "\"");
+}
+
+std::string names_text(uint32_t names) {
+  std::string text;
+  for (size_t i = 0; i < kNames.size(); ++i)
+    if ((names >> i & 1) != 0) text += (text.empty() ? "" : ", ") + in_quotes(kNames[i]);
+  return text;
+}
+
+std::optional<uint64_t> whole_number(std::string_view text, int base = 10) {
+  uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number, base);
+  return error == std::errc() && end == text.data() + text.size() ? std::optional(number) : std::nullopt;
+}
+
+// A value that is no array, and no object other than {"base64":"..."}.
+struct Scalar {
+  enum class Type : uint8_t { string, number, decoded, flag, null };
+  Type type = Type::null;
+  std::string& text;
+
+  bool is_bytes() const { return type != Type::flag && type != Type::null; }
+  std::string shown() const {
+    return type == Type::string ? in_quotes(text) : type == Type::decoded ? "base64" : text.substr(0, 40);
+  }
+};
+
+// Receives the events of nlohmann's SAX parser, and builds the line from them. A handler that returns false
+// stops the parser.
+class LineBuilder {
+ public:
+  LineBuilder(std::string_view text, uint64_t number, bool head_only) : text_(text), head_only_(head_only) {
+    line_.number = number;
+  }
+
+  Result<Line> parse() && {
+    nlohmann::json::sax_parse(text_.data(), text_.data() + text_.size(), this);
+    if (!mistake_.empty()) return {Errc::invalid, std::move(mistake_)};
+    return std::move(line_);
+  }
+
+  bool null() { return take(Scalar::Type::null, "null"); }
+  bool boolean(bool value) { return take(Scalar::Type::flag, value ? "true" : "false"); }
+  bool number_integer(int64_t value) { return take(Scalar::Type::number, std::to_string(value)); }
+  bool number_unsigned(uint64_t value) { return take(Scalar::Type::number, std::to_string(value)); }
+  bool number_float(double, const std::string& spelling) { return take(Scalar::Type::number, spelling); }
+  bool string(std::string& text) { return take({Scalar::Type::string, text}); }
+  bool binary(nlohmann::json::binary_t&) { return unexpected("binary data"); }
+
+  bool start_object(size_t) {
+    if (depth_ == 0) return enter(Within::line);
+    if (top().within == Within::field_list) {
+      line_.piece.items.emplace_back();
+      return enter(Within::field);
+    }
+    if (top().within == Within::siblings) {
+      item().values.emplace_back();
+      return enter(Within::sibling);
+    }
+    if (is_at(Name::fields)) return enter(Within::field_map);
+    return wants_bytes() ? enter(Within::base64) : unexpected("an object");
+  }
+
+  bool start_array(size_t) {
+    if (is_at(Name::members)) return enter(Within::members);
+    if (is_at(Name::fields)) return enter(Within::field_list);
+    if (!is_at(Name::siblings)) return unexpected("an array");
+    if (item().values.empty()) item().values.emplace_back();
+    return enter(Within::siblings);
+  }
+
+  bool key(std::string& text) {
+    Level& level = top();
+    if (level.within == Within::field_map) return add_item(std::move(text));
+    const auto index = static_cast<size_t>(std::ranges::find(kNames, text) - kNames.begin());
+    const uint32_t bit = index < kNames.size() ? 1u << index : 0, allowed = names_within(level.within);
+    if (head_only_ && depth_ == 1 && (bit & kOfHead) == 0) {
+      finish_line(level);
+      return false;
+    }
+    if ((bit & allowed) == 0) return unknown_name(text);
+    if ((level.named & bit) != 0) return fail("found " + in_quotes(text) + " twice, expected it once");
+    level.named |= bit;
+    level.given |= bit;
+    level.name = static_cast<Name>(index);
+    return true;
+  }
+
+  bool end_array() {
+    --depth_;
+    return true;
+  }
+
+  bool end_object() {
+    const Level level = levels_[--depth_];
+    if (level.within == Within::line) return finish_line(level) && !head_only_;
+    if (level.within == Within::field) return require(level, Name::field) && require(level, Name::value);
+    if (level.within == Within::sibling) return require(level, Name::value);
+    if (level.within != Within::base64) return true;
+    return level.given == 0 ? unexpected("an empty object") : take({Scalar::Type::decoded, decoded_});
+  }
+
+  // The library's message reads "[...] parse error at line 1, column 9: syntax error while ... - REASON".
+  bool parse_error(size_t offset, const std::string&, const nlohmann::json::exception& error) {
+    std::string_view reason = error.what();
+    if (const size_t dash = reason.find(" - "); dash != std::string_view::npos)
+      reason.remove_prefix(dash + 3);
+    reason = reason.substr(0, std::min<size_t>(reason.find("; last read"), 200));
+    const std::string_view before = text_.substr(0, offset == 0 ? 0 : offset - 1);
+    const auto lines = static_cast<uint64_t>(std::ranges::count(before, '\n'));
+    const std::string line = lines == 0 ? "" : "line " + std::to_string(line_.number + lines) + ", ";
+    const size_t column = before.size() - (before.rfind('\n') + 1) + 1;
+    return fail("found invalid JSON at " + line + "column " + std::to_string(column) + ": " +
+                printable(reason));
+  }
+
+ private:
+  struct Level {
+    Within within = Within::line;
+    Name name = Name::key;  // The name whose value comes next.
+    uint32_t named = 0;     // The names that the object has.
+    uint32_t given = 0;     // The same names without those whose value is null.
+  };
+
+  Level& top() { return levels_[depth_ - 1]; }
+  bool enter(Within within) {
+    levels_[depth_++] = {within};
+    return true;
+  }
+  bool has_names() {
+    return depth_ > 0 &&
+           (top().within == Within::line || top().within == Within::field || top().within == Within::sibling);
+  }
+  bool is_at(Name name) { return has_names() && top().name == name; }
+  bool wants_bytes() {
+    return is_at(Name::key) || is_at(Name::value) || is_at(Name::field) ||
+           (depth_ > 0 && (top().within == Within::members || top().within == Within::field_map));
+  }
+
+  // Returns the string or field that the parser is in.
+  crdt::PieceItem& item() {
+    const bool in_fields =
+        depth_ > 1 && (levels_[1].within == Within::field_list || levels_[1].within == Within::field_map);
+    return in_fields ? line_.piece.items.back() : string_;
+  }
+  crdt::PieceValue& value() {
+    std::vector<crdt::PieceValue>& values = item().values;
+    if (values.empty()) values.emplace_back();
+    return top().within == Within::sibling ? values.back() : values.front();
+  }
+  bool add_item(Bytes name) {
+    line_.piece.items.emplace_back().name = std::move(name);
+    return true;
+  }
+
+  bool take(Scalar::Type type, std::string text) { return take({type, text}); }
+  bool take(const Scalar& scalar) {
+    if (wants_bytes()) return scalar.is_bytes() ? take_bytes(scalar.text) : unexpected(scalar.shown());
+    if (depth_ > 0 && top().within == Within::base64) return take_base64(scalar, decoded_);
+    if (!has_names()) return unexpected(scalar.shown());
+    if (scalar.type != Scalar::Type::null) return take_attribute(scalar) || unexpected(scalar.shown());
+    top().given &= ~bits(top().name);  // jq writes null for a name that its input lacks.
+    return true;
+  }
+
+  bool take_bytes(Bytes& bytes) {
+    if (top().within == Within::members) return add_item(std::move(bytes));
+    if (is_at(Name::key))
+      line_.piece.key = Key(std::move(bytes), line_.piece.key.database());
+    else if (is_at(Name::field))
+      item().name = std::move(bytes);
+    else
+      value().value = std::move(bytes);
+    return true;
+  }
+
+  bool take_base64(const Scalar& scalar, Bytes& out) {
+    auto bytes = scalar.type == Scalar::Type::string ? base64_decoded(scalar.text) : std::nullopt;
+    if (!bytes) return unexpected(scalar.shown());
+    out = std::move(*bytes);
+    return true;
+  }
+
+  // Returns false if the scalar does not fit the current name.
+  bool take_attribute(const Scalar& scalar) {
+    const auto number = [&](Scalar::Type type, uint64_t& out, int base = 10) {
+      const auto parsed = scalar.type == type ? whole_number(scalar.text, base) : std::nullopt;
+      out = parsed.value_or(0);
+      return parsed.has_value();
+    };
+    switch (top().name) {
+      case Name::database: {
+        uint64_t database = 0;
+        if (!number(Scalar::Type::number, database) || database >= kDatabases) return false;
+        line_.piece.key.move_to(static_cast<uint8_t>(database));
+        return true;
+      }
+      case Name::expires_ms: {
+        uint64_t& until_ms = top().within == Within::sibling ? value().until_ms : line_.piece.until_ms;
+        return number(Scalar::Type::number, until_ms) && until_ms > 0 && until_ms <= region::kExpiryMsMax;
+      }
+      case Name::stamp:
+        return number(Scalar::Type::string, value().stamp);
+      case Name::hash:
+        return number(Scalar::Type::string, line_.piece.hash, 16);
+      case Name::context:
+        return take_base64(scalar, item().context);
+      case Name::state:
+        line_.piece.state = scalar.text == "lost" ? Piece::State::lost : Piece::State::hidden;
+        return scalar.text == "lost" || scalar.text == "hidden";
+      case Name::more:
+        line_.more = scalar.text == "true";
+        return scalar.type == Scalar::Type::flag;
+      case Name::deleted:
+        line_.deleted = true;
+        return scalar.type == Scalar::Type::flag && scalar.text == "true";
+      default:
+        return false;
+    }
+  }
+
+  bool finish_line(const Level& level) {
+    if (!require(level, Name::key)) return false;
+    if (head_only_) return require(level, Name::hash);
+    Piece& piece = line_.piece;
+    const uint32_t content = level.given & kOfContent;
+    if (content == 0 || (content & (content - 1)) != 0)
+      return fail("found " + (content == 0 ? "no content" : names_text(content)) +
+                  R"(, expected exactly one of "value", "members" and "fields")");
+    if (content != bits(Name::value) && (level.given & kOfString) != 0)
+      return fail("found " + names_text(level.given & kOfString) + R"( without "value", expected both)");
+    if (content == bits(Name::value)) piece.items.push_back(std::move(string_));
+    if (content == bits(Name::members)) piece.kind = Piece::Kind::set;
+    if (content == bits(Name::fields)) piece.kind = Piece::Kind::map;
+    if (piece.items.empty() && !line_.deleted)
+      return fail("found empty " + names_text(content) +
+                  ", expected at least one: an empty key cannot exist");
+    return fits("a key", piece.key.size(), kKeyBytesMax) &&
+           std::ranges::all_of(piece.items, [this](const crdt::PieceItem& one) { return fits(one); });
+  }
+
+  bool fits(const crdt::PieceItem& one) {
+    if (!fits("a member or field name", one.name.size(), kElementBytesMax)) return false;
+    return std::ranges::all_of(one.values, [this](const crdt::PieceValue& each) {
+      return fits("a value", each.value.size(), crdt::kValueBytesMax);
+    });
+  }
+  bool fits(const char* what, size_t bytes, size_t bytes_max) {
+    return bytes <= bytes_max || fail(std::string("found ") + what + " of " + std::to_string(bytes) +
+                                      " bytes, expected at most " + std::to_string(bytes_max));
+  }
+
+  bool require(const Level& level, Name name) {
+    return (level.given & bits(name)) != 0 ||
+           fail("found an object without " + names_text(bits(name)) + ", expected that name in it");
+  }
+
+  bool unknown_name(const std::string& text) {
+    if (top().within == Within::base64) {
+      --depth_;
+      return unexpected("an object");
+    }
+    if (depth_ == 1 && text == "atoll")
+      return fail("found the header of a backup, expected a key; `atoll restore` reads backups");
+    const uint32_t internal = bits(Name::context, Name::hash, Name::deleted);
+    return fail("found the name " + in_quotes(text) + ", expected one of " +
+                names_text(names_within(top().within) & ~internal));
+  }
+
+  const char* expectation() {
+    if (depth_ == 0) return R"(an object such as {"key":"a","value":"1"})";
+    if (wants_bytes()) return R"(a string, a number or {"base64":"..."})";
+    if (top().within == Within::base64 || is_at(Name::context)) return "base64 with padding";
+    if (top().within == Within::field_list) return R"(an object such as {"field":"a","value":"1"})";
+    if (top().within == Within::siblings) return R"(an object such as {"value":"1"})";
+    if (is_at(Name::database)) return "a number from 0 to 15, without quotes";
+    if (is_at(Name::expires_ms)) return "a time in milliseconds since 1970, such as 1798300000000";
+    if (is_at(Name::stamp) || is_at(Name::hash)) return "digits in quotes";
+    if (is_at(Name::state)) return R"("hidden" or "lost")";
+    if (is_at(Name::fields)) return "an object or an array";
+    return is_at(Name::more) || is_at(Name::deleted) ? "true" : "an array";
+  }
+
+  bool unexpected(const std::string& found) {
+    std::string where;
+    if (depth_ > 0)
+      where =
+          has_names() ? " for " + names_text(bits(top().name)) : " in " + names_text(bits(levels_[0].name));
+    return fail("found " + found + where + ", expected " + expectation());
+  }
+
+  bool fail(std::string mistake) {
+    if (mistake_.empty()) mistake_ = std::move(mistake);
+    return false;
+  }
+
+  const std::string_view text_;
+  const bool head_only_;
+  std::array<Level, 6> levels_;  // The deepest nesting is the base64 value of a field's sibling.
+  size_t depth_ = 0;
+  Line line_;
+  crdt::PieceItem string_;
+  Bytes decoded_;
+  std::string mistake_;
+};
+
+}  // namespace
+
+Result<Line> parse_line(std::string_view text, uint64_t number) {
+  return LineBuilder(text, number, false).parse();
+}
+
+Result<Line> parse_head(std::string_view text) { return LineBuilder(text, 0, true).parse(); }
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,171 @@
+#include "tools/atoll/backup/load_steps.h"
+
+#include <unistd.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/edited_line.h"
+#include "tools/atoll/backup/plan.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+constexpr size_t kProbesInFlightMax = 1024;
+
+// Removing no members changes nothing, and needs the right to write the key.
+region::Request write_probe(const Cluster& cluster, Key key) {
+  return {.op = region::Op::srem, .key = std::move(key), .deadline_ms = cluster.retry_limit_ms()};
+}
+
+// Whether a node has judged the probe. Any verdict other than `forbidden` means that the user has the right.
+Status check_judged(const Cluster& cluster, const region::Response& response) {
+  const bool judged = response.outcome == region::Outcome::done || response.code == Errc::forbidden ||
+                      response.code == Errc::invalid || response.code == Errc::wrong_type;
+  if (judged) return ok();
+  return {response.code, "cannot write in region " + cluster.region().name + ": " + response.message};
+}
+
+bool is_forbidden(const region::Response& response) {
+  return response.outcome != region::Outcome::done && response.code == Errc::forbidden;
+}
+
+void print_tally(const Tally& tally) {
+  std::cout << counted(tally[Fate::written], "key") << " written";
+  for (const auto& [fate, text] :
+       {std::pair(Fate::equal, "already equal"), std::pair(Fate::kept, "kept with other content"),
+        std::pair(Fate::expired, "expired"), std::pair(Fate::deleted, "deleted"),
+        std::pair(Fate::refused, "refused")})
+    if (tally[fate] > 0) std::cout << ", " << tally[fate] << " " << text;
+  std::cout << std::endl;
+}
+
+// Returns whether all regions are known to have the writes.
+bool await_other_regions(const Arguments& arguments, const Cluster& cluster, const Survey& survey) {
+  if (cluster.topology().regions.size() == 1) return true;
+  if (arguments.wait_seconds == 0) return false;
+  const auto lagging = survey.witnesses.await_replication(1000 * arguments.wait_seconds);
+  if (!lagging) {
+    arguments.warn("cannot tell whether the other regions have the keys: " + lagging.error().message);
+    return false;
+  }
+  for (const std::string& name : *lagging)
+    arguments.warn("region " + name + " has not confirmed the keys within " +
+                   std::to_string(arguments.wait_seconds) + " s; the keys are stored in region " +
+                   cluster.region().name + ", and replicate without further help");
+  if (lagging->empty() && !arguments.json) std::cout << "all regions have the keys\n";
+  return lagging->empty();
+}
+
+}  // namespace
+
+bool Survey::add(const Line& line) {
+  const crdt::Piece& piece = line.piece;
+  const bool is_first = counter_.add(line);
+  if (!line.is_shown()) {
+    ++(piece.state == crdt::Piece::State::hidden ? hidden : lost);
+    return false;
+  }
+  has_contexts = has_contexts || std::ranges::any_of(piece.items, [](const crdt::PieceItem& item) {
+                   return !item.context.empty();
+                 });
+  if (!is_first) return false;
+  if (keys() == 1) common_prefix = piece.key.bytes();
+  common_prefix.erase(std::ranges::mismatch(common_prefix, piece.key.bytes()).in1, common_prefix.end());
+  if (has_expired(piece, now_ms_)) ++expired;
+  witnesses.add(piece.key);
+  return true;
+}
+
+// A right names one key, or all keys with some prefix. Only a right to the whole prefix covers this key.
+Result<bool> may_write_prefix(const Cluster& cluster, const Bytes& prefix) {
+  const Bytes key = (prefix +
+                     "\xff\x01"
+                     "atoll")
+                        .substr(0, kKeyBytesMax);
+  const region::Response response = cluster.client().call(write_probe(cluster, key));
+  if (Status judged = check_judged(cluster, response); !judged) return judged.error();
+  return !is_forbidden(response);
+}
+
+Status check_write_rights(const Cluster& cluster, const Survey& survey, const Source& source) {
+  const auto may = may_write_prefix(cluster, survey.common_prefix);
+  if (!may) return may.error();
+  if (*may) return ok();
+  Calls calls(cluster.client());
+  Status walked = source([&](Line&& line) {
+    if (!line.is_shown()) return ok();
+    const auto judge = [&cluster, key = line.piece.key](region::Response&& response) -> Status {
+      if (!is_forbidden(response)) return check_judged(cluster, response);
+      return {Errc::forbidden, "this user may not write the key " + key_text(key) +
+                                   ": authenticate with another --key, or select fewer keys with --prefix"};
+    };
+    calls.start(write_probe(cluster, line.piece.key), cluster.region().id, judge);
+    return calls.run_until_at_most(kProbesInFlightMax);
+  });
+  return walked ? calls.run_until_at_most(0) : walked;
+}
+
+void warn_of_unwritten(const Arguments& arguments, const Survey& survey) {
+  if (survey.lost > 0)
+    arguments.warn("skipping " + counted(survey.lost, "line") +
+                   R"( with "state":"lost": records of the conflict journal are not written back)");
+  if (survey.hidden > 0)
+    arguments.warn(
+        "skipping " + counted(survey.hidden, "line") +
+        R"( with "state":"hidden": values that a concurrent write had hidden are not written back)");
+}
+
+Status confirm(const Arguments& arguments) {
+  if (arguments.yes) return ok();
+  if (isatty(STDIN_FILENO) != 1 || arguments.json)
+    return {Errc::refused, "there is no terminal to ask for confirmation; pass --yes to proceed"};
+  std::cout << std::flush;
+  std::cerr << "Go on? [y/N] ";
+  std::string answer;
+  std::getline(std::cin, answer);
+  const BytesView word = without_blanks(answer);
+  return word == "y" || word == "Y" || word == "yes" ? ok()
+                                                     : Error{Errc::refused, "the plan was not confirmed"};
+}
+
+Result<uint64_t> load(const Source& source, const Survey& survey, Loader& loader, Meter& meter,
+                      const std::function<bool(KeyView)>& wanted) {
+  KeyCounter counter;
+  uint64_t skipped = 0;
+  bool is_wanted = false;
+  const Status walked = source([&](Line&& line) {
+    if (counter.add(line)) {
+      is_wanted = wanted(line.piece.key);
+      skipped += is_wanted ? 0 : 1;
+      meter.count_key();
+    }
+    meter.advance(counter.keys(), survey.keys());
+    return line.is_shown() && is_wanted ? loader.put(std::move(line.piece)) : ok();
+  });
+  if (const Status finished = walked ? loader.finish() : walked; !finished) return finished.error();
+  return skipped;
+}
+
+Error unwritten(const Error& error) { return {error.code, error.message + "\nNothing was written."}; }
+
+Error interrupted(const Arguments& arguments, const Error& error) {
+  return {error.code, error.message + "\nThe " + arguments.command +
+                          " is incomplete. It is safe to run the same command again."};
+}
+
+Status finish_load(const Arguments& arguments, const Cluster& cluster, const Survey& survey,
+                   const Tally& tally, JsonObject& object, const std::string& json) {
+  for (const std::string& warning : tally.warnings) arguments.warn(warning);
+  if (!arguments.json) print_tally(tally);
+  const bool replicated = await_other_regions(arguments, cluster, survey);
+  object.number("written", tally[Fate::written]).number("equal", tally[Fate::equal]);
+  object.number("kept", tally[Fate::kept]).number("expired", tally[Fate::expired]);
+  object.number("deleted", tally[Fate::deleted]).number("refused", tally[Fate::refused]);
+  object.number("hidden", survey.hidden).number("lost", survey.lost).flag("replicated", replicated).close();
+  if (arguments.json) std::cout << json << "\n";
+  if (tally[Fate::refused] == 0) return ok();
+  return {Errc::refused, "the nodes have refused " + counted(tally[Fate::refused], "key")};
+}
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,64 @@
+#pragma once
+// The steps that a restore and an import share: everything that can fail is checked before the first write,
+// and the command ends when the other regions have the writes.
+
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "tools/atoll/backup/arguments.h"
+#include "tools/atoll/backup/format/json_writer.h"
+#include "tools/atoll/backup/loader.h"
+#include "tools/atoll/backup/witnesses.h"
+#include "tools/atoll/base/times.h"
+
+namespace atolldb::tools::backup {
+
+// Visits the selected lines of a backup or file. Every walk yields the same lines.
+using Source = std::function<Status(const LineVisitor&)>;
+
+// What a first walk over the source has found.
+class Survey {
+ public:
+  explicit Survey(const Cluster& cluster) : witnesses(cluster) {}
+
+  // Returns whether the line is the first one with content of its key.
+  bool add(const Line& line);
+
+  uint64_t keys() const { return counter_.keys(); }
+
+  uint64_t expired = 0;
+  uint64_t hidden = 0, lost = 0;  // The lines that cannot be written back.
+  bool has_contexts = false;
+  Bytes common_prefix;
+  Witnesses witnesses;
+
+ private:
+  const uint64_t now_ms_ = wall_now_ms();
+  KeyCounter counter_;
+};
+
+// Returns whether the user may write every key that begins with the prefix.
+Result<bool> may_write_prefix(const Cluster& cluster, const Bytes& prefix);
+// Fails with the name of a key that the user may not write.
+Status check_write_rights(const Cluster& cluster, const Survey& survey, const Source& source);
+
+// Warns of the values that the source holds and that are not written.
+void warn_of_unwritten(const Arguments& arguments, const Survey& survey);
+// Succeeds with --yes, or if the user agrees at the terminal.
+Status confirm(const Arguments& arguments);
+
+// Gives the loader the content of each key for which `wanted` returns true. Returns the number of other keys.
+Result<uint64_t> load(const Source& source, const Survey& survey, Loader& loader, Meter& meter,
+                      const std::function<bool(KeyView)>& wanted);
+// Adds to an error that nothing was written.
+Error unwritten(const Error& error);
+// Adds the advice to run the command again.
+Error interrupted(const Arguments& arguments, const Error& error);
+
+// Prints the tally, and waits for the other regions. With --json, completes and prints `json`, which `object`
+// writes. Fails if a key was refused.
+Status finish_load(const Arguments& arguments, const Cluster& cluster, const Survey& survey,
+                   const Tally& tally, JsonObject& object, const std::string& json);
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,83 @@
+#pragma once
+// Writes pieces into a region, for restores and for all imports. The loader bounds the rows in flight, sends
+// the pieces of one key in order, and repeats each request until its outcome is known. A key that the nodes
+// refuse for its content is counted and named, and does not stop the other keys.
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "crdt/deltas/piece.h"
+#include "tools/atoll/backup/calls.h"
+#include "tools/atoll/backup/cluster.h"
+#include "tools/atoll/backup/meter.h"
+
+namespace atolldb::tools::backup {
+
+// What has become of a key. A key of several pieces gets the highest fate of its pieces.
+enum class Fate : uint8_t { expired, equal, kept, written, deleted, refused };
+
+struct Tally {
+  std::array<uint64_t, static_cast<size_t>(Fate::refused) + 1> keys{};
+  std::vector<std::string> warnings;  // The first few problems with single keys.
+
+  uint64_t& operator[](Fate fate) { return keys[static_cast<size_t>(fate)]; }
+  uint64_t operator[](Fate fate) const { return keys[static_cast<size_t>(fate)]; }
+};
+
+class Loader {
+ public:
+  struct Options {
+    bool replaces = false;  // Each key gets exactly the content of its pieces.
+    // The pieces come from a verified backup of this cluster, so their numbers go beneath later increments.
+    bool trusts_contexts = false;
+    Bytes token;           // The backup's session token, for which pieces with a context wait.
+    uint64_t time_ms = 0;  // The timestamp of values that have none.
+  };
+
+  Loader(const Cluster& cluster, Options options, Meter& meter);
+
+  // The pieces of one key must be consecutive. After an error, the loader must not be used again.
+  Status put(crdt::Piece&& piece);
+  Status remove(KeyView key);
+  // Waits for all requests in flight.
+  Status finish();
+  const Tally& tally() const { return tally_; }
+
+ private:
+  struct Job {
+    crdt::PutBack put;  // A piece without items deletes its key.
+    size_t rows = 1, bytes = 0;
+    bool has_context = false, is_done = false;
+    bool may_replace_late = false;  // An attempt to replace the key has had no answer.
+    uint32_t sibling_rounds = 0;
+    std::optional<Fate> counted;  // The fate of the key's earlier pieces.
+    Instant attempt_began, attempt_ends, gives_up = Instant::never();
+
+    bool deletes() const { return put.piece.items.empty(); }
+  };
+  using JobPointer = std::shared_ptr<Job>;
+
+  crdt::PutBackMode adding_mode() const;
+  Status start(const JobPointer& job);
+  void send(const JobPointer& job);
+  Status take_result(const JobPointer& job, const region::Response& response);
+  Status take_failure(const JobPointer& job, const region::Response& response);
+  Status refuse(Job& job, const std::string& reason);
+  Status end(Job& job, Fate fate);
+  void warn(const Job& job, const std::string& problem);
+
+  const Cluster& cluster_;
+  const Options options_;
+  const uint64_t stamp_ms_max_;
+  Meter& meter_;
+  Calls calls_;
+  JobPointer last_;
+  size_t jobs_ = 0, rows_ = 0, bytes_ = 0;  // in flight
+  Tally tally_;
+};
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,118 @@
+// `atoll import`: checks a whole file of JSON lines, and then writes its keys.
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/encoding/sizes.h"
+#include "tools/atoll/backup/format/import_file.h"
+#include "tools/atoll/backup/key_table.h"
+#include "tools/atoll/backup/load_steps.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+// Finds every mistake that needs no cluster, also in lines that are not selected. Returns the size of the
+// largest selected string or field, with its line.
+Result<std::pair<size_t, uint64_t>> check_file(const File& file, const Selection& selection) {
+  KeyTable<uint64_t> first_lines;
+  std::pair<size_t, uint64_t> largest;
+  bool within_key = false;
+  Meter meter("checking");
+  const Status walked = walk_import_file(file, [&](Line&& line) {
+    if (!std::exchange(within_key, line.more)) {
+      first_lines.add(line.piece.key, line.number);
+      meter.count_key();
+      meter.advance(line.offset, file.size());
+    }
+    if (line.is_shown() && selection.has(line.piece.key))
+      for (const crdt::PieceItem& item : line.piece.items)
+        largest = std::max(largest, {value_bytes(item), line.number});
+    return ok();
+  });
+  if (!walked) return walked.error();
+  meter.finish();
+  first_lines.sort();
+  std::optional<std::pair<uint64_t, uint64_t>> repeat;  // The later line, and the earlier one.
+  first_lines.visit_repeats([&repeat](uint64_t a, uint64_t b) {
+    const std::pair lines(std::max(a, b), std::min(a, b));
+    repeat = std::min(repeat.value_or(lines), lines);
+  });
+  if (!repeat) return largest;
+  return mistake_in_line(
+      file, repeat->first,
+      "found the key of line " + std::to_string(repeat->second) +
+          R"( again, expected each key once; "more":true continues a collection in the next line)");
+}
+
+// Each region gets an equal share of what the concurrent values of one key may have together.
+Status check_share(const File& file, const Cluster& cluster, std::pair<size_t, uint64_t> largest) {
+  const size_t regions = cluster.topology().regions.size(), share = crdt::kRowValuesBytesMax / regions;
+  if (largest.first <= share) return ok();
+  return mistake_in_line(file, largest.second,
+                         "found a value of " + std::to_string(largest.first) + " bytes, expected at most " +
+                             std::to_string(share) + " in a cluster of " + counted(regions, "region"));
+}
+
+Status prepare_import(const Arguments& arguments, const Cluster& cluster, const Source& source,
+                      Survey& survey) {
+  Status status = source([&survey](Line&& line) {
+    survey.add(line);
+    return ok();
+  });
+  if (status) status = cluster.check_versions();
+  if (status) status = check_write_rights(cluster, survey, source);
+  if (!status) return status;
+  if (survey.keys() == 0) arguments.warn("found no key to import");
+  warn_of_unwritten(arguments, survey);
+  if (!arguments.replace || arguments.dry_run) return ok();
+  if (!arguments.json)
+    std::cout << counted(survey.keys(), "key") << " will be written to cluster " << cluster.topology().cluster
+              << ", replacing the present content\n";
+  return confirm(arguments);
+}
+
+}  // namespace
+
+Status run_import(const Arguments& arguments) {
+  const auto file = File::open(arguments.path);
+  if (!file) return unwritten(file.error());
+  const auto largest = check_file(*file, arguments.selection);
+  if (!largest) return unwritten(largest.error());
+  const auto cluster = arguments.connect();
+  if (!cluster) return unwritten(cluster.error());
+  const Source source = [&](const LineVisitor& visit) {
+    return walk_import_file(*file, [&](Line&& line) {
+      return arguments.selection.has(line.piece.key) ? visit(std::move(line)) : ok();
+    });
+  };
+  Survey survey(*cluster);
+  Status prepared = check_share(*file, *cluster, *largest);
+  if (prepared) prepared = prepare_import(arguments, *cluster, source, survey);
+  if (!prepared) return unwritten(prepared.error());
+
+  std::string json;
+  JsonObject object(json);
+  object.bytes("file", file->name()).number("keys", survey.keys());
+  if (arguments.dry_run) {
+    object.close();
+    const std::string text = file->name() + " is valid, and has " + counted(survey.keys(), "selected key") +
+                             "\nnothing was written, because of --dry-run";
+    std::cout << (arguments.json ? json : text) << "\n";
+    return ok();
+  }
+  Tally tally;
+  {
+    Meter meter("importing", arguments.rate);
+    Loader loader(*cluster, {.replaces = arguments.replace, .time_ms = wall_now_ms()}, meter);
+    if (const auto loaded = load(source, survey, loader, meter, [](KeyView) { return true; }); !loaded)
+      return interrupted(arguments, loaded.error());
+    meter.finish();
+    tally = loader.tally();
+  }
+  if (tally[Fate::kept] > 0)
+    arguments.warn("the cluster has kept its own content of " + counted(tally[Fate::kept], "key") +
+                   "; --replace overwrites such keys");
+  return finish_load(arguments, *cluster, survey, tally, object, json);
+}
+
+}  // namespace atolldb::tools::backup

@@ -1,0 +1,241 @@
+// `atoll restore`: verifies a backup, compares it with the cluster, and writes what the cluster lacks.
+
+#include <algorithm>
+#include <iomanip>
+#include <utility>
+
+#include "tools/atoll/backup/dump.h"
+#include "tools/atoll/backup/format/folder.h"
+#include "tools/atoll/backup/load_steps.h"
+#include "tools/atoll/backup/plan.h"
+
+namespace atolldb::tools::backup {
+namespace {
+
+// A timer may have taken further backups after the mistake that the user wants to undo.
+void warn_if_shrunk(const Arguments& arguments, const ChosenBackup& chosen) {
+  const Envelope& own = chosen.chain.newest().envelope();
+  for (auto entry = chosen.earlier.rbegin(); entry != chosen.earlier.rend(); ++entry) {
+    if (!entry->envelope || entry->envelope->summary.keys <= 2 * own.summary.keys) continue;
+    return arguments.warn("this backup has " + counted(own.summary.keys, "key") +
+                          ", but the earlier backup " + entry->path + " has " +
+                          std::to_string(entry->envelope->summary.keys) +
+                          "; if keys were deleted by mistake in between, restore that file instead");
+  }
+}
+
+class Restore {
+ public:
+  Restore(const Arguments& arguments, const Chain& chain, const Cluster& cluster, Selection selection)
+      : arguments_(arguments), chain_(chain), cluster_(cluster), selection_(std::move(selection)) {}
+
+  // Does everything that comes before the first write.
+  Status prepare() {
+    Status status = check_lost_region();
+    if (status) status = decide_on_plan();
+    if (status) status = read_backup();
+    if (status) status = check_rights();
+    if (status) status = await_increments();
+    if (status) status = compare();
+    if (!status) return status;
+    print_plan();
+    warn_of_unwritten(arguments_, survey_);
+    for (const std::string& sentence : cluster_.cut_off_regions())
+      arguments_.warn(sentence + "; a delete among those writes would still remove keys after the restore");
+    if (arguments_.dry_run || !plan_) return ok();
+    status = confirm(arguments_);
+    if (!status && arguments_.json) print_plan_json();
+    return status;
+  }
+
+  Status run() {
+    if (arguments_.dry_run) {
+      if (arguments_.json)
+        print_plan_json();
+      else
+        std::cout << "nothing was written, because of --dry-run\n";
+      return ok();
+    }
+    const auto tally = write();
+    if (!tally) return interrupted(arguments_, tally.error());
+    std::string json;
+    JsonObject object = begin_json(json);
+    return finish_load(arguments_, cluster_, survey_, *tally, object, json);
+  }
+
+ private:
+  const Header& header() const { return chain_.newest().envelope().header; }
+  bool is_same_cluster() const { return header().cluster_id == cluster_.topology().digest; }
+
+  Source source() const {
+    return [this](const LineVisitor& visit) {
+      return chain_.walk(
+          [&](Line&& line) { return selection_.has(line.piece.key) ? visit(std::move(line)) : ok(); });
+    };
+  }
+
+  Status check_lost_region() const {
+    const std::string& lost = arguments_.lost_region;
+    if (lost.empty() || lost == header().region) return ok();
+    return {Errc::invalid, "--lost-region: found \"" + lost + "\", expected " + header().region +
+                               ", the region in which the backup was taken"};
+  }
+
+  // An empty cluster needs no comparison, so restoring into it takes no memory for each key.
+  Status decide_on_plan() {
+    Meter meter("looking for keys", arguments_.rate);
+    const auto occupied = has_keys(cluster_, selection_, meter);
+    if (!occupied) return occupied.error();
+    if (*occupied) plan_.emplace(wall_now_ms(), arguments_.deletes);
+    return ok();
+  }
+
+  Status read_backup() {
+    Meter meter("verifying");
+    Status walked = source()([&](Line&& line) {
+      if (survey_.add(line)) meter.count_key();
+      if (plan_) plan_->add_of_backup(line);
+      meter.advance_to(line.piece.hash);
+      return ok();
+    });
+    if (walked) meter.finish();
+    return walked;
+  }
+
+  Status check_rights() const {
+    if (!arguments_.deletes) return check_write_rights(cluster_, survey_, source());
+    const auto may = may_write_prefix(cluster_, selection_.prefix);
+    if (!may || *may) return may ? ok() : may.error();
+    return {Errc::forbidden,
+            "this user may not write " + Selection{selection_.prefix}.text() +
+                ", which --delete requires: authenticate with another --key, or use --prefix"};
+  }
+
+  // An increment that the backup includes, and that reached this region only after the restore, would count
+  // twice. The region in which the backup was taken has all such increments.
+  Status await_increments() {
+    const std::string& origin = header().region;
+    if (!is_same_cluster() || !survey_.has_contexts || origin == cluster_.region().name ||
+        !arguments_.lost_region.empty())
+      return ok();
+    token_ = chain_.newest().envelope().summary.token;
+    const Status awaited = cluster_.topology().find_region(origin) != nullptr
+                               ? survey_.witnesses.await(token_)
+                               : Error{Errc::not_found, "the cluster no longer has that region"};
+    if (awaited) return ok();
+    return {awaited.error().code,
+            "region " + cluster_.region().name + " may lack increments that the backup from region " +
+                origin + " includes, and would count them twice (" + awaited.error().message +
+                "). Restore with --region " + origin +
+                ", or wait for replication. If that region is gone for good, pass --lost-region " + origin};
+  }
+
+  Status compare() {
+    if (!plan_) return ok();
+    Plan& plan = *plan_;
+    Meter meter("comparing", arguments_.rate);
+    const auto token =
+        dump(cluster_, selection_, meter, [&plan](Line&& line) { return plan.add_of_cluster(line); });
+    return token ? ok() : token.error();
+  }
+
+  Plan::Counts counts() const {
+    return plan_ ? plan_->counts()
+                 : Plan::Counts{.missing = survey_.keys() - survey_.expired, .expired = survey_.expired};
+  }
+
+  const char* fate_of_different_keys() const {
+    if (arguments_.replace) return "will be replaced";
+    return is_same_cluster() ? "keep their values, and get missing members, fields and counts back"
+                             : "keep their values, and get missing members and fields back";
+  }
+
+  void print_plan() const {
+    if (arguments_.json) return;
+    const uint64_t ended_ms = chain_.newest().envelope().summary.ended_ms, now_ms = wall_now_ms();
+    std::cout << "backup: " << chain_.newest().name() << "\nended:  " << time_of(ended_ms) << " ("
+              << span_text(now_ms - std::min(now_ms, ended_ms)) << " ago) in region " << header().region
+              << " of " << (is_same_cluster() ? "this cluster" : "another cluster, named " + header().cluster)
+              << "\nplan for " << selection_.text() << ", in region " << cluster_.region().name
+              << " of cluster " << cluster_.topology().cluster << ":\n";
+    const auto row = [](uint64_t count, const char* what, const char* fate) {
+      std::cout << std::setw(10) << count << " " << what << ": " << fate << "\n";
+    };
+    const Plan::Counts all = counts();
+    row(all.missing, "missing", "will be written");
+    if (all.different > 0) row(all.different, "different", fate_of_different_keys());
+    if (all.equal > 0) row(all.equal, "equal", "stay");
+    if (all.expired > 0) row(all.expired, "expired", "will be skipped");
+    if (all.extra > 0) row(all.extra, "not in the backup", arguments_.deletes ? "will be deleted" : "stay");
+    std::cout << std::flush;
+  }
+
+  JsonObject begin_json(std::string& json) const {
+    const Plan::Counts all = counts();
+    JsonObject object(json);
+    object.bytes("file", chain_.newest().name())
+        .number("ended_ms", chain_.newest().envelope().summary.ended_ms);
+    JsonObject plan(object.open("plan"));
+    plan.number("missing", all.missing).number("different", all.different).number("equal", all.equal);
+    plan.number("expired", all.expired).number("extra", all.extra).close();
+    return object;
+  }
+
+  void print_plan_json() const {
+    std::string json;
+    begin_json(json).close();
+    std::cout << json << "\n";
+  }
+
+  Result<Tally> write() {
+    Meter meter("restoring", arguments_.rate);
+    const uint64_t time_ms = std::min(header().began_ms, wall_now_ms());
+    Loader loader(cluster_, {arguments_.replace, is_same_cluster(), token_, time_ms}, meter);
+    const auto skipped = load(source(), survey_, loader, meter, [this](KeyView key) {
+      return !plan_ || plan_->must_send(key, arguments_.replace);
+    });
+    if (!skipped) return skipped.error();
+    const auto remove = [&](KeyView key) {
+      survey_.witnesses.add(key);
+      meter.count_key();
+      meter.advance(loader.tally()[Fate::deleted], counts().extra);
+      return loader.remove(key);
+    };
+    Status status = plan_ ? plan_->visit_extra_keys(remove) : ok();
+    if (status) status = loader.finish();
+    if (!status) return status.error();
+    meter.finish();
+    Tally tally = loader.tally();
+    tally[Fate::equal] += *skipped;
+    return tally;
+  }
+
+  const Arguments& arguments_;
+  const Chain& chain_;
+  const Cluster& cluster_;
+  const Selection selection_;
+  Survey survey_{cluster_};
+  std::optional<Plan> plan_;  // Absent if the cluster has none of the selected keys.
+  Bytes token_;
+};
+
+}  // namespace
+
+Status run_restore(const Arguments& arguments) {
+  const auto chosen = choose_backup(arguments.path, arguments.before_ms);
+  if (!chosen) return unwritten(chosen.error());
+  // --delete must never reach keys that the backup was not asked to hold.
+  const Selection& saved = chosen->chain.newest().envelope().header.selection;
+  const std::optional<Selection> selection = arguments.selection.shared_with(saved);
+  if (!selection)
+    return unwritten({Errc::invalid, chosen->chain.newest().name() + " holds " + saved.text() +
+                                         ", and none of " + arguments.selection.text()});
+  warn_if_shrunk(arguments, *chosen);
+  const auto cluster = arguments.connect();
+  if (!cluster) return unwritten(cluster.error());
+  Restore restore(arguments, chosen->chain, *cluster, *selection);
+  const Status prepared = restore.prepare();
+  return prepared ? restore.run() : unwritten(prepared.error());
+}
+
+}  // namespace atolldb::tools::backup
