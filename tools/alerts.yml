@@ -189,3 +189,13 @@ groups:
       summary: 'The TLS certificate of node {{ $labels.instance }} expires within 14 days'
       action: 'Replace the certificate file and the key file. The node reloads them without a restart. See
         docs/monitoring.md#atollcertificateends.'
+
+  # `atoll backup --metrics-file` writes these series, and node_exporter serves them.
+  - alert: AtollBackupOverdue
+    expr: time() - atoll_backup_last_success_timestamp_seconds > atoll_backup_overdue_after_seconds
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: 'The backup to {{ $labels.target }} on {{ $labels.instance }} is overdue'
+      action: 'Read the error with `journalctl -u atoll-backup`, and check that the timer is running. See
+        docs/monitoring.md#atollbackupoverdue.'

@@ -8,6 +8,7 @@ import subprocess
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 ALERTS = os.path.join(ROOT, "tools", "alerts.yml")
 METRICS = os.path.join(ROOT, "docs", "metrics.md")
+NODE_METRIC = r"\batoll_(?!backup_)\w+"  # backup_test.py checks the metrics of `atoll backup`.
 
 
 class MetricsPage:
@@ -21,14 +22,14 @@ class MetricsPage:
 
     def test_alerts_ask_for_metrics_that_are_there(self):
         with open(ALERTS) as file:
-            asked = {name for line in file if "expr: " in line for name in re.findall(r"\batoll_\w+", line)}
+            asked = {name for line in file if "expr: " in line for name in re.findall(NODE_METRIC, line)}
         offered = re.findall(r"^# TYPE (\w+)", self.eu.get("/metrics").body.decode(), re.M)
         self.assertGreater(len(asked), 15)
         self.assertEqual(asked - set(offered), set())
 
     def test_the_reference_has_every_metric_with_its_type(self):
         with open(METRICS) as file:
-            documented = re.findall(r"^\| `(\w+)` \| (counter|gauge|histogram) \|", file.read(), re.M)
+            documented = re.findall(r"^\| `(?!atoll_backup_)(\w+)` \| (counter|gauge|histogram) \|", file.read(), re.M)
         offered = re.findall(r"^# TYPE (\w+) (\w+)", self.eu.get("/metrics").body.decode(), re.M)
         self.assertGreater(len(offered), 50)
         self.assertEqual(set(offered), set(documented))

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """The Debian packages under a real systemd, in a container with loopback alone: a machine that is not configured yet,
-one node, three, an upgrade of one after the other under load, wrong settings, and the end.
+one node, three, a backup, an upgrade of one after the other under load, wrong settings, and the end.
 
     booted_test.py SOURCE_ROOT"""
 
@@ -101,6 +101,15 @@ class Booted(unittest.TestCase):
         self.done("systemctl", "enable", "--now", *UNITS[1:])
         self.done("atoll", "topology", "apply", TOPOLOGY, seconds=400)
 
+    def back_up_and_restore(self) -> None:
+        self.done("mkdir", "-p", "/var/lib/prometheus/node-exporter")
+        self.done("systemctl", "enable", "--now", "atoll-backup.timer")
+        self.done("systemctl", "start", "atoll-backup.service")
+        metrics = self.done("runuser", "-u", "nobody", "cat", "/var/lib/prometheus/node-exporter/atoll-backup.prom")
+        self.assertIn('atoll_backup_keys{target="/var/lib/atoll-backup/backups"} 1', metrics)
+        self.done("atoll", "del", "greeting")
+        self.done("atoll", "restore", "/var/lib/atoll-backup/backups")
+
     def test_a_machine_from_its_first_node_to_the_removed_package(self) -> None:
         # Not configured yet: the unit waits.
         self.done("systemctl", "enable", "--now", UNITS[0])
@@ -112,6 +121,8 @@ class Booted(unittest.TestCase):
         self.assertEqual(self.done("redis-cli", "-h", "127.0.1.1", "-p", "7000", "set", "greeting", "hello"), "OK")
         self.add_nodes()
         self.wait_for_votes()
+
+        self.back_up_and_restore()
 
         # An upgrade restarts nothing, and says what to restart.
         load = self.start("sh", "-c", LOAD)
@@ -142,6 +153,7 @@ class Booted(unittest.TestCase):
 
         self.done("dpkg", "--remove", "atoll-server")
         self.assertEqual(self.show(UNITS[1], "ActiveState"), "inactive")
+        self.assertEqual(self.show("atoll-backup.timer", "ActiveState"), "inactive")
         self.assertTrue((self.root / "var/lib/atoll/eu-2/identity").exists())
 
 

@@ -29,14 +29,14 @@ class Parts(unittest.TestCase):
         wanted = set(re.findall(r"@[A-Z]+@", (DEBIAN / "control.in").read_text()))
         self.assertEqual(wanted, set(re.findall(r"s/(@[A-Z]+@)/", (DEBIAN / "pack").read_text())))
 
-    def test_systemd_accepts_the_unit(self) -> None:
+    def test_systemd_accepts_the_units(self) -> None:
         if shutil.which("systemd-analyze") is None:
             self.skipTest("found no systemd-analyze")
         with tempfile.TemporaryDirectory() as folder:
-            # The program that the unit starts is installed with it.
-            unit = Path(folder) / "atoll@.service"
-            unit.write_text((DEBIAN / unit.name).read_text())
-            self.run_quietly("systemd-analyze", "verify", "--man=no", str(unit))
+            # The programs that the units start are installed with them.
+            units = [shutil.copy(DEBIAN / name, folder)
+                     for name in ("atoll@.service", "atoll-backup.service", "atoll-backup.timer")]
+            self.run_quietly("systemd-analyze", "verify", "--man=no", *units)
 
     def test_needrestart_leaves_nodes_alone(self) -> None:
         asked = "our %nrconf; do $ARGV[0]; print grep { 'atoll@eu-1.service' =~ /$_/ } keys %{$nrconf{override_rc}}"

@@ -37,6 +37,8 @@ tests:
   - {series: 'atoll_busy_total{instance="well"}', values: '4 4 9x238'}
   - {series: 'atoll_certificate_ends_seconds{instance="well"}', values: '2000000x240'}
   - {series: 'atoll_certificate_ends_seconds{instance="unencrypted"}', values: '0x240'}
+  - {series: 'atoll_backup_last_success_timestamp_seconds{instance="well"}', values: '0x119 3600x120'}
+  - {series: 'atoll_backup_overdue_after_seconds{instance="well"}', values: '4000x240'}
   promql_expr_test:
   - {expr: 'sum_over_time(ALERTS{alertstate="firing"}[2h])', eval_time: 2h, exp_samples: []}
 
@@ -67,6 +69,8 @@ tests:
   - {series: 'atoll_requests_total{instance="AtollUnknownOutcomes",outcome="unknown"}', values: '0+1x90'}
   - {series: 'atoll_busy_total{instance="AtollBusy"}', values: '0+1x90'}
   - {series: 'atoll_certificate_ends_seconds{instance="AtollCertificateEnds"}', values: '90000x90'}
+  - {series: 'atoll_backup_last_success_timestamp_seconds{instance="AtollBackupOverdue"}', values: '60x90'}
+  - {series: 'atoll_backup_overdue_after_seconds{instance="AtollBackupOverdue"}', values: '900x90'}
   promql_expr_test:
   - expr: group by (alertname, instance) (ALERTS{alertstate="firing"})
     eval_time: 0m
@@ -103,3 +107,4 @@ tests:
     - {value: 1, labels: '{alertname="AtollUnknownOutcomes",instance="AtollUnknownOutcomes"}'}
     - {value: 1, labels: '{alertname="AtollBusy",instance="AtollBusy"}'}
     - {value: 1, labels: '{alertname="AtollCertificateEnds",instance="AtollCertificateEnds"}'}
+    - {value: 1, labels: '{alertname="AtollBackupOverdue",instance="AtollBackupOverdue"}'}
