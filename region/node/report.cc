@@ -115,9 +115,12 @@ json partitions_by_node(const region::NodeState& state,
 // The names of the third regions that carry this node's frames to nodes of `region`.
 json via_of(const region::NodeState& state, const wan::Detours& detours, const topology::Region& region) {
   std::set<std::string> names;
-  for (const NodeNumber node : region.nodes)
-    if (const auto forwarder = detours.forwarder_of(node))
-      names.insert(state.topology.region(state.region_of(*forwarder)).name);
+  for (const NodeNumber node : region.nodes) {
+    const auto forwarder = detours.forwarder_of(node);
+    // A route outlives a forwarder that has left the topology by a moment.
+    const topology::Node* present = forwarder ? state.topology.find(*forwarder) : nullptr;
+    if (present != nullptr) names.insert(state.topology.region(present->region).name);
+  }
   return names;
 }
 
