@@ -9,6 +9,7 @@
 #include "region/request/request_revision.h"
 #include "tools/atoll/backup/calls.h"
 #include "tools/atoll/base/times.h"
+#include "topology/places.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -46,18 +47,20 @@ Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Opt
   auto revision = region::decode_revision(answer.value);
   if (!revision) return revision.error();
   // With another seed or number of partitions, a dump would miss keys.
-  if (revision->file.digest != topology.digest || raw((*client)->region()) >= revision->file.regions.size())
+  if (revision->file.digest != topology.digest)
     return {Errc::invalid,
             "the nodes belong to a cluster with another name, seed or number of partitions than the topology "
             "file describes; `atoll topology show` prints their file"};
-  // A client can only address the regions of the file with which it was opened.
-  if (revision->file.regions.size() != topology.regions.size()) {
+  Cluster cluster;
+  cluster.topology_ = topology::without_empty_places(revision->file);
+  // A client numbers the regions as the file does with which it was opened, and that file may be outdated.
+  if (!std::ranges::equal(cluster.topology_.regions, topology.regions, {}, &topology::Region::name,
+                          &topology::Region::name)) {
     options.region = topology.region((*client)->region()).name;
-    client = client::Client::open(revision->file, options);
+    client = client::Client::open(cluster.topology_, options);
     if (!client) return client.error();
   }
-  Cluster cluster;
-  cluster.topology_ = std::move(revision->file);
+
   cluster.client_ = std::move(*client);
   cluster.retry_limit_ms_ = retry_limit_ms;
   return cluster;

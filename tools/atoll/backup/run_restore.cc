@@ -119,9 +119,7 @@ class Restore {
         !arguments_.lost_region.empty())
       return ok();
     token_ = chain_.newest().envelope().summary.token;
-    const Status awaited = cluster_.topology().find_region(origin) != nullptr
-                               ? survey_.witnesses.await(token_)
-                               : Error{Errc::not_found, "the cluster no longer has that region"};
+    const Status awaited = survey_.witnesses.await(token_);
     if (awaited) return ok();
     return {awaited.error().code,
             "region " + cluster_.region().name + " may lack increments that the backup from region " +
