@@ -179,6 +179,18 @@ TEST_CASE("transactions: too few replicas are up, or the disks are full, nothing
   }
 }
 
+TEST_CASE("transactions: full followers have refused large values, a delete behind those is done",
+          "[region]") {
+  TransactionWorld world;
+  for (const NodeNumber node : world.all())
+    if (node != world.coordinator) world.disk(node).capacity_bytes = 8U << 20;
+  const Bytes value(200'000, 'v');
+  for (int i = 0; world.set(world.coordinator, std::to_string(i), value).outcome == Outcome::done; ++i)
+    REQUIRE(i < 100);
+  CHECK(world.exec(world.connect(world.other), {{"GET", "first"}, {"DEL", "first"}}) ==
+        "*2\r\n$1\r\nv\r\n:1\r\n");
+}
+
 TEST_CASE("watches: the key changes in any way, EXEC answers null and does nothing", "[region]") {
   TransactionWorld world(2);
   RedisClient &client = world.connect(world.other), &rival = world.connect(world.coordinator);

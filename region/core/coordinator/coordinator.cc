@@ -433,8 +433,15 @@ bool Coordinator::idle() const {
          partition_.unsettled_bulk().empty() && std::ranges::all_of(quorum_.followers(), done);
 }
 
+// A full disk takes only removes. If no write can be committed without such a replica, the writes that it has
+// refused must not keep the removes behind them out of its stream's window.
 void Coordinator::tick_followers() {
   const Instant now = node_.now.monotonic;
+  const auto is_full = [this](const Follower& one) { return node_.peers.find(one.node)->full; };
+  const auto has_room = [&](const Follower& one) { return node_.peers.up(one.node) && !is_full(one); };
+  const auto needs_full_replicas = [&] {
+    return 1 + std::ranges::count_if(quorum_.followers(), has_room) < int64_t{quorum_.members().w()};
+  };
   for (Follower& follower : quorum_.followers()) {
     if (!node_.peers.up(follower.node)) continue;
     // While its promise waits for the rest of what it names, the next part is asked for.
@@ -446,6 +453,7 @@ void Coordinator::tick_followers() {
     if (!active_) continue;
     const Duration patience = kStreamPatience + node_.peers.merge_pause(node_.now);
     if (follower.stream.stalled(judged_at, partition_.outbox(), patience)) follower.stream.rewind();
+    if (is_full(follower) && needs_full_replicas()) follower.stream.open_window();
     pump(follower);
     ask_for_exchange(follower);
     verdicts_.send_again(follower);
