@@ -23,14 +23,14 @@ namespace {
 constexpr int kHistoryMax = 1'000;
 
 // The terminal that is being read from, for whoever is called at any moment.
-struct termios before;              // as the shell found it
+struct termios found_mode;          // as the shell found it
 volatile sig_atomic_t reading = 0;  // a line is being typed
 volatile sig_atomic_t warned = 0;   // of the command that runs: the next Ctrl-C ends the shell
 int interrupt_pipe[2] = {-1, -1};
 
 // As if it had not been caught, with the terminal as it was.
 void end_by(int number) {
-  tcsetattr(STDIN_FILENO, TCSANOW, &before);
+  tcsetattr(STDIN_FILENO, TCSANOW, &found_mode);
   std::signal(number, SIG_DFL);
   raise(number);
 }
@@ -106,7 +106,7 @@ std::string common_beginning(const std::vector<std::string>& words) {
 struct LineEditor::Terminal {
   explicit Terminal(const Config& owner) : config(owner) {
     ensure(pipe2(interrupt_pipe, O_CLOEXEC | O_NONBLOCK) == 0, "a pipe can be made");
-    tcgetattr(STDIN_FILENO, &before);
+    tcgetattr(STDIN_FILENO, &found_mode);
     catch_signals();
     history = history_init();
     HistEvent event;
@@ -131,7 +131,7 @@ struct LineEditor::Terminal {
   ~Terminal() {
     el_end(line);
     history_end(history);
-    tcsetattr(STDIN_FILENO, TCSADRAIN, &before);
+    tcsetattr(STDIN_FILENO, TCSADRAIN, &found_mode);
     for (const int number : {SIGINT, SIGTERM, SIGHUP}) std::signal(number, SIG_DFL);
     for (int& end : interrupt_pipe) close(std::exchange(end, -1));
   }

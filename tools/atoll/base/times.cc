@@ -45,11 +45,6 @@ class TimeText {
 
 }  // namespace
 
-uint64_t wall_now_ms() {
-  const auto since = std::chrono::system_clock::now().time_since_epoch();
-  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(since).count());
-}
-
 std::string time_of(uint64_t wall_ms) {
   const auto seconds = static_cast<time_t>(wall_ms / 1000);
   std::tm parts{};

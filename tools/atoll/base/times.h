@@ -5,10 +5,9 @@
 #include <optional>
 #include <string>
 
-namespace atolldb::tools {
+#include "tools/atoll/base/clock.h"
 
-// Returns the wall clock in milliseconds since 1970.
-uint64_t wall_now_ms();
+namespace atolldb::tools {
 
 // Returns a time such as "2026-11-21T10:50:23Z", or "-" for 0.
 std::string time_of(uint64_t wall_ms);
