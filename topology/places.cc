@@ -26,6 +26,16 @@ Topology renumbered(const Topology& file, std::vector<Region> places, const std:
   return out;
 }
 
+std::string why_out_of_order(const Topology& cluster, const Region& first, const Region& second) {
+  if (cluster.find_region(first.name) == nullptr &&
+      std::ranges::count(cluster.regions, first.name, &Region::name) > 0)
+    return "region " + first.name +
+           " has left the cluster. If this file is outdated, start from `atoll topology show`. A new region "
+           "of this name goes to the end of the file, and needs new node numbers";
+  return "region " + first.name + " stands in the place of " + second.name +
+         ": regions keep their names and their order, and new ones go to the end";
+}
+
 }  // namespace
 
 std::vector<RegionId> present_regions(const Topology& topology) {
@@ -45,8 +55,7 @@ Result<Topology> in_places_of(const Topology& cluster, const Topology& file) {
     const Region* known = cluster.find_region(region.name);
     const RegionId id = known != nullptr ? known->id : id_at(places.size());
     if (previous != nullptr && id < ids[raw(previous->id)])
-      return {Errc::refused, "region " + previous->name + " stands in the place of " + region.name +
-                                 ": regions keep their names and their order, and new ones go to the end"};
+      return {Errc::refused, why_out_of_order(cluster, *previous, region)};
     if (known == nullptr) places.emplace_back();
     ids[raw(region.id)] = id;
     previous = &region;

@@ -162,6 +162,9 @@ Revision after_step(const Revision& now, RegionId region) {
 }
 
 Result<Revision> with_edited_file(const Revision& now, const Topology& file) {
+  for (const Node& node : file.nodes)
+    if (now.has_left(node.number))
+      return {Errc::refused, "it has node " + node.name + ", which has left the cluster"};
   Revision next = now;
   std::vector<Region>& places = next.file.regions;
   while (!places.empty() && !is_gone(places.back()) && file.find_region(places.back().name) == nullptr)

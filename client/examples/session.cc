@@ -43,7 +43,7 @@ bool read_notes(Session& session, const atolldb::topology::Topology& topology) {
   const auto replies = session.mget(keys);
   for (int i = 0; i < kNotes; ++i) {
     const auto& reply = replies[static_cast<size_t>(i)];
-    if (!reply.done() && reply.behind)
+    if (!reply.done() && reply.behind && raw(reply.behind->region) < topology.regions.size())
       ++told["not answered: a region lacks what the session saw of " +
              topology.region(reply.behind->region).name];
     else if (!reply.done())

@@ -87,7 +87,7 @@ class RegionsTest(ClusterTest):
 
 class Operators(RegionsTest):
     def test_removal_is_taken_back_and_completed_and_the_name_returns(self):
-        with Cluster(regions="eu,us", nodes=1) as self.cluster:
+        with Cluster(regions="eu,us", nodes=1, partitions=8) as self.cluster:
             self.store("eu-1")
             without = self.file_without("eu")
             self.assertIn("its node eu-1 answers", self.topology("apply", without, "--dead", "eu", fails=True))
@@ -109,7 +109,7 @@ class Operators(RegionsTest):
 
 class Disasters(RegionsTest):
     def test_survivor_of_two_regions_goes_on(self):
-        with Cluster(regions="eu,us") as self.cluster:
+        with Cluster(regions="eu,us", partitions=8) as self.cluster:
             self.store("eu-1")
             stored = time.time()
             time.sleep(4)  # The safe moment is exchanged every few seconds.
@@ -154,8 +154,15 @@ class Disasters(RegionsTest):
         os.replace(changed, self.cluster.topology)
         self.cluster.start(name)
 
+    def test_region_that_is_being_removed_stays_when_the_other_dies(self):
+        with Cluster(regions="eu,us", nodes=1, partitions=8) as self.cluster:
+            self.topology("apply", self.file_without("us"), "--no-wait")
+            self.cluster.kill("eu")
+            self.assertIn("region eu is given up", self.topology("apply", "--undo", "--dead", "eu"))
+            wait_until("us is ready again", lambda: self.cluster.processes()["us-1"]["ready"])
+
     def test_region_that_was_given_up_is_told_so_when_it_returns(self):
-        with Cluster(regions="eu,us", nodes=1) as self.cluster:
+        with Cluster(regions="eu,us", nodes=1, partitions=8) as self.cluster:
             self.cluster.kill("eu")
             self.topology("apply", self.file_without("eu"), "--dead", "eu")
             self.cluster.dev("start", "eu", check=False)
@@ -163,7 +170,7 @@ class Disasters(RegionsTest):
             self.assertIn("left", self.log("eu-1"))
 
     def test_regions_that_gave_each_other_up_say_so(self):
-        with Cluster(regions="eu,us", nodes=1) as self.cluster:
+        with Cluster(regions="eu,us", nodes=1, partitions=8) as self.cluster:
             self.cluster.kill("eu")
             self.topology("apply", self.file_without("eu"), "--dead", "eu")
             self.call("us-1", "SET", "side", "us")
@@ -201,13 +208,16 @@ class UnderLoad(RegionsTest):
         self.assert_untouched(loads.finish(self.cluster.topology), "ap")
         self.assertEqual([(one.unsure, one.errors) for one in (in_ap, in_sa)], [(0, set())] * 2)
         self.assertEqual(self.pids("ap", "sa"), pids)
+        return [in_us, in_ap, in_sa]
+
+    def check_rest(self, programs):
         self.await_rest()
-        self.check_counts([in_us, in_ap, in_sa], "af-2")
+        self.check_counts(programs, "af-2")
 
     def test_four_regions_change_under_load(self):
-        with Cluster(regions="eu,us,ap", room_for=4) as self.cluster, self.cluster.load("ap") as load:
+        with Cluster(regions="eu,us,ap", room_for=4, partitions=8) as self.cluster, self.cluster.load("ap") as load:
             reader = self.read_from("eu", os.environ["LIBRARY_READER"])
-            self.change_regions(load)
+            self.check_rest(self.change_regions(load))
             self.assertEqual(self.told(reader)["failed"], 0)
             self.cluster.kill("ap")  # The reader's file has no other region that is left.
             time.sleep(3)
@@ -215,7 +225,7 @@ class UnderLoad(RegionsTest):
 
     def test_upgraded_release_changes_its_regions(self):
         old = released_atoll()
-        with Cluster(regions="eu,us,ap", room_for=4, program=old) as self.cluster:
+        with Cluster(regions="eu,us,ap", room_for=4, partitions=8, program=old) as self.cluster:
             self.cluster.program = ATOLL
             self.assertIn("first: upgrade", self.topology("plan", self.file_without("us")))
             for node in self.cluster.names():
@@ -223,13 +233,15 @@ class UnderLoad(RegionsTest):
                 self.cluster.start(node)
             first = self.file_without("none")
             bench = [old, "bench", "-t", first, "--region", "ap", "--rate", "50", "--seconds", "3600", "--json"]
-            with subprocess.Popen(bench, stdout=subprocess.PIPE, text=True) as client, self.cluster.load("ap") as load:
+            with subprocess.Popen(bench, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as client, \
+                    self.cluster.load("ap") as load:
                 try:
-                    self.change_regions(load)
+                    programs = self.change_regions(load)
                 finally:
                     client.send_signal(2)
-                report = json.loads(client.communicate(timeout=60)[0])
-            print(json.dumps(report))
+                progress = client.communicate(timeout=60)[1]
+            self.assertEqual(set(re.findall(r"(\d+) failed", progress)), {"0"})
+            self.check_rest(programs)
             for file, region in ((first, "ap"), (self.cluster.topology, "af")):
                 got = subprocess.check_output([old, "get", KEYS[0], "-t", file, "--region", region])
                 self.assertEqual(got, b"v\n")

@@ -58,6 +58,12 @@ TEST_CASE("region steps: changes come one at a time, but a dead region never wai
   CHECK(given_up.has_left(NodeNumber{1}));
 }
 
+TEST_CASE("region steps: a node that starts with an outdated file brings no region back", "[topology]") {
+  const Revision now = completed(applied(small_regions("ab"), "a", {kB}), kB);
+  CHECK(with_edited_file(now, small_regions("a")));
+  CHECK_FALSE(with_edited_file(now, small_regions("ab")));
+}
+
 TEST_CASE("region steps: regions that gave each other up adopt nothing from each other", "[topology]") {
   const Revision before(small_regions("ab"));
   const Revision in_a = applied(before, "a", {kB}), in_b = completed(applied(before, "b", {kA}), kA);

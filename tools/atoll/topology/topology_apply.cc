@@ -64,6 +64,13 @@ class Applying {
   }
 
  private:
+  // A region that is being removed must be able to stay when the others have died.
+  Topology without_dead_regions(Topology file) const {
+    for (const std::string& name : options_.dead)
+      if (const topology::Region* region = file.find_region(name)) vacate(file, region->id);
+    return without_empty_places(file);
+  }
+
   // Returns the file that the operator asks for, as an operator would write it.
   Result<Topology> wanted_file() const {
     if (options_.resume) return without_empty_places(now_.target());
@@ -74,12 +81,12 @@ class Applying {
         return {Errc::refused, std::move(why)};
       return loaded;
     }
-    if (now_.moves()) return without_empty_places(now_.other);
+    if (now_.moves()) return without_dead_regions(now_.other);
     for (const topology::RegionState& state : now_.regions) {
       if (state.left_in != 0) continue;
       Topology file = now_.file;
       if (state.step == topology::RegionStep::arriving) vacate(file, state.region);
-      return without_empty_places(file);
+      return without_dead_regions(std::move(file));
     }
     if (now_.changes_regions())
       return {Errc::refused,

@@ -66,6 +66,16 @@ std::string need_of_region(const Region& region, const Statuses& statuses, bool 
          " --dead " + region.name;
 }
 
+// The operator's machine may be the only one that cannot reach the region.
+std::string need_of_silence(const std::string& region, const Statuses& statuses) {
+  const auto none = nlohmann::ordered_json::object();
+  for (const auto& [node, status] : statuses)
+    if (status.value("regions", none).value(region, none).value("connected", false))
+      return "node " + status.value("node", "?") + " still hears region " + region +
+             ": stop all nodes of that region, or remove it without --dead from a machine that can reach it";
+  return {};
+}
+
 }  // namespace
 
 Result<Dead> find_dead(const Revision& now, const Topology& file, const std::vector<std::string>& names) {
@@ -114,6 +124,11 @@ std::vector<std::string> find_region_needs(const Revision& now, const Revision& 
   if (!next.changes_regions()) return needs;
   if (std::string need = need_of_versions(now, next, statuses); !need.empty())
     needs.push_back(std::move(need));
+  for (const topology::RegionState& state : next.regions) {
+    if (!state.given_up || state.left_in != next.number) continue;
+    if (std::string need = need_of_silence(next.file.region(state.region).name, statuses); !need.empty())
+      needs.push_back(std::move(need));
+  }
   const auto begins = [&](const topology::RegionState& state) {
     return state.left_in == 0 && now.state_of(state.region) == nullptr;
   };
