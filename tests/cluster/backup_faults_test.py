@@ -4,6 +4,7 @@
 import json
 import os
 import random
+import re
 import subprocess
 import threading
 
@@ -142,6 +143,21 @@ class Faults(BackupTest):
             cluster.kill("eu")
             self.atoll(cluster, *in_us, "--lost-region", "eu")
             self.assertEqual(write(cluster, [("GET", "counter")], "us-1"), [b"400"])
+
+    def test_a_backup_from_a_removed_region_is_restored_with_an_old_or_a_new_topology_file(self):
+        with Cluster(nodes=1) as cluster:
+            folder, remaining = (os.path.join(cluster.dir, name) for name in ("backups", "remaining.toml"))
+            write(cluster, [("INCRBY", "counter", 400)])
+            self.atoll(cluster, "backup", "--to", folder, "--region", "eu")
+            with open(cluster.topology) as old, open(remaining, "w") as new:
+                new.writelines(part for part in re.split(r"(?m)^(?=\[)", old.read()) if '"eu"' not in part)
+            cluster.run("topology", "apply", "-t", cluster.topology, remaining)
+            for cluster.topology in (cluster.topology, remaining):
+                write(cluster, [("DEL", "counter"), ("INCR", "counter")], "ap-1")
+                self.assertTrue(self.result(cluster, "restore", folder, "--region", "ap", "--yes")["replicated"])
+                self.assertEqual(write(cluster, [("GET", "counter")], "us-1"), [b"401"])
+            self.atoll(cluster, "backup", "--to", folder, "--region", "us")
+            self.assertIn('"region":"us"', cluster.run("backup", "list", folder, "--json").stdout)
 
     def test_a_user_reaches_only_its_own_keys_and_is_refused_before_any_write(self):
         with Cluster(regions="eu", nodes=1, secure=True) as cluster:
