@@ -116,6 +116,19 @@ class HardDetours(DetourTest):
                 self.send("after {}".format(number))
             wait_until("another node forwards", lambda: self.via("eu-1", "us-1") not in (None, forwarder))
 
+    def test_regions_come_and_go_while_the_link_is_cut(self):
+        with Cluster(nodes=1) as self.cluster:
+            self.cut_link()
+            self.send("through ap")
+            self.cluster.dev("add", "sa")
+            self.cluster.kill("ap")
+            self.cluster.dev("remove", "ap", "--dead")
+            self.send("through the new region")
+            self.assertEqual(self.via("eu-1", "us-1"), "sa-1")
+            self.assertEqual(self.call("us-1", "SET", "last write of us", "v"), "OK")
+            self.cluster.dev("remove", "us")
+            self.assertEqual(self.call("eu-1", "GET", "last write of us"), b"v")
+
     def test_nodes_of_the_last_release_take_no_part_and_do_no_harm_g14(self):
         old = released_atoll()
         with Cluster(nodes=1, program=old) as self.cluster:
