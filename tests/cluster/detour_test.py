@@ -105,6 +105,22 @@ class HardDetours(DetourTest):
             self.assertLess(self.cluster.status("ap-1")["relayed_bytes"], 1.5 * size)
             self.assert_detours_stayed()
 
+    def test_more_is_relayed_than_the_queue_of_the_forwarder_holds_g9(self):
+        """The queue of the capped link holds 192 MiB. What ap drops arrives when the direct link is back."""
+        value = os.urandom(4 << 20)
+        with Cluster(nodes=1) as self.cluster:
+            self.cap_links(100_000, "us")
+            self.cut_link()
+            self.send("first")
+            for number in range(70):
+                wait_until("eu takes a value", lambda: self.call("eu-1", "SET", number, value) == "OK")
+            wait_until("ap is handed more than it can queue",
+                       lambda: self.cluster.status("ap-1")["relayed_bytes"] > 210 << 20)
+            self.assertEqual(self.call("ap-1", "SET", "own", "v"), "OK")
+            wait_until("ap's write reaches eu", lambda: self.call("eu-1", "EXISTS", "own") == 1)
+            self.cluster.heal()
+            wait_until("us has all values", lambda: self.call("us-1", "EXISTS", *range(70)) == 70)
+
     def test_the_forwarder_is_killed_and_another_node_takes_over(self):
         with Cluster() as self.cluster:
             self.cut_link()
