@@ -154,6 +154,14 @@ class Disasters(RegionsTest):
         os.replace(changed, self.cluster.topology)
         self.cluster.start(name)
 
+    def test_removal_does_not_begin_while_a_region_lacks_its_quorum(self):
+        with Cluster(regions="eu,us", nodes=3, partitions=8) as self.cluster:
+            without = self.file_without("eu")
+            self.cluster.kill("us-1")
+            self.assertIn("removes region eu", self.topology("plan", without))
+            self.cluster.kill("us-2")
+            self.assertIn("region us may lack a quorum", self.topology("plan", without, fails=True))
+
     def test_region_that_is_being_removed_stays_when_the_other_dies(self):
         with Cluster(regions="eu,us", nodes=1, partitions=8) as self.cluster:
             self.topology("apply", self.file_without("us"), "--no-wait")

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <array>
 #include <ctime>
+#include <functional>
 
 #include "region/core/formats/forms.h"
 #include "topology/places.h"
@@ -58,7 +59,13 @@ std::string need_of_versions(const Revision& now, const Revision& next, const St
 // Every partition of the region has to be served during the change.
 std::string need_of_region(const Region& region, const Statuses& statuses, bool is_removed) {
   const auto answers = [&](NodeNumber node) { return statuses.contains(node); };
-  if (std::ranges::any_of(region.nodes, answers)) return {};
+  const auto silent = static_cast<size_t>(std::ranges::count_if(region.nodes, std::not_fn(answers)));
+  const size_t needed = std::max({region.r, region.w, region.n - region.w + 1});
+  if (silent + needed <= region.n) return {};
+  if (silent < region.nodes.size())
+    return "region " + region.name + " may lack a quorum for some partitions, because " +
+           std::to_string(silent) + " of its " + std::to_string(region.nodes.size()) +
+           " nodes do not answer. Start or replace them";
   return "region " + region.name + " does not answer, and may have writes that the other regions lack. " +
          "Start it. If it is lost for good, give it up" +
          (is_removed ? ": repeat this command with"
