@@ -93,16 +93,22 @@ class TransactionsLongTest(ClusterTest):
     def test_many_members_are_popped(self):
         client = self.client("eu-1")
         self.assertEqual(client.call("SADD", "s", *range(330_000)), 330_000)
-        replies = execute(client, [["SPOP", "s", 65_536]] * 5 + [["SCARD", "s"]])
-        self.assertEqual([len(members) for members in replies[:5]] + replies[5:], [65_536] * 5 + [2_320])
+        # One SPOP runs in one event. With 65,536 members, peers may take a busy node for dead meanwhile.
+        replies = execute(client, [["SPOP", "s", 8_192]] * 40 + [["SCARD", "s"]])
+        self.assertIsInstance(replies, list)
+        self.assertEqual([one for one in replies if isinstance(one, Error)][:1], [])
+        self.assertEqual([len(members) for members in replies[:40]] + replies[40:], [8_192] * 40 + [2_320])
 
     def test_large_replies(self):
         values = [bytes([number]) * (15 << 20) for number in range(12)]
         for number, value in enumerate(values):
             self.assertEqual(self.client("eu-1").call("HSET", "h", number, value), 1)
         reads = [["HGET", "h", number] for number in range(len(values))]
-        self.assertTrue(execute(self.client("eu-2"), reads) == values)
-        self.assertTrue(execute(self.client("eu-3"), reads + [["DEL", "h"]]) == values + [1])
+        for node, commands, expected in (("eu-2", reads, values), ("eu-3", reads + [["DEL", "h"]], values + [1])):
+            replies = execute(self.client(node), commands)
+            self.assertIsInstance(replies, list)
+            self.assertEqual([one for one in replies if isinstance(one, Error)], [])
+            self.assertTrue(replies == expected)
 
     def test_largest_values(self):
         value = b"v" * ((16 << 20) - 200)
