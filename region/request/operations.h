@@ -128,7 +128,9 @@ struct OpInfo {
 // The rows by their numbers.
 inline constexpr auto kOperations = [] {
   using namespace op_table;
-  std::array<OpInfo, UINT8_MAX + 1> rows{};
+  std::array<OpInfo, UINT8_MAX + 1> rows;
+  // With `rows{}` alone, GCC 12 emits zeros instead of the default values for some of the unused rows.
+  rows.fill(OpInfo());
 #define ATOLL_OPERATION(op, number, its_effect, right, its_site, handler, ...) \
   rows[number] = {.name = #op,                                                 \
                   .effect = OpEffect::its_effect,                              \
