@@ -64,9 +64,11 @@ Cause cause_of(uint64_t type) {
     case wan::MessageType::ask_marker:
     case wan::MessageType::session_marker:
     case wan::MessageType::same_markers:
+    case wan::MessageType::shipped:
       return Cause::marker;
     case wan::MessageType::exchange:
     case wan::MessageType::inventory:
+    case wan::MessageType::holds:
       return Cause::exchange;
     case wan::MessageType::via:
     case wan::MessageType::probe:
