@@ -23,7 +23,9 @@ Routine Previews::run(Conversation& c, const Step& step, std::deque<Step>& later
   outcome_.gave_up = !find_held(step, later);
   if (outcome_.gave_up) co_return;
   for (const auto& held : held_) {
-    const region::Response response = co_await c.ask(preview_of(held.first, {}));
+    // GCC 12 corrupts an aggregate temporary inside a co_await expression, so the request is made before.
+    region::Request hold = preview_of(held.first, {});
+    const region::Response response = co_await c.ask(std::move(hold));
     if (!accept(response, true)) co_return;
     taken_.push_back(held.first);
   }
