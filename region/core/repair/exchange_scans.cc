@@ -19,6 +19,23 @@ constexpr Duration kBehindMax = Duration::seconds(10);
 // clients.
 constexpr Duration kAtOnce = Duration::millis(20);
 constexpr size_t kJournalledMax = 10'000;  // keys: 5 MB with the longest names
+
+// Whether all replicas that count in the ring are up, and fewer than `enough` of them have a vote.
+bool is_short_of_voters(const NodeState& node, const RingMembers& ring, uint32_t enough) {
+  const auto is_up = [&](NodeNumber one) { return one == node.self || node.peers.up(one); };
+  const auto votes = [&](NodeNumber one) {
+    return one == node.self ? node.own.standing == Standing::vote : node.peers.votes(one);
+  };
+  const std::vector<NodeNumber> nodes = ring.counting();
+  return std::ranges::all_of(nodes, is_up) && std::ranges::count_if(nodes, votes) < enough;
+}
+
+// Whether this node is a replica of a partition that settles nothing until another replica, or this one, has
+// regained its vote.
+bool settles_after_recovery(const NodeState& node, const Partition& partition) {
+  const auto is_short = [&](const RingMembers& ring) { return is_short_of_voters(node, ring, ring.w); };
+  return partition.members().has(node.self) && std::ranges::any_of(partition.members().rings(), is_short);
+}
 }  // namespace
 
 // What cannot be answered yet is looked at again here: its receiver asks less and less often, and its region
@@ -129,6 +146,7 @@ bool Exchanges::admit_scan(const Partition& partition, NodeNumber to, const Pull
   const auto told = told_unsettled_.find(partition.id);
   if (told == told_unsettled_.end() || !is_outside(partition, to)) return true;
   if (pull.lost_start != 0 && needs_other_regions(partition)) return true;
+  if (pull.lost_start != 0 && is_near(to) && settles_after_recovery(node_, partition)) return true;
   if (!partition.settled().covers(told->second)) return false;
   told_unsettled_.erase(told);
   return true;
@@ -169,25 +187,24 @@ void Exchanges::note_told(const Partition& partition, Serving& serving) {
 
 // Whether this region has lost so many disks that it regains the partition from other regions (rule 16).
 bool Exchanges::needs_other_regions(const Partition& partition) const {
-  const auto is_up = [this](NodeNumber node) { return node == node_.self || node_.peers.up(node); };
-  const auto votes = [this](NodeNumber node) {
-    return node == node_.self ? node_.own.standing == Standing::vote : node_.peers.votes(node);
-  };
-  return std::ranges::any_of(partition.members().rings(), [&](const RingMembers& ring) {
-    const std::vector<NodeNumber> nodes = ring.counting();
-    return std::ranges::all_of(nodes, is_up) &&
-           std::ranges::count_if(nodes, votes) < std::min(ring.n() - 1, ring.alone());
+  return std::ranges::any_of(partition.members().rings(), [this](const RingMembers& ring) {
+    return is_short_of_voters(node_, ring, std::min(ring.n() - 1, ring.alone()));
   });
 }
 
 // An unsettled increment may be lost here and run again, so it must not leave. The exception keeps two
 // regions that have both lost their disks from waiting for each other. It is safe because this region then
 // forgets its request ids, and runs no increment again.
+//
+// A second exception keeps two recovering nodes of this region from waiting for each other, when each is a
+// learner of a partition that needs the other's vote. It is safe because a chunk is durable here before it
+// leaves, and a retry runs only after this replica has reported without having lost its state (rule 14).
 bool Exchanges::may_end(const Partition& partition, const Serving& serving) const {
   if (!serving.outside) return true;
   if (!serving.told) return false;
-  return partition.settled().covers(*serving.told) ||
-         (serving.lost && is_late(serving) && needs_other_regions(partition));
+  if (partition.settled().covers(*serving.told)) return true;
+  if (!serving.lost || !is_late(serving)) return false;
+  return needs_other_regions(partition) || (!serving.far && settles_after_recovery(node_, partition));
 }
 
 bool Exchanges::is_late(const Serving& serving) const {
