@@ -148,6 +148,13 @@ void lose_frames_and_nodes(Script& script) {
   script.fault(9'500, 1'500, sim::FaultKind::power_loss, script.z);
 }
 
+// Region 1 burns down while it has yet to send lost frames again. Its later frames have arrived.
+void give_up_with_lost_frames(Script& script) {
+  script.use_datagrams();
+  script.fault(4'000, 5'000, sim::FaultKind::loss, 0, 0, amount_near(100));
+  script.fault(7'000 + script.some_ms(1'500), 500, sim::FaultKind::give_up_region, 1, 0, 1);
+}
+
 using Faults = void (*)(Script&);
 const std::map<std::string, Faults>& scripts() {
   static const std::map<std::string, Faults> kScripts{{"promises", forget_a_promise},
@@ -155,6 +162,7 @@ const std::map<std::string, Faults>& scripts() {
                                                       {"alone", start_alone},
                                                       {"hasty_scripts", lose_frames_and_nodes},
                                                       {"hasty_transactions", lose_frames_and_nodes},
+                                                      {"unsent", give_up_with_lost_frames},
                                                       {"rivals", judge_half_way},
                                                       {"outcomes", carry_out_and_restart},
                                                       {"dropped", drop_answered_writes},

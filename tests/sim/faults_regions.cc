@@ -14,6 +14,21 @@ using topology::RegionStep;
 constexpr Duration kLookEvery = Duration::millis(300);
 
 RegionId id_of(uint32_t region) { return RegionId{static_cast<uint16_t>(region)}; }
+
+// The node knows that its region is arriving or closed. It must refuse clients while that revision lasts.
+// The probe is a read, because it may arrive under a later revision and must then leave nothing behind.
+void expect_refusal(World& world, uint32_t machine, std::optional<std::string>& wrong) {
+  region::Request read;
+  read.op = region::Op::get;
+  read.key = Bytes("refused");
+  world.request(
+      machine, std::move(read),
+      [&world, &wrong, machine, number = world.revision().number](const region::Response* response) {
+        if (response == nullptr || world.revision().number != number || wrong) return;
+        if (response->outcome != region::Outcome::rejected)
+          wrong = world.name(machine) + " serves a client although its region is arriving or closed";
+      });
+}
 }  // namespace
 
 bool Faults::serves_clients(uint32_t region) const {
@@ -134,7 +149,15 @@ void Faults::look_at_regions() {
       reports[world_.node(i)] = world_.report_on_regions(i);
   const topology::Revision now = world_.revision();
   const auto next = steps_.note(now, reports);
-  if (!next) return;
+  if (!next) {
+    for (const auto& [node, report] : reports) {
+      const uint32_t machine = world_.machine(node);
+      const RegionStep step = now.step_of(id_of(world_.region_of(machine)));
+      if (report.revision == now.number && (step == RegionStep::arriving || step == RegionStep::closed))
+        expect_refusal(world_, machine, wrong_step_);
+    }
+    return;
+  }
   for (const topology::RegionState& state : now.regions)
     if (next->step_of(state.region) != state.step) check_step(state);
   world_.take(*next, dice.next());

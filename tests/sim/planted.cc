@@ -182,6 +182,37 @@ void busy_after_restore(uint64_t seed) {
          "the emptied region does not fetch its own updates");
 }
 
+// Region 1 is added by editing the files and restarting the nodes, so no arriving step keeps its clients
+// away. It must never answer that a key of region 0 is absent (rule 27).
+void region_begins_empty(uint64_t seed) {
+  WorldOptions options = Stage::options(seed, 2, 3);
+  options.spare_regions = 1;
+  std::optional<Bytes> first_answer;  // outlives the requests that are still in flight
+  Stage at(options);
+  at.set(0, "k", kRight);
+  for (uint32_t i = 0; i < at.world.machines(); ++i) {
+    if (at.world.running(i)) at.world.kill(i, false);
+    at.world.give_topology(i, at.world.topology());
+    if (at.world.region_of(i) == 0) at.world.start(i);
+  }
+  expect(at.wait([&] { return at.world.serving(); }), "the old region does not serve under the new file");
+  for (uint32_t j = 0; j < options.nodes; ++j) at.world.start(at.world.machine(1, j));
+  const auto is_answered = [&] {
+    region::Request get;
+    get.op = region::Op::get;
+    get.key = Bytes("k");
+    const uint32_t machine = at.world.machine(1, static_cast<uint32_t>(at.dice.below(options.nodes)));
+    at.world.request(machine, std::move(get), [&](const region::Response* response) {
+      if (!first_answer && response != nullptr && response->outcome == region::Outcome::done)
+        first_answer = response->value;
+    });
+    return first_answer.has_value();
+  };
+  expect(at.world.run_until(is_answered, kRepairedWithin, Duration::millis(10)),
+         "the new region never serves");
+  expect(*first_answer == kRight, "the new region answers that an existing key is absent");
+}
+
 using PlantedRun = void (*)(uint64_t);
 const std::map<std::string, PlantedRun, std::less<>>& all_planted() {
   static const std::map<std::string, PlantedRun, std::less<>> kRuns{
@@ -191,6 +222,7 @@ const std::map<std::string, PlantedRun, std::less<>>& all_planted() {
       {"planted: region's rows", [](uint64_t seed) { region_has_other_rows(seed, 3); }},
       {"planted: tied rows", [](uint64_t seed) { region_has_other_rows(seed, 2); }},
       {"planted: lag", lag_and_cut_link},
+      {"planted: new region", region_begins_empty},
       {"planted: restore", busy_after_restore}};
   return kRuns;
 }
