@@ -64,7 +64,6 @@ Cause cause_of(uint64_t type) {
     case wan::MessageType::ask_marker:
     case wan::MessageType::session_marker:
     case wan::MessageType::same_markers:
-    case wan::MessageType::shipped:
       return Cause::marker;
     case wan::MessageType::exchange:
     case wan::MessageType::inventory:
@@ -73,6 +72,8 @@ Cause cause_of(uint64_t type) {
     case wan::MessageType::via:
     case wan::MessageType::probe:
       return Cause::relay;
+    case wan::MessageType::shipped:  // It is only appended to frames that are sent anyway.
+      return Cause::beat;
     case wan::MessageType::unheard:
       return Cause::other;
   }
