@@ -217,7 +217,8 @@ Does what(Op op) {
       {Op::cut, Does::operate},      {Op::heal, Does::operate},     {Op::file, Does::operate},
       {Op::script_alone, Does::ask}, {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any}};
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
-  return reads_key(op) || op == Op::inspect || op == Op::route ? Does::read : Does::write;
+  const bool only_looks = op == Op::inspect || op == Op::route || op == Op::transaction_replies;
+  return reads_key(op) || only_looks ? Does::read : Does::write;
 }
 
 TEST_CASE("access: every operation of C++ clients and of the atoll command", "[access]") {

@@ -2,9 +2,10 @@
 """clang-tidy finds nothing in C++ files that are newer than the release; .clang-tidy has the checks. Of these it reads
 those that the change at hand touches (tree.touched_files), with --all every one.
 
-They are read together, as one source that includes them all: clang-tidy takes most of its time for the headers of
-libraries. Where two of them do not compile together, they are read in halves."""
+The files of one layer are read together, as one source that includes them all: clang-tidy takes most of its time for
+the headers of libraries. Where two of them do not compile together, they are read in halves."""
 
+import concurrent.futures
 import json
 import os
 import re
@@ -20,11 +21,9 @@ import tree
 FLAGS = headers_test.FLAGS + ["-w", "-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", '-DATOLL_SOURCE_DIR=""']
 FINDING = re.compile(r"^(\S+:\d+):\d+: (?:warning|error): (.*?)(?:,-warnings-as-errors)?(\]?)$", re.M)
 NOT_COMPILED = "clang-diagnostic-error"
-# With one check alone clang-tidy does little more than to compile.
-ONE_CHECK = "--checks=-*,modernize-use-override"
 
 
-def read_together(root: str, paths: list[str], new: list[str], *options: str) -> list[str]:
+def read_together(root: str, paths: list[str], new: list[str]) -> list[str]:
     """What clang-tidy finds in the files `new` when it reads `paths` and what they include."""
     # Names in the filter are ends of paths.
     only = json.dumps([{"name": os.path.join(root, path)} for path in new])
@@ -32,7 +31,7 @@ def read_together(root: str, paths: list[str], new: list[str], *options: str) ->
         unit.writelines('#include "{}"\n'.format(path) for path in paths)
         unit.flush()
         command = ["clang-tidy", "--quiet", "--config-file=" + os.path.join(root, ".clang-tidy"), "--header-filter=.*",
-                   "--line-filter=" + only, *options, unit.name, "--", "-I", root]
+                   "--line-filter=" + only, unit.name, "--", "-I", root]
         done = subprocess.run(command + FLAGS, capture_output=True, text=True, check=False)
     findings = ["{}: {}{}".format(os.path.relpath(place, root), text, end)
                 for place, text, end in FINDING.findall(done.stdout)]
@@ -42,10 +41,20 @@ def read_together(root: str, paths: list[str], new: list[str], *options: str) ->
 
 
 def read_in_halves(root: str, paths: list[str], new: list[str]) -> list[str]:
-    if len(paths) > 1 and any(NOT_COMPILED in finding for finding in read_together(root, paths, new, ONE_CHECK)):
+    findings = read_together(root, paths, new)
+    if len(paths) > 1 and any(NOT_COMPILED in finding for finding in findings):
         half = len(paths) // 2
         return read_in_halves(root, paths[:half], new) + read_in_halves(root, paths[half:], new)
-    return read_together(root, paths, new)
+    return findings
+
+
+def by_layer(paths: list[str]) -> list[list[str]]:
+    """The largest groups come first, so that no processor idles at the end."""
+    groups: dict[str, list[str]] = {}
+    for path in paths:
+        parts = path.split("/")
+        groups.setdefault("/".join(parts[:2] if parts[0] in ("region", "tests") else parts[:1]), []).append(path)
+    return sorted(groups.values(), key=len, reverse=True)
 
 
 def check(root: str) -> list[str]:
@@ -54,7 +63,9 @@ def check(root: str) -> list[str]:
     new = tree.new_files(root, tree.CODE)
     if "--all" not in sys.argv:
         new = sorted({*new}.intersection(tree.touched_files(root, tree.CODE)))
-    return sorted(set(read_in_halves(root, new, new))) if new else []
+    with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
+        found = pool.map(lambda paths: read_in_halves(root, paths, new), by_layer(new))
+        return sorted({finding for findings in found for finding in findings})
 
 
 if __name__ == "__main__":
