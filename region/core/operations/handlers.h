@@ -22,10 +22,12 @@ using PartitionWrite = Result<crdt::Mutation>(const NodeState& node, Partition& 
                                               const Request& request, const Dot& dot, crdt::Hlc stamp);
 
 // Each row of the table declares its handler. The handlers of the other sites are member functions.
+// NOLINTBEGIN(bugprone-macro-parentheses): `handler` is the name that is declared.
 #define ATOLL_HANDLER_value(effect, handler) \
   std::conditional_t<OpEffect::effect == OpEffect::read, ValueRead, ValueWrite> handler;
 #define ATOLL_HANDLER_partition(effect, handler) \
   std::conditional_t<OpEffect::effect == OpEffect::read, PartitionRead, PartitionWrite> handler;
+// NOLINTEND(bugprone-macro-parentheses)
 #define ATOLL_HANDLER_coordinator(effect, handler)
 #define ATOLL_HANDLER_node(effect, handler)
 #define ATOLL_HANDLER_engine(effect, handler)
