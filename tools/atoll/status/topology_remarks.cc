@@ -40,6 +40,7 @@ std::vector<std::string> remarks_on_split(const Statuses& statuses) {
     for (const auto& name : status.value("regions_apart", nlohmann::ordered_json::array()))
       regions.insert(name.get<std::string>());
   std::vector<std::string> lines;
+  lines.reserve(regions.size());
   for (const std::string& name : regions)
     lines.push_back("region " + name +
                     " was given up, but runs as a separate cluster and may still accept writes: see "

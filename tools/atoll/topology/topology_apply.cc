@@ -266,7 +266,7 @@ class Applying {
 
   Status take_step(const Revision& next) {
     const uint64_t number = now_.number;
-    const Status agreed = agree(next);
+    Status agreed = agree(next);
     if (agreed || agreed.error().code != Errc::refused) return agreed;
     // Somebody else has taken the step, or was interrupted while taking it.
     if (Status same = look_again(); !same || now_.number > number) return same;
