@@ -54,7 +54,8 @@ class ConflictCalls:
         self.assertEqual(self.eu.get("/v1/kv/met%20d").body.decode(), found["met d"]["value"])
         self.assert_error(self.eu.get("/v1/conflicts/none"), 400, "invalid", "12 letters")
         self.assert_error(self.eu.get("/v1/conflicts?state=both"), 400, "invalid", "open or lost")
-        metrics = self.eu.get("/metrics").body.decode() + self.eu2.get("/metrics").body.decode()
+        # Only a partition's coordinator counts its conflicts.
+        metrics = "".join(node.get("/metrics").body.decode() for node in (self.eu, self.eu2, self.eu3))
         self.assertIn('atoll_conflicts_total{state="open",type="string",regions="eu us"}', metrics)
         self.assertIn("atoll_conflicts_open", metrics)
 

@@ -50,7 +50,7 @@ class HttpTest(ConflictCalls, MetricsPage, SharedClusterTest):
     @classmethod
     def prepare(cls):
         base = cls.cluster.base_port + HTTP_PORT_OFFSET - 1
-        cls.eu, cls.eu2 = Node(base + 1, cls.seen), Node(base + 2, cls.seen)
+        cls.eu, cls.eu2, cls.eu3 = (Node(base + number, cls.seen) for number in (1, 2, 3))
         cls.us = Node(base + REGION_PORTS + 1, cls.seen)
 
     def test_zz_the_document_describes_what_was_seen(self):

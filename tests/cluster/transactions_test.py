@@ -50,6 +50,16 @@ class TransactionsTest(SharedClusterTest):
     def client(self, node):
         return self.enterContext(Client(self.cluster.port(node)))
 
+    def execute_watched(self, client, watched, commands):
+        """A new coordinator makes EXEC answer null, so this tries again as applications do, but only twice."""
+        for _ in range(3):
+            if watched:
+                self.assertEqual(client.call("WATCH", *watched), "OK")
+            replies = execute(client, commands)
+            if replies is not None:
+                break
+        return replies
+
     def test_any_commands_have_the_replies_of_redis(self):
         node, reference = self.client("eu-2"), self.enterContext(Client(self.enterContext(Redis()).port))
         self.assertEqual(node.call("FLUSHALL"), "OK")
@@ -60,9 +70,8 @@ class TransactionsTest(SharedClusterTest):
                 keys = {"A": dice.choice("aab"), "B": dice.choice("abc")}
                 commands.append([keys.get(word, word) for word in words])
             watched = dice.choice([[], [], ["a"], ["a", "c"]])
-            for client in (node, reference) if watched else ():
-                self.assertEqual(client.call("WATCH", *watched), "OK")
-            self.assertEqual(execute(node, commands), execute(reference, commands), commands)
+            self.assertEqual(self.execute_watched(node, watched, commands),
+                             self.execute_watched(reference, watched, commands), commands)
 
     def test_client_leaves_behind_exec(self):
         reader = self.client("eu-2")

@@ -72,7 +72,8 @@ TEST_CASE("scale: 9 and 60 nodes, an idle node says nothing but bounded heartbea
     }
     CHECK(value(small, phase, "frames a second") >= 30);
     CHECK(value(large, phase, "frames a second") <= 4 * value(small, phase, "frames a second"));
-    CHECK(value(large, phase, "bytes a second") <= 4 * value(small, phase, "bytes a second"));
+    // Heartbeats to other regions carry a bit for each partition whose writes have been shipped.
+    CHECK(value(large, phase, "bytes a second") <= 5 * value(small, phase, "bytes a second"));
   }
   CHECK(value(large, "clock", "outbox entries left") == 0);
   CHECK(value(large, "clock", "kept with a row") == 0);
