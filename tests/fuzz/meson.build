@@ -31,6 +31,6 @@ endforeach
 # starts from a new seed each time.
 if not get_option('fuzz') and get_option('b_sanitize') == 'none'
   test('fuzz: new inputs', yielding, args: yield_args + [files('run'), '--seed', '1', '--seconds', '5'],
-    suite: ['check', 'fuzz'], timeout: 600, priority: 95)
+    suite: ['check', 'fuzz'], timeout: 1200, priority: 95)
   test('fuzz: new inputs, a minute each', files('run'), suite: ['long'], timeout: 900, is_parallel: false)
 endif

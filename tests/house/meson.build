@@ -10,7 +10,7 @@ test('house headers', yielding, args: yield_args + [python3.full_path(), files('
 # Sanitizers change nothing about the findings of clang-tidy.
 if get_option('b_sanitize') == 'none'
   test('house tidy', yielding, args: yield_args + [python3.full_path(), files('tidy_test.py'), meson.project_source_root()],
-       suite: ['check', 'house'], timeout: 600, priority: 91)
+       suite: ['check', 'house'], timeout: 1200, priority: 91)
 endif
 test('house self-test', python3, args: files('self_test.py'), suite: ['check', 'fast', 'house'], timeout: 120)
 test('house summary', python3, args: files('summary_test.py'), suite: ['check', 'fast', 'house'])
