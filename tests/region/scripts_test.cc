@@ -114,7 +114,7 @@ TEST_CASE("scripts: the costliest come for many keys, they rest and a short one 
   CHECK(world.now() - before < region::ScriptTurns::kRestMax * 120);
 }
 
-TEST_CASE("scripts: long ones write many fields, each rests once for every replica", "[region]") {
+TEST_CASE("scripts: long ones write many fields, they rest longer for each follower", "[region]") {
   const auto time_of_flood = [](const std::string& field) {
     ScriptWorld world;
     const std::string source = "for i = 1, 50 do redis.call('HSET', KEYS[1], " + field + ", i) end return 1";

@@ -12,8 +12,9 @@ namespace atolldb::region {
 namespace {
 constexpr size_t kBatchMax = 64;
 // Every replica merges and logs the rows that a script writes. A long script that writes more rows than this
-// therefore delays the clients of all replicas, and rests once for each replica.
+// therefore delays the clients of all replicas, and rests longer for each follower.
 constexpr size_t kFewRows = 16;
+constexpr uint32_t kRestsForFollower = 3;  // Found with the kind "fields" of tests/bench/scripts.py.
 // A turn that finds no room counts as so long, so that the key is looked at again a millisecond later.
 constexpr Duration kVainTurn = Duration::micros(250);
 }  // namespace
@@ -82,7 +83,7 @@ std::vector<Coordinator::Ran> Coordinator::take_scripts(const Key& key, ScriptBa
     work_.scripts.spend_until(interpreter.time_used(), steps);
     const bool writes_many = batch.update() && batch.update()->parts.size() > kFewRows;
     work_.scripts.note_length(next->request, steps, interpreter.steps_max(), node_.now.monotonic,
-                              writes_many ? quorum_.members().n() : 1);
+                              writes_many ? 1 + kRestsForFollower * (quorum_.members().n() - 1) : 1);
     if (!response) break;
     mark_if_stale(next->request, *response);
     out.push_back({key_waits_.take_first(key), std::move(*response)});
