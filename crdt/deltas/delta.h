@@ -42,7 +42,7 @@ Bytes encode(const Delta& delta, DotForm contexts = DotForm::plain);
 Result<Delta> decode_delta(BytesView bytes);
 // Refuses a coalesced delta, too: it has no dot of its own. Errc::corrupt.
 Result<Delta> decode_update(BytesView bytes);
-// What an encoded update says before its parts, which are neither read nor validated.
+// The fields of an encoded update before its parts, which are neither read nor validated.
 struct UpdateHead {
   Dot dot;
   size_t rows = 0;

@@ -21,7 +21,7 @@ constexpr size_t kDeltaFields =
 
 bool has_deadlines(const Part& part) { return Deadlines(part.live, part.timers).any(); }
 
-// What a delta adds is its own: its dots name every value that it brings.
+// A delta adds only its own values: its dots name every value that it brings.
 bool own_dots(const Delta& delta) {
   for (const Part& part : delta.parts) {
     for (const Live& l : part.live)

@@ -1,5 +1,5 @@
 #pragma once
-// What a replica asks of a data type. The types are in crdt/types, and no other part of crdt includes them.
+// The interface of a data type. The types are in crdt/types, and no other part of crdt includes them.
 //
 // A data type owns the rows of one tag. It builds them from the pieces that the common rules merge: dots,
 // siblings, totals and baselines (crdt/rows/row.h). Its own operations, such as SADD, are free functions in

@@ -21,7 +21,7 @@ class KeyRows {
   KeyRows(const Replica& replica, KeyView key);
 
   KeyView name() const { return name_; }
-  // What the row keys of this key begin with.
+  // The common prefix of this key's row keys.
   const Bytes& prefix() const { return prefix_; }
 
   // -- Reading

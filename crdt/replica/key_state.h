@@ -1,5 +1,5 @@
 #pragma once
-// What nearly every operation reads first of a key: the rows before its items, and its type. One walk over
+// The state of a key that most operations read first: the rows before its items, and its type. One walk over
 // the store usually finds all of this. The object is a snapshot, and is valid until the replica changes.
 
 #include <vector>

@@ -1,5 +1,5 @@
 #pragma once
-// What the mutators of all data types return, and the checks that they share.
+// The result type of the mutators of all data types, and the checks that they share.
 
 #include <cstdint>
 #include <optional>

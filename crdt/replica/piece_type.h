@@ -1,6 +1,6 @@
 #pragma once
-// What dumps and put-backs (pieces.h) ask of each type that clients see. An *item* is a key's string, or one
-// member or field of a collection.
+// The interface of each client-visible type for dumps and put-backs (pieces.h). An *item* is a key's string,
+// or one member or field of a collection.
 
 #include <vector>
 
