@@ -74,5 +74,8 @@ TEST_CASE("requests: a count of arguments that the table forbids, is refused and
   CHECK(refusal(Op::drop_lost, 0) == "lost values are dropped by their ids");
   CHECK(refusal(Op::restore, 0).starts_with("a conflict is restored by its id"));
   CHECK(refusal(Op::sadd, 1, region::Condition::absent) == "operation 6 takes no condition");
+  for (const Op op :
+       {Op::append, Op::setrange, Op::getdel, Op::spop, Op::restore, Op::drop_lost, Op::put_back, Op::script})
+    CHECK(refusal(op, 1, region::Condition::present).ends_with(" takes no condition"));
   CHECK_FALSE(call(world, node, Op::type, "k").found);
 }

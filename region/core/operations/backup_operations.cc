@@ -6,7 +6,6 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/ensure.h"
 #include "crdt/replica/pieces.h"
-#include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
@@ -193,7 +192,6 @@ Result<Response> dump_page(const NodeState& node, Partition& partition, const Re
 
 Result<crdt::Mutation> put_back_piece(const NodeState&, Partition& partition, const Request& request,
                                       const Dot& dot, crdt::Hlc stamp) {
-  if (has_condition(request)) return takes_no_condition(request.op);
   auto put = put_back_of(request);
   if (!put) return put.error();
   return crdt::put_back(partition.data(), std::move(*put), dot, stamp);

@@ -18,10 +18,9 @@ Result<crdt::Mutation> delete_key(crdt::Replica& data, const Request& request, c
 
 Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
                                     crdt::Hlc stamp) {
-  const bool checks_itself = has_condition(request) && has_trait(request.op, op_table::kTakesCondition);
-  if (has_condition(request) && !checks_itself && !has_trait(request.op, op_table::kReadsFirst))
+  if (has_condition(request) && !has_trait(request.op, op_table::kTakesCondition))
     return takes_no_condition(request.op);
-  if (!checks_itself && !has_right_arguments(request)) return wrong_arguments(request);
+  if (!has_condition(request) && !has_right_arguments(request)) return wrong_arguments(request);
   const auto unknown = [&]() -> Result<crdt::Mutation> {
     return {Errc::invalid,
             "operation " + std::to_string(static_cast<int>(request.op)) + " is not one that this node knows"};
@@ -36,6 +35,7 @@ Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition
       !has_condition(request))
     return resolve_without_context(partition, request, dot, stamp);
   if (info_of(request.op).site != OpSite::partition) return of_value();
+  if (has_condition(request)) return takes_no_condition(request.op);
   if (!has_right_arguments(request)) return wrong_arguments(request);
   return call_handler<OpSite::partition, OpEffect::write>(request.op, of_value, node, partition, request, dot,
                                                           stamp);
