@@ -56,7 +56,7 @@ std::optional<crdt::Hlc> WanPort::first_stamp(PartitionId id, const crdt::DotSet
   return ms ? std::optional(crdt::Hlc::from_wall(*ms)) : std::nullopt;
 }
 
-bool WanPort::read(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) const {
+bool WanPort::read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) {
   const auto sendable = node_.peek(partition)->read(entry);
   if (!sendable) {
     node_.wake(partition)->outbox().lose(entry);

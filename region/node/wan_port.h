@@ -45,7 +45,7 @@ class WanPort final : public wan::Port {
     return node_.peek(partition)->confirmed();
   }
   std::optional<crdt::Hlc> first_stamp(PartitionId partition, const crdt::DotSet& dots) const override;
-  bool read(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) const override;
+  bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) override;
   bool enter(PartitionId partition, BytesView delta) override;
   bool may_enter(PartitionId partition) const override;
   crdt::DotForm dot_form() const override { return node_.state().dot_form(); }

@@ -169,5 +169,7 @@ TEST_CASE("verdicts: a takeover has found some, they are open until W logs have 
   CHECK(at.verdicts.take_released().empty());
   CHECK_FALSE(at.verdicts.all_were_held());  // requests that wait have yet to be released
   CHECK(at.verdicts.all_held());
+  CHECK_FALSE(at.verdicts.all_were_held());
+  at.verdicts.note_all_held();
   CHECK(at.verdicts.all_were_held());
 }

@@ -70,7 +70,7 @@ void MemoryRegion::drop_log() {
   log_.clear();
 }
 
-bool MemoryRegion::read(PartitionId, const storage::Outbox::Entry& entry, Bytes& delta) const {
+bool MemoryRegion::read_or_mark_lost(PartitionId, const storage::Outbox::Entry& entry, Bytes& delta) {
   const auto at = log_.find(entry.at);
   if (at == log_.end()) return false;
   delta = at->second;

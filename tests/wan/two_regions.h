@@ -85,7 +85,7 @@ class MemoryRegion final : public wan::Port {
   const storage::Outbox& outbox(PartitionId) const override { return outbox_; }
   const crdt::DotSet& confirmed(PartitionId) const override { return confirmed_; }
   std::optional<crdt::Hlc> first_stamp(PartitionId, const crdt::DotSet&) const override { return entered_; }
-  bool read(PartitionId, const storage::Outbox::Entry& entry, Bytes& delta) const override;
+  bool read_or_mark_lost(PartitionId, const storage::Outbox::Entry& entry, Bytes& delta) override;
   bool enter(PartitionId, BytesView delta) override;
   bool may_enter(PartitionId) const override { return room_; }
   crdt::DotForm dot_form() const override { return crdt::DotForm::packed; }

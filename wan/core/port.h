@@ -47,8 +47,9 @@ class Port {
   virtual const crdt::DotSet& confirmed(PartitionId partition) const = 0;
   // When the oldest of these unconfirmed updates of this region entered, also if the outbox has lost it.
   virtual std::optional<crdt::Hlc> first_stamp(PartitionId partition, const crdt::DotSet& dots) const = 0;
-  // The delta of an entry. False: its log segment is gone.
-  virtual bool read(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) const = 0;
+  // Reads the delta of an entry. If its log segment is gone, marks the entry as lost and returns false.
+  virtual bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry,
+                                 Bytes& delta) = 0;
   // A delta of another region enters here. False: not now; it will be sent again.
   virtual bool enter(PartitionId partition, BytesView delta) = 0;
   // Whether there is nothing that passes by itself in its way: no room, or a takeover that collects verdicts.

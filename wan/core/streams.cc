@@ -172,7 +172,7 @@ void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
     deltas.reserve(sequences.size());
     for (const uint64_t sequence : sequences) {
       Bytes delta;
-      if (port_.read(partition, outbox.at(sequence), delta)) deltas.push_back(std::move(delta));
+      if (port_.read_or_mark_lost(partition, outbox.at(sequence), delta)) deltas.push_back(std::move(delta));
     }
     if (deltas.empty()) continue;
     last.batch.clear();

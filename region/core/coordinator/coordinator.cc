@@ -181,6 +181,7 @@ void Coordinator::write_opening(const Key& key) {
 
 // Takes the next step of a closed takeover (rule 12).
 void Coordinator::release_verdicts() {
+  verdicts_.forget_held();
   if (const Key* key = verdicts_.opening_due()) write_opening(*key);
   for (const Dot& dot : verdicts_.take_released())
     if (quorum_.holds(dot)) settle_one(dot);

@@ -70,6 +70,8 @@ void Coordinator::execute(const Request& request, const ReplyTo& to, Instant dea
     return replies_.reject(to, Errc::invalid,
                            "r=" + std::to_string(request.r) + " w=" + std::to_string(request.w) +
                                " was asked for, but a key has " + std::to_string(n) + " replicas");
+  if (has_condition(request) && runs_on_draft(request.op))
+    return replies_.send(to, rejected(takes_no_condition(request.op)));
   if (!request.seen.empty() && session_waits_.hold(request, to, deadline)) return;
   perform(request, to, deadline);
 }
@@ -232,7 +234,7 @@ bool Coordinator::admit_write(const Request& request, const ReplyTo& to, Instant
 // of its own for its rows.
 Result<Bytes> Coordinator::encode_bounded(crdt::Delta& delta, bool of_draft) {
   if (Status fits = check_value_share(node_, partition_.data(), delta); !fits) return fits.error();
-  if (const auto* before = partition_.journalled(delta.key)) delta.after.join(*before);
+  if (const auto* before = partition_.prune_journalled(delta.key)) delta.after.join(*before);
   work_.counted.conflicts_dropped += partition_.data().bound_journal(delta);
   if (!of_draft && delta.parts.size() > kPartsMax)
     return {Errc::too_large, "the update changes " + std::to_string(delta.parts.size()) +

@@ -22,6 +22,7 @@ bool goes_first(const KeyWaits::Waiter& waiter) { return waiter.begun || waiter.
 bool KeyWaits::try_open() {
   if (verdicts_.all_were_held()) return true;
   if (!verdicts_.all_held()) return false;
+  verdicts_.note_all_held();
   for (const auto& [key, queue] : waiting_) released_.push_back(key);
   return true;
 }
@@ -97,10 +98,8 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
   const bool is_faulty = runs_script(request.op) ? canary(Canary::script_on_unsettled_rows)
                                                  : canary(Canary::transaction_on_unsettled_rows);
   if (runs_on_draft(request.op) && !is_faulty && has_own_unsettled(request.key)) return true;
-  if (is_conditional(request)) {
-    const auto* before = partition_.journalled(request.key);
-    if (before != nullptr && !partition_.settled().covers(*before)) return true;
-  }
+  if (is_conditional(request) && !partition_.settled().covers(partition_.journalled(request.key)))
+    return true;
   return !quorum_.reaches(request.w) ||
          (partition_.pending_bytes() >= kPendingBytesMax && is_conditional(request));
 }

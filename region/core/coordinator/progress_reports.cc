@@ -10,20 +10,24 @@ namespace {
 constexpr Duration kProgressEvery = Duration::millis(100), kProgressSoon = Duration::millis(10);
 }
 
-// The updates that have durably taken effect at this node. For a conditional write, the quorum counts the own
-// log as soon as it has the verdict, which is not enough here.
-crdt::DotSet ProgressReports::applied_here() {
+void ProgressReports::forget_synced_outcomes() {
   while (!unsynced_outcomes_.empty() && unsynced_outcomes_.front().first <= node_.journal.durable)
     unsynced_outcomes_.pop_front();
+  if (!unsynced_outcomes_.empty()) acknowledged_ = true;  // They are counted again after the sync.
+}
+
+// The updates that have durably taken effect at this node. For a conditional write, the quorum counts the own
+// log as soon as it has the verdict, which is not enough here.
+crdt::DotSet ProgressReports::applied_here() const {
   crdt::DotSet here = quorum_.own_durable();
   here.intersect(partition_.data().clock());
   for (const auto& [position, dot] : unsynced_outcomes_) here.erase(dot);
-  if (!unsynced_outcomes_.empty()) acknowledged_ = true;  // They are counted again after the sync.
   return here;
 }
 
 // An update is confirmed when every replica has it and, if it is of this region, every other region.
 void ProgressReports::confirm() {
+  forget_synced_outcomes();
   const crdt::DotSet here = applied_here();
   crdt::DotSet confirmed = quorum_.held_by_all();
   confirmed.intersect(here);

@@ -39,7 +39,8 @@ class ProgressReports {
   void tick();
 
  private:
-  crdt::DotSet applied_here();
+  void forget_synced_outcomes();
+  crdt::DotSet applied_here() const;
   void confirm();
   void count_applied(const crdt::DotSet& here);
 

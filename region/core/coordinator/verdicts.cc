@@ -113,29 +113,38 @@ void Verdicts::begin() {
   said_held_ = released_ = open_.empty() && unlisted_.empty();
 }
 
-// True: none is left. The search stops at the first verdict that is missing, since each acknowledged write
-// asks.
-bool Verdicts::forget_held() {
+// The search stops at the first verdict that is missing, since each acknowledged write calls this function.
+void Verdicts::forget_held() {
   while (!open_.empty() && quorum_.holds(*open_.begin())) open_.erase(open_.begin());
   if (!unlisted_.empty()) unlisted_.subtract(quorum_.held_among(unlisted_));
-  return open_.empty() && unlisted_.empty();
-}
-
-const Key* Verdicts::opening_due() {
-  return opening_key_ && !opening_ && forget_held() ? &*opening_key_ : nullptr;
-}
-
-bool Verdicts::has_opened() {
   if (opening_key_ && opening_ && quorum_.holds(*opening_)) opening_key_.reset();
-  return forget_held() && !opening_key_;
 }
 
-bool Verdicts::may_tell_outcomes() { return has_opened() || canary(Canary::takeover_opens_early); }
+bool Verdicts::all_held() const {
+  return std::ranges::all_of(open_, [this](const Dot& dot) { return quorum_.holds(dot); }) &&
+         (unlisted_.empty() || quorum_.held_among(unlisted_).covers(unlisted_));
+}
+
+void Verdicts::note_all_held() {
+  forget_held();
+  said_held_ = true;
+}
+
+const Key* Verdicts::opening_due() const {
+  return opening_key_ && !opening_ && all_held() ? &*opening_key_ : nullptr;
+}
+
+bool Verdicts::has_opened() const {
+  return all_held() && (!opening_key_ || (opening_ && quorum_.holds(*opening_)));
+}
+
+bool Verdicts::may_tell_outcomes() const { return has_opened() || canary(Canary::takeover_opens_early); }
 
 std::vector<Dot> Verdicts::take_released() {
   std::vector<Dot> out;
   if (released_ || !has_opened()) return out;
   released_ = true;
+  forget_held();
   for (Follower& follower : quorum_.followers()) follower.stream.forget_received();
   for (const auto& [dot, pending] : partition_.pending()) out.push_back(dot);
   return out;

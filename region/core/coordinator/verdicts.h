@@ -32,16 +32,20 @@ class Verdicts {
 
   // From here on all_held() tells whether W replicas have the verdicts that were found or given.
   void begin();
-  bool all_held() { return said_held_ = forget_held(); }
-  // Whether all_held() has said yes since begin(), or begin() found no verdict.
+  bool all_held() const;
+  // Stops tracking the verdicts and the opening that W replicas have. They count as held from then on.
+  void forget_held();
+  // Records that the coordinator has acted on all_held(). Requires: all_held().
+  void note_all_held();
+  // Whether note_all_held() was called since begin(), or begin() found no verdict.
   bool all_were_held() const { return said_held_; }
   // Whether too few replicas have updates that only an exchange can bring them.
   bool waits_for_exchange() const { return !unlisted_.empty(); }
   // Returns the key of the opening if the coordinator has to write the opening now, or nullptr.
-  const Key* opening_due();
+  const Key* opening_due() const;
   void note_opening(const Dot& dot) { opening_ = dot; }
   // Whether the coordinator may carry out verdicts and tell replicas what is settled.
-  bool may_tell_outcomes();
+  bool may_tell_outcomes() const;
   // Returns the writes that have waited for may_tell_outcomes(), once.
   std::vector<Dot> take_released();
   size_t missing() const;  // verdicts that too few replicas have
@@ -58,8 +62,7 @@ class Verdicts {
 
  private:
   std::set<Dot> never_settled() const;
-  bool forget_held();
-  bool has_opened();
+  bool has_opened() const;
 
   const NodeState& node_;
   Work& work_;

@@ -133,7 +133,7 @@ void LeafVotes::look_at_next_dispute(Poll& poll) {
   if (poll.next_leaf == kTreeLeaves) return;
   const uint32_t leaf = poll.next_leaf++;
   // The digest may be what is wrong here. The scrub repairs that, and would not notice it for hours.
-  const auto rows = own_rows(*partitions_.at(poll.partition), leaf);
+  const auto rows = read_leaf_and_clear_damage(*partitions_.at(poll.partition), leaf);
   if (rows && !rows->whole) note_missing(node_, held_, poll.partition, {leaf});
 
   std::vector<uint64_t> votes;
@@ -151,7 +151,8 @@ void LeafVotes::look_at_next_dispute(Poll& poll) {
 }
 
 // As in the scrub, a damaged row counts as missing and does not reset the partition.
-std::optional<crdt::Replica::LeafRows> LeafVotes::own_rows(const Partition& partition, uint32_t leaf) {
+std::optional<crdt::Replica::LeafRows> LeafVotes::read_leaf_and_clear_damage(const Partition& partition,
+                                                                             uint32_t leaf) {
   auto rows = partition.data().leaf_rows(leaf, Scrub::kLeafBytesMax);
   held_.damaged.erase(partition.id);
   return rows;
@@ -165,7 +166,7 @@ void LeafVotes::on_leaf(NodeNumber from, const Leaf& m, Partition& partition) {
   const auto theirs = rank_of_leaf(m.rows);
   if (!is_valid(*poll_) || !theirs || theirs->digest != poll_->rival.digest) return;
   if (poll_->rival.tied) {
-    const auto own = own_rows(partition, m.leaf);
+    const auto own = read_leaf_and_clear_damage(partition, m.leaf);
     const auto mine = own && own->whole ? rank_of_leaf(own->rows) : std::nullopt;
     if (!mine || mine->order() >= theirs->order()) return;
   }

@@ -63,7 +63,8 @@ class LeafVotes {
   void begin();
   bool is_valid(const Poll& poll) const;
   void look_at_next_dispute(Poll& poll);
-  std::optional<crdt::Replica::LeafRows> own_rows(const Partition& partition, uint32_t leaf);
+  std::optional<crdt::Replica::LeafRows> read_leaf_and_clear_damage(const Partition& partition,
+                                                                    uint32_t leaf);
   void copy(const Leaf& m, NodeNumber from, Partition& partition);
 
   const NodeState& node_;

@@ -41,8 +41,14 @@ class Journalled {
     at->second.join(dots);
     look_at_ = std::max(look_at_, 2 * of_key_.size());
   }
-  // nullptr: none that anybody lacks.
-  const crdt::DotSet* find(KeyView key, const crdt::DotSet& confirmed) {
+  // The key's updates that a replica or a region may still lack.
+  crdt::DotSet unconfirmed(KeyView key, const crdt::DotSet& confirmed) const {
+    crdt::DotSet dots;
+    if (const auto at = of_key_.find(key); at != of_key_.end()) (dots = at->second).subtract(confirmed);
+    return dots;
+  }
+  // Forgets the key's confirmed updates. Returns the remaining updates, or nullptr if none remain.
+  const crdt::DotSet* prune(KeyView key, const crdt::DotSet& confirmed) {
     const auto at = of_key_.empty() ? of_key_.end() : of_key_.find(key);
     if (at == of_key_.end()) return nullptr;
     at->second.subtract(confirmed);

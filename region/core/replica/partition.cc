@@ -123,7 +123,8 @@ void Partition::log_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, K
 
 std::optional<Partition::PlainSet> Partition::set_plain(const Epoch& epoch, KeyView key, BytesView value,
                                                         const Dot& dot, crdt::Hlc stamp) {
-  if (!may_enter_plain(epoch, dot, stamp, key) || journalled(key) != nullptr || !secure_space(value.size()))
+  if (!may_enter_plain(epoch, dot, stamp, key) || prune_journalled(key) != nullptr ||
+      !secure_space(value.size()))
     return std::nullopt;
   auto at = crdt::strings::plain_place(data_, key);
   if (!at || held_.damaged.contains(id)) return std::nullopt;

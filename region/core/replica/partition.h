@@ -230,8 +230,10 @@ class Partition {
   };
   std::optional<Sendable> read(const storage::Outbox::Entry& entry) const;
   std::optional<Sendable> read(storage::LogPosition at) const;
-  // The updates that the key's next update has to name and come behind (journalled.h), or nullptr.
-  const crdt::DotSet* journalled(KeyView key) { return journalled_.find(key, confirmed_); }
+  // The updates that the key's next update has to name and come behind (journalled.h).
+  crdt::DotSet journalled(KeyView key) const { return journalled_.unconfirmed(key, confirmed_); }
+  // Forgets the key's journalled updates that are confirmed. Returns the remaining updates, or nullptr.
+  const crdt::DotSet* prune_journalled(KeyView key) { return journalled_.prune(key, confirmed_); }
   const auto& all_journalled() const { return journalled_.all(); }
   // An exchange has brought these.
   void adopt_journalled(KeyView key, const crdt::DotSet& dots) { journalled_.join(key, dots); }
