@@ -12,7 +12,8 @@ STORE = ["storage/interface/store.h", "storage/interface/outbox.h", "storage/int
 
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
-DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http"]
+DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http",
+          "region/diagnosis"]
 
 # Layer -> what it may include besides itself. A name ending in ".h" is one header.
 LAYERS = {
@@ -21,12 +22,13 @@ LAYERS = {
     "topology": ["crdt/base"],
     "storage": ["crdt/base", "crdt"],
     "region/request": ["crdt/base", "crdt", "topology"],
+    "region/diagnosis": ["crdt/base", "topology"],
     "region/core": FORMS + STORE,
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
     "region/node": CORES + STORE,
     "region/resp": ["crdt/base", "region/request"],
     "region/script": ["crdt/base", "region/request", "region/resp"],
-    "region/http": ["crdt/base", "region/request"],
+    "region/http": ["crdt/base", "topology", "region/request", "region/diagnosis"],
     "client": FORMS,
     "wan/io": [*CORES, "storage", "region/node"],
     "region/io": DAEMON,
@@ -60,7 +62,7 @@ LIBRARIES = [
     (r"zstd", r"tools/atoll/backup/format/backup_(file|writer)\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/base/line_editor\.cc"),
-    (r"nlohmann", r"(region/node|region/io|region/resp|region/http|client|tools)/.*"),
+    (r"nlohmann", r"(region/node|region/io|region/resp|region/http|region/diagnosis|client|tools)/.*"),
     (r"boost", r"region/http/head\.cc"),
     (r"msgpack", r"crdt/encoding/wire\.cc|region/script/library_msgpack\.cc"),
     (r"prometheus", r"region/http/metrics\.cc"),
@@ -69,7 +71,7 @@ LIBRARIES = [
 
 # Protocol logic owns no thread, socket, file, clock or dice.
 PURE_LAYERS = ("crdt/base", "crdt", "region/request", "region/core", "wan/core", "region/node", "region/resp",
-               "region/script", "region/http")
+               "region/script", "region/http", "region/diagnosis")
 IMPURE = re.compile(r"^(thread|mutex|shared_mutex|condition_variable|future|semaphore|barrier|latch|chrono|ctime|"
                     r"random|iostream|fstream|filesystem|csignal|time\.h|unistd\.h|fcntl\.h|poll\.h|pthread\.h|"
                     r"sys/.*|netinet/.*|arpa/.*)$")

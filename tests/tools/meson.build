@@ -1,22 +1,17 @@
 # The parts of the `atoll` command that need no running cluster; tests/cluster has the rest.
 tools_tests = executable('tools_test',
-  'access_remarks_test.cc',
   'access_text_test.cc',
   'backup_test.cc',
   'convergence_test.cc',
   'dev_files_test.cc',
   'dev_layout_test.cc',
-  'differing_test.cc',
   'drill_plan_test.cc',
   'drill_report_test.cc',
   'package_index_test.cc',
   'process_test.cc',
   'redis_users_test.cc',
-  'remarks_test.cc',
   'topology_needs_test.cc',
   'topology_remarks_test.cc',
-  'unreached_test.cc',
-  'unserved_test.cc',
   dependencies: [backup_dep, catch_main_dep, dev_tools_dep], override_options: batch_options)
 test('tools alerts', python3, args: [files('alerts_test.py')], suite: ['fast', 'tools'])
 test('tools', tools_tests, suite: ['fast', 'tools'])

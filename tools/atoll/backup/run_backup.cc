@@ -4,13 +4,13 @@
 #include <thread>
 #include <utility>
 
+#include "crdt/base/human_bytes.h"
 #include "tools/atoll/backup/arguments.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/backup/format/backup_writer.h"
 #include "tools/atoll/backup/format/folder.h"
 #include "tools/atoll/backup/format/json_writer.h"
 #include "tools/atoll/backup/metrics_file.h"
-#include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
 #include "topology/format.h"
 

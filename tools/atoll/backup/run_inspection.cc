@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "crdt/base/human_bytes.h"
 #include "tools/atoll/backup/arguments.h"
 #include "tools/atoll/backup/format/folder.h"
 #include "tools/atoll/backup/format/json_writer.h"

@@ -1,8 +1,6 @@
 #include "tools/atoll/base/table.h"
 
 #include <algorithm>
-#include <array>
-#include <cstdio>
 
 #include "crdt/base/printable.h"
 
@@ -48,15 +46,6 @@ void Table::print(std::ostream& out) const {
     for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], width_of(row[i]));
   print_line(out, names, columns_, widths);
   for (const auto& row : rows_) print_line(out, row, columns_, widths);
-}
-
-std::string human_bytes(double bytes) {
-  static constexpr std::array kUnits = {"B", "KiB", "MiB", "GiB", "TiB"};
-  size_t unit = 0;
-  for (; bytes >= 1024 && unit + 1 < kUnits.size(); ++unit) bytes /= 1024;
-  char text[32];
-  std::snprintf(text, sizeof text, unit == 0 ? "%.0f %s" : "%.1f %s", bytes, kUnits[unit]);
-  return text;
 }
 
 }  // namespace atolldb::tools

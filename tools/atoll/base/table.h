@@ -25,7 +25,4 @@ class Table {
   std::vector<std::vector<std::string>> rows_;
 };
 
-// "512 B", "1.5 MiB".
-std::string human_bytes(double bytes);
-
 }  // namespace atolldb::tools

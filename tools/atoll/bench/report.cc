@@ -5,6 +5,7 @@
 #include <iostream>
 #include <nlohmann/json.hpp>
 
+#include "crdt/base/human_bytes.h"
 #include "tools/atoll/base/table.h"
 
 namespace atolldb::tools {

@@ -12,19 +12,18 @@
 #include <thread>
 #include <vector>
 
+#include "crdt/base/human_bytes.h"
+#include "region/diagnosis/diagnosis.h"
+#include "region/diagnosis/remarks.h"
+#include "region/diagnosis/unreached.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/conflicts/conflicts_command.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
-#include "tools/atoll/status/access_remarks.h"
-#include "tools/atoll/status/differing.h"
 #include "tools/atoll/status/inspect_command.h"
-#include "tools/atoll/status/remarks.h"
 #include "tools/atoll/status/topology_remarks.h"
-#include "tools/atoll/status/unreached.h"
-#include "tools/atoll/status/unserved.h"
 
 namespace atolldb::tools {
 namespace {
@@ -105,7 +104,7 @@ std::string regions_lag(const Json& status) {
   for (const auto& [name, region] : regions->items()) {
     if (!region.is_object()) continue;
     out += (out.empty() ? "" : ", ") + name + " " + text_of(region, "lag_entries");
-    if (const std::string via = via_text(region); !via.empty())
+    if (const std::string via = diagnosis::via_text(region); !via.empty())
       out += " via " + via;
     else if (region.value("cut", false))
       out += " cut";
@@ -159,28 +158,20 @@ int run_status(const Globals& globals) {
   const auto client = connect_everywhere(*topology);
   if (!client) return report("status", client.error());
   const std::vector<Json> nodes = ask_all(**client, *topology, region::Op::status);
-  const Unserved unserved = find_unserved(*topology, nodes);
-  const std::vector<std::string> differences = find_lasting_differences(nodes);
+  const auto changes = globals.json ? std::vector<std::string>() : find_topology_remarks(*topology, nodes);
+  const diagnosis::Diagnosis found = diagnosis::diagnose(*topology, nodes, changes);
   if (globals.json) {
     std::cout << Json{{"cluster", topology->cluster},
-                      {"unserved", unserved.partitions},
-                      {"differences", differences},
+                      {"unserved", found.unserved},
+                      {"differences", diagnosis::find_lasting_differences(nodes)},
                       {"nodes", nodes}}
                      .dump()
               << "\n";
   } else {
     print_status(nodes);
-    for (const std::string& line : unserved.lines) std::cout << line << "\n";
-    for (const std::string& line : differences) std::cout << line << "\n";
-    for (const std::string& line : find_detours(nodes)) std::cout << line << "\n";
-    for (const std::string& line : find_unreached(nodes)) std::cout << line << "\n";
-    for (const std::string& line : find_differing(nodes)) std::cout << line << "\n";
-    for (const std::string& line : find_remarks(nodes)) std::cout << line << "\n";
-    for (const std::string& line : find_topology_remarks(*topology, nodes)) std::cout << line << "\n";
-    for (const std::string& line : find_access_remarks(nodes)) std::cout << line << "\n";
+    for (const diagnosis::Finding& finding : found.findings) std::cout << finding.text << "\n";
   }
-  const bool all = std::all_of(nodes.begin(), nodes.end(), reachable);
-  return all && unserved.partitions == 0 && differences.empty() ? 0 : kFailedStatus;
+  return found.fails ? kFailedStatus : 0;
 }
 
 // ---- digest

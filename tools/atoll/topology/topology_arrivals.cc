@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "tools/atoll/base/table.h"
+#include "crdt/base/human_bytes.h"
 #include "topology/region_placement.h"
 
 namespace atolldb::tools {

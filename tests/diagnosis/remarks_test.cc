@@ -1,16 +1,16 @@
 // What is said of disks and clocks below the table of `atoll status`.
 
-#include "tools/atoll/status/remarks.h"
+#include "region/diagnosis/remarks.h"
 
 #include <catch2/catch.hpp>
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 namespace {
 
 using Json = nlohmann::ordered_json;
 
 TEST_CASE("remarks: little room and clocks that are off, a line each; nodes that do not say, none",
-          "[tools]") {
+          "[diagnosis]") {
   const Json well{{"node", "eu-1"}, {"disk_low", false}, {"clock_ahead_ms", -300}};
   const Json silent{{"node", "eu-2"}, {"unreachable", "no connection"}};
   CHECK(find_remarks({well, silent}).empty());
@@ -24,7 +24,7 @@ TEST_CASE("remarks: little room and clocks that are off, a line each; nodes that
                                  "the clock of us-2 is 10 s behind the others'"});
 }
 
-TEST_CASE("remarks: nodes wait for others to be upgraded, those are named once", "[tools]") {
+TEST_CASE("remarks: nodes wait for others to be upgraded, those are named once", "[diagnosis]") {
   const Json first{{"node", "eu-1"}, {"awaits_upgrade_of", {"us-1", "eu-3"}}};
   const Json second{{"node", "eu-2"}, {"awaits_upgrade_of", {"eu-3"}}},
       well{{"awaits_upgrade_of", Json::array()}};
@@ -33,14 +33,14 @@ TEST_CASE("remarks: nodes wait for others to be upgraded, those are named once",
   CHECK(lines[0].ends_with(": eu-3, us-1"));
 }
 
-TEST_CASE("remarks: a node runs a version that is too old, it is named once", "[tools]") {
+TEST_CASE("remarks: a node runs a version that is too old, it is named once", "[diagnosis]") {
   const Json first{{"node", "eu-1"}, {"too_old", {"eu-3"}}}, second{{"node", "eu-2"}, {"too_old", {"eu-3"}}};
   const auto lines = find_remarks({first, second});
   REQUIRE(lines.size() == 1);
   CHECK(lines[0].ends_with("upgrade and restart them: eu-3"));
 }
 
-TEST_CASE("remarks: two nodes hold different rows, said once whoever has noticed", "[tools]") {
+TEST_CASE("remarks: two nodes hold different rows, said once whoever has noticed", "[diagnosis]") {
   const Json first{{"node", "us-1"}, {"differing", {{"eu-1", {3, 7}}}}},
       second{{"node", "eu-1"}, {"differing", {{"us-1", {3}}}}};
   const auto lines = find_lasting_differences({first, second});
@@ -48,7 +48,8 @@ TEST_CASE("remarks: two nodes hold different rows, said once whoever has noticed
   CHECK(lines[0].starts_with("eu-1 and us-1 hold different rows in 2 partitions"));
 }
 
-TEST_CASE("remarks: updates or rows are missing, a lasting difference; lag and cut links, none", "[tools]") {
+TEST_CASE("remarks: updates or rows are missing, a lasting difference; lag and cut links, none",
+          "[diagnosis]") {
   const Json lacks{{"node", "us-1"}, {"lacking", {{"eu-1", {3}}}}},
       damaged{{"node", "us-2"}, {"leaves_missing", 2}},
       lags{{"node", "eu-1"}, {"regions", {{"us", {{"lag_entries", 9}, {"cut", true}}}}}};
@@ -58,7 +59,7 @@ TEST_CASE("remarks: updates or rows are missing, a lasting difference; lag and c
   CHECK(lines[1].starts_with("us-2 has damaged or missing rows"));
 }
 
-TEST_CASE("remarks: token secrets are missing or differ, the nodes are named", "[tools]") {
+TEST_CASE("remarks: token secrets are missing or differ, the nodes are named", "[diagnosis]") {
   const Json first{{"node", "eu-1"}, {"token_key", "aa"}}, second{{"node", "eu-2"}, {"token_key", "aa"}},
       other{{"node", "eu-3"}, {"token_key", "bb"}}, none{{"node", "us-1"}, {"token_key", nullptr}},
       older{{"node", "us-2"}};
@@ -69,4 +70,4 @@ TEST_CASE("remarks: token secrets are missing or differ, the nodes are named", "
 }
 
 }  // namespace
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

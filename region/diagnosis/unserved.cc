@@ -1,4 +1,4 @@
-#include "tools/atoll/status/unserved.h"
+#include "region/diagnosis/unserved.h"
 
 #include <algorithm>
 #include <map>
@@ -7,7 +7,7 @@
 
 #include "topology/ring.h"
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 namespace {
 
 using Json = nlohmann::ordered_json;
@@ -100,11 +100,14 @@ Unserved find_unserved(const topology::Topology& topology, const std::vector<Jso
       if (!why.empty()) reasons[why].insert(p);
     }
     out.partitions += unserved.size();
+    out.refuses_requests |= !unserved.empty();
     if (!unserved.empty())
       out.lines.push_back(region.name + ": " + std::to_string(unserved.size()) + " of " +
                           std::to_string(topology.placement.partitions) + " partitions are not served");
-    if (std::string why = find_unwritable(topology, region, answers); theirs && !why.empty())
+    if (std::string why = find_unwritable(topology, region, answers); theirs && !why.empty()) {
       out.lines.push_back(std::move(why));
+      out.refuses_requests = true;
+    }
     for (const auto& [why, partitions] : reasons) out.lines.push_back("  " + named(partitions) + ": " + why);
     for (const NodeNumber number : region.nodes) {
       const auto answer = answers.find(topology.find(number)->name);
@@ -121,4 +124,4 @@ Unserved find_unserved(const topology::Topology& topology, const std::vector<Jso
   return out;
 }
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

@@ -1,14 +1,14 @@
 // What the answers of all nodes say together of connections that carry nothing.
 
-#include "tools/atoll/status/unreached.h"
+#include "region/diagnosis/unreached.h"
 
 #include <catch2/catch.hpp>
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 
 using Json = nlohmann::ordered_json;
 
-TEST_CASE("unreached: a node that answers, and that others do not reach, is named with them", "[tools]") {
+TEST_CASE("unreached: a node that answers, and that others do not reach, is named with them", "[diagnosis]") {
   const auto node = [](const std::string& name, const Json& reached) {
     Json out{{"node", name}, {"peers", Json::object()}};
     for (const auto& [peer, is] : reached.items()) out["peers"][peer] = {{"up", true}, {"reached", is}};
@@ -24,7 +24,7 @@ TEST_CASE("unreached: a node that answers, and that others do not reach, is name
 }
 
 TEST_CASE("unreached: a third region carries the traffic, the detour is named once for each region",
-          "[tools]") {
+          "[diagnosis]") {
   const Json eu =
       Json::parse(R"({"node": "eu-1", "region": "eu", "regions": {"us": {"via": ["ap"]}, "ap": {"via": []}},
                                   "peers": {"us-1": {"reached": false, "via": "ap-1"}}})");
@@ -35,7 +35,7 @@ TEST_CASE("unreached: a third region carries the traffic, the detour is named on
   CHECK(find_unreached({eu, us}).empty());
 }
 
-TEST_CASE("unreached: a node has just started, nothing is said of it yet", "[tools]") {
+TEST_CASE("unreached: a node has just started, nothing is said of it yet", "[diagnosis]") {
   const auto lines = [](int64_t ms) {
     const Json peer{{"up", false}, {"reached", false}, {"unreached_ms", ms}};
     return find_unreached({Json{{"node", "eu-1"}, {"peers", {{"us-1", peer}}}},
@@ -46,4 +46,4 @@ TEST_CASE("unreached: a node has just started, nothing is said of it yet", "[too
   CHECK(lines(10'000) == 1);
 }
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

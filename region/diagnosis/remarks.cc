@@ -1,4 +1,4 @@
-#include "tools/atoll/status/remarks.h"
+#include "region/diagnosis/remarks.h"
 
 #include <algorithm>
 #include <cstdint>
@@ -6,9 +6,9 @@
 #include <map>
 #include <set>
 
-#include "tools/atoll/base/table.h"
+#include "crdt/base/human_bytes.h"
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 namespace {
 
 constexpr int64_t kClockOffMs = 10'000;
@@ -138,4 +138,4 @@ std::vector<std::string> find_remarks(const std::vector<nlohmann::ordered_json>&
   return lines;
 }
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

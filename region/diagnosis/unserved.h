@@ -7,14 +7,15 @@
 
 #include "topology/topology.h"
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 
 struct Unserved {
   size_t partitions = 0;           // of which every replica that answers says that nobody serves them
+  bool refuses_requests = false;   // Some partitions are not served, or take no writes.
   std::vector<std::string> lines;  // for people; also of nodes that know less than others
 };
 
 // `nodes`: what each has answered to `status`; those that have not answered lack its fields.
 Unserved find_unserved(const topology::Topology& topology, const std::vector<nlohmann::ordered_json>& nodes);
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

@@ -1,8 +1,8 @@
-#include "tools/atoll/status/differing.h"
+#include "region/diagnosis/differing.h"
 
 #include <map>
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 namespace {
 
 using Json = nlohmann::ordered_json;
@@ -36,4 +36,4 @@ std::vector<std::string> find_differing(const std::vector<Json>& nodes) {
   return out;
 }
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

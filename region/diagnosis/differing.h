@@ -5,9 +5,9 @@
 #include <string>
 #include <vector>
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 
 // `nodes`: what each has answered to `status`; those that have not answered lack its fields.
 std::vector<std::string> find_differing(const std::vector<nlohmann::ordered_json>& nodes);
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

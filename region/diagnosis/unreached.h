@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 
 // `nodes`: what each has answered to `status`; those that have not answered lack its fields. A line for each
 // node that others say nothing of theirs has arrived at for a while.
@@ -15,4 +15,4 @@ std::vector<std::string> find_detours(const std::vector<nlohmann::ordered_json>&
 // "ap" or "ap and sa": the third regions in an entry of a node's `regions`. Empty if there is no detour.
 std::string via_text(const nlohmann::ordered_json& region);
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

@@ -1,16 +1,16 @@
 // What the answers of all nodes say together of their topology files and versions.
 
-#include "tools/atoll/status/differing.h"
+#include "region/diagnosis/differing.h"
 
 #include <catch2/catch.hpp>
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 namespace {
 
 using Json = nlohmann::ordered_json;
 
 TEST_CASE("differing: files or versions, told with the nodes that have them; a silent node says nothing",
-          "[tools]") {
+          "[diagnosis]") {
   const auto node = [](const char* name, const char* version, const char* file) {
     return Json{{"node", name}, {"version", version}, {"topology", file}, {"why_joining", ""}};
   };
@@ -26,4 +26,4 @@ TEST_CASE("differing: files or versions, told with the nodes that have them; a s
 }
 
 }  // namespace
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

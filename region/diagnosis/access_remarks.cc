@@ -1,8 +1,9 @@
-#include "tools/atoll/status/access_remarks.h"
+#include "region/diagnosis/access_remarks.h"
 
+#include <algorithm>
 #include <map>
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 namespace {
 
 using Json = nlohmann::ordered_json;
@@ -20,17 +21,26 @@ std::string why_open(const Json& node) {
 
 void append(std::string& list, const std::string& item) { list += (list.empty() ? "" : ", ") + item; }
 
+bool has_users(const std::vector<Json>& nodes) {
+  return std::ranges::any_of(
+      nodes, [](const Json& node) { return node.contains("forbidden") || !access_of(node).empty(); });
+}
+
 }  // namespace
+
+std::vector<std::string> find_missing_users(const std::vector<Json>& nodes) {
+  const bool answered =
+      std::ranges::any_of(nodes, [](const Json& node) { return !node.contains("unreachable"); });
+  if (!answered || has_users(nodes)) return {};
+  return {"everybody who reaches the nodes may do everything: see `atoll access --help`"};
+}
 
 std::vector<std::string> find_access_remarks(const std::vector<Json>& nodes) {
   std::map<std::string, std::string> files;  // nodes by the digest of their file
   std::string open;
-  bool any = false, has_users = false;
   std::vector<std::string> faults, certificates;
   for (const Json& node : nodes) {
-    has_users |= node.contains("forbidden") || !access_of(node).empty();
     if (node.contains("unreachable")) continue;
-    any = true;
     const std::string name = node.value("node", ""), access = access_of(node);
     if (!access.empty()) append(files[access], name);
     if (const auto fault = node.find("access_fault"); fault != node.end() && fault->is_string())
@@ -41,9 +51,7 @@ std::vector<std::string> find_access_remarks(const std::vector<Json>& nodes) {
     if (node.value("admits_everybody", true)) append(open, name + " (" + why_open(node) + ")");
   }
   std::vector<std::string> lines = std::move(certificates);
-  if (any && !has_users)
-    lines.emplace_back("everybody who reaches the nodes may do everything: see `atoll access --help`");
-  if (!has_users) return lines;
+  if (!has_users(nodes)) return lines;
   lines.insert(lines.end(), faults.begin(), faults.end());
   if (!open.empty())
     lines.push_back("these nodes admit everybody, so everybody can reach the cluster's data: " + open);
@@ -55,4 +63,4 @@ std::vector<std::string> find_access_remarks(const std::vector<Json>& nodes) {
   return lines;
 }
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

@@ -1,13 +1,13 @@
 // What the answers of all nodes say together of partitions that nobody serves.
 
-#include "tools/atoll/status/unserved.h"
+#include "region/diagnosis/unserved.h"
 
 #include <catch2/catch.hpp>
 #include <set>
 
 #include "tools/atoll/connect/dev_layout.h"
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 namespace {
 
 using Json = nlohmann::ordered_json;
@@ -20,8 +20,9 @@ Json answer(const std::string& node, const std::set<uint32_t>& unserved, const s
 
 TEST_CASE(
     "unserved: all replicas that answer say so, it counts; one of them serves, it is that node's matter",
-    "[tools]") {
-  const topology::Topology topology = make_topology({});  // each region's three nodes have all partitions
+    "[diagnosis]") {
+  const topology::Topology topology =
+      tools::make_topology({});  // each region's three nodes have all partitions
   const Json silent{{"node", "eu-3"}, {"unreachable", "no connection"}};
   const Unserved none = find_unserved(topology, {answer("eu-1", {}), answer("eu-2", {}), silent});
   CHECK(none.partitions == 0);
@@ -34,15 +35,15 @@ TEST_CASE(
                                               "eu-2 does not reach those who serve partition 9: few"});
 }
 
-TEST_CASE("unserved: an older node gives no reasons, counted without them", "[tools]") {
+TEST_CASE("unserved: an older node gives no reasons, counted without them", "[diagnosis]") {
   const Json older{{"node", "eu-1"}, {"unserved_partitions", {3}}};
-  CHECK(find_unserved(make_topology({}), {older, answer("eu-2", {3})}).lines ==
+  CHECK(find_unserved(tools::make_topology({}), {older, answer("eu-2", {3})}).lines ==
         std::vector<std::string>{"eu: 1 of 256 partitions are not served"});
 }
 
-TEST_CASE("unserved: fewer than w replicas are up, told although reads go on", "[tools]") {
+TEST_CASE("unserved: fewer than w replicas are up, told although reads go on", "[diagnosis]") {
   const Json silent{{"node", "eu-3"}, {"unreachable", "no connection"}};
-  topology::Topology topology = make_topology({});
+  topology::Topology topology = tools::make_topology({});
   const auto lines = [&] {
     return find_unserved(topology, {answer("eu-1", {}), answer("eu-2", {}), silent}).lines;
   };
@@ -54,8 +55,8 @@ TEST_CASE("unserved: fewer than w replicas are up, told although reads go on", "
 }
 
 TEST_CASE("unserved: the nodes go by another file than the one at hand, which says nothing of their rings",
-          "[tools]") {
-  topology::Topology topology = make_topology({});
+          "[diagnosis]") {
+  topology::Topology topology = tools::make_topology({});
   topology.regions[0].w = 3;
   Json other = answer("eu-1", {});
   other["topology"] = "of another file";
@@ -63,4 +64,4 @@ TEST_CASE("unserved: the nodes go by another file than the one at hand, which sa
 }
 
 }  // namespace
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

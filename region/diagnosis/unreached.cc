@@ -1,9 +1,9 @@
-#include "tools/atoll/status/unreached.h"
+#include "region/diagnosis/unreached.h"
 
 #include <cstdint>
 #include <set>
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 
 using Json = nlohmann::ordered_json;
 
@@ -56,4 +56,4 @@ std::vector<std::string> find_unreached(const std::vector<Json>& nodes) {
   return lines;
 }
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

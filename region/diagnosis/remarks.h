@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-namespace atolldb::tools {
+namespace atolldb::diagnosis {
 
 // `nodes`: what each has answered to `status`; those that have not answered, or are older, lack its fields.
 std::vector<std::string> find_remarks(const std::vector<nlohmann::ordered_json>& nodes);
@@ -14,4 +14,4 @@ std::vector<std::string> find_remarks(const std::vector<nlohmann::ordered_json>&
 // Replicas that differ although no update is on its way between them. Each line makes `atoll status` fail.
 std::vector<std::string> find_lasting_differences(const std::vector<nlohmann::ordered_json>& nodes);
 
-}  // namespace atolldb::tools
+}  // namespace atolldb::diagnosis

@@ -1,0 +1,40 @@
+#pragma once
+// Says what is wrong with a cluster, judging by the status reports of its nodes. `atoll status` prints the
+// findings below its table, and the console shows them first.
+//
+// To add a diagnosis, write a function in this folder that returns one sentence for each finding, and give it
+// a row in diagnosis.cc. The function must accept reports that lack its fields: older nodes do not send
+// them, and a node that has not answered has only "node", "region" and "unreachable".
+
+#include <cstdint>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <vector>
+
+#include "topology/topology.h"
+
+namespace atolldb::diagnosis {
+
+enum class Severity : uint8_t {
+  failure,  // Requests fail, or replicas differ.
+  warning,  // An operator should act, or the cluster is working around a fault.
+  note,     // Nothing is broken.
+};
+
+struct Finding {
+  Severity severity = Severity::warning;
+  std::string text;  // A text that begins with spaces gives a detail of the finding before it.
+};
+
+struct Diagnosis {
+  std::vector<Finding> findings;
+  size_t unserved = 0;  // The number of partitions that no node serves, summed over the regions.
+  bool fails = false;   // Whether `atoll status` exits with an error.
+};
+
+// `nodes` holds one report for each node of `topology`. `changes` describes a topology change that is in
+// progress, which the reports alone do not show.
+Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohmann::ordered_json>& nodes,
+                   const std::vector<std::string>& changes);
+
+}  // namespace atolldb::diagnosis
