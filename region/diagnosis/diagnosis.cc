@@ -9,6 +9,16 @@
 #include "region/diagnosis/unserved.h"
 
 namespace atolldb::diagnosis {
+namespace {
+
+constexpr const char* kRestoreQuorum =
+    "Start the region's stopped nodes. If you cannot do that quickly, send the clients to another region.";
+constexpr const char* kCheckDisks =
+    "The nodes repair this by themselves if all replicas run. Check the disks and the RAM of these machines.";
+constexpr const char* kCheckLink =
+    "Check the route and the firewall rules between the machines. Replication catches up by itself.";
+
+}  // namespace
 
 Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohmann::ordered_json>& nodes,
                    const std::vector<std::string>& changes) {
@@ -17,19 +27,25 @@ Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohman
   out.unserved = unserved.partitions;
   out.fails = unserved.partitions > 0 ||
               std::ranges::any_of(nodes, [](const auto& node) { return node.contains("unreachable"); });
-  for (const std::string& line : unserved.lines)
-    out.findings.push_back({unserved.refuses_requests ? Severity::failure : Severity::warning, line});
-  const auto add = [&out](Severity severity, const std::vector<std::string>& lines) {
-    for (const std::string& line : lines) out.findings.push_back({severity, line});
+  for (const std::string& line : unserved.lines) {
+    if (unserved.refuses_requests)
+      out.findings.push_back({Severity::failure, line, kRestoreQuorum});
+    else
+      out.findings.push_back({Severity::warning, line, kCheckLink});
+  }
+  const auto add = [&out](Severity severity, const std::vector<std::string>& lines, const char* advice = "") {
+    for (const std::string& line : lines) out.findings.push_back({severity, line, advice});
     out.fails |= severity == Severity::failure && !lines.empty();
   };
 
   // One row for each diagnosis, in the order in which `atoll status` prints them.
-  add(Severity::failure, find_lasting_differences(nodes));
+  add(Severity::failure, find_lasting_differences(nodes), kCheckDisks);
 
-  add(Severity::warning, find_detours(nodes));
+  add(Severity::warning, find_cuts(nodes));
+  add(Severity::warning, find_regions_away(nodes), kCheckLink);
+  add(Severity::warning, find_detours(nodes), kCheckLink);
 
-  add(Severity::warning, find_unreached(nodes));
+  add(Severity::warning, find_unreached(nodes), kCheckLink);
 
   add(Severity::warning, find_differing(nodes));
 

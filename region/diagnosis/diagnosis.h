@@ -4,7 +4,8 @@
 //
 // To add a diagnosis, write a function in this folder that returns one sentence for each finding, and give it
 // a row in diagnosis.cc. The function must accept reports that lack its fields: older nodes do not send
-// them, and a node that has not answered has only "node", "region" and "unreachable".
+// them, and a node that has not answered has only "node", "region" and "unreachable". The console adds
+// "votes" for a node that is up but has not reported.
 
 #include <cstdint>
 #include <nlohmann/json.hpp>
@@ -23,7 +24,8 @@ enum class Severity : uint8_t {
 
 struct Finding {
   Severity severity = Severity::warning;
-  std::string text;  // A text that begins with spaces gives a detail of the finding before it.
+  std::string text;         // A text that begins with spaces gives a detail of the finding before it.
+  std::string advice = {};  // What to do, for the console. It is empty if the text says that itself.
 };
 
 struct Diagnosis {

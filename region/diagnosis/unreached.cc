@@ -1,7 +1,10 @@
 #include "region/diagnosis/unreached.h"
 
+#include <algorithm>
 #include <cstdint>
+#include <map>
 #include <set>
+#include <utility>
 
 namespace atolldb::diagnosis {
 
@@ -18,7 +21,50 @@ bool is_unreached(const Json& peer) {
          peer.value("unreached_ms", kLastsMs) >= kLastsMs;
 }
 
+using RegionPair = std::pair<std::string, std::string>;
+
+std::set<RegionPair> cut_pairs(const std::vector<Json>& nodes) {
+  std::set<RegionPair> pairs;
+  for (const Json& node : nodes) {
+    const std::string home = node.value("region", "");
+    const Json regions = node.value("regions", Json::object());
+    for (const auto& [name, region] : regions.items())
+      if (region.value("cut", false)) pairs.insert(std::minmax(home, name));
+  }
+  return pairs;
+}
+
 }  // namespace
+
+std::vector<std::string> find_cuts(const std::vector<Json>& nodes) {
+  std::vector<std::string> lines;
+  for (const auto& [one, other] : cut_pairs(nodes))
+    lines.push_back("the link between " + one + " and " + other + " is cut: `atoll dev heal` restores it");
+  return lines;
+}
+
+std::vector<std::string> find_regions_away(const std::vector<Json>& nodes) {
+  std::map<RegionPair, bool> heard;  // by the region that is heard, and the region that listens
+  for (const Json& node : nodes) {
+    if (node.value("standing", "") == "joining") continue;  // It has not heard the others yet.
+    const Json regions = node.value("regions", Json::object());
+    for (const auto& [name, region] : regions.items())
+      heard[{name, node.value("region", "")}] |= region.value("connected", true);
+  }
+  const std::set<RegionPair> cut = cut_pairs(nodes);
+  std::map<std::string, std::string> listeners;
+  for (const auto& [pair, is_heard] : heard) {
+    if (is_heard || cut.contains(std::minmax(pair.first, pair.second))) continue;
+    std::string& names = listeners[pair.first];
+    names += (names.empty() ? "" : ", ") + pair.second;
+  }
+  std::vector<std::string> lines;
+  lines.reserve(listeners.size());
+  for (const auto& [name, names] : listeners)
+    lines.push_back("region " + name + " is away: nothing of it arrives in " + names +
+                    ", so its nodes are down or its links have failed");
+  return lines;
+}
 
 std::string via_text(const Json& region) {
   std::string text;

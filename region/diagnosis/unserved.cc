@@ -15,6 +15,7 @@ constexpr size_t kNamed = 5;
 
 struct Answer {
   bool votes = false;
+  bool has_reported = true;
   std::set<uint32_t> unserved;
   std::map<uint32_t, std::string> why;
 };
@@ -24,6 +25,7 @@ std::map<std::string, Answer> by_node(const std::vector<Json>& nodes) {
   for (const Json& node : nodes) {
     const std::string standing = node.value("standing", "vote");
     if (node.contains("forbidden")) out[node.value("node", "")].votes = true;  // as far as anybody may know
+    if (node.value("votes", false)) out[node.value("node", "")] = {true, false, {}, {}};
     if (!node.contains("unserved_partitions") || standing == "joining") continue;
     Answer& answer = out[node.value("node", "")];
     answer.votes = standing == "vote";
@@ -89,7 +91,7 @@ Unserved find_unserved(const topology::Topology& topology, const std::vector<Jso
       std::string why;
       for (const NodeNumber replica : ring.replicas(PartitionId{static_cast<uint16_t>(p)})) {
         const auto answer = answers.find(topology.find(replica)->name);
-        if (answer == answers.end()) continue;
+        if (answer == answers.end() || !answer->second.has_reported) continue;
         ++answered;
         say_so += answer->second.unserved.count(p);
         if (const auto reason = answer->second.why.find(p); reason != answer->second.why.end())

@@ -195,8 +195,9 @@ class Commands(WithToyCluster):
         status, out, err = self.atoll("status")
         self.assertEqual((status, err), (0, ""))
         lines = out.splitlines()
-        self.assertEqual(len(lines), 11)
-        self.assertIn("everybody who reaches the nodes may do everything", lines[10])
+        self.assertEqual([" yes " in line for line in lines[1:11]], [True] * 9 + [False])
+        self.assertIn("the link between ap and eu is cut: `atoll dev heal` restores it", lines)
+        self.assertIn("everybody who reaches the nodes may do everything", lines[-1])
         self.assertRegex(lines[1], r"^eu-1 +eu +yes +7 +votes +85 +0 +8/8 +us 4, ap 9 cut +12 +2.0 KiB +3.0 MiB$")
         nodes = json.loads(self.atoll("status", "--json")[1])["nodes"]
         self.assertEqual([node["node"] for node in nodes][:2], ["eu-1", "eu-2"])

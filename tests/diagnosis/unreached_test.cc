@@ -46,4 +46,18 @@ TEST_CASE("unreached: a node has just started, nothing is said of it yet", "[dia
   CHECK(lines(10'000) == 1);
 }
 
+TEST_CASE("links: a cut and a region that nobody hears, each is named once", "[diagnosis]") {
+  const auto node = [](const char* home, const char* other, bool connected, bool cut) {
+    return Json{{"region", home}, {"regions", {{other, {{"connected", connected}, {"cut", cut}}}}}};
+  };
+  const std::vector<Json> nodes{node("us", "eu", false, true),  node("eu", "us", false, false),
+                                node("eu", "ap", false, false), node("us", "ap", false, false),
+                                node("eu", "sa", false, false), node("eu", "sa", true, false)};
+  CHECK(find_cuts(nodes) ==
+        std::vector<std::string>{"the link between eu and us is cut: `atoll dev heal` restores it"});
+  const auto away = find_regions_away(nodes);
+  REQUIRE(away.size() == 1);
+  CHECK(away[0].starts_with("region ap is away: nothing of it arrives in eu, us,"));
+}
+
 }  // namespace atolldb::diagnosis

@@ -35,6 +35,14 @@ TEST_CASE(
                                               "eu-2 does not reach those who serve partition 9: few"});
 }
 
+TEST_CASE("unserved: a node is up and has not reported, it counts for writes and hides nothing",
+          "[diagnosis]") {
+  const Json quiet{{"node", "eu-2"}, {"unreachable", "up, too old to report"}, {"votes", true}};
+  const topology::Topology topology = tools::make_topology({});
+  CHECK(find_unserved(topology, {answer("eu-1", {}), quiet}).lines.empty());
+  CHECK(find_unserved(topology, {answer("eu-1", {3}), quiet}).partitions == 1);
+}
+
 TEST_CASE("unserved: an older node gives no reasons, counted without them", "[diagnosis]") {
   const Json older{{"node", "eu-1"}, {"unserved_partitions", {3}}};
   CHECK(find_unserved(tools::make_topology({}), {older, answer("eu-2", {3})}).lines ==

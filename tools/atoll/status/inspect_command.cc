@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "region/diagnosis/key_content.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
@@ -19,15 +20,12 @@ namespace atolldb::tools {
 namespace {
 
 using client::Client;
+using diagnosis::content_of;
 using topology::Topology;
 using Json = nlohmann::ordered_json;
 
 constexpr size_t kShownBytesMax = 200;  // of a value, in the table
 constexpr size_t kShownElementsMax = 20;
-
-// What a replica shows of the key itself; the rest (clock, epoch, settled) is how it stands.
-constexpr const char* kContentFields[] = {"type",   "siblings",    "totals",  "elements",  "element_count",
-                                          "fields", "field_count", "journal", "expires_ms"};
 
 struct Replica {
   const topology::Node* node = nullptr;
@@ -67,26 +65,6 @@ std::vector<Replica> ask_replicas(Client& client, const Topology& topology, KeyV
     out.push_back({topology.find(nodes[i]), std::move(answer)});
   }
   return out;
-}
-
-// Without fields that say nothing: older nodes do not have all of them.
-Json without_nulls(const Json& value) {
-  if (!value.is_structured()) return value;
-  Json out = value.is_array() ? Json::array() : Json::object();
-  for (const auto& [name, item] : value.items()) {
-    if (value.is_array())
-      out.push_back(without_nulls(item));
-    else if (!item.is_null())
-      out[name] = without_nulls(item);
-  }
-  return out;
-}
-
-Json content_of(const Json& answer) {
-  Json content = Json::object();
-  for (const char* field : kContentFields)
-    if (answer.contains(field)) content[field] = answer[field];
-  return without_nulls(content);
 }
 
 std::vector<Group> group(const std::vector<Replica>& replicas) {
