@@ -151,8 +151,8 @@ Status Partition::remember(const OutboxImage& image) {
 OutboxImage Partition::outbox_image(storage::LogRange range) const {
   OutboxImage image{id, {}, {}, {}, {}};
   std::map<Dot, KeyView> journalled;
-  for (const auto& [key, dots] : journalled_.all())
-    dots.each([&](const Dot& dot) { return journalled.emplace(dot, key).second; });
+  for (const auto& one : journalled_.all())
+    one.second.each([&](const Dot& dot) { return journalled.emplace(dot, one.first).second; });
   image.carried_out = conditional_.carried_out_in(range);
   storage::EntryPacker packer(image.entries);
   for (uint64_t s = outbox_.first_from(range.begin); s < outbox_.end(); ++s) {
