@@ -71,6 +71,27 @@ Topology Revision::target() const {
   return out;
 }
 
+NodeNumber Revision::highest_number() const {
+  NodeNumber highest = with_leaving().nodes.back().number;
+  for (const auto& [node, region] : left) highest = std::max(highest, node);
+  return highest;
+}
+
+std::vector<NodeNumber> Revision::given_up_nodes(uint64_t up_to) const {
+  std::vector<NodeNumber> out;
+  for (const RegionState& state : regions)
+    for (const auto& [node, region] : left)
+      if (region == state.region && state.given_up && state.left_in <= up_to) out.push_back(node);
+  return out;
+}
+
+std::string Revision::region_name_of(NodeNumber node) const {
+  if (const Node* leaving = other.find(node)) return other.region(leaving->region).name;
+  const auto gone = std::ranges::find(left, node, &Left::first);
+  const bool has_place = gone != left.end() && raw(gone->second) < file.regions.size();
+  return has_place ? file.region(gone->second).name : file.region_of(node);
+}
+
 Topology Revision::with_leaving() const {
   Topology out = file;
   for (const Node& node : other.nodes)

@@ -85,6 +85,12 @@ struct Revision {
   bool has_left(NodeNumber node) const {
     return std::ranges::any_of(left, [node](const auto& one) { return one.first == node; });
   }
+  // The highest number that a node of the cluster has, or has had.
+  NodeNumber highest_number() const;
+  // The nodes that the regions have ever had which were given up in revision `up_to` or earlier.
+  std::vector<NodeNumber> given_up_nodes(uint64_t up_to) const;
+  // The name of the region of a node, which may have left. It is "node N" for a node that is not known.
+  std::string region_name_of(NodeNumber node) const;
   // The file's topology with the nodes that partitions are about to leave: they are in no region's list.
   Topology with_leaving() const;
 };

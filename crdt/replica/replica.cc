@@ -191,6 +191,7 @@ void Replica::reset() {
   idle_.assign(kTreeLeaves, 0);
   idle_known_ = true;
   waiting_.clear();
+  retired_.clear();
   scans_.clear();
   check_ = {};
   pull_.reset();

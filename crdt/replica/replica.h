@@ -154,6 +154,16 @@ class Replica {
   // Requires: nobody can need them any more (rule 13).
   void drop_baselines(BytesView row_key, uint64_t which);
 
+  // -- retired nodes (docs/internals/replication.md, rule 30). Their dots that the clock lacks never arrive,
+  // so no context or timer waits for those dots. A restored replica has to be told again.
+  // Does nothing unless the replica has all of `issued`. Requires: no replica anywhere holds, or will ever
+  // hold, an update of `nodes` that `issued` lacks.
+  void retire(const std::vector<NodeNumber>& nodes, const DotSet& issued);
+  bool is_retired(NodeNumber node) const { return std::ranges::binary_search(retired_, node); }
+  // Whether stored contexts still name retired nodes, and the step that strips the next such rows.
+  bool waits_for_retired() const;
+  void strip_retired(size_t rows_max);
+
   // -- merging
   // False: every dot of it was known and nothing changed. The caller has checked ready().
   bool apply(const Delta& delta);
@@ -287,6 +297,8 @@ class Replica {
   void enter_key(BytesView prefix, const Row& string) const;
   Lifetimes& lifetimes(BytesView prefix) const;
   bool strip(BytesView prefix, const RowName& name, Row& row) const;
+  bool is_awaited(const Row& string, const Dot& named) const;
+  void keep_timers(const Row& string, const std::vector<Dot>& replaced, bool ends, Delta& delta) const;
   void note_deadline(const At& at, const HeldRow& held);
 
   // -- merging (replica_merge.cc)
@@ -309,6 +321,7 @@ class Replica {
                const std::optional<Digest>& after);
   void note_item(BytesView prefix, const RowName& name, bool was_stored, const Row& row);
   void settle(const DotSet& covered);
+  void strip_rows(const std::vector<Bytes>& row_keys);
 
   // -- rows and digests (replica_leaves.cc)
   void tell_checks(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
@@ -355,6 +368,7 @@ class Replica {
   LeafSums idle_;
   bool idle_known_ = true;
   WaitingRows waiting_;
+  std::vector<NodeNumber> retired_;  // sorted
 
   const size_t cleared_at_once_max_;
   Sweeps sweeps_;

@@ -97,16 +97,31 @@ void clear_expired(const KeyState& key, Delta& delta) {
   delta = coalesce(old, delta);
 }
 
+// Returns when to look again at a key of which a removal leaves this timer. A timer that has passed, or that
+// names only values which have not arrived, may go as soon as those updates arrive or turn out to be lost.
+uint64_t next_look(const KeyState& key, const Timer& timer, uint64_t now_ms) {
+  const bool is_alone = key.type() == Type::none;
+  if (!key.lifetimes().is_in_force(timer) || (is_alone && !timer.names.empty())) return now_ms + kLookAgainMs;
+  return is_alone ? timer.until_ms : kNever;
+}
+
+}  // namespace
+
+// Whether a sibling that a timer names may still arrive, and has not been overwritten here.
+bool Replica::is_awaited(const Row& string, const Dot& named) const {
+  return !clock_.contains(named) && !string.context.contains(named) && string.find(named) == nullptr &&
+         !is_retired(named.actor.node);
+}
+
 // Leaves timers standing while something that they are about may be under way: one with names until all of
 // them are void, one without while its row keeps a context. A timer without names would also apply to later
 // writes, so it does not outlast a write that `ends` the key's life or begins a new one (G5).
-void keep_timers(const DotSet& clock, const Row& string, const std::vector<Dot>& replaced, bool ends,
-                 Delta& delta) {
+void Replica::keep_timers(const Row& string, const std::vector<Dot>& replaced, bool ends,
+                          Delta& delta) const {
   Part* part = string.timers.empty() ? nullptr : find_part(delta, string_row());
   if (part == nullptr) return;
   const auto is_void = [&](const Dot& dot) {
-    const bool seen = clock.contains(dot) || string.context.contains(dot) || string.find(dot) != nullptr;
-    return seen && find(part->live, dot) == nullptr;
+    return !is_awaited(string, dot) && find(part->live, dot) == nullptr;
   };
   std::vector<Dot> stand;
   for (const Timer& timer : string.timers) {
@@ -119,8 +134,6 @@ void keep_timers(const DotSet& clock, const Row& string, const std::vector<Dot>&
     std::erase_if(part->live, [&](const Live& l) { return l.dot == timer.dot; });
   for (const Dot& dot : stand) let_stand(*part, dot);
 }
-
-}  // namespace
 
 // Caches the timers of a key, from its stored string row.
 void Replica::enter_key(BytesView prefix, const Row& string) const {
@@ -173,7 +186,7 @@ void Replica::date(Delta& delta, std::optional<uint64_t> until_ms, bool with_con
   std::vector<Dot> replaced;
   if (begins && increments)
     for (const Timer& timer : string.timers) replaced.push_back(timer.dot);
-  keep_timers(clock_, string, replaced, begins || (overwrites && !timers_outlive_writes()), delta);
+  keep_timers(string, replaced, begins || (overwrites && !timers_outlive_writes()), delta);
 }
 
 // One part of the string row. What a read shows stays, and the new timer takes over from those in force that
@@ -199,9 +212,7 @@ Result<Mutation> Replica::set_deadline(KeyView name, uint64_t until_ms, const Do
   if (siblings.empty()) key.leave_timers(part);
   std::vector<Dot> replaced;
   for (const Timer& before : string.timers) {
-    const auto is_seen = [&](const Dot& named) {
-      return clock_.contains(named) || string.context.contains(named) || string.find(named) != nullptr;
-    };
+    const auto is_seen = [&](const Dot& named) { return !is_awaited(string, named); };
     if (!of_key.is_in_force(before) || before.of_items != timer.of_items ||
         (siblings.empty() && !std::ranges::all_of(before.names, is_seen)))
       continue;
@@ -209,8 +220,9 @@ Result<Mutation> Replica::set_deadline(KeyView name, uint64_t until_ms, const Do
     part.extra.insert(before.dot);
     timer.since = std::min(timer.since, before.since);
     if (siblings.empty()) continue;
-    std::ranges::copy_if(before.names, std::back_inserter(timer.names),
-                         [&](const Dot& named) { return !clock_.contains(named); });
+    std::ranges::copy_if(before.names, std::back_inserter(timer.names), [&](const Dot& named) {
+      return !clock_.contains(named) && !is_retired(named.actor.node);
+    });
   }
   std::ranges::sort(timer.names);
   timer.names.erase(std::unique(timer.names.begin(), timer.names.end()), timer.names.end());
@@ -222,7 +234,7 @@ Result<Mutation> Replica::set_deadline(KeyView name, uint64_t until_ms, const Do
   delta.contexts.push_back(clock_);
   delta.parts.push_back(std::move(part));
   clear_expired(key, delta);
-  keep_timers(clock_, string, replaced, false, delta);
+  keep_timers(string, replaced, false, delta);
   out.delta = std::move(delta);
   return out;
 }
@@ -250,19 +262,22 @@ Replica::Expired Replica::remove_expired(KeyView name, const Dot& dot) {
     key.leave_timers(part);
     delta.parts.push_back(std::move(part));
   }
-  keep_timers(clock_, string, {}, false, delta);
+  keep_timers(string, {}, false, delta);
   const Part* part = find_part(delta, string_row());
-  const bool drops_timers = part != nullptr && std::ranges::any_of(string.timers, [&](const Timer& timer) {
-                              return find(part->live, timer.dot) == nullptr;
-                            });
+  bool drops_timers = false;
+  uint64_t timers_next_ms = kNever;
+  for (const Timer& timer : string.timers) {
+    if (part != nullptr && find(part->live, timer.dot) == nullptr)
+      drops_timers = true;
+    else
+      timers_next_ms = std::min(timers_next_ms, next_look(key, timer, time_.now_ms));
+  }
   remove_items(key, kItemsOfRemoval, out.next_ms, delta);
   remove_rows(key, RowTag::journal, SIZE_MAX, out.next_ms, delta);
   out.latest_ms = std::exchange(time_.passed, 0);
-  if (out.latest_ms == 0 && !drops_timers) {
-    if (any_over) out.next_ms = std::min(out.next_ms, time_.now_ms + kLookAgainMs);
-    return out;
-  }
-  if (delta.parts.empty()) return out;
+  const bool removes = (out.latest_ms != 0 || drops_timers) && !delta.parts.empty();
+  if (!removes || !canary(Canary::kept_timer_forgotten)) out.next_ms = std::min(out.next_ms, timers_next_ms);
+  if (!removes) return out;
   sort_parts(delta.parts);
   out.delta = std::move(delta);
   return out;

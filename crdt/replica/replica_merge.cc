@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/causality/restrict.h"
 #include "crdt/replica/replica_impl.h"
 #include "crdt/rows/row_type.h"
 
@@ -278,6 +279,8 @@ void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const 
 void Replica::store(const At& at, HeldRow& held) {
   Row& row = held.row;
   if (!row.context.empty()) row.context.subtract(retained());
+  if (!retired_.empty() && !row.context.empty())
+    row.context = restrict_to(row.context, [this](const Actor& actor) { return !is_retired(actor.node); });
   if (!held.changed && row.context == held.context_before) return;
   time_.prefix.clear();
   if (!row.context.empty())
@@ -328,7 +331,12 @@ void Replica::drop_baselines(BytesView row_key, uint64_t which) {
 
 // Strips the rows that waited for one of these dots.
 void Replica::settle(const DotSet& covered) {
-  for (const Bytes& key : waiting_.take(covered)) {
+  if (!waiting_.empty()) strip_rows(waiting_.take(covered));
+}
+
+// Requires: the rows have been taken from `waiting_`.
+void Replica::strip_rows(const std::vector<Bytes>& row_keys) {
+  for (const Bytes& key : row_keys) {
     remembered_.reset();
     const std::optional<RowKeyParts> parts = parse_row_key(key);
     ensure(parts.has_value(), "rows wait under their row key");
@@ -338,6 +346,26 @@ void Replica::settle(const DotSet& covered) {
     store(at, held);
     if (held.row.context == held.context_before && !held.row.context.empty())
       waiting_.wait(key, {held.row.context.entries().back().actor, held.row.context.entries().back().last()});
+  }
+}
+
+// A running scan needs the contexts of all dots that have arrived since the scan began (rule 10).
+void Replica::retire(const std::vector<NodeNumber>& nodes, const DotSet& issued) {
+  if (!retained().covers(issued) || canary(Canary::gone_actors_stay)) return;
+  for (const NodeNumber node : nodes)
+    if (!is_retired(node)) retired_.insert(std::ranges::lower_bound(retired_, node), node);
+}
+
+// A row that waits under another node's dot is stripped of everything when that dot arrives.
+bool Replica::waits_for_retired() const {
+  return std::ranges::any_of(retired_, [this](NodeNumber node) { return waiting_.any_of(node); });
+}
+
+void Replica::strip_retired(size_t rows_max) {
+  for (const NodeNumber node : retired_) {
+    const std::vector<Bytes> row_keys = waiting_.take(node, rows_max);
+    rows_max -= row_keys.size();
+    strip_rows(row_keys);
   }
 }
 

@@ -37,6 +37,22 @@ std::vector<Bytes> WaitingRows::take(const DotSet& dots) {
   return out;
 }
 
+std::vector<Bytes> WaitingRows::take(NodeNumber node, size_t rows_max) {
+  std::vector<Bytes> out;
+  auto it = by_dot_.lower_bound({Dot{Actor{node}}, Bytes()});
+  while (it != by_dot_.end() && it->first.actor.node == node && out.size() < rows_max) {
+    out.push_back(it->second);
+    rows_.erase(it->second);
+    it = by_dot_.erase(it);
+  }
+  return out;
+}
+
+bool WaitingRows::any_of(NodeNumber node) const {
+  const auto it = by_dot_.lower_bound({Dot{Actor{node}}, Bytes()});
+  return it != by_dot_.end() && it->first.actor.node == node;
+}
+
 void WaitingRows::clear() {
   rows_.clear();
   by_dot_.clear();

@@ -21,6 +21,9 @@ class WaitingRows {
   void remove(const Bytes& row_key);
   // The rows that wait under one of these dots; they wait no more.
   std::vector<Bytes> take(const DotSet& dots);
+  // The same for up to `rows_max` rows that wait under any dot of this node.
+  std::vector<Bytes> take(NodeNumber node, size_t rows_max);
+  bool any_of(NodeNumber node) const;
   const std::map<Bytes, Dot>& rows() const { return rows_; }
   void clear();
 

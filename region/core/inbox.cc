@@ -160,8 +160,7 @@ void Inbox::on(const AskHorizon& m) {
   Coordinator* coordinator = coordinators_.wake(m.partition);
   if (coordinator == nullptr || !coordinator->active()) return;
   if (node_.region_of(from_) == node_.region) return coordinator->horizons().advance();
-  if (const auto issued = coordinator->horizons().issued_without(m.seen))
-    work_.out.send(from_, Horizon{m.partition, m.seen, *issued});
+  if (const auto own = coordinator->horizons().report(m.seen)) work_.out.send(from_, *own);
 }
 
 void Inbox::on(const Horizon& m) {
@@ -170,6 +169,7 @@ void Inbox::on(const Horizon& m) {
       coordinator->horizons().on_answer(node_.region_of(from_), m);
   } else if (const Partition* partition = partitions_.peek(m.partition)) {
     partition->note_horizon(m.seen, m.issued, partition->data().clock());
+    if (m.revision != 0) partitions_.wake(m.partition)->retire_given_up(m.revision, m.issued);
   }
 }
 

@@ -10,6 +10,7 @@ namespace {
 // While clients wait for answers, so few that they notice little: tests/bench/expire_million.py.
 constexpr size_t kKeysAStep = 5, kKeysBesideClients = 1;
 constexpr size_t kBaselinesAStep = 20, kBaselinesBesideClients = 4;
+constexpr size_t kContextsAStep = 20, kContextsBesideClients = 4;
 constexpr Duration kRest = Duration::seconds(1);
 // Other replicas look at an entry so much later: by then its coordinator has mostly removed the key.
 constexpr uint64_t kFollowsAfterMs = 60'000;
@@ -110,11 +111,39 @@ void Removals::ask_for_horizons() {
   for (const PartitionId id : held_.old_baselines.partitions()) {
     Partition& partition = *partitions_.at(id);
     held_.old_baselines.gather(id, partition.data().clock());
-    if (Coordinator* coordinator = partition.coordinator()) {
-      if (coordinator->active() && !coordinator->deposed()) coordinator->horizons().advance();
-    } else if (partition.follows_another()) {
-      work_.out.send(partition.promised().node, AskHorizon{id, {}});
-    }
+    ask_for_horizon(partition);
+  }
+}
+
+void Removals::ask_for_horizon(Partition& partition) {
+  if (Coordinator* coordinator = partition.coordinator()) {
+    if (coordinator->active() && !coordinator->deposed()) coordinator->horizons().advance();
+  } else if (partition.follows_another()) {
+    work_.out.send(partition.promised().node, AskHorizon{partition.id, {}});
+  }
+}
+
+bool Removals::strip_retired() {
+  if (node_.now.monotonic >= next_retired_) look_for_retired();
+  if (stripping_.empty()) return false;
+  Partition& partition = *partitions_.at(*stripping_.begin());
+  if (!partition.strip_retired(work_.load.waiting > 0 ? kContextsBesideClients : kContextsAStep))
+    return false;
+  if (!partition.data().waits_for_retired()) stripping_.erase(partition.id);
+  return true;
+}
+
+// Only contexts and timers wait for updates, so a partition that has neither asks for nothing.
+void Removals::look_for_retired() {
+  next_retired_ = node_.now.monotonic + kAskForHorizonEvery;
+  const std::vector<NodeNumber> given_up = node_.revision.given_up_nodes(node_.revision.number);
+  if (given_up.empty()) return;
+  for (const auto& [id, partition] : partitions_) {
+    const crdt::Replica& data = partition->data();
+    const bool is_told =
+        std::ranges::all_of(given_up, [&](NodeNumber node) { return data.is_retired(node); });
+    if (!is_told && partition->is_member() && (data.dated() || !data.is_quiet())) ask_for_horizon(*partition);
+    if (data.waits_for_retired()) stripping_.insert(id);
   }
 }
 

@@ -25,6 +25,9 @@ class Removals {
   bool step();
   // Drops baselines of deleted totals that nobody can need any more. False: none may go now.
   bool drop_baselines();
+  // Strips the contexts that wait for updates which were lost with a region (rule 30 of
+  // docs/internals/replication.md). False: none may go now.
+  bool strip_retired();
   // The partition that step() has looked at.
   PartitionId last() const { return last_; }
 
@@ -38,6 +41,8 @@ class Removals {
   uint64_t ask_for_watermarks(const Partition& partition, uint64_t now_ms);
   uint64_t marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const;
   void ask_for_horizons();
+  void look_for_retired();
+  void ask_for_horizon(Partition& partition);
 
   const NodeState& node_;
   Work& work_;
@@ -45,7 +50,8 @@ class Removals {
   HeldRows& held_;
   const Partitions& partitions_;
   PartitionId last_{};
-  Instant next_horizons_{INT64_MIN};
+  Instant next_horizons_{INT64_MIN}, next_retired_{INT64_MIN};
+  std::set<PartitionId> stripping_;       // they have rows that wait for retired nodes
   std::map<PartitionId, Instant> rests_;  // until then nothing can be removed there
   std::map<std::pair<PartitionId, RegionId>, Wait> waits_;
 };

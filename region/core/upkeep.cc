@@ -62,7 +62,9 @@ void Upkeep::remove_expired() {
   const bool removed = removals_.step();
   if (removed) wake_(*partitions_.at(removals_.last()));
   const bool dropped = removals_.drop_baselines();
-  if (removed || dropped) next_removal_ = std::max(due + Removals::kEvery, now + Removals::kPauseMin);
+  const bool stripped = removals_.strip_retired();
+  if (removed || dropped || stripped)
+    next_removal_ = std::max(due + Removals::kEvery, now + Removals::kPauseMin);
 }
 
 // Some partitions after the others. Those whose index is whole cost a look.

@@ -157,6 +157,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::departed_not_passed_on, "given_up", 1, 100},
       {Canary::levelling_ends_early, "given_up", 1, 100},
       {Canary::removal_waits_for_gone, "given_up", 1, 100},
+      {Canary::gone_actors_stay, "given_up", 96, 100},
+      {Canary::kept_timer_forgotten, "given_up", 129, 100},
       {Canary::unsent_writes_are_safe, "unsent", 1, 40},
       {Canary::any_rows_win, "planted: replica's rows", 1, 3},
       {Canary::late_by_present_clock, "differences", 1, 400},

@@ -112,3 +112,38 @@ TEST_CASE("timers: a counter begins after DEL, the TTL of a late string does not
   eu.take(late);
   CHECK(eu.after_deadline() == "51");
 }
+
+TEST_CASE("timers: updates that a key waits for are lost, nothing is left once their node is retired",
+          "[crdt]") {
+  const bool is_counter = GENERATE(false, true);
+  TimedSite eu(1), us(2), ap(3);
+  us.take(is_counter ? ap.set("other", "lost") : ap.overwrite("lost"));
+  if (is_counter) eu.take(us.increment());
+  eu.take(us.expire("k", kOldDeadline));
+  const auto remove_expired = [&eu] {
+    auto found = eu.replica.remove_expired("k", {eu.actor, eu.counter + 1});
+    if (found.delta) ++eu.counter, eu.replica.apply(*found.delta);
+    return found.next_ms;
+  };
+  eu.replica.set_time(kOldDeadline + 1);
+  CHECK(remove_expired() != kNever);
+  REQUIRE(eu.replica.inspect("k", 0).timers.size() == 1);
+
+  eu.replica.retire({ap.actor.node}, eu.replica.clock());
+  while (eu.replica.waits_for_retired()) eu.replica.strip_retired(1);
+  CHECK(remove_expired() == kNever);
+  CHECK(eu.replica.inspect("k", 0).timers.empty());
+  CHECK(eu.replica.is_quiet());
+}
+
+TEST_CASE("timers: an update of a dead node survives elsewhere, its delete holds when it arrives",
+          "[crdt][G6]") {
+  TimedSite eu(1), us(2), ap(3);
+  const Mutation late = ap.overwrite("deleted");
+  us.take(late);
+  eu.take(us.remove());
+  eu.replica.retire({ap.actor.node}, us.replica.clock());
+  eu.replica.strip_retired(100);
+  eu.take(late);
+  CHECK(eu.siblings("k").empty());
+}

@@ -42,7 +42,7 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
                                          })),
       progress_(node, work, partition, quorum_, epoch_),
       arrivals_(work.load.arriving_bytes),
-      horizons_(node, work, partition, quorum_) {
+      horizons_(node, work, partition, quorum_, epoch_) {
   partition_.promise(epoch_);
   for (Follower& follower : quorum_.followers())
     if (node_.peers.up(follower.node)) prepare(follower);

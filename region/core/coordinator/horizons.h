@@ -4,6 +4,9 @@
 // what was deleted. So every region is asked what its actors have issued; what they issue after their answer
 // has seen all that was asked about.
 //
+// The same round finds out which updates of given-up regions exist anywhere, so that replicas can retire the
+// nodes of those regions (rule 30 of docs/internals/replication.md).
+//
 // Replicas that wait for one ask again and again, and each question takes the round a step further: Horizons
 // has no timer of its own.
 
@@ -22,23 +25,24 @@ class Horizons {
  public:
   static constexpr Duration kPatience = Duration::seconds(60);  // with a round: what it waits for may be lost
 
-  Horizons(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum)
-      : node_(node), work_(work), partition_(partition), quorum_(quorum) {}
+  Horizons(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum, const Epoch& epoch)
+      : node_(node), work_(work), partition_(partition), quorum_(quorum), epoch_(epoch) {}
 
   // Somebody in this region waits for one. All are told once it is there.
   void advance();
   // Another region's coordinator asks. Nothing: that cannot be said now.
-  std::optional<crdt::DotSet> issued_without(const crdt::DotSet& seen) const;
+  std::optional<Horizon> report(const crdt::DotSet& seen);
   void on_answer(RegionId region, const Horizon& answer);
 
  private:
   struct Round {
-    crdt::DotSet seen, issued;
+    Horizon found;
     std::map<RegionId, bool> answered;  // the other regions
     Instant began;
     std::vector<RegionId> regions;  // the round is void once the cluster has other regions
   };
 
+  uint64_t confirm_revision();
   void begin();
   void finish();
 
@@ -46,6 +50,7 @@ class Horizons {
   Work& work_;
   Partition& partition_;
   const Quorum& quorum_;
+  const Epoch epoch_;
   std::unique_ptr<Round> round_;
 };
 

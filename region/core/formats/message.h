@@ -274,6 +274,9 @@ struct AskHorizon {
 struct Horizon {  // of what is issued from now on, all that `issued` lacks has seen all of `seen`
   PartitionId partition{};
   crdt::DotSet seen, issued;
+  // `issued` has all surviving updates of the regions that were given up in this revision or earlier (rule
+  // 30).
+  uint64_t revision = 0;
 };
 struct Handover {  // nobody serves under this epoch or has anything in work: take the partition over
   PartitionId partition{};

@@ -148,6 +148,7 @@ void fields(Io& io, AskHorizon& m) {
 template <typename Io>
 void fields(Io& io, Horizon& m) {
   io(m.partition, m.seen, m.issued);
+  io.behind(m.revision != 0, m.revision);
 }
 template <typename Io>
 void fields(Io& io, AskLeaf& m) {

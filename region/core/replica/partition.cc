@@ -323,6 +323,16 @@ bool Partition::drop_baselines(const std::vector<OldBaselines::One>& rows) {
   return commit_rows();
 }
 
+// An exchange that is kept aside may bring updates that the coordinator has not heard of.
+void Partition::retire_given_up(uint64_t revision, const crdt::DotSet& issued) {
+  if (revision != 0 && !staging_.any()) data_.retire(node_.revision.given_up_nodes(revision), issued);
+}
+
+bool Partition::strip_retired(size_t rows_max) {
+  data_.strip_retired(rows_max);
+  return commit_rows();
+}
+
 // Commits changed rows without a record: no other replica hears of the change.
 bool Partition::commit_rows() {
   dirty_ = true;

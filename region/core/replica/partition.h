@@ -113,6 +113,11 @@ class Partition {
   bool note_horizon(const crdt::DotSet& seen, const crdt::DotSet& issued, const crdt::DotSet& clock) const {
     return held_.old_baselines.note_horizon(id, seen, issued, clock);
   }
+  // Retires the nodes of the regions that `revision` or an earlier one has given up (rule 30). `issued` has
+  // all their updates that exist anywhere.
+  void retire_given_up(uint64_t revision, const crdt::DotSet& issued);
+  // False: it met a damaged row, and did nothing.
+  bool strip_retired(size_t rows_max);
   // Looks for expired values where another replica coordinates, and removes nothing. Returns when to look at
   // the key again, or kNever.
   uint64_t look_at_expired(KeyView key, uint64_t now_ms);
