@@ -95,3 +95,33 @@ TEST_CASE("regaining: two regions have lost W disks and hold unsettled updates, 
   require_converged(world);
   for (const NodeNumber node : world.all()) CHECK(world.get(node, "sum").value == "2");
 }
+
+// Each region's recovery would wait for the other region to commit, which needs that region's recovery.
+TEST_CASE("regaining: with W = N one disk is left, the others recover without another region",
+          "[region][wan]") {
+  World world({.regions = 2, .n = 3, .r = 1, .w = 3, .partitions = 1});
+  start(world);
+  REQUIRE(world.set(world.node(0, 0), "k", "v").outcome == Outcome::done);
+  require_converged(world);
+  world.cut_regions(testing::kEu, testing::kUs);
+  for (const uint32_t i : {0, 1}) replace_disk(world, world.node(0, i));
+  world.run_for(Duration::seconds(1));
+  REQUIRE(world.run_until(
+      [&] { return has_vote(world, world.node(0, 0)) && has_vote(world, world.node(0, 1)); }));
+  CHECK(world.get(world.node(0, 0), "k").value == "v");
+}
+
+TEST_CASE("regaining: two of three nodes start after another region has data, they serve that data",
+          "[region][wan]") {
+  World world({.regions = 2, .partitions = 2});
+  for (const uint32_t i : {0, 1, 2}) world.start(world.node(0, i));
+  world.run_for(Duration::seconds(10));
+  REQUIRE(world.set(world.node(0, 0), "k", "v").outcome == Outcome::done);
+  for (const uint32_t i : {0, 1}) world.start(world.node(1, i));
+  world.run_for(Duration::seconds(1));
+  REQUIRE(world.run_until(
+      [&] { return has_vote(world, world.node(1, 0)) && has_vote(world, world.node(1, 1)); }));
+  CHECK(world.get(world.node(1, 0), "k").value == "v");
+  world.start(world.node(1, 2));
+  require_converged(world);
+}

@@ -234,6 +234,7 @@ void Memory::lose(storage::Batch&& batch) {
   own_.standing = Standing::lost;
   own_.joining = true;
   joined_ = lost_ = true;
+  is_of_new_region_ = false;
   regaining_done_ = false;
   exchanged_.clear();
   join(std::move(batch));
@@ -312,17 +313,30 @@ bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& 
 
 // All other replicas are there, and too few of them have a vote to give this one back its own: what W disks
 // had alone is gone, and waiting brings nothing back. What all of them and the other regions still have is
-// all there is (docs/internals/replication.md, rule 16).
+// all there is (docs/internals/replication.md, rule 16). A node of a new region has never acknowledged
+// anything, so it does not wait for replicas that are away.
 bool Memory::too_few_kept_theirs(const Partition& partition) const {
   if (is_alone(partition)) return false;
   std::set<NodeNumber> voting;
   for (const NodeNumber replica : partition.members().all()) {
     if (replica == node_.self) continue;
     const Peer* peer = peers_.find(replica);
+    if (is_of_new_region_ && !peers_.up(replica)) continue;
     if (peer == nullptr || !peer->up || peer->joining) return false;
     if (peer->vote) voting.insert(replica);
   }
   return !has_enough(partition, voting);
+}
+
+// Every committed update is on one of any N-W+1 voting replicas. While so many are left, other regions have
+// nothing to give back, and waiting for them could close a cycle: they may be waiting for this node's vote.
+bool Memory::may_lack_committed(const Partition& partition) const {
+  const auto votes = [this](NodeNumber node) {
+    return node != node_.self && peers_.up(node) && peers_.votes(node);
+  };
+  return is_of_new_region_ || std::ranges::any_of(partition.members().rings(), [&](const RingMembers& ring) {
+           return std::ranges::count_if(ring.counting(), votes) < ring.promises();
+         });
 }
 
 bool Memory::regained(const Partition& partition) const {
@@ -331,9 +345,11 @@ bool Memory::regained(const Partition& partition) const {
   if (has_enough(partition, done.with_vote)) return true;
   if (!too_few_kept_theirs(partition)) return false;
   const auto have = [&](NodeNumber node) { return done.any.contains(node); };
-  const auto near = witnesses(partition), far = far_witnesses(partition);
-  return std::all_of(near.begin(), near.end(), have) && std::all_of(far.begin(), far.end(), have) &&
-         (!far.empty() || !node_.has_other_regions());
+  const auto is_done = [&](NodeNumber node) { return have(node) || (is_of_new_region_ && !peers_.up(node)); };
+  if (!std::ranges::all_of(witnesses(partition), is_done)) return false;
+  if (!may_lack_committed(partition)) return true;
+  const auto far = far_witnesses(partition);
+  return std::ranges::all_of(far, have) && (!far.empty() || !node_.has_other_regions());
 }
 
 void Memory::on_exchanged(const Exchanges::Pulled& pulled) {
@@ -351,7 +367,8 @@ void Memory::regain() {
       ids_forgotten_ms =
           std::max(work_.hlc.highest().wall_ms(), node_.now.wall_ms) + crdt::HybridClock::kDriftMaxMs;
     const bool is_new = is_of_new_region_ || node_.step == topology::RegionStep::arriving;
-    if (last_resort && !is_new && !std::exchange(told_too_few_, true))
+    const bool needs_far = last_resort && may_lack_committed(*partition);
+    if (needs_far && !is_new && !std::exchange(told_too_few_, true))
       node_.note(LogLevel::error,
                  "too many replicas have lost their disks: what only they had acknowledged is lost, the rest "
                  "comes from all that are left and from other regions");
@@ -366,7 +383,7 @@ void Memory::regain() {
       }
     };
     want(witnesses(*partition), !last_resort);
-    if (last_resort) want(far_witnesses(*partition), true);
+    if (needs_far) want(far_witnesses(*partition), true);
   }
   if (!all || regaining_done_ || !node_.held.damaged.empty()) return;
   regaining_done_ = true;
@@ -383,7 +400,7 @@ void Memory::regain() {
   own_.logged.standing = Standing::vote;
   work_.out.run_when(node_.store.log_end(), [this, start = own_.start] {
     if (start != own_.start) return;  // memory was lost again
-    lost_ = false;
+    lost_ = is_of_new_region_ = false;
     own_.standing = Standing::vote;
     node_.note(LogLevel::info, "memory regained start=" + std::to_string(own_.start));
   });
