@@ -4,6 +4,8 @@
 #include <memory>
 
 #include "client/core.h"
+#include "region/request/request_behind.h"
+#include "topology/places.h"
 
 namespace atolldb::client {
 namespace {
@@ -14,6 +16,14 @@ using region::Response;
 
 constexpr uint32_t kBehindsAtOnce = 3;  // new ids without backoff; more in a row mean that nobody coordinates
 constexpr Duration kAvoid = Duration::millis(2'000);
+
+// Gives the region the id that it has in the client's topology, where departed regions keep their names.
+void renumber_behind(const topology::Topology& known, Response& response) {
+  const auto name = region::take_behind_name(response);
+  if (!name) return;
+  const auto at = std::ranges::find(known.regions, *name, &topology::Region::name);
+  response.behind->region = at == known.regions.end() ? topology::kNoRegion : at->id;
+}
 
 }  // namespace
 
@@ -81,6 +91,7 @@ void Core::handle_response(Instant now, LinkId link, Response&& response) {
     routes_.learn(topology_->find(node_of(link))->region, slot.partition, response);
   if (response.coordinator != NodeNumber{} && topology_->find(response.coordinator) == nullptr)
     doubts_topology_ = true;
+  if (response.behind) renumber_behind(*topology_, response);
   const bool last = sequence == slot.sequence;
   if (response.outcome == Outcome::done) {
     // Of a repeated plain write only the last attempt's answer speaks: an earlier one's would leave a later

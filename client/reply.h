@@ -22,7 +22,8 @@ struct [[nodiscard]] Reply {
   std::string message;        // when not done: a sentence for a person
   NodeNumber node{};          // who answered; 0: nobody did
   bool stale = false;         // a read that may lack what was acknowledged, or seen, before it began
-  // In a session, with Errc::behind or stale: what the region that answered has not got yet.
+  // In a session, with Errc::behind or stale: what the region that answered has not got yet. `region` is
+  // an id of the topology that the client was opened with, or lies beyond its regions if it lacks the region.
   std::optional<region::Behind> behind;
 
   bool done() const { return outcome == region::Outcome::done; }

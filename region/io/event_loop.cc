@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "region/io/os/clock.h"
+#include "region/request/request_behind.h"
 #include "wan/io/zap_handler.h"
 
 namespace atolldb::region {
@@ -320,8 +321,11 @@ void EventLoop::answer(node::ClientReply&& reply, Instant now) {
     return parts_.http.reply(reply.to, std::move(response));
   }
   count(http::DoorKind::client);
-  // C++ programs look this id up in their topology file, which has no places for regions that are gone.
+  // Clients of version 0.3 ignore the name. They look the id up in their topology file, which has no places
+  // for regions that are gone.
   if (response.behind) {
+    if (raw(response.behind->region) < parts_.topology.regions.size())
+      put_behind_name(response, parts_.topology.region(response.behind->region).name);
     const bool is_present = topology::has_region(parts_.topology, response.behind->region);
     response.behind->region = topology::position_in_file(
         parts_.topology, is_present ? response.behind->region : parts_.node.region);

@@ -1,5 +1,6 @@
 // Reads of a session in a region that lacks what the session has seen (core.h).
 
+#include "region/request/request_behind.h"
 #include "tests/client/core_world.h"
 
 namespace atolldb::client {
@@ -68,6 +69,24 @@ TEST_CASE("client core: a region said that it is behind, no answer at the deadli
   CHECK(w.last().outcome == Outcome::rejected);
   CHECK(w.last().code == Errc::behind);
   CHECK(w.last().behind == region::Behind{RegionId{1}, 250});
+}
+
+TEST_CASE("client core: the cluster numbers its regions otherwise, the caller gets its own id", "[client]") {
+  const bool is_listed = GENERATE(true, false), is_stale = GENERATE(true, false);
+  World w(3, patient());
+  Request request = read_of_session(2'500);
+  request.on_behind = is_stale ? region::OnBehind::stale : region::OnBehind::refuse;
+  w.submit(request);
+  Response response = is_stale ? done() : too_far_behind();
+  const std::string message = response.message;
+  response.behind = region::Behind{RegionId{1}, 250};  // Region us has left, and another one has moved up.
+  region::put_behind_name(response, is_listed ? "ap" : "sa");
+  w.answer(w.next_sent(), response);
+  REQUIRE(w.last().behind);
+  const uint16_t id = raw(w.last().behind->region);
+  CHECK((is_listed ? id == 2 : id >= w.topology.regions.size()));
+  CHECK(w.last().behind->ms == 250);
+  CHECK(w.last().message == message);
 }
 
 TEST_CASE("client core: a session's write waits at the node until the deadline", "[client]") {
