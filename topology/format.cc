@@ -1,6 +1,7 @@
 #include "topology/format.h"
 
 #include <algorithm>
+#include <charconv>
 #include <cstdio>
 #include <sstream>
 #include <tuple>
@@ -88,6 +89,21 @@ std::string format(const Region& region, const Node& node) {
   std::ostringstream out;
   write_node(out, region, node);
   return out.str();
+}
+
+constexpr std::string_view kHighestNumber = "# Nodes have left this cluster. New nodes need numbers above ";
+
+std::string format_highest_number(NodeNumber number) {
+  return std::string(kHighestNumber) + std::to_string(raw(number)) + ".\n";
+}
+
+NodeNumber find_highest_number(std::string_view file) {
+  const size_t comment = file.find(kHighestNumber);
+  if (comment == std::string_view::npos) return {};
+  const std::string_view rest = file.substr(comment + kHighestNumber.size());
+  uint16_t number = 0;
+  std::from_chars(rest.data(), rest.data() + rest.size(), number);
+  return NodeNumber{number};
 }
 
 uint64_t hash_of(const Topology& topology) {

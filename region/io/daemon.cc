@@ -65,6 +65,7 @@ struct Daemon {
   KeptTopology kept;
   bool lacks_file = false;  // the disk did not take a newer one, and the log says so
   topology::Topology topology;
+  topology::Revision revision;  // from which `topology` is derived
   std::optional<topology::Node> self;
   std::string secret_key;
   std::unique_ptr<TokenKey> tokens;
@@ -134,7 +135,8 @@ Refusal find_self(const DaemonOptions& options, Daemon& daemon) {
   if (*kept) daemon.kept = std::move(**kept);
   daemon.kept.revision = std::move(*revision);
   note_followed(daemon.kept, hash);
-  daemon.topology = daemon.kept.revision.with_leaving();
+  daemon.revision = daemon.kept.revision;
+  daemon.topology = daemon.revision.with_leaving();
   const topology::Node* self = daemon.topology.find(options.node);
   if (self == nullptr) return {{ExitCode::usage, no_such_node(daemon.topology, options)}};
   daemon.self = *self;
@@ -162,13 +164,14 @@ Status keep_file(const DaemonOptions& options, EventLog& log, Daemon& daemon,
 // The topology file that the engine goes by from now on.
 void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision) {
   if (revision.has_left(daemon.self->number)) return;  // it goes on as it is until it ends
+  daemon.revision = revision;
   daemon.topology = revision.with_leaving();
   daemon.inquiry->adopt(revision);
   daemon.tokens->adopt(daemon.topology);
   daemon.transport->adopt(system_now().monotonic, daemon.topology);
   daemon.transport->zap().set_departed(revision.left_identities);
   daemon.ring->adopt(daemon.topology, *daemon.self, daemon.secret_key);
-  daemon.http->adopt(daemon.topology);
+  daemon.http->adopt(revision);
   daemon.resp->adopt(daemon.topology.region(daemon.self->region));
   const topology::Node* self = daemon.topology.find(daemon.self->number);
   for (const auto address : {&topology::Node::resp, &topology::Node::http, &topology::Node::peer,
@@ -303,7 +306,7 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.make_token = [&tokens = *daemon.tokens](const Seen& seen) { return tokens.make(seen); };
   out.open_token = [&tokens = *daemon.tokens](BytesView token) { return tokens.open(token); };
   out.region_name = [&topology = daemon.topology](RegionId id) { return topology.region(id).name; };
-  out.region_of = [&topology = daemon.topology](NodeNumber node) { return topology.region_of(node); };
+  out.region_of = [&revision = daemon.revision](NodeNumber node) { return revision.region_name_of(node); };
   out.scripts = daemon.scripts;
   out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
   out.lua_bytes = daemon.interpreter->state_bytes();
@@ -393,7 +396,7 @@ Refusal open_ports(const DaemonOptions& options, EventLog& log, Daemon& daemon) 
   if (daemon.tls) daemon.resp->encrypt(*daemon.tls);
   auto http =
       HttpServer::open(listen_addresses(listen.http, daemon.self->http), daemon.self->name, limits.http, log,
-                       daemon.topology, sites_of(daemon), daemon.access->latest(), daemon.tls.get());
+                       daemon.revision, sites_of(daemon), daemon.access->latest(), daemon.tls.get());
   if (!http) return {{ExitCode::address, http.error().message}};
   daemon.http = std::move(*http);
   return std::nullopt;

@@ -7,7 +7,9 @@ import calendar
 import json
 import os
 import re
+import socket
 import subprocess
+import tempfile
 import time
 
 from cluster import ATOLL, Cluster, ClusterTest, main, wait_until
@@ -89,6 +91,10 @@ class Operators(RegionsTest):
     def test_removal_is_taken_back_and_completed_and_the_name_returns(self):
         with Cluster(regions="eu,us", nodes=1, partitions=8) as self.cluster:
             self.store("eu-1")
+            self.cluster.cut("eu", "us")
+            for region in ("eu", "us"):
+                self.call(region + "-1", "SET", "both", region)
+            self.cluster.heal()
             without = self.file_without("eu")
             self.assertIn("its node eu-1 answers", self.topology("apply", without, "--dead", "eu", fails=True))
             self.assertIn("removes region eu", self.topology("plan", without))
@@ -102,9 +108,22 @@ class Operators(RegionsTest):
             self.assertTrue(self.holds("us-1", b"last"))
             self.assertIn("already", self.topology("apply", without))
             self.assertIn("refused", self.topology("plan", old, fails=True))
+            listed = json.loads(self.cluster.atoll("conflicts", "--json", "--between", "eu", "us"))
+            self.assertEqual(listed["regions"], ["eu", "us"])
+            self.assertIn([b"eu", b"us"], self.call("us-1", "ATOLL.CONFLICTS", "GET", listed["id"]))
+            self.assertIn("number = 3\n", self.section_for("sa-1"))  # Node eu-1 had the number 1.
             self.cluster.dev("add", "eu")
             self.assertTrue(self.holds("eu-1", b"last"))
             self.await_rest()
+
+    def section_for(self, node):
+        """Takes the first steps of the manual for a node of a new region."""
+        with tempfile.TemporaryDirectory() as machine:
+            path = os.path.join(machine, "new.toml")
+            with open(path, "w") as file:
+                file.write(self.topology("show"))
+            return self.cluster.run("node", "init", node, "--topology", path, "--data", machine, "--region", "sa",
+                                    "--address", "127.0.61.9", "--section").stdout
 
 
 class Disasters(RegionsTest):
@@ -160,7 +179,29 @@ class Disasters(RegionsTest):
             self.cluster.kill("us-1")
             self.assertIn("removes region eu", self.topology("plan", without))
             self.cluster.kill("us-2")
-            self.assertIn("region us may lack a quorum", self.topology("plan", without, fails=True))
+            self.assertIn("first: region us may lack a quorum", self.topology("plan", without))
+            self.assertIn("region us may lack a quorum", self.topology("apply", without, fails=True))
+            self.assertIn("File number 0 ", self.topology("show"))
+
+    def test_regions_change_with_users_tls_and_the_default_partitions(self):
+        with Cluster(regions="eu,us", room_for=3, secure=True) as self.cluster:
+            self.cluster.atoll("set", "k", "v", "--region", "eu")
+            self.cluster.dev("add", "sa")
+            self.cluster.dev("remove", "us")
+            self.cluster.kill("eu")
+            self.cluster.dev("remove", "eu", "--dead")
+            self.assertEqual(self.cluster.atoll("get", "k", "--region", "sa").strip(), "v")
+            self.await_rest()
+
+    def test_dev_down_stops_the_nodes_of_a_region_that_was_not_added(self):
+        with Cluster(regions="eu,us", nodes=1, room_for=3, partitions=8) as self.cluster:
+            self.cluster.kill("us")
+            self.assertNotEqual(self.cluster.dev("add", "sa", check=False).returncode, 0)
+            port = self.cluster.base_port + 201
+            socket.create_connection(("127.0.0.1", port)).close()
+            self.cluster.dev("down", "--wipe")
+            self.assertRaises(ConnectionRefusedError, socket.create_connection, ("127.0.0.1", port))
+            self.assertFalse(os.path.exists(self.cluster.dir))
 
     def test_region_that_is_being_removed_stays_when_the_other_dies(self):
         with Cluster(regions="eu,us", nodes=1, partitions=8) as self.cluster:

@@ -79,10 +79,10 @@ struct HttpServer::Ticket {
 
 Result<std::unique_ptr<HttpServer>> HttpServer::open(const ListenAddresses& addresses,
                                                      const std::string& node, const HttpLimits& limits,
-                                                     EventLog& log, const topology::Topology& topology,
+                                                     EventLog& log, const topology::Revision& revision,
                                                      http::Sites sites, std::shared_ptr<const Access> access,
                                                      TlsFiles* tls) {
-  std::unique_ptr<HttpServer> server(new HttpServer(node, limits, log, topology, std::move(sites)));
+  std::unique_ptr<HttpServer> server(new HttpServer(node, limits, log, revision, std::move(sites)));
   auto listener = Listener::open(addresses, "HTTP");
   if (!listener) return listener.error();
   server->listener_ = std::move(*listener);
@@ -96,21 +96,21 @@ Result<std::unique_ptr<HttpServer>> HttpServer::open(const ListenAddresses& addr
 }
 
 HttpServer::HttpServer(const std::string& node, const HttpLimits& limits, EventLog& log,
-                       const topology::Topology& topology, http::Sites&& sites)
+                       const topology::Revision& revision, http::Sites&& sites)
     : node_(node),
       sites_(std::move(sites)),
       limits_(limits),
       log_(log),
-      topology_(std::make_shared<topology::Topology>(topology)) {
+      revision_(std::make_shared<topology::Revision>(revision)) {
   wake_fd_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   asked_fd_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
   ensure(wake_fd_ >= 0 && asked_fd_ >= 0, "event descriptors can be made");
 }
 
-void HttpServer::adopt(const topology::Topology& topology) {
-  auto next = std::make_shared<topology::Topology>(topology);
+void HttpServer::adopt(const topology::Revision& revision) {
+  auto next = std::make_shared<topology::Revision>(revision);
   const std::lock_guard lock(mutex_);
-  topology_ = std::move(next);
+  revision_ = std::move(next);
 }
 
 std::shared_ptr<const Access> HttpServer::access() const {
@@ -124,9 +124,9 @@ void HttpServer::set_access(std::shared_ptr<const Access> access) {
   access_ = std::move(access);
 }
 
-std::shared_ptr<const topology::Topology> HttpServer::topology() const {
+std::shared_ptr<const topology::Revision> HttpServer::latest_revision() const {
   const std::lock_guard lock(mutex_);
-  return topology_;
+  return revision_;
 }
 
 HttpServer::~HttpServer() {
@@ -324,8 +324,8 @@ http::Answer HttpServer::answer(Connection& connection) {
                           note_default();
                           return metrics();
                         },
-                        [this](RegionId id) { return topology()->region(id).name; },
-                        [this](NodeNumber node) { return topology()->region_of(node); },
+                        [this](RegionId id) { return latest_revision()->file.region(id).name; },
+                        [this](NodeNumber node) { return latest_revision()->region_name_of(node); },
                         [&](Need need, KeyView key) { return access->may(caller.who, need, key); },
                         [this] {
                           Request request;

@@ -27,7 +27,7 @@
 #include "region/io/net/handshakes.h"
 #include "region/io/net/listener.h"
 #include "region/io/ports/client_server.h"
-#include "topology/topology.h"
+#include "topology/revision.h"
 #include "wan/io/log_limit.h"
 
 namespace atolldb::region {
@@ -55,7 +55,7 @@ class HttpServer {
   // address cannot be bound.
   static Result<std::unique_ptr<HttpServer>> open(
       const ListenAddresses& addresses, const std::string& node, const HttpLimits& limits, EventLog& log,
-      const topology::Topology& topology, http::Sites sites,
+      const topology::Revision& revision, http::Sites sites,
       std::shared_ptr<const Access> access = std::make_shared<Access>(), TlsFiles* tls = nullptr);
   // Answers what waits *unknown*, and writes for a moment what is there to be written.
   ~HttpServer();
@@ -82,7 +82,7 @@ class HttpServer {
   http::DoorFigures door_figures() const;
   int64_t certificate_ends_s() const { return handshakes_ ? handshakes_->certificate_ends_s() : 0; }
   // Another topology gives nodes their regions.
-  void adopt(const topology::Topology& topology);
+  void adopt(const topology::Revision& revision);
 
  private:
   static constexpr char kDoor = 'h';
@@ -91,7 +91,7 @@ class HttpServer {
   struct Ticket;
 
   HttpServer(const std::string& node, const HttpLimits& limits, EventLog& log,
-             const topology::Topology& topology, http::Sites&& sites);
+             const topology::Revision& revision, http::Sites&& sites);
   void start();
 
   // -- the thread of the connections
@@ -136,7 +136,7 @@ class HttpServer {
   std::string metrics();
 
   const std::string node_;
-  std::shared_ptr<const topology::Topology> topology() const;
+  std::shared_ptr<const topology::Revision> latest_revision() const;
   std::shared_ptr<const Access> access() const;
 
   const http::Sites sites_;
@@ -156,7 +156,7 @@ class HttpServer {
   http::ListedConflicts listed_;  // guarded by listed_mutex_
 
   mutable std::mutex mutex_;
-  std::shared_ptr<const topology::Topology> topology_;
+  std::shared_ptr<const topology::Revision> revision_;
   std::shared_ptr<const Access> access_;
   Queue keys_, node_calls_;
   std::vector<Connection*> returned_;  // by workers

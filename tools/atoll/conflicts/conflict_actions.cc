@@ -121,10 +121,11 @@ int run_show(const Globals& globals, const Chosen& args) {
   if (!cluster) return report("conflicts show", cluster.error());
   const auto entry = find(*cluster, args.id);
   if (!entry) return report("conflicts show", entry.error());
+  const topology::Revision names = ask_for_names(*cluster->client, cluster->topology);
   if (globals.json)
-    std::cout << conflict_json(cluster->topology, *entry).dump() << "\n";
+    std::cout << conflict_json(names, *entry).dump() << "\n";
   else
-    std::cout << story_of(cluster->topology, *entry);
+    std::cout << story_of(names, *entry);
   return 0;
 }
 

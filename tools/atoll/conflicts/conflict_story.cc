@@ -12,7 +12,7 @@ namespace atolldb::tools {
 
 using crdt::Hidden;
 using region::ConflictEntry;
-using topology::Topology;
+using topology::Revision;
 
 namespace {
 
@@ -25,28 +25,28 @@ std::string word_of(BytesView value, uint64_t bytes) {
 }
 
 // " at 2026-11-21T10:50:23Z, at node eu-1"
-std::string where(const Topology& topology, const Dot& dot, uint64_t wall_ms) {
-  const topology::Node* node = topology.find(dot.actor.node);
+std::string where(const Revision& cluster, const Dot& dot, uint64_t wall_ms) {
+  const topology::Node* node = cluster.file.find(dot.actor.node);
   return (wall_ms > 0 ? " at " + time_of(wall_ms) : "") + ", at " +
          (node == nullptr ? "a node that is gone" : "node " + node->name);
 }
 
 // "eu wrote 'x' at ..."; a sum is of all that have counted.
-std::string loser_wrote(const Topology& topology, const ConflictEntry& entry) {
+std::string loser_wrote(const Revision& cluster, const ConflictEntry& entry) {
   if (entry.what != Hidden::added || entry.lost || entry.by.empty())
-    return topology.region_of(entry.dot.actor.node) + " wrote " + value_text(entry) +
-           where(topology, entry.dot, entry.wall_ms);
-  std::set<std::string> regions{topology.region_of(entry.dot.actor.node)};
-  for (const Dot& dot : entry.by) regions.insert(topology.region_of(dot.actor.node));
+    return cluster.region_name_of(entry.dot.actor.node) + " wrote " + value_text(entry) +
+           where(cluster, entry.dot, entry.wall_ms);
+  std::set<std::string> regions{cluster.region_name_of(entry.dot.actor.node)};
+  for (const Dot& dot : entry.by) regions.insert(cluster.region_name_of(dot.actor.node));
   return "Increments of " + names_text(regions) + " make " + word_of(entry.value, entry.value_bytes);
 }
 
 // A number may have grown since it was set.
-std::string shown_stands(const Topology& topology, const ConflictEntry& entry) {
+std::string shown_stands(const Revision& cluster, const ConflictEntry& entry) {
   if (entry.shown_dot.counter == 0) return "Increments of " + shown_text(entry) + " are shown there";
-  if (is_set_shown(entry)) return topology.region_of(entry.shown_dot.actor.node) + " wrote a set";
-  return shown_text(entry) + " is shown there, set in " + topology.region_of(entry.shown_dot.actor.node) +
-         where(topology, entry.shown_dot, entry.shown_ms);
+  if (is_set_shown(entry)) return cluster.region_name_of(entry.shown_dot.actor.node) + " wrote a set";
+  return shown_text(entry) + " is shown there, set in " + cluster.region_name_of(entry.shown_dot.actor.node) +
+         where(cluster, entry.shown_dot, entry.shown_ms);
 }
 
 const char* why_shown(const ConflictEntry& entry) {
@@ -55,20 +55,20 @@ const char* why_shown(const ConflictEntry& entry) {
   return "A key shows a string before a set, and a set before a map";
 }
 
-std::string story_of_open(const Topology& topology, const ConflictEntry& entry) {
+std::string story_of_open(const Revision& cluster, const ConflictEntry& entry) {
   const bool known = entry.shown_dot.counter > 0;
-  const std::string loser = topology.region_of(entry.dot.actor.node);
-  const std::string winner = known ? topology.region_of(entry.shown_dot.actor.node) : "another";
+  const std::string loser = cluster.region_name_of(entry.dot.actor.node);
+  const std::string winner = known ? cluster.region_name_of(entry.shown_dot.actor.node) : "another";
   const size_t width = std::max(loser.size(), winner.size());
-  return shown_stands(topology, entry) + ".\nNeither had seen the other. " + why_shown(entry) + ".\n\n  " +
+  return shown_stands(cluster, entry) + ".\nNeither had seen the other. " + why_shown(entry) + ".\n\n  " +
          winner + std::string(width - winner.size(), ' ') + "  --o--.--> shown\n  " + loser +
          std::string(width - loser.size(), ' ') + "  --o--'    this conflict\n";
 }
 
-std::string story_of_lost(const Topology& topology, const ConflictEntry& entry) {
+std::string story_of_lost(const Revision& cluster, const ConflictEntry& entry) {
   std::set<std::string> by;
-  for (const Dot& dot : entry.by) by.insert(topology.region_of(dot.actor.node));
-  const std::string loser = topology.region_of(entry.dot.actor.node), winners = names_text(by);
+  for (const Dot& dot : entry.by) by.insert(cluster.region_name_of(dot.actor.node));
+  const std::string loser = cluster.region_name_of(entry.dot.actor.node), winners = names_text(by);
   const size_t width = std::max(loser.size(), winners.size());
   const bool known = entry.shown_dot.counter > 0 || entry.shown_bytes > 0;
   const char* const sum =
@@ -105,10 +105,10 @@ std::string place_text(const ConflictEntry& entry) {
          (entry.in_field ? ", field " + shell_word(entry.field) : "");
 }
 
-std::string story_of(const Topology& topology, const ConflictEntry& entry) {
+std::string story_of(const Revision& cluster, const ConflictEntry& entry) {
   return entry.id + ": " + (entry.lost ? "lost" : "open") + ", key " + place_text(entry) + "\n\n" +
-         loser_wrote(topology, entry) + ".\n" +
-         (entry.lost ? story_of_lost(topology, entry) : story_of_open(topology, entry));
+         loser_wrote(cluster, entry) + ".\n" +
+         (entry.lost ? story_of_lost(cluster, entry) : story_of_open(cluster, entry));
 }
 
 }  // namespace atolldb::tools

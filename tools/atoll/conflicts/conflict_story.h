@@ -4,7 +4,7 @@
 #include <string>
 
 #include "region/request/request_conflict.h"
-#include "topology/topology.h"
+#include "topology/revision.h"
 
 namespace atolldb::tools {
 
@@ -16,6 +16,6 @@ bool is_set_shown(const region::ConflictEntry& entry);
 // The key, and the field if there is one.
 std::string place_text(const region::ConflictEntry& entry);
 // Sentences, and a small drawing of the histories that met.
-std::string story_of(const topology::Topology& topology, const region::ConflictEntry& entry);
+std::string story_of(const topology::Revision& cluster, const region::ConflictEntry& entry);
 
 }  // namespace atolldb::tools

@@ -9,13 +9,13 @@
 namespace atolldb::tools {
 
 using region::ConflictEntry;
-using topology::Topology;
+using topology::Revision;
 
-std::set<std::string> regions_of(const Topology& topology, const ConflictEntry& entry) {
-  return region::regions_of(entry, [&](NodeNumber node) { return topology.region_of(node); });
+std::set<std::string> regions_of(const Revision& cluster, const ConflictEntry& entry) {
+  return region::regions_of(entry, [&](NodeNumber node) { return cluster.region_name_of(node); });
 }
 
-nlohmann::ordered_json conflict_json(const Topology& topology, const ConflictEntry& entry) {
+nlohmann::ordered_json conflict_json(const Revision& cluster, const ConflictEntry& entry) {
   nlohmann::ordered_json out;
   out["id"] = entry.id;
   put_bytes(out, "key", entry.key.bytes());
@@ -25,7 +25,7 @@ nlohmann::ordered_json conflict_json(const Topology& topology, const ConflictEnt
   if (entry.in_field) put_bytes(out, "field", entry.field);
   out["time"] =
       entry.wall_ms == 0 ? nlohmann::ordered_json() : nlohmann::ordered_json(time_of(entry.wall_ms));
-  out["regions"] = regions_of(topology, entry);
+  out["regions"] = regions_of(cluster, entry);
   put_bytes(out, "value", entry.value);
   out["value_bytes"] = entry.value_bytes;
   if (!entry.lost || entry.shown_dot.counter > 0) {

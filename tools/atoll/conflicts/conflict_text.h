@@ -6,14 +6,14 @@
 #include <string>
 
 #include "region/request/request_conflict.h"
-#include "topology/topology.h"
+#include "topology/revision.h"
 
 namespace atolldb::tools {
 
 // The regions whose updates met.
-std::set<std::string> regions_of(const topology::Topology& topology, const region::ConflictEntry& entry);
+std::set<std::string> regions_of(const topology::Revision& cluster, const region::ConflictEntry& entry);
 // A conflict as --json prints it.
-nlohmann::ordered_json conflict_json(const topology::Topology& topology, const region::ConflictEntry& entry);
+nlohmann::ordered_json conflict_json(const topology::Revision& cluster, const region::ConflictEntry& entry);
 std::string names_text(const std::set<std::string>& names);
 
 }  // namespace atolldb::tools

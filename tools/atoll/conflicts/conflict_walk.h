@@ -6,7 +6,7 @@
 #include "client/client.h"
 #include "crdt/base/result.h"
 #include "region/request/request_conflict.h"
-#include "topology/topology.h"
+#include "topology/revision.h"
 
 namespace atolldb::tools {
 
@@ -18,5 +18,9 @@ struct ConflictWalk {
   static Result<bool> run(client::Client& client, const topology::Topology& topology, RegionId region,
                           const Visit& visit);
 };
+
+// Returns the revision that the client's region uses, which also knows the regions of nodes that have left.
+// Returns `file` if no node tells.
+topology::Revision ask_for_names(client::Client& client, const topology::Topology& file);
 
 }  // namespace atolldb::tools

@@ -32,6 +32,7 @@ namespace {
 
 using crdt::Hidden;
 using region::ConflictEntry;
+using topology::Revision;
 using topology::Topology;
 using Json = nlohmann::ordered_json;
 
@@ -56,14 +57,14 @@ uint64_t now_ms() {
                                    .count());
 }
 
-bool is_wanted(const Topology& topology, const Filter& args, const ConflictEntry& entry) {
+bool is_wanted(const Revision& names, const Filter& args, const ConflictEntry& entry) {
   if (args.open != args.lost && args.lost != entry.lost) return false;
   if (args.database.value_or(entry.key.database()) != entry.key.database()) return false;
   if (!entry.key.starts_with(args.prefix)) return false;
   const bool old = entry.wall_ms > 0 && entry.wall_ms + args.since_ms < now_ms();  // most types have no time
   if (args.since_ms > 0 && old) return false;
   if (args.between.empty()) return true;
-  const std::set<std::string> regions = regions_of(topology, entry);
+  const std::set<std::string> regions = regions_of(names, entry);
   return std::all_of(args.between.begin(), args.between.end(),
                      [&](const std::string& name) { return regions.contains(name); });
 }
@@ -126,11 +127,11 @@ std::string shown_cell(const ConflictEntry& entry) {
   return shell_word(entry.shown) + (entry.shown_bytes > entry.shown.size() ? "…" : "");
 }
 
-void print_table(const Topology& topology, const std::vector<ConflictEntry>& entries) {
+void print_table(const Revision& names, const std::vector<ConflictEntry>& entries) {
   constexpr size_t kFixed = kIdWidth + 4 + 9 + 20 + 14;  // id, state, type, when, and gaps
   size_t regions = 7;
   for (const ConflictEntry& entry : entries)
-    regions = std::max(regions, names_text(regions_of(topology, entry)).size());
+    regions = std::max(regions, names_text(regions_of(names, entry)).size());
   const size_t rest = std::max<size_t>(30, width() - std::min(width(), kFixed + regions)) / 3;
   Table table({{"id"}, {"state"}, {"type"}, {"when"}, {"regions"}, {"key"}, {"shown"}, {"not shown"}});
   for (const ConflictEntry& entry : entries) {
@@ -138,7 +139,7 @@ void print_table(const Topology& topology, const std::vector<ConflictEntry>& ent
     if (entry.in_field) key += " " + shell_word(entry.field);
     key += database_option(entry.key.database());
     table.add({entry.id, entry.lost ? "lost" : "open", kind_of(entry), time_of(entry.wall_ms),
-               names_text(regions_of(topology, entry)), cut(key, rest), cut(shown_cell(entry), rest),
+               names_text(regions_of(names, entry)), cut(key, rest), cut(shown_cell(entry), rest),
                cut(value_cell(entry), rest)});
   }
   table.print(std::cout);
@@ -147,11 +148,11 @@ void print_table(const Topology& topology, const std::vector<ConflictEntry>& ent
 // By the beginnings of keys, up to the first ':' or '/', and by regions.
 class Totals {
  public:
-  void add(const Topology& topology, const ConflictEntry& entry) {
+  void add(const Revision& names, const ConflictEntry& entry) {
     const Bytes& key = entry.key.bytes();
     const size_t end = key.find_first_of(":/");
     const std::string prefix = end == Bytes::npos ? "" : key.substr(0, end + 1);
-    auto& [open, lost] = totals_[{prefix, names_text(regions_of(topology, entry))}];
+    auto& [open, lost] = totals_[{prefix, names_text(regions_of(names, entry))}];
     ++(entry.lost ? lost : open);
     ++(entry.lost ? lost_ : open_);
   }
@@ -188,11 +189,12 @@ class Totals {
 };
 
 // "" or what is wrong.
-std::string check_regions(const Topology& topology, const Filter& args) {
+std::string check_regions(const Revision& names, const Filter& args) {
+  const std::vector<topology::Region>& regions = names.file.regions;  // including those that have left
   std::string known;
-  for (const topology::Region& region : topology.regions) known += (known.empty() ? "" : ", ") + region.name;
+  for (const topology::Region& region : regions) known += (known.empty() ? "" : ", ") + region.name;
   for (const std::string& name : args.between)
-    if (topology.find_region(name) == nullptr)
+    if (std::ranges::count(regions, name, &topology::Region::name) == 0)
       return "--between: found \"" + name + "\", expected two of " + known;
   return "";
 }
@@ -205,7 +207,7 @@ Result<std::unique_ptr<client::Client>> open_client(const Topology& topology, co
 
 struct Source {
   client::Client& client;
-  const Topology& topology;
+  const Revision& names;
 };
 
 int list(const Globals& globals, const Filter& args, const Source& source) {
@@ -214,12 +216,12 @@ int list(const Globals& globals, const Filter& args, const Source& source) {
   Newest newest(limit);
   Totals totals;
   const auto whole =
-      ConflictWalk::run(source.client, source.topology, source.client.region(), [&](ConflictEntry&& entry) {
-        if (!is_wanted(source.topology, args, entry)) return;
+      ConflictWalk::run(source.client, source.names.file, source.client.region(), [&](ConflictEntry&& entry) {
+        if (!is_wanted(source.names, args, entry)) return;
         if (args.count)
-          totals.add(source.topology, entry);
+          totals.add(source.names, entry);
         else if (streams)
-          std::cout << conflict_json(source.topology, entry).dump() << "\n";
+          std::cout << conflict_json(source.names, entry).dump() << "\n";
         else
           newest.add(std::move(entry));
       });
@@ -231,11 +233,11 @@ int list(const Globals& globals, const Filter& args, const Source& source) {
     const std::vector<ConflictEntry> entries = newest.take();
     if (globals.json)
       for (const ConflictEntry& entry : entries)
-        std::cout << conflict_json(source.topology, entry).dump() << "\n";
+        std::cout << conflict_json(source.names, entry).dump() << "\n";
     else if (entries.empty())
       std::cout << (key_file().empty() ? "no conflicts\n" : "no conflicts of keys that this user may read\n");
     else
-      print_table(source.topology, entries);
+      print_table(source.names, entries);
     if (!globals.json && all > entries.size())
       std::cout << "... and " << all - entries.size() << " older ones; --limit shows more\n";
   }
@@ -251,21 +253,21 @@ int watch(const Globals& globals, const Filter& args, const Topology& topology,
           std::unique_ptr<client::Client> client) {
   std::set<std::string> known;
   for (bool first = true;;) {
-    const Source source{*client, topology};
+    const Revision names = ask_for_names(*client, topology);
+    const Source source{*client, names};
     std::set<std::string> now;
-    const auto whole =
-        ConflictWalk::run(source.client, source.topology, source.client.region(), [&](ConflictEntry&& entry) {
-          if (!is_wanted(source.topology, args, entry)) return;
+    const auto whole = ConflictWalk::run(
+        source.client, source.names.file, source.client.region(), [&](ConflictEntry&& entry) {
+          if (!is_wanted(source.names, args, entry)) return;
           const std::string name = entry.id + (entry.lost ? " lost" : " open");
           now.insert(name);
           if (first || known.contains(name)) return;
           if (globals.json)
-            std::cout << conflict_json(source.topology, entry).dump() << "\n";
+            std::cout << conflict_json(source.names, entry).dump() << "\n";
           else
-            std::cout << name << "  " << kind_of(entry) << "  "
-                      << names_text(regions_of(source.topology, entry)) << "  "
-                      << shell_word(entry.key.bytes()) << database_option(entry.key.database()) << "  "
-                      << cut(value_cell(entry), kValueWatched) << "\n";
+            std::cout << name << "  " << kind_of(entry) << "  " << names_text(regions_of(source.names, entry))
+                      << "  " << shell_word(entry.key.bytes()) << database_option(entry.key.database())
+                      << "  " << cut(value_cell(entry), kValueWatched) << "\n";
         });
     if (!whole) {
       std::cerr << "atoll conflicts: region " << topology.region(client->region()).name
@@ -285,12 +287,13 @@ int watch(const Globals& globals, const Filter& args, const Topology& topology,
 int run_conflicts(const Globals& globals, const Filter& args) {
   const auto topology = load_topology(globals);
   if (!topology) return report("conflicts", topology.error());
-  if (const std::string wrong = check_regions(*topology, args); !wrong.empty())
-    return report("conflicts", {Errc::invalid, wrong});
   auto client = open_client(*topology, args);
   if (!client) return report("conflicts", client.error());
+  const Revision names = ask_for_names(**client, *topology);
+  if (const std::string wrong = check_regions(names, args); !wrong.empty())
+    return report("conflicts", {Errc::invalid, wrong});
   if (args.watch) return watch(globals, args, *topology, std::move(*client));
-  return list(globals, args, {**client, *topology});
+  return list(globals, args, {**client, names});
 }
 
 }  // namespace

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <chrono>
 #include <filesystem>
+#include <iterator>
 
 #include "region/node/cuts.h"
 #include "tools/atoll/base/clock.h"
@@ -349,10 +350,12 @@ Status DevCluster::apply_cuts_to(const NodeList& nodes) const {
 }
 
 Status DevCluster::wipe() {
-  for (const Node* node : all()) {
-    if (process_of(*node)) return {Errc::refused, node->name + " still runs; its files stay"};
+  topology::Topology everybody = topology_;
+  std::ranges::copy(unlisted(), std::back_inserter(everybody.nodes));
+  for (const Node& node : everybody.nodes) {
+    if (process_of(node)) return {Errc::refused, node.name + " still runs; its files stay"};
   }
-  return wipe_cluster_files(paths_, topology_);
+  return wipe_cluster_files(paths_, everybody);
 }
 
 }  // namespace atolldb::tools

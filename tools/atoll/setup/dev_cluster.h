@@ -36,6 +36,9 @@ class DevCluster {
   const DevSpec& spec() const { return spec_; }
 
   NodeList all() const;
+  // The nodes that an interrupted command has set up, and that the topology file does not have yet. Only
+  // their names are known.
+  std::vector<topology::Node> unlisted() const;
   // A region's nodes, or one node. Errc::not_found lists what there is.
   Result<NodeList> select(const std::string& target) const;
 
@@ -58,6 +61,8 @@ class DevCluster {
   Status heal(const std::string& a, const std::string& b);
   Status heal_all();
 
+  // Like stop(), for all nodes including the unlisted ones.
+  Result<size_t> stop_all(Duration limit);
   // Errc::refused while a node runs.
   Status wipe();
 

@@ -301,7 +301,7 @@ Status change_regions(const DevOptions& options, const Globals& globals, bool ad
 Status down(const DevOptions& options, const Globals& globals) {
   auto cluster = DevCluster::open(options.dir);
   if (!cluster) return cluster.error();
-  const auto forced = cluster->stop(cluster->all(), kStopLimit);
+  const auto forced = cluster->stop_all(kStopLimit);
   if (!forced) return forced.error();
   std::string person = "stopped the cluster in " + cluster->paths().dir();
   if (*forced > 0) person += "; " + plural(*forced, "node") + " did not stop in time and got SIGKILL";

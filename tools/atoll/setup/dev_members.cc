@@ -51,6 +51,26 @@ Status DevCluster::start_next(const topology::Topology& next) {
   return ok();
 }
 
+// A later command may have replaced the changed file, so a pid file counts, too.
+std::vector<topology::Node> DevCluster::unlisted() const {
+  const auto next = topology::load(paths_.next_topology());
+  std::vector<topology::Node> out;
+  std::error_code error;
+  for (const auto& entry : std::filesystem::directory_iterator(paths_.dir(), error)) {
+    const std::string name = entry.path().filename().string();
+    const bool is_node = (next && next->find(name) != nullptr) || read_pid_file(paths_.pid(name));
+    if (is_node && topology_.find(name) == nullptr) out.emplace_back().name = name;
+  }
+  return out;
+}
+
+Result<size_t> DevCluster::stop_all(Duration limit) {
+  const std::vector<topology::Node> others = unlisted();
+  NodeList nodes = all();
+  for (const topology::Node& node : others) nodes.push_back(&node);
+  return stop(nodes, limit);
+}
+
 Status DevCluster::adopt_next() {
   auto next = topology::load(paths_.next_topology());
   if (!next) return next.error();

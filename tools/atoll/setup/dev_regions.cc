@@ -34,8 +34,7 @@ Result<Topology> DevCluster::with_region(const std::string& name) const {
   if (!now) return now.error();
   const DevSpec spec = with_free_ports_for(name, spec_, topology_);
   if (Status valid = check(spec); !valid) return valid.error();
-  uint16_t number = raw(now->with_leaving().nodes.back().number);
-  for (const auto& [node, region] : now->left) number = std::max(number, raw(node));
+  uint16_t number = raw(now->highest_number());
   const Topology model = make_topology(spec);
   Topology next = topology_;
   topology::Region region = model.regions.back();

@@ -123,6 +123,11 @@ uint16_t number_in(const std::string& name) {
   return static_cast<uint16_t>(number <= UINT16_MAX ? number : 0);
 }
 
+std::string read_whole(const std::string& path) {
+  std::ifstream file(path, std::ios::binary);
+  return {std::istreambuf_iterator<char>(file), {}};
+}
+
 // Chooses a number for a new node. Without a topology file the numbers of the other nodes are unknown, and
 // names such as eu-1 and us-1 end alike. The number then comes from a hash of the whole name, in a range that
 // people rarely choose. `atoll topology check` reports the rare collision.
@@ -132,13 +137,9 @@ NodeNumber choose_number(const InitOptions& options, const topology::Topology* k
   if (known == nullptr)
     return NodeNumber{static_cast<uint16_t>(kHashedFrom + siphash24(SipKey{}, options.name) % kHashedCount)};
   const NodeNumber named{number_in(options.name)};
-  if (raw(named) != 0 && known->find(named) == nullptr) return named;
-  return NodeNumber{static_cast<uint16_t>(raw(known->nodes.back().number) + 1)};
-}
-
-std::string read_whole(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), {}};
+  const NodeNumber used = topology::find_highest_number(read_whole(options.topology));
+  if (named > used && known->find(named) == nullptr) return named;
+  return NodeNumber{static_cast<uint16_t>(raw(std::max(used, known->nodes.back().number)) + 1)};
 }
 
 void tell_how_to_join(const InitOptions& options, const topology::Topology& known,

@@ -247,6 +247,8 @@ int show(const Globals& globals) {
             << ", as its nodes use it.\n";
   for (const topology::RegionState& state : now->regions)
     std::cout << "# Note: " << describe_step(*now, state.region) << ".\n";
+  if (!now->left.empty() || now->with_leaving().nodes.size() > file.nodes.size())
+    std::cout << topology::format_highest_number(now->highest_number());
   std::cout << topology::format_to_edit(file);
   return 0;
 }
