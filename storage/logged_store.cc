@@ -115,9 +115,9 @@ Result<std::vector<LogPosition>> LoggedStore::commit(Batch&& batch) {
   if (Status sound = check_batch(batch); !sound) return sound.error();
   if (recovered()) {
     if (const auto error = failed()) return Error{Errc::io, error->message};
-    if (disk_full_ && !batch.from_reserve)
+    if (disk_full_ && !batch.from_reserve && !batch.continues)
       return Error{Errc::full, "the disk is full: only what makes room is taken"};
-    if (active_.bytes() >= 2 * options_.memtable_bytes + replayed_bytes_)
+    if (active_.bytes() >= 2 * options_.memtable_bytes + replayed_bytes_ && !batch.continues)
       return Error{Errc::full, checkpointer_->has_room() ? "both memtables are full"
                                                          : "both memtables are full, and so is the disk"};
   }

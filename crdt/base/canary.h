@@ -116,6 +116,16 @@ namespace atolldb {
   X(relayed_for_anybody, "a forwarder relays frames that are not its sender's own")                   \
   X(any_origin_is_vouched_for, "a forwarder may speak for nodes of the receiver's region")            \
   X(heartbeats_suffice, "a node that sends heartbeats counts as well, whatever it says")              \
+  X(timeout_stays_longest, "a node with a steady rhythm is waited for as long as any")                \
+  X(rhythm_not_learned, "a node that often stalls gets no longer timeout")                            \
+  X(timeout_without_floor, "a steady rhythm makes the timeout as short as it likes")                  \
+  X(own_pause_counts, "a node that was paused takes the others for silent")                           \
+  X(increment_waits_for_all, "an increment in flight waits for a replica that is down")               \
+  X(cut_off_node_waits, "a node without a quorum lets each request wait until its timeout")           \
+  X(half_merged_is_read, "requests see a key between the steps of a large update")                    \
+  X(half_merged_is_kept, "a checkpoint begins between the steps of a large update")                   \
+  X(half_merged_is_scanned, "an exchange begins between the steps of a large update")                 \
+  X(changed_field_not_named, "a large map's clear misses a field that has become a counter")          \
   X(promises_from_one_ring, "while two rings count, a takeover asks the new one alone")               \
   X(writes_in_one_ring, "while two rings count, a write is in one of them")                           \
   X(ring_begins_unlearned, "replicas that are to come count before they have anything")               \

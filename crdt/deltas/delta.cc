@@ -119,6 +119,7 @@ Dot Delta::dot() const {
 }
 
 Delta coalesce(const Delta& first, const Delta& second) {
+  ensure(first.omitted + second.omitted == 0, "outlines are not coalesced");
   ensure(first.key == second.key, "only deltas of one key are coalesced");
   Delta out;
   out.key = first.key;

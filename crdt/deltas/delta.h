@@ -28,7 +28,15 @@ struct Delta {
   DotSet after;
   std::vector<DotSet> contexts;  // what coordinators had seen; parts refer to them by index
   std::vector<Part> parts;
+  // A large update takes much memory as parts, so it may be held as an *outline*, which omits so many parts
+  // of items. An outline gives the update's answers to ready(), only_removes() and journals(). Merging it
+  // takes the encoded update, too.
+  size_t omitted = 0;
+  // Where a mutator has made the outline: the omitted elements, in row order. They are added just like the
+  // one element in `parts`, and come behind it.
+  std::vector<BytesView> more_elements = {};
 
+  size_t rows() const { return parts.size() + omitted; }
   // The update's own dot. Requires: not coalesced.
   Dot dot() const;
 };
@@ -42,6 +50,20 @@ Bytes encode(const Delta& delta, DotForm contexts = DotForm::plain);
 Result<Delta> decode_delta(BytesView bytes);
 // Refuses a coalesced delta, too: it has no dot of its own. Errc::corrupt.
 Result<Delta> decode_update(BytesView bytes);
+// Like decode_update(), but returns an outline if the update has more than `parts_max` parts.
+Result<Delta> decode_outline(BytesView bytes, size_t parts_max);
+// The parts of the items of a valid update, which are decoded a few at a time.
+class EncodedItems {
+ public:
+  explicit EncodedItems(Bytes update);
+  bool empty() const { return left_ == 0; }
+  // Reads the next `count` parts, and returns those of items.
+  std::vector<Part> take(size_t count);
+
+ private:
+  Bytes update_;
+  size_t contexts_ = 0, offset_ = 0, left_ = 0;
+};
 // The fields of an encoded update before its parts, which are neither read nor validated.
 struct UpdateHead {
   Dot dot;

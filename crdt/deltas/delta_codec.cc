@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <string>
+#include <utility>
 
 #include "crdt/deltas/delta.h"
 #include "crdt/encoding/packed_dots.h"
@@ -22,22 +23,55 @@ constexpr size_t kDeltaFields =
 bool has_deadlines(const Part& part) { return Deadlines(part.live, part.timers).any(); }
 
 // A delta adds only its own values: its dots name every value that it brings.
-bool own_dots(const Delta& delta) {
-  for (const Part& part : delta.parts) {
-    for (const Live& l : part.live)
-      if (!l.standing && !delta.dots.contains(l.dot)) return false;
-    for (const Timer& timer : part.timers)
-      if (!delta.dots.contains(timer.dot)) return false;
-  }
+bool has_own_dots(const Delta& delta, const Part& part) {
+  for (const Live& l : part.live)
+    if (!l.standing && !delta.dots.contains(l.dot)) return false;
+  for (const Timer& timer : part.timers)
+    if (!delta.dots.contains(timer.dot)) return false;
   return true;
 }
 
-void read_parts(Reader& reader, Delta& delta) {
+// Returns whether any part has deadlines. An outline keeps the first item that adds a value, and all items
+// that have to follow other updates.
+bool read_parts(Reader& reader, Delta& delta, size_t parts_max) {
   const size_t parts = reader.array();
+  bool dated = false, adds_item = false;
+  RowName last;
   for (size_t i = 0; i < parts && reader.ok(); ++i) {
     Part part = read_part(reader, delta.contexts.size());
-    if (i > 0 && part.name <= delta.parts.back().name) reader.fail("parts out of order");
+    if (i > 0 && part.name <= last) reader.fail("parts out of order");
+    if (reader.ok() && !has_own_dots(delta, part)) reader.fail("a value under a dot that is not the delta's");
+    last = part.name;
+    dated = dated || has_deadlines(part);
+    if (parts > parts_max && is_item(part.name.tag) && part.after.empty()) {
+      const bool adds = !std::ranges::all_of(part.live, &Live::standing);
+      if (!adds || std::exchange(adds_item, true)) {
+        ++delta.omitted;
+        continue;
+      }
+    }
     delta.parts.push_back(std::move(part));
+  }
+  return dated;
+}
+
+// Reads the fields of an encoded update before the number of its parts, and returns the number of contexts.
+size_t read_head(Reader& reader, DotSet& dots) {
+  reader.array();
+  const uint64_t version = reader.uint(kDeltaVersion);
+  reader.bin();
+  if (version != kDeltaVersionPlain) reader.uint();
+  dots = read_dot_set(reader);
+  const size_t contexts = reader.array();
+  for (size_t i = 0; i < contexts && reader.ok(); ++i) reader.skip();
+  return contexts;
+}
+
+// The bytes of an element that is added hold no id, so only the subject differs.
+void write_more_elements(Writer& writer, Part like, const std::vector<BytesView>& elements) {
+  for (const BytesView element : elements) {
+    like.subject = element;
+    write(writer, like);
   }
 }
 
@@ -114,6 +148,8 @@ Bytes encode(const Delta& delta, DotForm contexts) {
     size += 40 + part.subject.size();
     for (const Live& l : part.live) size += 40 + l.value.size();
   }
+  ensure(delta.omitted == delta.more_elements.size(), "an outline that was decoded is not encoded again");
+  for (const BytesView element : delta.more_elements) size += 24 + element.size();
   out.reserve(size);
   Writer writer(out);
   const bool dated = std::ranges::any_of(delta.parts, has_deadlines);
@@ -126,13 +162,19 @@ Bytes encode(const Delta& delta, DotForm contexts) {
   writer.array(delta.contexts.size());
   for (const DotSet& c : delta.contexts)
     contexts == DotForm::packed ? write_packed(writer, c) : write(writer, c);
-  writer.array(delta.parts.size());
-  for (const Part& part : delta.parts) write(writer, part);
+  writer.array(delta.rows());
+  for (const Part& part : delta.parts) {
+    write(writer, part);
+    if (delta.omitted > 0 && part.name.tag == RowTag::element)
+      write_more_elements(writer, part, delta.more_elements);
+  }
   if (!delta.after.empty()) write(writer, delta.after);
   return out;
 }
 
-Result<Delta> decode_delta(BytesView bytes) {
+namespace {
+
+Result<Delta> decode_with_parts(BytesView bytes, size_t parts_max) {
   Reader reader(bytes);
   const size_t fields = reader.array();
   const uint64_t version = reader.uint();
@@ -154,36 +196,55 @@ Result<Delta> decode_delta(BytesView bytes) {
   if (delta.dots.empty()) reader.fail("a delta has a dot");
   const size_t contexts = reader.array();
   for (size_t i = 0; i < contexts && reader.ok(); ++i) delta.contexts.push_back(read_any_form(reader));
-  read_parts(reader, delta);
+  const bool dated = read_parts(reader, delta, parts_max);
   if (fields > fields_min) {
     delta.after = read_dot_set(reader);
     if (delta.after.empty()) reader.fail("a delta that comes behind no other one says nothing of that");
   }
-  if (reader.ok() && (version == kDeltaVersion) != std::ranges::any_of(delta.parts, has_deadlines))
+  if (reader.ok() && (version == kDeltaVersion) != dated)
     reader.fail("deadlines and a version that do not go together");
-  if (reader.ok() && !own_dots(delta)) reader.fail("a value under a dot that is not the delta's");
   if (!reader.done()) return reader.error("delta");
   delta.after_add = first_after_add(delta.parts);
   return delta;
 }
 
+}  // namespace
+
+Result<Delta> decode_delta(BytesView bytes) { return decode_with_parts(bytes, SIZE_MAX); }
+
+Result<Delta> decode_update(BytesView bytes) { return decode_outline(bytes, SIZE_MAX); }
+
 Result<UpdateHead> decode_head(BytesView bytes) {
   Reader reader(bytes);
-  reader.array();
-  const uint64_t version = reader.uint(kDeltaVersion);
-  reader.bin();
-  if (version != kDeltaVersionPlain) reader.uint();
   Delta delta;
-  delta.dots = read_dot_set(reader);
-  if (delta.dots.size() != 1) reader.fail("an update has one dot");
-  for (size_t contexts = reader.array(); contexts > 0 && reader.ok(); --contexts) reader.skip();
+  read_head(reader, delta.dots);
+  if (reader.ok() && delta.dots.size() != 1) reader.fail("an update has one dot");
   const size_t rows = reader.array();
   if (!reader.ok()) return reader.error("delta");
   return UpdateHead{delta.dot(), rows};
 }
 
-Result<Delta> decode_update(BytesView bytes) {
-  auto delta = decode_delta(bytes);
+EncodedItems::EncodedItems(Bytes update) : update_(std::move(update)) {
+  Reader reader(update_);
+  DotSet dots;
+  contexts_ = read_head(reader, dots);
+  left_ = reader.array();
+  offset_ = update_.size() - reader.rest().size();
+}
+
+std::vector<Part> EncodedItems::take(size_t count) {
+  Reader reader(BytesView(update_).substr(offset_));
+  std::vector<Part> items;
+  items.reserve(std::min(count, left_));
+  for (; count > 0 && left_ > 0; --count, --left_)
+    if (Part part = read_part(reader, contexts_); is_item(part.name.tag)) items.push_back(std::move(part));
+  ensure(reader.ok(), "an update is validated before it is merged");
+  offset_ = update_.size() - reader.rest().size();
+  return items;
+}
+
+Result<Delta> decode_outline(BytesView bytes, size_t parts_max) {
+  auto delta = decode_with_parts(bytes, parts_max);
   if (delta && delta->dots.size() != 1)
     return {Errc::corrupt, "a delta of " + std::to_string(delta->dots.size()) + " updates, expected one"};
   return delta;

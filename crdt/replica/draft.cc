@@ -20,6 +20,7 @@ Draft::Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sha
 // The copy knows what the replica knows of this key. It clears every collection in steps, and never takes
 // one.
 void Draft::begin() {
+  ensure(!replica_.is_half_merged(key_), "a draft begins on a whole key");
   rows_.clear();
   seen_.clear();
   after_.clear();

@@ -55,6 +55,13 @@ std::optional<uint64_t> ItemCounts::count(const Replica& replica, BytesView pref
   return static_cast<uint64_t>(count.items);
 }
 
+std::vector<Bytes> ItemCounts::at_least(int64_t items) const {
+  std::vector<Bytes> out;
+  for (const auto& [collection, count] : counts_)
+    if (count.stage != Stage::complete || count.items >= items) out.push_back(collection);
+  return out;
+}
+
 ItemCounts::Count ItemCounts::complete_count(const Replica& replica, BytesView collection) {
   Count count{base_ != nullptr ? Stage::relative : Stage::counting};
   if (const auto at = counts_.find(collection); at != counts_.end()) count = at->second;

@@ -15,6 +15,7 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <vector>
 
 #include "crdt/base/result.h"
 #include "crdt/rows/row.h"
@@ -32,6 +33,9 @@ class ItemCounts {
   // Returns the number of items that a read of `replica` shows, or nothing if some may have expired. If the
   // count is not complete yet, this call completes it.
   std::optional<uint64_t> count(const Replica& replica, BytesView prefix, RowTag tag);
+
+  // The collections that have so many items, or whose count is not complete.
+  std::vector<Bytes> at_least(int64_t items) const;
 
   // An item row is about to be stored or erased.
   struct Change {

@@ -13,6 +13,7 @@ namespace atolldb::crdt {
 // The walk ends at the first item. A key may have any number of journal rows, so a second walk steps over
 // them.
 KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRows(replica, key) {
+  ensure(!replica.is_half_merged(key), "a key is read when it is whole");
   const bool sweeping = replica.sweep_of(prefix_) != nullptr;
   const bool stored_may_differ = sweeping || replica.dated_;
   bool at_journal = false;
@@ -124,7 +125,7 @@ void KeyState::clear_items(const Dot& dot, Delta& delta) const {
 //
 // If the writer has been shown a collection, and no dot is ahead of the version vector, the collection need
 // not be read in full. Without values, only its rows with a retained context matter, and the replica lists
-// those. With values, each row is visited, but most rows need not be decoded.
+// those. With values, each row is visited, unless the replica has a list of the rows that matter.
 //
 // The update does not repeat the parts of this actor's previous clear. It is ordered after that clear
 // instead.
@@ -164,6 +165,11 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
         if (item.tag != tag) continue;
         if (const Bytes key = row_key(prefix_, item); rows.get(key, bytes)) visit(key, bytes);
       }
+    } else if (const auto* named =
+                   clearing.in_full ? nullptr : replica_.named_.find(tag_begin(prefix_, tag))) {
+      Bytes bytes;
+      for (const RowId& id : *named)
+        if (const Bytes key = row_key(prefix_, {tag, id}); rows.get(key, bytes)) visit(key, bytes);
     } else if (clearing.in_full || clearing.collection->has_values) {
       rows.walk(tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit));
     } else {

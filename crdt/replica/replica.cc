@@ -184,6 +184,13 @@ Status Replica::restore(BytesView state) {
   return ok();
 }
 
+Status Replica::restore_counts(BytesView bytes) {
+  const Status restored = counts_.restore(*this, bytes);
+  for (const Bytes& collection : counts_.at_least(NamedItems::kListedFrom))
+    if (is_item_with_value(static_cast<RowTag>(collection.back()))) named_.begin(collection);
+  return restored;
+}
+
 void Replica::reset() {
   clock_.clear();
   leaves_.assign(kTreeLeaves, Digest{});
@@ -198,6 +205,8 @@ void Replica::reset() {
   remembered_.reset();
   time_.prefix.clear();
   counts_ = {};
+  named_ = {};
+  steps_.reset();
   sweeps_.clear();
   live_names_ = 0;
   ahead_.clear();

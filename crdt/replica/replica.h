@@ -32,6 +32,7 @@
 #include "crdt/replica/inspection.h"
 #include "crdt/replica/item_counts.h"
 #include "crdt/replica/mutation.h"
+#include "crdt/replica/named_items.h"
 #include "crdt/rows/lifetimes.h"
 #include "crdt/rows/rows.h"
 #include "crdt/rows/sweeps.h"
@@ -170,11 +171,25 @@ class Replica {
   // Rule 13: an add joins only behind the same actor's add before it.
   bool ready(const Delta& delta) const;
 
+  // -- merging a large update in steps (replica_steps.cc). From begin_steps() to the last step, the clock has
+  // the update, and its key is *half merged*: nobody may read or change that key, scan or repair the
+  // replica, remove baselines, or keep its state in a checkpoint.
+  using Merged = std::function<void(const Delta&)>;  // is called with the parts that a step has merged
+  // Whether the clock covers all that the key's rows hold and name, and no exchange is under way.
+  bool has_only_covered_rows(KeyView key) const;
+  bool may_merge_in_steps(KeyView key) const { return !steps_ && has_only_covered_rows(key); }
+  // `delta` may be an outline. Requires: the clock lacks the update, and the caller has checked ready().
+  void begin_steps(const Delta& delta, BytesView encoded, const Merged& merged);
+  void take_step(size_t rows_max, const Merged& merged);
+  void abandon_steps() { steps_.reset(); }  // The caller will reset the replica.
+  bool is_half_merged() const { return steps_ != nullptr; }
+  bool is_half_merged(KeyView key) const { return steps_ && KeyView(steps_->delta.key) == key; }
+
   // -- short paths, on which a data type replaces one row without building a delta
   // Whether they may be taken. Exchanges, clears in steps and repairs must be told what changes, and a row's
   // retained context may void the update.
   bool is_quiet() const {
-    return scans_.empty() && !pull_ && sweeps_.empty() && waiting_.empty() && !any_ahead();
+    return scans_.empty() && !pull_ && sweeps_.empty() && waiting_.empty() && !any_ahead() && !steps_;
   }
   void walk_stored(BytesView from, BytesView to, const Rows::Visitor& visit) const {
     rows_.walk(from, to, visit);
@@ -190,18 +205,19 @@ class Replica {
   void sweep(size_t rows_max);
 
   // -- counts of large collections, which are made in the background and kept at checkpoints (item_counts.h)
-  bool counting() const { return counts_.has_work(); }
+  bool counting() const { return counts_.has_work() || named_.has_work(); }
   size_t count_on(size_t rows_max, const std::function<bool()>& met_damage) {
+    if (!counts_.has_work()) return named_.step(rows_, rows_max, met_damage);
     return counts_.step(*this, rows_max, met_damage);
   }
   Bytes encode_counts() const { return counts_.encode(); }
-  Status restore_counts(BytesView bytes) { return counts_.restore(*this, bytes); }
+  Status restore_counts(BytesView bytes);
 
   // -- digests over live rows, kept with every change
   Digest digest() const;
   Digest leaf(uint32_t leaf) const;
   // Whether they are those of all replicas with the same clock: no clear, exchange or repair is under way.
-  bool comparable() const { return sweeps_.empty() && !pull_ && !any_ahead(); }
+  bool comparable() const { return sweeps_.empty() && !pull_ && !any_ahead() && !steps_; }
   // Compares them with the rows that are there, the next so many in a step, or fewer with so many bytes;
   // after the last row it begins again. A row that is gone without a trace would count as removed.
   struct Checked {
@@ -210,7 +226,8 @@ class Replica {
     bool all = false;  // that was the last row
   };
   Checked check(size_t rows_max, size_t bytes_max);
-  // A leaf's rows as they are stored, for a replica that misses some. Nothing: they have more bytes.
+  // A leaf's rows as they are stored, for a replica that misses some. Nothing: they have more bytes, or a key
+  // is half merged.
   struct LeafRows {
     DotSet clock;
     bool whole = false;  // they are all that the clock and the leaf's digest speak of
@@ -381,6 +398,14 @@ class Replica {
   bool dated_ = false;
   mutable Time time_;
   mutable ItemCounts counts_;
+  NamedItems named_;
+
+  struct Steps {
+    Delta delta;  // Its parts are those of the latest step.
+    EncodedItems rest;
+  };
+  std::unique_ptr<Steps> steps_;
+  bool in_step_ = false;
 
   struct Scanned {
     DotSet clock;  // from before

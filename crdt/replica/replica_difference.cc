@@ -73,7 +73,7 @@ Leaves Replica::unsettled_leaves() const {
 
 LeafSums Replica::sums() const {
   LeafSums out;
-  if (ahead_unknown_ || pull_) return out;
+  if (ahead_unknown_ || pull_ || steps_) return out;
   const Leaves unsettled = unsettled_leaves();
   for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf)
     out.push_back(unsettled[leaf] ? ~sum_of(leaf) : sum_of(leaf));

@@ -60,6 +60,7 @@ Replica::Checked Replica::check(size_t rows_max, size_t bytes_max) {
   if (all) check_.end(leaves_);
   out.differing = check_.take_differing();
   for (const uint32_t leaf : out.differing) counts_.restart_leaf(*this, leaf);
+  if (!out.differing.empty()) named_.restart_all();
   out.all = all;
   if (!all) return out;
   check_ = {};
@@ -75,6 +76,7 @@ void Replica::walk_leaf(uint32_t leaf, const std::function<bool(BytesView, Bytes
 }
 
 std::optional<Replica::LeafRows> Replica::leaf_rows(uint32_t leaf, size_t bytes_max) const {
+  if (steps_) return std::nullopt;
   LeafRows out;
   out.clock = clock_;
   Digest sum;
@@ -103,7 +105,9 @@ bool Replica::mend(uint32_t leaf, const DotSet& clock, bool whole,
     std::optional<Digest> digest, own;
     bool missing = false;
   };
+  ensure(!steps_, "a merge in steps ends before a repair");
   counts_.restart_leaf(*this, leaf);
+  named_.restart_all();
   std::map<Bytes, std::optional<Digest>, std::less<>> own;
   Digest sum;
   const auto note = [&](BytesView key, BytesView bytes) {

@@ -206,9 +206,9 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
     };
     if (std::erase_if(row.live, voided) > 0) held.changed = true;
   }
-  // A dot that the clock has and no row holds was removed.
+  // A dot that the clock has and no row holds was removed, unless its rows are being merged in steps.
   const auto gone = [&](const Live& l) {
-    return (clock_.contains(l.dot) && !canary(Canary::removed_returns)) ||
+    return (clock_.contains(l.dot) && !in_step_ && !canary(Canary::removed_returns)) ||
            (!l.is_total() &&
             ((canary(Canary::remove_by_name) ? !row.context.empty() : row.context.contains(l.dot)) ||
              (excluded != nullptr && excluded->contains(l.dot)))) ||
@@ -289,6 +289,8 @@ void Replica::store(const At& at, HeldRow& held) {
     waiting_.remove(held.row_key);
   if (is_item(held.name.tag))
     counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
+  if (is_item_with_value(held.name.tag) && !(held.present && canary(Canary::changed_field_not_named)))
+    named_.note_change(held.row_key, row, held.present);
   account_idle(at.leaf, held.row_key, held.old_baselines, old_baselines(row));
   note_item(at.prefix, held.name, held.present, row);
   if (row.empty()) {
@@ -371,6 +373,7 @@ void Replica::strip_retired(size_t rows_max) {
 
 bool Replica::apply(const Delta& delta) {
   if (clock_.covers(delta.dots)) return false;
+  ensure(delta.omitted == 0 && !is_half_merged(delta.key), "an update is applied whole, and to whole keys");
   merge_key(delta.key, delta.contexts, delta.parts, &delta.dots);
   if (rows_.indexes_any() && !delta.parts.empty() && delta.parts.front().name.tag == RowTag::header &&
       delta.dots.size() == 1)

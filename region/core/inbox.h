@@ -54,6 +54,7 @@ class Inbox final : private MessageHandler {
     process_ = process;
   }
   Status take(BytesView frame) { return dispatch(frame, *this); }
+  Status take(BytesView& messages, size_t bytes) { return dispatch_some(messages, bytes, *this); }
   // Of the frame, as views of it.
   std::vector<WanMessage> take_wan_messages() { return std::exchange(wan_messages_, {}); }
   uint32_t process() const { return process_; }

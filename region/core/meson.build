@@ -11,6 +11,7 @@ region_forms_dep = declare_dependency(link_with: region_forms_lib, include_direc
 # The files that hold canaries, apart: tests/canaries compiles all of these once more, and takes none from here.
 region_core_with_canaries = files(
   'cluster/peers.cc',
+  'cluster/suspicion.cc',
   'coordinator/coordinator.cc',
   'coordinator/coordinator_requests.cc',
   'coordinator/coordinator_ring.cc',
@@ -37,7 +38,9 @@ region_core_with_canaries = files(
   'replica/conflict_index.cc',
   'replica/partition.cc',
   'replica/partition_recovery.cc',
+  'replica/partition_steps.cc',
   'routing/router.cc',
+  'state/cut_off.cc',
   'state/old_baselines.cc',
   'state/outgoing.cc',
   'state/store_rows.cc',

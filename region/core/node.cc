@@ -13,6 +13,8 @@ namespace {
 constexpr Duration kSecond = Duration::seconds(1);
 // How often what was heard of other regions' logs is written down.
 constexpr uint64_t kFarPositionsSeconds = 10;
+constexpr Duration kMergeEvery = Duration::millis(1);  // A step takes longer, so the loop does not idle.
+constexpr size_t kFramePortionBytes = 8U << 10;
 }  // namespace
 
 Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, storage::Store& store,
@@ -72,8 +74,10 @@ void Node::take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out) {
     if (Peer* peer = state_.peers.find(out[i].first)) peer->said = state_.now.monotonic;
 }
 
-std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, BytesView frame) {
+std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, BytesView frame, size_t* done) {
   state_.now = now;
+  const BytesView whole = frame;
+  const size_t begin = done != nullptr ? std::exchange(*done, whole.size()) : 0;
   if (state_.peers.find(from) == nullptr) return {};
   const auto header = decode_header(frame);
   if (!header) {
@@ -94,9 +98,12 @@ std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, Byte
   }
   inbox_.begin(from, header->random);
   if (!hear(from, *header)) return {};
-  if (auto handled = inbox_.take(frame); !handled)
+  if (begin > 0) frame = whole.substr(begin);
+  if (auto handled = inbox_.take(frame, done != nullptr ? kFramePortionBytes : SIZE_MAX); !handled)
     state_.note(LogLevel::warn, "a peer's frame is broken peer=" + state_.name_of(from) + " why=\"" +
                                     handled.error().message + "\"");
+  else if (done != nullptr)
+    *done -= frame.size();
   // What comes in one turn of the loop may be more than a memtable takes. On a full disk any batch is worth a
   // checkpoint, and ticks set the pace.
   if (!state_.store.disk_full()) checkpoint();
@@ -222,9 +229,10 @@ void Node::handle_storage(Now now) {
 
 void Node::handle_tick(Now now) {
   state_.now = now;
+  if (!state_.held.half_merged.empty() && now.monotonic >= next_merge_) merge_on();
   upkeep_.step();
   if (scripts_.run()) router_.take_returned();
-  if (router_.may_read_on()) router_.retry_parked();
+  if (router_.may_go_on()) router_.retry_parked();
   if (now.monotonic < next_tick_) return;
   next_tick_ = now.monotonic + kTickEvery;
   for (const NodeNumber node : state_.peers.expire(now)) peer_down(node);
@@ -259,6 +267,24 @@ void Node::handle_tick(Now now) {
   signs_.beat();
   versions_.tell();
   if (quiet()) next_tick_ = now.monotonic + kIdleTickEvery;
+  next_tick_ = std::min(next_tick_, state_.peers.next_timeout());
+}
+
+// Takes one step of a large update. When the update is whole, what has waited for its key goes on.
+void Node::merge_on() {
+  next_merge_ = state_.now.monotonic + kMergeEvery;
+  const PartitionId id = *state_.held.half_merged.begin();
+  Partition& partition = *wake(id);
+  partition.merge_on();
+  if (partition.data().is_half_merged()) return;
+  state_.held.half_merged.erase(id);
+  checkpoint();
+  partitions_.missed().ask_again(id);
+  if (Coordinator* coordinator = wake_coordinator(id)) coordinator->on_merged();
+}
+
+void Node::finish_merges() {
+  for (const PartitionId id : state_.held.half_merged) wake(id)->finish_merge();
 }
 
 bool Node::quiet() const {

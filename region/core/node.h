@@ -45,7 +45,9 @@ class Node {
 
   using WanMessage = Inbox::WanMessage;
   // Returns the messages for the streams between regions, as views of the frame.
-  [[nodiscard]] std::vector<WanMessage> handle_frame(Now now, NodeNumber from, BytesView frame);
+  // With `done`, it handles only the next portion of a large frame: see Engine::handle_peer_portion().
+  [[nodiscard]] std::vector<WanMessage> handle_frame(Now now, NodeNumber from, BytesView frame,
+                                                     size_t* done = nullptr);
   void handle_link(Now now, NodeNumber peer, bool up);
   // There is another connection to the peer, which was well all the time.
   void handle_renewal(Now now, NodeNumber peer);
@@ -72,9 +74,9 @@ class Node {
   bool drained() const;
 
   Instant next_deadline() const {
-    return router_.may_read_on()
-               ? state_.now.monotonic
-               : std::min({next_tick_, upkeep_.next_step(), state_.work.scripts.due(state_.now.monotonic)});
+    if (router_.may_go_on()) return state_.now.monotonic;
+    return std::min({next_tick_, upkeep_.next_step(), state_.work.scripts.due(state_.now.monotonic),
+                     state_.held.half_merged.empty() ? Instant::never() : next_merge_});
   }
   // The partition is looked at in the next tick.
   void wake(Partition& partition) { partitions_.wake(partition); }
@@ -82,9 +84,13 @@ class Node {
   void set_now(Now now) { state_.now = now; }
   void take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out);
   // The beginning of a frame of this node. By itself it is a heartbeat.
-  Bytes frame_header() const { return encode_header(signs_.header()); }
+  Bytes frame_header() const { return encode_header(header()); }
+  FrameHeader header() const { return signs_.header(); }
+  // For the rare questions that read rows without waiting for their key.
+  void finish_merges();
 
   const NodeState& state() const { return state_; }
+  void fix_timeouts() { state_.peers.fix_timeouts(); }
   Host& host() { return state_.host; }
   Work& work() { return state_.work; }
   StoreRows& rows() { return state_.held.rows; }
@@ -119,6 +125,7 @@ class Node {
   void peer_down(NodeNumber node);
   void check_news();
   void recover_from_damage();
+  void merge_on();
   void tick_second();
   void checkpoint();
 
@@ -138,7 +145,7 @@ class Node {
   ScriptRunner scripts_;
   ScriptLookups lookups_;
   Inbox inbox_;
-  Instant next_tick_, next_second_;
+  Instant next_tick_, next_second_, next_merge_;
   bool had_room_ = true;  // when the store was asked last
   Standing standing_seen_ = Standing::unsure;
   uint64_t seconds_ = 0;

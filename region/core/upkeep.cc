@@ -58,7 +58,7 @@ void Upkeep::sweep() {
 void Upkeep::remove_expired() {
   const Instant now = node_.now.monotonic,
                 due = std::min(std::exchange(next_removal_, Instant::never()), now);
-  if (!knows_its_data() || !node_.store.has_reserve()) return;
+  if (!knows_its_data() || !node_.store.has_reserve() || !held_.half_merged.empty()) return;
   const bool removed = removals_.step();
   if (removed) wake_(*partitions_.at(removals_.last()));
   const bool dropped = removals_.drop_baselines();
@@ -70,7 +70,7 @@ void Upkeep::remove_expired() {
 // Some partitions after the others. Those whose index is whole cost a look.
 void Upkeep::index_conflicts() {
   indexing_ = false;
-  if (!knows_its_data() || !node_.store.has_room()) return;
+  if (!knows_its_data() || !node_.store.has_room() || !held_.half_merged.empty()) return;
   size_t looked_at = 0;
   for (size_t i = 0; i < std::min(kIndexLooksATick, partitions_.size()) && looked_at < kIndexRowsATick; ++i) {
     auto at = partitions_.lower_bound(indexed_);

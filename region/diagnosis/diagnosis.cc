@@ -5,6 +5,7 @@
 #include "region/diagnosis/access_remarks.h"
 #include "region/diagnosis/differing.h"
 #include "region/diagnosis/remarks.h"
+#include "region/diagnosis/suspected.h"
 #include "region/diagnosis/unreached.h"
 #include "region/diagnosis/unserved.h"
 
@@ -44,6 +45,9 @@ Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohman
   add(Severity::warning, find_cuts(nodes));
   add(Severity::warning, find_regions_away(nodes), kCheckLink);
   add(Severity::warning, find_detours(nodes), kCheckLink);
+
+  add(Severity::warning, find_suspected(nodes),
+      "If the suspected node runs, check the network between the nodes, and the load of its machine.");
 
   add(Severity::warning, find_unreached(nodes), kCheckLink);
 

@@ -209,6 +209,24 @@ void add_detours(Families& families, const json& status) {
                    number(status, "relay_drops"));
 }
 
+// Peers of other regions have a series only while they are suspected, since large clusters have very many.
+void add_failure_detector(Families& families, const json& status) {
+  MetricFamily& phi = families.add(MetricType::Gauge, "atoll_peer_phi",
+                                   "How strongly this node suspects a node of its region; 8 means down.");
+  const json peers = status.value("peers", json::object());
+  for (const auto& [name, peer] : peers.items())
+    if (number(peer, "same_region") > 0) Families::set(phi, {{"peer", name}}, number(peer, "phi"));
+  MetricFamily& suspected = families.add(MetricType::Gauge, "atoll_peer_suspected_seconds",
+                                         "Time for which this node has taken the other node for down.");
+  for (const json& one : status.value("suspicions", json::array()))
+    Families::set(suspected, {{"peer", one.value("peer", "")}}, number(one, "for_ms") / 1000);
+  families.counter("atoll_suspicions_total", "Times that this node took another node for down.",
+                   number(status, "suspicions_total"));
+  families.counter("atoll_paused_seconds_total",
+                   "Time for which this node's event loop was stopped or held, and heard no other node.",
+                   number(status, "paused_ms") / 1000);
+}
+
 void add_node(Families& families, const json& status) {
   const auto gauge = [&](const char* field, const char* name, const char* help) {
     families.gauge(name, help, number(status, field));
@@ -351,6 +369,7 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_losses(families, status);
   add_convergence(families, status);
   add_detours(families, status);
+  add_failure_detector(families, status);
   add_node(families, status);
   add_process(families, figures);
   return families.text();

@@ -45,6 +45,29 @@ constexpr Duration kLeave = Duration::seconds(10), kRefuse = Duration::seconds(2
 constexpr Duration kTurnAway = Duration::millis(500);
 constexpr Duration kWaitMax = Duration::seconds(3600);  // keeps the timespec's arithmetic far from its ends
 
+// The time that the requests of one client port get in a turn. The clock is first read after a few requests,
+// and not for every small one.
+class PortShare {
+ public:
+  // The request is about to begin.
+  void note(const Request& request) {
+    weight_ += 1 + request.args.size();
+    if (weight_ >= kWeightUnwatched && !end_) end_ = monotonic_time() + kPortFor;
+  }
+  bool has_time_left() {
+    if (weight_ < kWeightUnwatched) return true;
+    weight_ = 0;
+    return monotonic_time() < end_;
+  }
+
+ private:
+  static constexpr size_t kWeightUnwatched = 8;
+  static constexpr Duration kPortFor = Duration::millis(5);
+
+  size_t weight_ = 0;
+  std::optional<Duration> end_;
+};
+
 }  // namespace
 
 EventLoop::EventLoop(const Parts& parts)
@@ -108,6 +131,7 @@ void EventLoop::adopt_access() {
 }
 
 void EventLoop::turn(Now now) {
+  keepalive_.note_turn(now.monotonic);
   adopt_access();
   const Ready ready = std::exchange(ready_, {});
   if (ready.signals || serves_until_) handle_signals(now);
@@ -156,6 +180,8 @@ void EventLoop::look_at_links(Now now) {
   std::vector<wan::SlowSend> sending;
   parts_.transport.look(now.monotonic, arriving, sending);
   parts_.ring.look(now.monotonic, sending);
+  if (ready_.ring) parts_.ring.find_unread(arriving);  // This node is working through a backlog.
+  keepalive_.set_heartbeat(parts_.engine.heartbeat());
   for (const NodeNumber peer : arriving) parts_.engine.handle_unread(now, peer);
   for (const wan::SlowSend& slow : sending) parts_.engine.handle_backlog(now, slow.peer, slow.waited);
 }
@@ -168,8 +194,13 @@ bool EventLoop::take(Now now, Links& links, Inbox& inbox, Duration time) {
   const bool more = left || links.receive(now.monotonic, kPeerFramesMax, inbox.frames, inbox.changes);
   const Instant until = system_now().monotonic + time;
   while (inbox.begun < inbox.frames.size()) {
-    const wan::Transport::Received received = std::move(inbox.frames[inbox.begun++]);  // it may be large
-    parts_.engine.handle_peer_frame(now, received.from, received.frame);
+    wan::Transport::Received& received = inbox.frames[inbox.begun];
+    parts_.engine.handle_peer_portion(now, received.from, received.frame, inbox.bytes_done);
+    if (inbox.bytes_done == received.frame.size()) {
+      Bytes().swap(received.frame);  // it may be large
+      inbox.bytes_done = 0;
+      ++inbox.begun;
+    }
     carry_out_much(now);
     if (inbox.begun == inbox.frames.size() || system_now().monotonic < until) continue;
     for (size_t i = inbox.begun; i < inbox.frames.size(); ++i)
@@ -214,7 +245,11 @@ ClientServer& EventLoop::server_of(const node::ClientId& client) const {
 void EventLoop::take_resp(Now now) {
   parts_.resp.tick(now.monotonic);
   ClientServer::Accepted accepted;
-  while (!parts_.engine.has_much_output() && parts_.resp.take_request(accepted)) hand_over(now, accepted);
+  PortShare share;
+  while (share.has_time_left() && !parts_.engine.has_much_output() && parts_.resp.take_request(accepted)) {
+    share.note(accepted.request);
+    hand_over(now, accepted);
+  }
 }
 
 // True: there may be more.
@@ -225,10 +260,12 @@ bool EventLoop::take_http(Now now) {
   return more || !http_.empty();
 }
 
-// Behind large answers the other doors and the peers have their turn first.
+// Behind large requests and answers the other doors and the peers have their turn first.
 void EventLoop::hand_over(Now now, Queue& queue) {
-  while (!queue.empty() && !parts_.engine.has_much_output()) {
+  PortShare share;
+  while (!queue.empty() && share.has_time_left() && !parts_.engine.has_much_output()) {
     ClientServer::Accepted& accepted = queue.requests[queue.begun++];
+    share.note(accepted.request);
     if (server_of(accepted.client).may_begin(accepted.client)) hand_over(now, accepted);
   }
   if (!queue.empty()) return;

@@ -29,6 +29,7 @@
 #include "region/io/ports/gate.h"
 #include "region/io/ports/http_server.h"
 #include "region/io/ports/resp_server.h"
+#include "region/io/ring/keepalive.h"
 #include "region/io/ring/ring_links.h"
 #include "region/io/security/access_file.h"
 #include "region/node/engine.h"
@@ -95,6 +96,7 @@ class EventLoop {
     std::vector<wan::Transport::Received> frames;
     std::vector<wan::Transport::LinkChange> changes;  // behind the frames
     size_t begun = 0;
+    size_t bytes_done = 0;  // of the frame at `begun`
   };
 
   void watch(int fd, bool Ready::*ready);
@@ -150,6 +152,7 @@ class EventLoop {
   bool unneeded_ = false, starts_again_ = false;  // see node::Output
   Farewell farewell_{parts_.notice};
   Inbox near_, far_;
+  Keepalive keepalive_{[this](BytesView frame) { parts_.ring.send_keepalive(frame); }};
 };
 
 }  // namespace atolldb::region

@@ -41,6 +41,7 @@ class Engine::Impl {
         departures(node.state()),
         vote(config.vote),
         keep_vote(config.keep_vote) {
+    if (config.fixed_timeouts) node.fix_timeouts();
     node.host().awaits_file = config.joins;
     node.host().walked_max = config.walked_max;
     node.host().keep_file = config.keep_file;
@@ -54,15 +55,21 @@ class Engine::Impl {
   }
 
   // `direct`: the frame came on the link from its sender, and not on a detour.
-  void handle_frame(Now now, NodeNumber from, BytesView frame, bool direct) {
+  void handle_frame(Now now, NodeNumber from, BytesView frame, bool direct, size_t* done = nullptr) {
     const auto process = listens(from);
-    for (const auto& message : node.handle_frame(now, from, frame)) {
+    for (const auto& message : node.handle_frame(now, from, frame, done)) {
       if (!wan::is_of_detours(message.bytes))
         handle_wan_message(now, message);
       else if (direct && !message.relayed)
         handle_detour_message(now, message);
     }
     if (const auto after = listens(from); after && after != process) streams.handle_peer_up(now, from);
+  }
+
+  void handle_direct_frame(Now now, NodeNumber from, BytesView frame, size_t* done) {
+    const region::Peer* peer = node.state().peers.find(from);
+    if (peer != nullptr && !peer->local) detours.handle_direct(now, from);
+    handle_frame(now, from, frame, true, done);
   }
 
   void handle_detour_message(Now now, const region::Node::WanMessage& message) {
@@ -179,10 +186,12 @@ class Engine::Impl {
     response.value = digest_json(node);
   }
   void answer_inspect(const region::Request& request, region::Response& response) {
+    node.finish_merges();
     response.value = inspect_json(node, request.key);
     refuse_if_damaged(response);
   }
   void answer_scan(const region::Request& request, region::Response& response) {
+    node.finish_merges();
     scan(request, response);
     refuse_if_damaged(response);
   }
@@ -335,9 +344,16 @@ Engine::~Engine() = default;
 Status Engine::start(Now now) { return impl_->node.recover(now); }
 
 void Engine::handle_peer_frame(Now now, NodeNumber from, BytesView frame) {
-  const region::Peer* peer = impl_->node.state().peers.find(from);
-  if (peer != nullptr && !peer->local) impl_->detours.handle_direct(now, from);
-  impl_->handle_frame(now, from, frame, true);
+  impl_->handle_direct_frame(now, from, frame, nullptr);
+}
+void Engine::handle_peer_portion(Now now, NodeNumber from, BytesView frame, size_t& done) {
+  impl_->handle_direct_frame(now, from, frame, &done);
+}
+std::function<Bytes(uint64_t)> Engine::heartbeat() const {
+  return [header = impl_->node.header()](uint64_t wall_ms) mutable {
+    header.wall_ms = wall_ms;
+    return region::encode_header(header);
+  };
 }
 void Engine::handle_link(Now now, NodeNumber peer, bool up) {
   if (impl_->reach.handle_link(now, peer, up))

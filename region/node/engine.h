@@ -94,6 +94,8 @@ struct EngineConfig {
   std::string token_key = {};  // the fingerprint of the token secret; empty: there is none
   // Only the simulator turns this off. The node then skips the messages of detours, like version 0.3.
   bool detours = true;
+  // Only the simulator turns this on. The node then detects failures and waits for replicas like version 0.3.
+  bool fixed_timeouts = false;
 };
 
 class Engine {
@@ -110,6 +112,9 @@ class Engine {
   Status start(Now now);
 
   void handle_peer_frame(Now now, NodeNumber from, BytesView frame);
+  // Handles the next few kilobytes of a frame's messages, so that clients can have a turn before the rest.
+  // `done` is 0 at first, and the frame's size at the end.
+  void handle_peer_portion(Now now, NodeNumber from, BytesView frame, size_t& done);
   // Something of this peer has arrived, a part of a frame perhaps, and waits to be handed over: it is not
   // silent.
   void handle_unread(Now now, NodeNumber from);
@@ -139,6 +144,9 @@ class Engine {
   // The clients of a node that is not needed any more have been let go.
   void end_notice(Now now);
   bool drained() const;
+
+  // Returns a function that makes a heartbeat with the node's present state. Any thread may call it.
+  std::function<Bytes(uint64_t wall_ms)> heartbeat() const;
 
   Output take_output();
   // Values of megabytes: it is to be taken before further events make more of it.

@@ -8,6 +8,7 @@
 #include "crdt/encoding/digest.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
+#include "region/node/suspicions.h"
 #include "region/request/request_conflict.h"
 #include "topology/known_nodes.h"
 
@@ -228,7 +229,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                             {"streams_open", lag.partitions_open},
                             {"streams", lag.partitions}};
   }
-  return json{
+  json status{
       {"node", state.name_of(state.self)},
       {"region", state.home().name},
       {"topology", state.topology.file_digest()},
@@ -310,8 +311,9 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"relay_drops", detours.relayed().dropped},
       {"only_here", alone.dots},
       {"only_here_ms", state.now.wall_ms - std::min(state.now.wall_ms, alone_since_ms)},
-      {"regions", regions}}
-      .dump();
+      {"regions", regions}};
+  add_suspicions(state, status);
+  return status.dump();
 }
 
 std::string digest_json(region::Node& node) {
@@ -329,7 +331,8 @@ std::string digest_json(region::Node& node) {
     clocks += clock_hash;
     partition_clocks[std::to_string(raw(id))] = crdt::to_hex(clock_hash);
     partitions[std::to_string(raw(id))] = crdt::to_hex(digest);
-    if (partition->data().sweeping()) clearing.push_back(std::to_string(raw(id)));
+    if (partition->data().sweeping() || partition->data().is_half_merged())
+      clearing.push_back(std::to_string(raw(id)));
     if (node.state().held.damaged.contains(id)) damaged.push_back(std::to_string(raw(id)));
   }
   return json{{"node", node.state().name_of(node.state().self)},

@@ -61,6 +61,9 @@ struct Batch {
   std::vector<Range>
       erased;  // all rows there vanish first, the damaged ones too; costs the same for any number
   bool from_reserve = false;  // it makes room, or is needed to: taken on a full disk, too (Room::reserve)
+  // It has further rows of a record that was committed before, and is taken however little room there is. The
+  // caller begins no checkpoint before the last of these batches.
+  bool continues = false;
   bool empty() const { return records.empty() && rows.empty() && meta.empty() && erased.empty(); }
 };
 

@@ -2,6 +2,7 @@ diagnosis_tests = executable('diagnosis_test',
   'access_remarks_test.cc',
   'differing_test.cc',
   'remarks_test.cc',
+  'suspected_test.cc',
   'unreached_test.cc',
   'unserved_test.cc',
   dependencies: [catch_main_dep, dev_tools_dep, diagnosis_dep], override_options: batch_options)

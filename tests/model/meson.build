@@ -10,6 +10,7 @@ test('model files', python, args: [files('files_model.py'), '--runs', '5000'], s
 test('model regions', python, args: [files('regions_model.py'), '--runs', '1000'], suite: ['model'], timeout: 120)
 test('model retirement', python, args: [files('retirement_model.py')], suite: ['model'], timeout: 120)
 test('model fitness', python, args: [files('fitness_model.py')], suite: ['model'], timeout: 120)
+test('model suspicion', python, args: [files('suspicion_model.py')], suite: ['model'], timeout: 120)
 test('model detours', python, args: [files('detour_model.py')], suite: ['model'], timeout: 120)
 test('model expiry', python, args: [files('expiry_model.py'), '--runs', '1500'], suite: ['model'], timeout: 300)
 test('model expiry, more runs', python, args: [files('expiry_model.py'), '--runs', '10000'], suite: ['long'], timeout: 900)

@@ -61,6 +61,11 @@ void Engine::handle_peer_frame(Now, NodeNumber from, BytesView frame) {
   impl_->heard += std::to_string(raw(from)) + ":" + Bytes(frame) + "\n";
 }
 
+void Engine::handle_peer_portion(Now now, NodeNumber from, BytesView frame, size_t& done) {
+  handle_peer_frame(now, from, frame);
+  done = frame.size();
+}
+std::function<Bytes(uint64_t)> Engine::heartbeat() const { return {}; }
 void Engine::handle_unread(Now, NodeNumber) {}
 void Engine::handle_backlog(Now, NodeNumber, Duration) {}
 void Engine::handle_unsent(NodeNumber, size_t) {}

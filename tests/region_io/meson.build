@@ -4,7 +4,7 @@ fake_engine_lib = static_library('fake_engine', 'fake_engine.cc', include_direct
   dependencies: unoptimized_dep)
 # One program, so that what its files have in common is compiled once and not for each of them.
 region_io_test = executable('region_io_test', 'child_process.cc', 'client_server_test.cc', 'client_socket_test.cc',
-  'departure_test.cc', 'descriptors_test.cc', 'farewell_test.cc', 'fault_watch_test.cc', 'gate_test.cc', 'http_server_test.cc', 'kept_topology_test.cc', 'log_line_test.cc',
+  'departure_test.cc', 'descriptors_test.cc', 'farewell_test.cc', 'fault_watch_test.cc', 'gate_test.cc', 'http_server_test.cc', 'keepalive_test.cc', 'kept_topology_test.cc', 'log_line_test.cc',
   'renewal_test.cc', 'resp_server_test.cc', 'ring_links_test.cc', 'ring_session_test.cc', 'settings_test.cc', 'socket_batch_test.cc', 'tls_test.cc', 'token_test.cc', 'zmtp_test.cc', '../../tools/atoll/base/new_certificate.cc',
   dependencies: [region_io_dep, transport_rig_dep, openssl_tls_dep, catch_main_dep], link_with: fake_engine_lib,
   override_options: batch_options)
@@ -20,7 +20,7 @@ foreach name, tags : {
   'log line': '[#log_line_test]',
   'renewal of certificates and users': '[#renewal_test]',
   'resp port': '[#resp_server_test]',
-  'ring': '[#ring_links_test],[#ring_session_test]',
+  'ring': '[#keepalive_test],[#ring_links_test],[#ring_session_test]',
   'settings': '[#settings_test]',
   'sockets': '[#socket_batch_test]',
   'tls': '[#tls_test]',

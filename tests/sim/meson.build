@@ -26,6 +26,7 @@ sim_lib = static_library('sim',
   'detour_runs.cc',
   'driver.cc',
   'facts.cc',
+  'failover_runs.cc',
   'faults.cc',
   'faults_clones.cc',
   'faults_half_broken.cc',
@@ -72,13 +73,15 @@ scale_dep = declare_dependency(link_with: scale_lib, dependencies: [sim_dep])
 atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
-sim_test = executable('sim_test', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'long_test.cc', 'scenario_test.cc',
+sim_test = executable('sim_test', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'failovers_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'long_test.cc', 'scenario_test.cc',
   'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
   args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['fast', 'sim'])
 test('simulator: detours', sim_test, args: only_file + '[#detours_test]~[detour-seeds]', suite: ['sim'], timeout: 120)
 test('simulator: detours, more seeds', sim_test, args: '[detour-seeds]', suite: ['long'], timeout: 600)
+test('simulator: failovers', sim_test, args: only_file + '[#failovers_test]~[failover-seeds]', suite: ['sim'], timeout: 180)
+test('simulator: failovers, more seeds', sim_test, args: '[failover-seeds]', suite: ['long'], timeout: 900)
 test('simulator: backups', sim_test, args: only_file + '[#backup_test]~[many-backups]', suite: ['sim'], timeout: 120)
 test('simulator: backups, more seeds', sim_test, args: '[many-backups]', suite: ['long'], timeout: 900)
 test('simulator: seeds', sim_test, args: only_file + '[#seeds_test]', suite: ['sim'], timeout: 600, priority: 1)

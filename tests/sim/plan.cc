@@ -17,6 +17,7 @@ constexpr int64_t kWarmUpSeconds = 3;  // operations and faults begin then
 // Tests and hunts name seeds below this one, which therefore have to go on meaning what they meant.
 constexpr uint64_t kFirstSeedWithScripts = 2'000'000;
 constexpr uint64_t kFirstSeedWithDetours = 8'000'000;
+constexpr uint64_t kFirstAdaptiveSeed = 9'000'000;
 
 std::string number(uint64_t n) { return std::to_string(n); }
 
@@ -24,6 +25,7 @@ WorldOptions draw_world(const Scenario& scenario, uint64_t seed, Prng& dice) {
   WorldOptions out;
   out.seed = dice.next();
   out.detours = scenario.detours || seed >= kFirstSeedWithDetours;
+  out.adaptive = scenario.adaptive || seed >= kFirstAdaptiveSeed;
   out.regions = static_cast<uint32_t>(scenario.regions.draw(dice));
   out.nodes = static_cast<uint32_t>(scenario.nodes.draw(dice));
   if (scenario.spares.most > 0)
@@ -57,6 +59,10 @@ WorldOptions draw_world(const Scenario& scenario, uint64_t seed, Prng& dice) {
     out.network.far_bytes_per_second = scenario.link_bytes_per_second.draw(dice);
   if (out.seed % 2 == 0 && out.walked_max == region::kWalkedMax)
     out.clears = {2, 2};  // what others clear at once goes in steps
+  if (out.adaptive && out.seed / 2 % 2 == 0) {
+    out.clears.merged_at_once_max = 1;
+    out.clears.merged_a_step = 2;
+  }
   return out;
 }
 
@@ -476,6 +482,7 @@ std::string describe(const Plan& plan) {
          number(plan.clients) + " clients, " + number(plan.operations.size()) + " operations, " +
          number(plan.faults.size()) + " faults in " +
          number(static_cast<uint64_t>(plan.ends.ns / 1'000'000'000)) + " s" +
+         (w.adaptive ? ", adaptive" : "") + (w.clears.merged_at_once_max < 10 ? ", merges in steps" : "") +
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +
          (w.network.datagrams ? ", datagrams" : "") + (w.detours ? ", detours" : "") +
          (w.network.far_bytes_per_second > 0 ? ", links of " + number(w.network.far_bytes_per_second) + " B/s"

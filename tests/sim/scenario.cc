@@ -111,8 +111,8 @@ Load read_load(const Section& section) {
 }
 
 void read_cluster(const Section& section, Scenario& out) {
-  section.allow({"regions", "nodes", "partitions", "spares", "spare_regions", "quorums", "memtable_kib",
-                 "log_kib", "walked_max", "link_bytes_per_second", "detours"});
+  section.allow({"adaptive", "regions", "nodes", "partitions", "spares", "spare_regions", "quorums",
+                 "memtable_kib", "log_kib", "walked_max", "link_bytes_per_second", "detours"});
   span(section, "regions", 1, 7, out.regions);
   span(section, "nodes", 1, 9, out.nodes);
   span(section, "spares", 0, 8, out.spares);
@@ -124,6 +124,7 @@ void read_cluster(const Section& section, Scenario& out) {
   span(section, "link_bytes_per_second", 1'000, 1'000'000'000, out.link_bytes_per_second);
   out.detours = section.flag("detours").value_or(out.detours);
   read_quorums(section, out);
+  out.adaptive = section.flag("adaptive").value_or(out.adaptive);
 }
 
 void read_run(const Section& section, Scenario& out) {

@@ -56,6 +56,7 @@ struct Load {
 struct Scenario {
   std::string name = "everything";
   // [cluster]
+  bool adaptive = false;  // see WorldOptions; seeds from 9,000,000 on always are
   Span regions{1, 4}, nodes{1, 6}, partitions{1, 8};
   Span spare_regions{0, 0};  // of the regions: the fault "add region" brings them
   Span spares{0, 0};         // of the nodes: they come with later topology files, which are applied then

@@ -391,7 +391,11 @@ void World::deliver(uint32_t i, uint32_t from, BytesView frame) {
   note(static_cast<uint64_t>(now_.ns) ^ uint64_t{i} << 56 ^ uint64_t{from} << 48);
   note(XXH3_64bits(frame.data(), frame.size()));
   if (events_handled_ % 4 == 0) probe_frame(frame, probes_);  // a part is enough, and saves time
-  call(i, [&](node::Engine& engine) { engine.handle_peer_frame(now_for(i), node(from), frame); });
+  call(i, [&](node::Engine& engine) {
+    if (!options_.adaptive) return engine.handle_peer_frame(now_for(i), node(from), frame);
+    for (size_t done = 0; done < frame.size();)
+      engine.handle_peer_portion(now_for(i), node(from), frame, done);
+  });
   flush(i, "a frame", frame.size());
 }
 

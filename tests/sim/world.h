@@ -51,6 +51,8 @@ struct WorldOptions {
   Duration sync_time = Duration::micros(150);
   region::ClearSteps clears;
   size_t walked_max = region::kWalkedMax;
+  // Nodes learn their timeouts and fail requests early (rule 31). Otherwise they wait like version 0.3.
+  bool adaptive = false;
   bool keep_facts = true;  // false: nothing is noted for checkers, and facts() knows nothing
   bool measure = false;    // what the engines' calls cost; see effort()
   bool clones = false;     // each machine may get a clone, see start_clone()

@@ -19,6 +19,8 @@ struct World::Process final : EventLog {
         engine(config_of(world_in, machine_in, seed), world_in.revision_of(machine_in), store, *this) {}
   static node::EngineConfig config_of(World& world, uint32_t machine, uint64_t seed) {
     node::EngineConfig config{world.node(machine), seed, world.options_.clears};
+    config.fixed_timeouts = !world.options_.adaptive;
+    if (config.fixed_timeouts) config.clears.append_bytes_max = SIZE_MAX;
     config.walked_max = world.options_.walked_max;
     config.joins = world.machines_[machine].joins;
     config.interpreter = world.interpreter_;

@@ -494,7 +494,7 @@ void Streams::on(const Batch& m) {
         continue;
       }
     }
-    const auto decoded = crdt::decode_update(delta);
+    const auto decoded = crdt::decode_outline(delta, 0);
     if (!decoded) continue;
     if (backlog_.add(key, decoded->dot(), delta, crdt::only_removes(*decoded))) continue;
     if (!misses(m.partition, receiving)) receiving.missing = decoded->dot();

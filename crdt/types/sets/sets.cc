@@ -39,6 +39,8 @@ bool add_element(const KeyState& key, const Element& element, const Dot& dot, De
   return row.live.empty();
 }
 
+bool is_of_element(const Part& part) { return part.name.tag == RowTag::element; }
+
 }  // namespace
 
 Result<bool> contains(Replica& replica, KeyView name, BytesView element) {
@@ -115,7 +117,7 @@ Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesV
 }
 
 Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<BytesView>& elements,
-                         const Dot& dot, Hlc hlc) {
+                         const Dot& dot, Hlc hlc, size_t parts_max) {
   if (Status checked = check_items("an element", elements); !checked) return checked.error();
   if (elements.empty()) return replica.del(name, dot, hlc);
   if (Status checked = check_key(name); !checked) return checked.error();
@@ -129,7 +131,17 @@ Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<Bytes
   std::erase_if(delta.parts, [&](const Part& part) {
     return std::ranges::binary_search(sorted, part.name, {}, &Element::name);
   });
-  for (const Element& element : sorted) add_element(key, element, dot, delta);
+  // Where the clock covers all rows, every element's part is the same but for the element.
+  const bool in_outline = sorted.size() > parts_max && replica.has_only_covered_rows(name) &&
+                          std::ranges::none_of(delta.parts, is_of_element);
+  if (in_outline) {
+    add_element(key, sorted.front(), dot, delta);
+    delta.omitted = sorted.size() - 1;
+    delta.more_elements.reserve(delta.omitted);
+    for (size_t i = 1; i < sorted.size(); ++i) delta.more_elements.push_back(sorted[i].bytes);
+  } else {
+    for (const Element& element : sorted) add_element(key, element, dot, delta);
+  }
   sort_parts(delta.parts);
   replica.remember(std::move(key));
   return Mutation{std::move(delta), static_cast<int64_t>(sorted.size()), {}};

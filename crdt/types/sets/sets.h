@@ -35,9 +35,10 @@ Result<Mutation> add(Replica& replica, KeyView name, const std::vector<BytesView
                      Hlc hlc);
 Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesView>& elements,
                         const Dot& dot, Hlc hlc);
-// Replaces everything that the key holds, of any type, with this set.
+// Replaces everything that the key holds, of any type, with this set. With more than `parts_max` elements,
+// the delta may be an outline, which holds views of them.
 Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<BytesView>& elements,
-                         const Dot& dot, Hlc hlc);
+                         const Dot& dot, Hlc hlc, size_t parts_max = SIZE_MAX);
 
 }  // namespace sets
 

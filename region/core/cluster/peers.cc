@@ -6,12 +6,17 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "crdt/causality/hlc.h"
+#include "region/core/formats/forms.h"
 
 namespace atolldb::region {
 
 namespace {
 
 constexpr int64_t kBehindMaxMs = 86'400'000;  // No frame queues for longer, and Duration holds it.
+constexpr Duration kRemoteTimeoutMin = Duration::seconds(3), kRemoteTimeoutMax = Duration::seconds(10);
+constexpr Duration kTimerSlack = Duration::millis(50);  // A tick that is later than this reveals a pause.
+// A peer is gone after so long. A peer that was never heard may still be starting, like this node.
+constexpr Duration kGoneAfter = Duration::seconds(1), kUnheardIsGoneAfter = Duration::seconds(5);
 
 bool sees_slow_links() { return !canary(Canary::slow_link_is_silent); }
 
@@ -39,8 +44,23 @@ void Peers::adopt(const topology::Topology& topology, NodeNumber self) {
   const auto local =
       std::count_if(peers_.begin(), peers_.end(), [](const auto& p) { return p.second.local; });
   const auto remote = static_cast<int64_t>(peers_.size()) - local;
-  local_every_ = std::max(kHeartbeatLocal, Duration::millis(1000 * local / kLocalBeatsPerSecond));
-  remote_every_ = std::max(kHeartbeatRemote, Duration::millis(1000 * remote / kRemoteBeatsPerSecond));
+  const Duration near = std::max(kHeartbeatLocal, Duration::millis(1000 * local / kLocalBeatsPerSecond));
+  const Duration far = std::max(kHeartbeatRemote, Duration::millis(1000 * remote / kRemoteBeatsPerSecond));
+  local_ = {near, std::max(kSuspectAfterMin, near * 3), std::max(kSuspectAfter, near * 4)};
+  remote_ = {far, std::max(kRemoteTimeoutMin, far * 3), std::max(kRemoteTimeoutMax, far * 4)};
+}
+
+Duration Peers::pause_until(Instant now) const {
+  if (!began_ || now - ran_ <= kHeartbeatLocal + kTimerSlack) return {};
+  return has_fixed_timeouts_ || canary(Canary::own_pause_counts) ? Duration{} : now - ran_ - kHeartbeatLocal;
+}
+
+// Returns listening_time().
+Instant Peers::note_running(Instant now) {
+  paused_ = paused_ + pause_until(now);
+  ran_ = now;
+  if (!began_) began_ = now;
+  return now - paused_;
 }
 
 Peer* Peers::find(NodeNumber node) { return raw(node) < by_number_.size() ? by_number_[raw(node)] : nullptr; }
@@ -61,8 +81,11 @@ Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
     peer.random = header.random;
     peer.synced = std::max(peer.synced, header.synced);
   }
-  if (std::exchange(peer.speaks, header.random) != header.random)
+  peer.suspicion.note_frame(note_running(now.monotonic), rhythm_of(peer));
+  if (std::exchange(peer.speaks, header.random) != header.random) {
     peer.deaf = false;  // an earlier one said so
+    peer.suspicion.forget_rhythm();
+  }
   const bool news = !peer.deaf && (!peer.up || (!same && !header.joining));
   if (news || (peer.full && !header.full)) peer.up_since = now.monotonic;
   if (news) peer.told_configuration = Instant{INT64_MIN / 2};
@@ -95,7 +118,9 @@ void Peers::keep_up(Now now, NodeNumber node) {
   Peer* peer = find(node);
   if (peer == nullptr || (!peer->local && !sees_slow_links())) return;
   peer->delay.note_arriving(now.monotonic);
-  if (peer->up) peer->heard = now.monotonic;
+  if (!peer->up) return;
+  peer->heard = now.monotonic;
+  peer->suspicion.note_alive(note_running(now.monotonic));
 }
 
 void Peers::note_unsent(Now now, NodeNumber node, Duration waited) {
@@ -109,21 +134,57 @@ Duration Peers::delay(Now now, NodeNumber node) const {
   return peer->delay.round_trip(now.monotonic) + (peer->local ? Duration{} : merge_pause(now));
 }
 
+Duration Peers::timeout(Now now, const Peer& peer) const {
+  const Suspicion::Rhythm& rhythm = rhythm_of(peer);
+  // A link that broke and did not come back in three heartbeats is a process that died.
+  if (!peer.linked) return peer.local ? rhythm.heartbeat * 3 : rhythm.timeout_min;
+  const Duration merging = peer.up ? merge_pause(now) : Duration{};
+  // Older versions send no heartbeats while a large command holds their event loop.
+  if (has_fixed_timeouts_ || peer.forms < kFormsSelfHealing)
+    return (peer.local ? rhythm.timeout_max : rhythm.timeout_min) + merging;
+  return peer.suspicion.timeout(rhythm) + merging;
+}
+
+double Peers::phi(Now now, const Peer& peer) const {
+  if (!peer.heard_of()) return Suspicion::kPhiMax;
+  return peer.suspicion.phi(peer.suspicion.silence(listening_time(now.monotonic)), timeout(now, peer));
+}
+
+Duration Peers::down_for(Now now, const Peer& peer) const {
+  return now.monotonic - std::max(peer.down_since, began_.value_or(now.monotonic));
+}
+
+bool Peers::has_gone(Now now, const Peer& peer) const {
+  return !peer.up && peer.local && !has_fixed_timeouts_ &&
+         down_for(now, peer) >= (peer.heard_of() ? kGoneAfter : kUnheardIsGoneAfter);
+}
+
+bool Peers::is_gone(NodeNumber node) const {
+  const Peer* peer = find(node);
+  return peer != nullptr && peer->gone && !peer->up;
+}
+
 std::vector<NodeNumber> Peers::expire(Now now) {
-  std::vector<NodeNumber> gone;
+  const Instant listening = note_running(now.monotonic);
+  std::vector<NodeNumber> down;
+  next_timeout_ = Instant::never();
+  is_any_gone_ = false;
   for (auto& [node, peer] : peers_) {
-    // A link that broke and did not come back in three heartbeats is a process that died.
-    const Duration silence = now.monotonic - peer.heard;
-    const Duration local = peer.linked ? std::max(kSuspectAfter, local_every_ * 4) : local_every_ * 3;
-    const Duration patience = peer.local ? local : std::max(kSuspectAfter * 2, remote_every_ * 3);
-    const Duration pause = peer.up && peer.linked ? merge_pause(now) : Duration{};
-    peer.silent = peer.heard_of() && silence > patience + pause;
-    if (!peer.up || !(peer.silent || peer.deaf)) continue;
-    peer.up = false;
-    peer.down_since = now.monotonic;
-    gone.push_back(node);
+    const Duration left = timeout(now, peer) - peer.suspicion.silence(listening);
+    peer.silent = peer.heard_of() && left < Duration{};
+    peer.gone = has_gone(now, peer);
+    is_any_gone_ = is_any_gone_ || peer.gone;
+    if (!peer.up) continue;
+    if (peer.silent || peer.deaf) {
+      peer.up = false;
+      peer.down_since = now.monotonic;
+      ++suspicions_;
+      down.push_back(node);
+    } else if (peer.local && !has_fixed_timeouts_) {
+      next_timeout_ = std::min(next_timeout_, now.monotonic + left + Duration::millis(1));
+    }
   }
-  return gone;
+  return down;
 }
 
 bool Peers::up(NodeNumber node) const {

@@ -12,6 +12,7 @@
 #include "crdt/base/time.h"
 #include "region/core/cluster/large_updates.h"
 #include "region/core/cluster/link_delay.h"
+#include "region/core/cluster/suspicion.h"
 #include "region/core/formats/message.h"
 #include "topology/topology.h"
 
@@ -31,6 +32,7 @@ struct Peer {
   Instant said{INT64_MIN / 2};                // when a frame last went out to it
   Instant told_configuration{INT64_MIN / 2};  // when it last was
   bool vote = false, joining = false, leaving = false, full = false;
+  bool gone = false;                     // see Peers::is_gone()
   bool gives_notice = false;             // see FrameHeader
   uint64_t revision = 0;                 // the number of the file that it goes by
   uint32_t forms = 0;                    // of stored data, that it reads; 0: its frames do not say
@@ -46,6 +48,7 @@ struct Peer {
   std::optional<std::pair<uint32_t, Instant>> twin;
   int64_t wall_offset_ms = 0;  // its wall clock less our monotonic one, when it was last heard
   LinkDelay delay;
+  Suspicion suspicion;
 
   bool heard_of() const { return heard.ns > INT64_MIN / 2; }  // by this process
   // Beside a process with this random one runs that has joined: it was heard of just now, and its connection
@@ -57,9 +60,9 @@ struct Peer {
 
 class Peers {
  public:
-  // A peer that is silent for this long counts as down. Long enough for a machine that is busy, short enough
-  // for people.
-  static constexpr Duration kSuspectAfter = Duration::millis(1500);
+  // The bounds of the silence after which a peer of this region counts as down (rule 31). Shorter silences
+  // are common on a busy machine, and clients should not have to wait for longer ones.
+  static constexpr Duration kSuspectAfterMin = Duration::millis(800), kSuspectAfter = Duration::millis(1500);
   static constexpr Duration kHeartbeatLocal = Duration::millis(100);
   static constexpr Duration kHeartbeatRemote = Duration::millis(500);
   // In a large cluster heartbeats are further apart, so that a node sends about this many a second however
@@ -92,9 +95,26 @@ class Peers {
   Duration merge_pause(Now now) const { return large_updates_.pause(now.monotonic); }
   void link(NodeNumber node, bool up);
   // How long after the last frame to it a heartbeat is due.
-  Duration beat_every(const Peer& peer) const { return peer.local ? local_every_ : remote_every_; }
-  // Those that have gone silent or deaf; each is reported once.
+  Duration beat_every(const Peer& peer) const { return rhythm_of(peer).heartbeat; }
+  // Returns the peers that have gone silent or deaf; each is reported once. The node calls this at least once
+  // in kHeartbeatLocal, so any longer interval is a pause of the node itself.
   std::vector<NodeNumber> expire(Now now);
+  // When expire() will next find a peer silent, unless that peer is heard first.
+  Instant next_timeout() const { return next_timeout_; }
+  // Makes this node judge and wait as version 0.3 does. Only the simulator does so, for its older seeds.
+  void fix_timeouts() { has_fixed_timeouts_ = true; }
+  bool has_fixed_timeouts() const { return has_fixed_timeouts_; }
+
+  // The silence after which the peer counts as down now.
+  Duration timeout(Now now, const Peer& peer) const;
+  double phi(Now now, const Peer& peer) const;
+  // For a peer that is not up: the time since it went down, or since this process began to listen.
+  Duration down_for(Now now, const Peer& peer) const;
+  // Whether a node of this region had been down for longer than a failover takes, at the last expire().
+  bool is_gone(NodeNumber node) const;
+  bool is_any_gone() const { return is_any_gone_; }
+  uint64_t suspicions() const { return suspicions_; }  // how often a peer went down
+  Duration paused() const { return paused_; }          // the sum of this node's own pauses
 
   Peer* find(NodeNumber node);
   const Peer* find(NodeNumber node) const;
@@ -118,10 +138,22 @@ class Peers {
   const All& all() const { return peers_; }
 
  private:
+  const Suspicion::Rhythm& rhythm_of(const Peer& peer) const { return peer.local ? local_ : remote_; }
+  Duration pause_until(Instant now) const;
+  // The time without this node's pauses, in which it could not have heard anybody.
+  Instant listening_time(Instant now) const { return now - paused_ - pause_until(now); }
+  Instant note_running(Instant now);
+  bool has_gone(Now now, const Peer& peer) const;
+
   All peers_;                              // without this node
   std::vector<Peer*> by_number_;           // into peers_; every frame and every tick asks
   std::map<NodeNumber, uint32_t> forgot_;  // those that are not 0
-  Duration local_every_, remote_every_;
+  Suspicion::Rhythm local_, remote_;
+  std::optional<Instant> began_;  // when this process first listened
+  Instant ran_, next_timeout_ = Instant::never();
+  Duration paused_;
+  uint64_t suspicions_ = 0;
+  bool has_fixed_timeouts_ = false, is_any_gone_ = false;
   LargeUpdates large_updates_;
   std::optional<int64_t> median_offset_ms_;  // of all wall clocks, from this node's monotonic one
 };

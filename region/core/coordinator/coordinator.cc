@@ -7,6 +7,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
+#include "region/core/state/cut_off.h"
 
 namespace atolldb::region {
 
@@ -254,6 +255,12 @@ void Coordinator::on_room() {
   if (active_ && !partition_.pending().empty() && !deposed()) settle_held();
 }
 
+void Coordinator::on_merged() {
+  if (!active_ || deposed()) return;
+  key_waits_.release_held_back();
+  settle_held();
+}
+
 void Coordinator::on_ack(NodeNumber from, const Ack& ack) {
   Follower* follower = quorum_.find(from);
   if (follower == nullptr || ack.epoch != epoch_ || deposed()) return;
@@ -378,7 +385,15 @@ void Coordinator::pump(Follower& follower, Fresh* fresh) {
     }
     read.push_back(std::move(*sendable));
   }
-  for (const auto& sendable : read) append.entries.push_back(sendable.entry(epoch_));
+  size_t bytes = 0;  // A replica may serve its clients between two messages, but not within one.
+  for (const auto& sendable : read) {
+    append.entries.push_back(sendable.entry(epoch_));
+    bytes += sendable.record.delta.size();
+    if (bytes < node_.clears.append_bytes_max) continue;
+    work_.out.send(follower.node, append);
+    append.entries.clear();
+    bytes = 0;
+  }
   if (!append.entries.empty()) work_.out.send(follower.node, append);
 }
 
@@ -412,6 +427,10 @@ bool Coordinator::tick() {
   markers_->tick();
   if (verdicts_.may_tell_outcomes()) progress_.tick();  // a Progress says that its epoch has entered
   ask_for_votes();
+  if (is_cut_off(node_, partition_.id) && (!quorum_.reaches() || may_be_passed_over())) {
+    key_waits_.shorten_deadlines();
+    answers_.shorten_deadlines();
+  }
   key_waits_.expire(Errc::timeout,
                     quorum_.reaches()
                         ? "the request timed out before an earlier conditional write of the key was committed"

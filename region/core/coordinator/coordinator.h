@@ -72,7 +72,7 @@ class Coordinator {
   bool enter(const Entry& entry);
   // Whether other regions' deltas may enter now.
   bool takes_arrivals() const;
-  // Whether the last call of enter() has found its key held, which soon ends.
+  // Whether the last call of enter() has found its key held or half merged, which soon ends.
   bool has_deferred_arrival() const { return deferred_arrival_; }
 
   // -- from the other replicas
@@ -95,7 +95,8 @@ class Coordinator {
   // -- from this node
   void on_own_durable(const Dot& dot);
   void on_own_durable_all(const crdt::DotSet& clock);
-  void on_room();  // settled conditional writes may not have found any
+  void on_room();    // settled conditional writes may not have found any
+  void on_merged();  // the last step of a large update was taken
   // The reads that wait for confirmations are served by this round, which asks confirmers().
   void assign_round(uint64_t round) { answers_.assign_round(round); }
   std::vector<NodeNumber> confirmers() const { return answers_.confirmers(); }

@@ -24,7 +24,7 @@ constexpr const char* kNoSpaceForWrite =
 constexpr const char* kReserveOnly =
     "this node accepts only deletes now: its disk or its memtables are full; delete what is not needed, or "
     "give the disk more space";
-constexpr size_t kPartsMax = 300'000;  // rows of one update: each replica merges them in one event
+constexpr size_t kPartsMax = 300'000;  // rows of one update: its coordinator computes them in one event
 constexpr size_t kUnsettledOfKeyMax = 16'384;
 constexpr uint64_t kIdAheadMaxMs = 24 * 3'600'000;  // a client cannot have been told a stamp that far ahead
 
@@ -236,8 +236,8 @@ Result<Bytes> Coordinator::encode_bounded(crdt::Delta& delta, bool of_draft) {
   if (Status fits = check_value_share(node_, partition_.data(), delta); !fits) return fits.error();
   if (const auto* before = partition_.prune_journalled(delta.key)) delta.after.join(*before);
   work_.counted.conflicts_dropped += partition_.data().bound_journal(delta);
-  if (!of_draft && delta.parts.size() > kPartsMax)
-    return {Errc::too_large, "the update changes " + std::to_string(delta.parts.size()) +
+  if (!of_draft && delta.rows() > kPartsMax)
+    return {Errc::too_large, "the update changes " + std::to_string(delta.rows()) +
                                  " rows, which is too much at once: send it in smaller parts"};
   Bytes bytes = crdt::encode(delta, node_.dot_form());
   if (bytes.size() > crdt::kDeltaBytesMax)
@@ -365,11 +365,12 @@ bool Coordinator::enter(const Entry& entry) {
   deferred_arrival_ = false;
   if (!may_enter()) return false;
   if (const std::optional<bool> certain = enter_without_decoding(entry)) return *certain;
-  auto delta = crdt::decode_update(entry.delta);
+  auto delta = partition_.decode(entry.delta);
   if (!delta) return true;  // broken for good; the sender's log says why
   // A paused transaction waits for the end of an exchange, and then begins again.
   if (key_waits_.is_in_transaction(delta->key) && !partition_.merging()) return false;
-  deferred_arrival_ = key_waits_.is_held(delta->key) && !partition_.merging();
+  deferred_arrival_ = (key_waits_.is_held(delta->key) && !partition_.merging()) ||
+                      partition_.data().is_half_merged(delta->key);
   if (deferred_arrival_) return false;
   Entry in = entry;
   in.stamp = next_stamp();

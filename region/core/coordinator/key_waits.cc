@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/core/operations/conditions.h"
+#include "region/core/state/cut_off.h"
 
 namespace atolldb::region {
 
@@ -14,6 +15,7 @@ constexpr size_t kWaitingBytesMax = 64u << 20;  // of a node
 constexpr size_t kPendingBytesMax = 2u << 20;
 constexpr const char* kLongTransaction =
     "the request timed out during a large transaction on its key; send smaller transactions";
+constexpr const char* kLongMerge = "the request timed out while a large update of its key was being merged";
 constexpr const char* kLongHold = "the request timed out while transactions on several keys held its key";
 
 bool goes_first(const KeyWaits::Waiter& waiter) { return waiter.begun || waiter.request.passes_holds; }
@@ -193,6 +195,7 @@ void KeyWaits::run(const Execute& execute) {
   std::vector<Key> keys = std::exchange(released_, {});
   if (partition_.pending_bytes() < kPendingBytesMax && quorum_.reaches())
     for (const Key& key : std::exchange(held_back_, {})) keys.push_back(key);
+  size_t items = 0;
   for (const Key& key : keys) {
     auto node = waiting_.extract(key);  // execute() may hold other requests of the key
     if (node.empty()) continue;
@@ -202,13 +205,14 @@ void KeyWaits::run(const Execute& execute) {
         ask_for_turn(queue.front().request);
         break;
       }
-      if (waits_for_replies(queue.front().request, queue.front().to)) {
+      if (items >= kItemsOfTurnMax || waits_for_replies(queue.front().request, queue.front().to)) {
         released_.push_back(key);
         break;
       }
       const Waiter next = std::move(queue.front());
       queue.pop_front();
       forget(next);
+      items += next.request.args.size();
       const size_t returned = work_.effects.given_back();
       execute(next.request, next.to, next.deadline);
       if (work_.effects.given_back() == returned) continue;
@@ -222,6 +226,13 @@ void KeyWaits::run(const Execute& execute) {
     if (is_held_back(queue.front().request)) held_back_.insert(key);
     waiting_.insert(std::move(node));
   }
+}
+
+void KeyWaits::shorten_deadlines() {
+  for (auto& [key, queue] : waiting_)
+    for (Waiter& waiter : queue)
+      if (lacks_replicas(waiter.request) || partition_.awaits_verdict(key) || !verdicts_.all_were_held())
+        waiter.deadline = shortened(waiter.deadline, node_.now.monotonic);
 }
 
 void KeyWaits::expire(Errc code, const char* why, Instant due) {
@@ -241,6 +252,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
         return_to_router(waiter);
       else if (code == Errc::timeout && is_held(at->first))
         refuse(waiter, {code, kLongHold});
+      else if (code == Errc::timeout && partition_.awaits_merge(waiter.request))
+        refuse(waiter, {code, kLongMerge});
       else if (code == Errc::timeout && at_turn)
         refuse(waiter, {code, of_transaction ? kLongTransaction : kNoTurn});
       else

@@ -65,6 +65,10 @@ class KeyWaits {
   void run_released(const Execute& execute) {
     if (!released_.empty()) run(execute);
   }
+  // Requests that were held back may go on with the next run().
+  void release_held_back() { released_.insert(released_.end(), held_back_.begin(), held_back_.end()); }
+  // The partition is cut off (cut_off.h). This concerns the requests that wait for other replicas.
+  void shorten_deadlines();
   // Rejects those whose deadline is not after `due`: they have not begun.
   void expire(Errc code, const char* why, Instant due);
 
@@ -100,7 +104,7 @@ class KeyWaits {
   bool try_open();
   Waiter* next_ready(const Key& key);
   bool is_held_back(const Request& request) const {
-    return waits_for_hold(request) || lacks_replicas(request);
+    return waits_for_hold(request) || lacks_replicas(request) || partition_.awaits_merge(request);
   }
   bool waits_for_hold(const Request& request) const;
   bool lacks_replicas(const Request& request) const;
@@ -120,7 +124,7 @@ class KeyWaits {
   const Replies& replies_;
   std::map<Key, Queue> waiting_;  // by key
   std::vector<Key> released_;     // keys whose first request may go on
-  std::set<Key> held_back_;       // keys whose first request lacks replicas, or waits for a hold
+  std::set<Key> held_back_;       // keys whose first request lacks replicas, or waits for a hold or a merge
   std::set<Key> in_turn_;         // keys that wait in ScriptTurns, or in due_
   std::vector<Key> due_;
   std::map<Key, Hold> holds_;

@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
+#include "region/core/state/cut_off.h"
 #include "region/request/large_replies.h"
 
 namespace atolldb::region {
@@ -69,6 +70,10 @@ void PendingAnswers::serve() {
     forget(*at);
     at = answers_.erase(at);
   }
+}
+
+void PendingAnswers::shorten_deadlines() {
+  for (PendingAnswer& answer : answers_) answer.deadline = shortened(answer.deadline, node_.now.monotonic);
 }
 
 void PendingAnswers::expire() {

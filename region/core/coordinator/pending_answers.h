@@ -55,6 +55,8 @@ class PendingAnswers {
   void serve();
   // Rejects late reads; late writes are unknown.
   void expire();
+  // The partition is cut off (cut_off.h).
+  void shorten_deadlines();
   // The same for all, because another node coordinates now.
   void resign(const char* why);
 

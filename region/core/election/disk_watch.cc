@@ -15,7 +15,9 @@ bool DiskWatch::look() {
       node_.journal.durable >= node_.store.log_end() || slept)
     synced_at_ = now;
   const bool hangs = now - synced_at_ > kFullAfter;
-  if (node_.store.has_room() && !hangs)
+  // No checkpoint makes room during a merge in steps, which ends soon.
+  const bool merges = !node_.held.half_merged.empty() && !node_.store.disk_full();
+  if ((node_.store.has_room() || merges) && !hangs)
     room_lost_.reset();
   else if (!room_lost_)
     room_lost_ = hangs ? synced_at_ : now;

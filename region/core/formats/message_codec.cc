@@ -260,9 +260,14 @@ Result<FrameHeader> decode_header(BytesView& frame) {
 }
 
 Status dispatch(BytesView messages, MessageHandler& handler) {
+  return dispatch_some(messages, SIZE_MAX, handler);
+}
+
+Status dispatch_some(BytesView& messages, size_t bytes, MessageHandler& handler) {
   crdt::Reader reader(messages);
-  while (reader.ok() && !reader.at_end())
+  while (reader.ok() && !reader.at_end() && messages.size() - reader.rest().size() < bytes)
     if (!dispatch_one(reader, reader.rest(), handler)) return reader.error("message of a peer");
+  messages = reader.ok() ? reader.rest() : BytesView();
   return ok();
 }
 

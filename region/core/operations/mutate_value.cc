@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "crdt/types/sets/sets.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/mutate_conflicts.h"
@@ -30,6 +31,10 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
 
 Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition, const Request& request,
                                      const Dot& dot, crdt::Hlc stamp) {
+  if (partition.awaits_merge(request)) partition.finish_merge();
+  if (request.op == Op::sreplace && !has_condition(request))  // A draft could not take an outline.
+    return crdt::sets::replace(partition.data(), request.key, {request.args.begin(), request.args.end()}, dot,
+                               stamp, node.clears.merged_at_once_max);
   const auto of_value = [&] { return mutate_value(partition.data(), request, dot, stamp); };
   if (request.op == Op::set_context && request.amount != 0 && has_right_arguments(request) &&
       !has_condition(request))

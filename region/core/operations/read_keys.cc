@@ -147,6 +147,7 @@ KeyCounts estimate_keys(const NodeState& node, const Partitions& partitions) {
   };
   for (const auto& [id, partition] : partitions) {
     if (!partition->is_member()) continue;  // it has left, or is to come
+    if (partition->data().is_half_merged()) continue;
     if (partition->data().dated()) partition->tell_time();
     const uint64_t from = node.topology.placement.first_hash(raw(id));
     KeyPage page(node, *partition, visit);

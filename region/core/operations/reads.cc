@@ -37,6 +37,7 @@ Response read_value(crdt::Replica& data, const Request& request) {
 }
 
 Response execute_read(const NodeState& node, Partition& partition, const Request& request) {
+  if (partition.awaits_merge(request)) partition.finish_merge();
   if (partition.data().dated()) partition.tell_time();
   if (canary(Canary::expired_shown)) partition.data().set_time(0);
   if (has_trait(request.op, op_table::kShowsSiblings)) partition.note_conflicts_read();

@@ -400,6 +400,7 @@ Result<Exchanges::Applied> Exchanges::apply_next(Partition& partition, Bytes& ch
 
 Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record, storage::Batch& batch) {
   const StagedChunks& staging = partition.staging();
+  partition.finish_merge();
   if (staging.merged() == 0) partition.data().begin_pull(staging.clock(), staging.difference());
   const bool more = is(kRows, record.next);
   const auto received = partition.data().receive(

@@ -160,6 +160,7 @@ crdt::Difference Exchanges::difference(const Partition& partition, const Pull& p
 }
 
 Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumber from, const Pull& pull) {
+  if (!canary(Canary::half_merged_is_scanned)) partition.finish_merge();
   const crdt::Difference by = pull.had.empty() ? crdt::Difference{} : difference(partition, pull);
   auto scan = partition.data().begin_scan(by);
   Serving serving;

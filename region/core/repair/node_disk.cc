@@ -300,6 +300,8 @@ Status NodeDisk::replay(storage::LogPosition, const PullAbandonRecord& r) { retu
 
 bool NodeDisk::checkpoint() {
   if (checkpoint_runs_ || !node_.store.wants_checkpoint()) return false;
+  // A restart has to replay a half-merged update from the log.
+  if (!node_.held.half_merged.empty() && checkpoints_await_merges()) return false;
   std::vector<storage::Batch::Change> meta;
   meta.push_back({kNodeKey, encode_node()});
   if (forms_.agreed > 0) meta.push_back({kFormsKey, Bytes(1, static_cast<char>(forms_.agreed))});

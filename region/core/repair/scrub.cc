@@ -90,7 +90,7 @@ bool Scrub::is_exhausted(const Search& search, const LeafName& leaf, const Parti
 }
 
 void Scrub::recount(const LeafName& leaf, Partition& partition) {
-  if (!node_.store.has_room()) return;
+  if (!node_.store.has_room() || partition.data().is_half_merged()) return;
   // A row that cannot be read is still damage, whatever the digest says.
   partition.data().leaf_rows(leaf.second, kLeafBytesMax);
   if (held_.damaged.erase(leaf.first) > 0) return;
@@ -127,6 +127,7 @@ void Scrub::on_leaf(NodeNumber from, const Leaf& m, Partition& partition) {
   answer_by_ = Instant{INT64_MIN};
   const LeafName leaf{m.partition, m.leaf};
   if (!held_.missing.contains(leaf) || held_.damaged.contains(m.partition) || !node_.store.has_room()) return;
+  if (partition.data().is_half_merged()) return;  // The leaf is asked for again.
   const bool mended = partition.data().mend(m.leaf, m.clock, m.whole, m.rows);
   const bool in_vain = !mended && !partition.data().may_lack(m.clock, m.rows);
   held_.damaged.erase(m.partition);

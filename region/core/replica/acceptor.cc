@@ -32,7 +32,7 @@ void Acceptor::append(NodeNumber from, const Append& m) {
       dots.insert(*dot);
       continue;
     }
-    auto delta = crdt::decode_update(entry.delta);
+    auto delta = partition_.decode(entry.delta);
     if (!delta || entry.epoch > m.epoch) break;
     const Merged merged = partition_.merge(m.epoch, entry, *delta);
     if (merged == Merged::no_room) {  // a remove behind it may find room all the same

@@ -54,6 +54,13 @@ void MissedUpdates::ask_for_removes() {
   ask_for_all();
 }
 
+void MissedUpdates::ask_again(PartitionId id) {
+  const auto at = asked_.find(id);
+  if (at == asked_.end() || !is_missing(at->second)) return;
+  at->second.asks = 0;
+  ask(at->second);
+}
+
 void MissedUpdates::ask_for_all() {
   for (auto& [id, first] : std::exchange(missed_, {})) {
     first.asks = 0;

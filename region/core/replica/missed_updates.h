@@ -33,6 +33,8 @@ class MissedUpdates {
 
   // After anything that may have made room.
   void ask_where_there_is_room();
+  // The partition's half-merged key takes updates again.
+  void ask_again(PartitionId id);
   // With each tick.
   void repeat();
   // Once a second, on a full disk.

@@ -52,8 +52,8 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const auto held = pending().empty() ? conditional_.end() : conditional_.find(delta.dot());
   const bool is_held = held != conditional_.end();
   if (is_held && waits && held->second.judged >= entry.judged) return Merged::known;
-  if (!waits && !data_.ready(delta)) return Merged::not_ready;
-  work_.large_updates.note(node_.now.monotonic, delta.parts.size());
+  if (!waits && (!data_.ready(delta) || data_.is_half_merged(delta.key))) return Merged::not_ready;
+  work_.large_updates.note(node_.now.monotonic, delta.rows());
   const bool removes = crdt::only_removes(delta);
   if (!(removes ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
   DeltaRecord record{id,          entry.epoch.number == 0 ? epoch : entry.epoch,
@@ -76,7 +76,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   raise_stamp(entry.stamp);
   if (!waits) {
     if (is_held) conditional_.remove(held);
-    apply(delta, entry.stamp, entry.request_id, fresh, batch);
+    apply(delta, entry.stamp, entry.request_id, fresh, batch, entry.delta);
     if (held_.damaged.contains(id)) return Merged::damaged;  // it begins again: nothing of this is committed
   }
   const storage::LogPosition at = journal_.commit(std::move(batch));
@@ -193,10 +193,9 @@ void Partition::index_merged(const crdt::Delta& delta, bool fresh, storage::Batc
 }
 
 void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
-                      storage::Batch& batch) {
+                      storage::Batch& batch, BytesView encoded) {
   dirty_ = true;
-  data_.apply(delta);
-  index_merged(delta, fresh, batch);
+  merge_rows(delta, encoded, fresh, batch);
   held_.rows.drain(batch);
   const Dot dot = delta.dot();
   if (!request_id.empty() && !canary(Canary::request_id_not_kept))
@@ -253,7 +252,10 @@ bool Partition::carry_out(const Dot& dot_in) {
   const Dot dot = dot_in;  // it may be that of the entry which goes here
   const auto at = conditional_.find(dot);
   if (at == conditional_.end()) return true;
-  const auto delta = crdt::decode_update(at->second.delta);
+  if (data_.is_half_merged(at->second.key)) return false;
+  const BytesView encoded = at->second.delta;
+  const auto delta =
+      at->second.verdict == Verdict::superseded ? crdt::decode_update(encoded) : decode(encoded);
   ensure(delta.has_value(), "what waits for its verdict was decoded before");
   if (!outbox_.dots().contains(dot) || !stands_in_order(at->second, *delta))
     return log_outcome(Pending(at->second), *delta);
@@ -262,7 +264,7 @@ bool Partition::carry_out(const Dot& dot_in) {
   if (!(batch.from_reserve ? node_.store.has_reserve() : node_.store.has_room())) return false;
   batch.records.push_back(to_bytes(VerdictRecord{id, at->first}));
   const storage::LogPosition logged = at->second.at;
-  if (!take_effect(at, *delta, batch) || held_.damaged.contains(id)) return false;
+  if (!take_effect(at, *delta, batch, encoded) || held_.damaged.contains(id)) return false;
   conditional_.note_carried_out(dot, journal_.commit(std::move(batch)));
   entered_.note(logged);
   return true;
@@ -290,15 +292,15 @@ bool Partition::log_outcome(const Pending& pending, const crdt::Delta& delta) {
 }
 
 // False: an add before it is missing here (rule 13).
-bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch) {
+bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch,
+                            BytesView encoded) {
   const bool superseded = at->second.verdict == Verdict::superseded;
   if (!superseded && !data_.ready(delta)) return false;
-  work_.large_updates.note(node_.now.monotonic, delta.parts.size());
+  work_.large_updates.note(node_.now.monotonic, delta.rows());
   enter_epoch(epoch_of_outcome(at->second.epoch, at->second.judged));
   std::optional<crdt::Delta> instead;
   if (superseded) instead = crdt::superseded(delta);
-  data_.apply(instead ? *instead : delta);
-  index_merged(instead ? *instead : delta, false, batch);
+  merge_rows(instead ? *instead : delta, instead ? BytesView() : encoded, false, batch);
   note_journalled(instead ? *instead : delta);
   held_.rows.drain(batch);
   conditional_.remove(at);

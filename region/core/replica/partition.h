@@ -36,11 +36,13 @@ namespace atolldb::region {
 
 // Whether an outcome implies that the epoch of its verdict has entered. Only a canary denies it.
 bool outcomes_enter_epochs();
+// Whether a checkpoint waits while a key is half merged. Only a canary denies it.
+bool checkpoints_await_merges();
 
 enum class Merged : uint8_t {
   merged,
   known,      // the clock has it already
-  not_ready,  // an add before it is missing (rule 13)
+  not_ready,  // an add before it is missing (rule 13), or its key is half merged
   no_room,    // the store takes nothing now
   broken,     // the bytes are no delta
   damaged,    // a damaged row was read: nothing was committed, and the partition is to be reset
@@ -85,6 +87,16 @@ class Partition {
   // thereby promised. The delta is durable once the log is synced up to log_end(). A conditional write that
   // waits for its verdict is only logged; carry_out() applies it.
   Merged merge(const Epoch& epoch, const Entry& entry, const crdt::Delta& delta);
+  // Decodes an update for merge(). A large update comes as an outline.
+  Result<crdt::Delta> decode(BytesView update) const;
+  // merge() and carry_out() leave the key of a large update half merged. merge_on() takes the next step.
+  void merge_on();
+  // Whether the request would see a half-merged key, and has to wait.
+  bool awaits_merge(const Request& request) const {
+    return data_.is_half_merged() && needs_half_merged(request);
+  }
+  // Takes all remaining steps at once, for rare readers that cannot wait.
+  void finish_merge();
   // Secures the log's space for a write of about `bytes`, which merge() then finds. False: the disk has none.
   bool secure_space(size_t bytes);
   // The same for a SET without conditions, where it is plain what becomes of it (crdt::Replica::set_plain).
@@ -348,8 +360,11 @@ class Partition {
   // Updates enter under this epoch from now on.
   void enter_epoch(const Epoch& epoch);
   void index_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);
+  // Without the `encoded` delta, these two and take_effect() merge all rows at once.
+  void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch);
   void apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
-             storage::Batch& batch);
+             storage::Batch& batch, BytesView encoded = {});
+  bool needs_half_merged(const Request& request) const;
   void note_journalled(const crdt::Delta& delta);
   bool may_enter_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key) const;
   void log_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key, BytesView delta,
@@ -357,7 +372,8 @@ class Partition {
   void keep(const Dot& dot, Pending&& pending);
   bool stands_in_order(const Pending& pending, const crdt::Delta& delta) const;
   bool log_outcome(const Pending& pending, const crdt::Delta& delta);
-  bool take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch);
+  bool take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch,
+                   BytesView encoded = {});
   std::optional<Sendable> judged(Sendable&& out, storage::LogPosition at) const;
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp);
   bool still_waits(const Dot& dot) const;
@@ -400,6 +416,7 @@ class Partition {
   crdt::DotSet regions_have_;
   bool regions_news_ = false;
   bool dirty_ = true;
+  bool half_merged_is_fresh_ = false;
   bool awake_ = false;
   Coordinator* coordinator_ = nullptr;
 };

@@ -13,9 +13,10 @@ namespace atolldb::region {
 // Whether a request has left the router, or why it has to wait.
 enum class Placed : uint8_t {
   yes,
-  nobody,   // no coordinator takes it now
-  no_room,  // a checkpoint has to make room for writes
-  answers,  // large answers have to leave first
+  nobody,     // no coordinator takes it now
+  no_room,    // a checkpoint has to make room for writes
+  answers,    // large answers have to leave first
+  next_turn,  // other clients have their turn first
 };
 
 struct Job {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "region/core/state/cut_off.h"
 #include "region/request/large_replies.h"
 
 namespace atolldb::region {
@@ -93,6 +94,9 @@ void ParkedRequests::reject_late(const Job& job, Placed why) const {
     return reject(node_, work_, job.to, Errc::busy,
                   "checkpoints do not keep up with the writes of this node; try again soon");
   if (why == Placed::answers) return reject(node_, work_, job.to, Errc::busy, kTooManyLargeReplies);
+  if (why == Placed::next_turn)
+    return reject(node_, work_, job.to, Errc::busy,
+                  "the request timed out behind large commands for its partition; try again soon");
   reject(node_, work_, job.to, Errc::unavailable,
          "the key's partition has no coordinator in this region now: too few of its replicas are up");
 }
@@ -100,6 +104,8 @@ void ParkedRequests::reject_late(const Job& job, Placed why) const {
 void ParkedRequests::expire() {
   for (auto of = lanes_.begin(); of != lanes_.end();) {
     const Placed why = of->second.begin()->second.parked_for;  // all others wait for the first
+    if (why == Placed::nobody && is_cut_off(node_, of->first.first))
+      for (auto& [turn, job] : of->second) job.deadline = shortened(job.deadline, node_.now.monotonic);
     size_ -= std::erase_if(of->second, [&](const auto& parked) {
       const Job& job = parked.second;
       const Instant until = why == Placed::answers ? std::min(job.refuse_at, job.deadline) : job.deadline;

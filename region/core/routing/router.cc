@@ -7,6 +7,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "region/core/operations/reads.h"
+#include "region/core/state/cut_off.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_own_keys.h"
 
@@ -239,7 +240,8 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
     reads_wait_ = true;
     return Placed::answers;
   }
-  if (job.unsure && !coordinator.can_tell(*job.request.id)) return Placed::nobody;
+  if (job.unsure && !coordinator.can_tell(*job.request.id))
+    return unsure_.give_up_if_hopeless(job) ? Placed::yes : Placed::nobody;
   if (const auto window = windows_.find(job.partition);
       window != windows_.end() && !job.request.forwarded && !window->second.try_turn(node_.now.monotonic))
     return Placed::nobody;
@@ -252,9 +254,15 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
 
 // Places a parked request, which may have to wait behind an increment by now.
 Placed Router::place_again(Job& job) {
-  if (!unsure_.holds_back(job)) return place(job);
-  park_or_hold(std::move(job));
-  return Placed::yes;
+  if (items_retried_ >= kItemsOfTurnMax) return Placed::next_turn;
+  if (unsure_.holds_back(job)) {
+    park_or_hold(std::move(job));
+    return Placed::yes;
+  }
+  const size_t items = job.request.args.size();
+  const Placed placed = place(job);
+  if (placed == Placed::yes) items_retried_ += items;
+  return placed;
 }
 
 Placed Router::forward(Job& job, NodeNumber to) {
@@ -342,8 +350,10 @@ void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
 void Router::heard(Job&& job, Response&& response) {
   if (job.named && node_.now.monotonic < job.deadline && ask_again(job, response)) return;
   if (response.outcome == Outcome::rejected && response.code == Errc::unavailable &&
-      node_.now.monotonic < job.deadline)
+      node_.now.monotonic < job.deadline) {
+    if (is_cut_off(node_, job.partition)) job.deadline = shortened(job.deadline, node_.now.monotonic);
     return park_or_hold(std::move(job));  // certainly nothing happened
+  }
   if (job.unsure && response.outcome == Outcome::rejected && !tells_that_it_never_ran(response.code))
     return unsure_.answer_unknown(job);  // the answer speaks of this attempt only
   if (runs_script(job.request.op) && is_unknown_operation(response)) {
@@ -359,6 +369,10 @@ void Router::heard(Job&& job, Response&& response) {
 bool Router::ask_again(Job& job, const Response& response) {
   known_.note_term(job.partition, response);
   if (response.outcome == Outcome::done) return false;
+  // Only a coordinator that serves names its epoch.
+  const bool successor_cannot_tell =
+      job.unsure && response.outcome == Outcome::unknown && response.epoch > job.request.id->epoch;
+  if (successor_cannot_tell && unsure_.give_up_if_hopeless(job)) return true;
   if (response.outcome == Outcome::unknown || (job.unsure && may_pass(response.code))) {
     known_.note_named(job.partition, response.coordinator, false);
     partitions_.wake(job.partition);
@@ -460,6 +474,7 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
 // There may be room for some only. Those that have waited longest get it, whatever their partition.
 void Router::retry_parked() {
   reads_wait_ = false;
+  items_retried_ = 0;
   take_returned();
   unsure_.retry([this](Job& job) { return place(job); });
   release_held();

@@ -47,9 +47,10 @@ class Router {
   // A partition of this node has a coordinator now, or a peer came up: parked requests may go on.
   void retry_parked();
   void tick();
-  // Whether reads were parked for large answers that have left by now.
-  bool may_read_on() const {
-    return reads_wait_ && !work_.answers.are_many(node_.now.monotonic, work_.out.bytes());
+  // Whether parked requests wait only for the next turn of the loop, or for large answers that have left.
+  bool may_go_on() const {
+    return items_retried_ >= kItemsOfTurnMax ||
+           (reads_wait_ && !work_.answers.are_many(node_.now.monotonic, work_.out.bytes()));
   }
 
   size_t in_work() const { return parked_.size() + forwarded_.size() + unsure_.size() + work_.load.waiting; }
@@ -89,6 +90,7 @@ class Router {
   std::map<uint64_t, Job> forwarded_;      // by token
   std::map<NodeNumber, SeenTokens> seen_;  // of each node that forwards
   bool reads_wait_ = false;                // for large answers
+  size_t items_retried_ = 0;               // members and fields, since retry_parked() began
   uint64_t turns_ = 0;
   uint64_t next_token_;  // begins anywhere: an answer to an earlier process of this node finds nothing
 };

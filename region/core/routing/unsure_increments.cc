@@ -5,11 +5,14 @@
 #include <utility>
 
 #include "crdt/base/ensure.h"
+#include "region/core/state/cut_off.h"
 
 namespace atolldb::region {
 
 namespace {
 constexpr int64_t kAgainFirstMs = 20, kAgainMostMs = 500;
+constexpr int64_t kAgainInFailoverMs = 40;
+constexpr Duration kReplicasReportWithin = Duration::seconds(1);  // to a new coordinator, if all are up
 }  // namespace
 
 bool UnsureIncrements::holds_back(const Job& job) const {
@@ -27,7 +30,8 @@ void UnsureIncrements::hold(Job&& job) {
 void UnsureIncrements::wait(Job&& job) {
   if (!std::exchange(job.unsure, true)) ++undecided_[connection_key(job)].count;
   ++job.request.attempt;
-  const int64_t pause_ms = std::min(kAgainFirstMs << std::min<uint32_t>(job.tries++, 10), kAgainMostMs);
+  const int64_t most_ms = misses_a_replica(node_, job.partition) ? kAgainInFailoverMs : kAgainMostMs;
+  const int64_t pause_ms = std::min(kAgainFirstMs << std::min<uint32_t>(job.tries++, 10), most_ms);
   job.again = node_.now.monotonic + Duration::millis(pause_ms);
   ++waiting_count_;
   auto& jobs = waiting_[job.partition];
@@ -51,6 +55,16 @@ void UnsureIncrements::answer_unknown(const Job& job) {
   response.node = node_.self;
   work_.out.reply(job.to, std::move(response));
   note_decided(job);
+}
+
+bool UnsureIncrements::give_up_if_hopeless(Job& job) {
+  if (misses_a_replica(node_, job.partition)) {
+    answer_unknown(job);
+    return true;
+  }
+  if (!node_.peers.has_fixed_timeouts())
+    job.deadline = std::min(job.deadline, node_.now.monotonic + kReplicasReportWithin);
+  return false;
 }
 
 void UnsureIncrements::retry(const Place& place) {
@@ -114,6 +128,8 @@ std::vector<Job> UnsureIncrements::take_if(const ConnectionKey& where,
 void UnsureIncrements::expire() {
   const Instant now = node_.now.monotonic;
   for (auto of = waiting_.begin(); of != waiting_.end();) {
+    if (is_cut_off(node_, of->first))
+      for (auto& [turn, job] : of->second) job.deadline = shortened(job.deadline, now);
     waiting_count_ -= std::erase_if(of->second, [&](const auto& unsure) {
       if (now < unsure.second.deadline) return false;
       answer_unknown(unsure.second);

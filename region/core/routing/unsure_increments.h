@@ -1,7 +1,7 @@
 #pragma once
 // Increments of which nobody can tell yet whether they were counted. This node has given them a request id
-// (docs/internals/replication.md, rule 14), and asks about them again until that is known or their deadline
-// has passed. Later requests of the same connection and key wait behind them.
+// (docs/internals/replication.md, rule 14), and asks about them again until that is known, or until it is
+// clear that it will not be known soon. Later requests of the same connection and key wait behind them.
 
 #include <functional>
 #include <map>
@@ -29,6 +29,9 @@ class UnsureIncrements {
   void note_decided(const Job& job);
   // Answers that nobody can tell.
   void answer_unknown(const Job& job);
+  // A later coordinator serves, and cannot tell whether the increment was counted. Returns true if the client
+  // was told so, because a replica that may know is down.
+  bool give_up_if_hopeless(Job& job);
 
   // Places the increments whose pause has ended: all, or a partition's.
   void retry(const Place& place);

@@ -13,10 +13,17 @@ namespace atolldb::region {
 // rest.
 inline constexpr size_t kWalkedMax = 2'048;
 
+// Members and fields of requests that have waited, after which no further one begins in the same event.
+inline constexpr size_t kItemsOfTurnMax = 4'000;
+
 struct ClearSteps {
   size_t at_once_max =
       crdt::kClearedAtOnceMax;  // rows erased at once; larger collections are cleared in steps
   size_t rows_a_step = 256;
+  // An update of more rows is merged in steps (docs/internals/data-model.md, Merges in steps).
+  size_t merged_at_once_max = 5'000;
+  size_t merged_a_step = 1'024;
+  size_t append_bytes_max = 16U << 10;  // after which a stream's updates go on in another message
 };
 
 }  // namespace atolldb::region

@@ -1,6 +1,7 @@
 #include "region/io/ring/ring_links.h"
 
 #include <sys/epoll.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -109,6 +110,7 @@ RingLinks::~RingLinks() { close(epoll_); }
 
 void RingLinks::adopt(const topology::Topology& topology, const topology::Node& self,
                       const std::string& secret_key) {
+  const std::lock_guard lock(mutex_);
   keys_.adopt(topology, self, secret_key);
   const auto is_other = [&](const topology::Node& node) {
     return node.region == self.region && node.number != self.number;
@@ -156,6 +158,7 @@ bool RingLinks::has(NodeNumber peer) const { return links_.contains(peer); }
 
 bool RingLinks::receive(Instant now, size_t frames_max, std::vector<Received>& frames,
                         std::vector<LinkChange>& changes) {
+  const std::lock_guard lock(mutex_);
   now_ = now;
   if (arrived_.empty()) {  // or the connections wait, and TCP holds the other nodes back
     std::array<epoll_event, 64> events;
@@ -359,10 +362,24 @@ void RingLinks::opened(Connection& connection) {
 }
 
 void RingLinks::each_unsent(const std::function<void(NodeNumber, size_t)>& tell) const {
+  if (links_.empty()) return;
+  const std::lock_guard lock(mutex_);
   for (const auto& [number, link] : links_) tell(number, link.connection ? link.connection->unsent() : 0);
 }
 
+void RingLinks::find_unread(std::vector<NodeNumber>& unread) const {
+  for (const auto& connection : incoming_) {
+    if (!connection->session.is_open()) continue;
+    const NodeNumber peer = connection->session.peer();
+    int bytes = 0;
+    if ((ioctl(connection->fd, FIONREAD, &bytes) == 0 && bytes > 0) ||
+        std::ranges::find(arrived_, peer, &Received::from) != arrived_.end())
+      unread.push_back(peer);
+  }
+}
+
 void RingLinks::look(Instant now, std::vector<wan::SlowSend>& sending) {
+  const std::lock_guard lock(mutex_);
   for (auto& [number, link] : links_) {
     if (!link.up) continue;
     Connection& connection = *link.connection;
@@ -375,7 +392,27 @@ void RingLinks::look(Instant now, std::vector<wan::SlowSend>& sending) {
   }
 }
 
+void RingLinks::write_frame(Connection& connection, BytesView frame) {
+  scratch_.clear();
+  append_big_endian(scratch_, wan::kFrameHeadBytes + frame.size(), kLengthBytes);
+  scratch_ += {static_cast<char>(wan::kFrameVersion), static_cast<char>(wan::FrameKind::node)};
+  const bool small = frame.size() + kHeadBytes <= kSmallFrameBytes;
+  if (small) scratch_ += frame;
+  connection.session.write(scratch_);
+  if (!small) connection.session.write(frame);
+}
+
+void RingLinks::send_keepalive(BytesView frame) {
+  const std::lock_guard lock(mutex_);
+  for (auto& [number, link] : links_) {
+    if (!link.up) continue;
+    if (link.connection->unsent() == 0) write_frame(*link.connection, frame);
+    send_output(*link.connection);
+  }
+}
+
 bool RingLinks::send(NodeNumber to, BytesView frame) {
+  const std::lock_guard lock(mutex_);
   const auto found = links_.find(to);
   Link* const link = found == links_.end() ? nullptr : &found->second;
   const bool fits = frame.size() <= wan::kPeerFrameBytesMax;
@@ -389,13 +426,7 @@ bool RingLinks::send(NodeNumber to, BytesView frame) {
     return false;
   }
   Connection& connection = *link->connection;
-  scratch_.clear();
-  append_big_endian(scratch_, wan::kFrameHeadBytes + frame.size(), kLengthBytes);
-  scratch_ += {static_cast<char>(wan::kFrameVersion), static_cast<char>(wan::FrameKind::node)};
-  const bool small = frame.size() + kHeadBytes <= kSmallFrameBytes;
-  if (small) scratch_ += frame;
-  connection.session.write(scratch_);
-  if (!small) connection.session.write(frame);
+  write_frame(connection, frame);
   if (connection.session.broken())
     end(connection, connection.session.problem());
   else if (connection.watched == EPOLLIN)
@@ -412,26 +443,35 @@ bool RingLinks::send(NodeNumber to, BytesView frame) {
 }
 
 void RingLinks::renew(NodeNumber peer) {
+  const std::lock_guard lock(mutex_);
   const auto found = links_.find(peer);
   if (found != links_.end() && found->second.up) end(*found->second.connection, "it carries nothing");
+}
+
+// Returns the errno of the call that has failed, or 0 if all is sent.
+int RingLinks::send_output(Connection& connection) {
+  const Bytes& output = connection.session.output();
+  size_t& sent = connection.sent;
+  while (sent < output.size()) {
+    const ssize_t size = ::send(connection.fd, output.data() + sent, output.size() - sent, MSG_NOSIGNAL);
+    if (size < 0 && errno != EINTR) return errno;
+    if (size < 0) continue;
+    sent += static_cast<size_t>(size);
+    connection.written += static_cast<uint64_t>(size);
+  }
+  return 0;
 }
 
 // Sends what there is, and watches for room where there is none.
 void RingLinks::flush(Connection& connection) {
   Bytes& output = connection.session.output();
   size_t& sent = connection.sent;
-  while (sent < output.size()) {
-    const ssize_t size = ::send(connection.fd, output.data() + sent, output.size() - sent, MSG_NOSIGNAL);
-    if (size >= 0) {
-      sent += static_cast<size_t>(size);
-      connection.written += static_cast<uint64_t>(size);
-    } else if (errno == EAGAIN) {
-      if (sent >= output.size() / 2) output.erase(0, std::exchange(sent, 0));
-      return watch(connection, EPOLLIN | EPOLLOUT);
-    } else if (errno != EINTR) {
-      return end(connection, std::strerror(errno));
-    }
+  const int error = send_output(connection);
+  if (error == EAGAIN) {
+    if (sent >= output.size() / 2) output.erase(0, std::exchange(sent, 0));
+    return watch(connection, EPOLLIN | EPOLLOUT);
   }
+  if (error != 0) return end(connection, std::strerror(error));
   output.clear();
   sent = 0;
   if (output.capacity() > kKeptBytes) output.shrink_to_fit();

@@ -8,13 +8,14 @@
 // within one connection, and what is sent to a node that is away is refused. Each direction has a connection
 // of its own; whoever has something to say opens it.
 //
-// One thread, the loop's, calls everything.
+// One thread, the loop's, calls everything but send_keepalive().
 
 #include <cstddef>
 #include <deque>
 #include <functional>
 #include <map>
 #include <memory>
+#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
@@ -53,6 +54,9 @@ class RingLinks {
   bool is_empty() const { return links_.empty(); }  // the node is alone in its region
   // Never blocks. False: the node is away, too much waits for it, or the frame is too large; it is gone.
   bool send(NodeNumber to, BytesView frame);
+  // Sends a frame to all nodes, or more of the frames that wait for them. It may be called on any thread, and
+  // leaves every failure for the loop to find.
+  void send_keepalive(BytesView frame);
   // The connection to a peer carries nothing, whatever it seems to be: opens another one in its place.
   void renew(NodeNumber peer);
   // Appends what has arrived, at most `frames_max` frames, and which links have come or gone; goes on with
@@ -62,6 +66,8 @@ class RingLinks {
                std::vector<LinkChange>& changes);
   // The nodes of which a part of a frame has arrived since the last call. A large one can take seconds.
   std::vector<NodeNumber> take_arriving() { return std::exchange(arriving_, {}); }
+  // Appends the nodes whose frames have arrived and wait behind others, here or in their sockets.
+  void find_unread(std::vector<NodeNumber>& unread) const;
   // Appends the nodes for which data waits on a slow link; call it a few times a second.
   void look(Instant now, std::vector<wan::SlowSend>& sending);
   int fd() const { return epoll_; }
@@ -89,6 +95,8 @@ class RingLinks {
   void take_frames(Connection& connection);
   void deliver(Connection& connection);
   void opened(Connection& connection);
+  void write_frame(Connection& connection, BytesView frame);
+  static int send_output(Connection& connection);
   void flush(Connection& connection);
   void watch(Connection& connection, uint32_t events);
   void end(Connection& connection, const std::string& why);
@@ -97,6 +105,7 @@ class RingLinks {
   void due(Instant when) { next_deadline_ = std::min(next_deadline_, when); }
   void log(LogLevel level, const std::string& phrase, const std::string& fields);
 
+  mutable std::mutex mutex_;  // protects the outgoing connections from send_keepalive()
   topology::Resolver resolver_;
   RingKeys keys_;
   EventLog& log_;

@@ -1,0 +1,56 @@
+// A partition merges a large update in steps (rule 31 of docs/internals/replication.md). The update is logged
+// and acknowledged like any other. Only the items of its key follow later, and nobody sees them meanwhile.
+
+#include "crdt/base/canary.h"
+#include "region/core/replica/partition.h"
+
+namespace atolldb::region {
+
+namespace {
+// Each holds its encoded update in memory. Further large updates are merged at once.
+constexpr size_t kHalfMergedMax = 16;
+
+bool reads_other_keys(const Request& request) { return info_of(request.op).site == OpSite::partition; }
+}  // namespace
+
+bool checkpoints_await_merges() { return !canary(Canary::half_merged_is_kept); }
+
+Result<crdt::Delta> Partition::decode(BytesView update) const {
+  return crdt::decode_outline(update, node_.clears.merged_at_once_max);
+}
+
+void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch) {
+  const auto index = [&](const crdt::Delta& merged) { index_merged(merged, fresh, batch); };
+  if (delta.rows() > node_.clears.merged_at_once_max && !encoded.empty() &&
+      held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta.key)) {
+    held_.half_merged.insert(id);
+    half_merged_is_fresh_ = fresh;
+    return data_.begin_steps(delta, encoded, index);
+  }
+  if (delta.omitted > 0) return merge_rows(crdt::decode_update(encoded).value(), {}, fresh, batch);
+  data_.apply(delta);
+  index(delta);
+}
+
+void Partition::merge_on() {
+  if (!data_.is_half_merged()) return;
+  storage::Batch batch;
+  batch.continues = true;
+  data_.take_step(node_.clears.merged_a_step,
+                  [&](const crdt::Delta& merged) { index_merged(merged, half_merged_is_fresh_, batch); });
+  held_.rows.drain(batch);
+  dirty_ = true;
+  if (held_.damaged.contains(id)) return data_.abandon_steps();  // The partition is fetched again.
+  if (!batch.empty()) journal_.commit(std::move(batch));
+}
+
+void Partition::finish_merge() {
+  while (data_.is_half_merged()) merge_on();
+}
+
+bool Partition::needs_half_merged(const Request& request) const {
+  return (data_.is_half_merged(request.key) || reads_other_keys(request)) &&
+         !canary(Canary::half_merged_is_read);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,24 @@
+#pragma once
+// Waiting for a partition is of no use while too few of its replicas can be reached. A request that has to
+// wait then fails after a moment instead of after its whole timeout (rule 31 of
+// docs/internals/replication.md). No request is refused in advance, so a request that needs fewer replicas is
+// still served.
+
+#include "region/core/state/node_state.h"
+
+namespace atolldb::region {
+
+// Whether this node has lacked the partition's read or write quorum for longer than a failover takes.
+bool is_cut_off(const NodeState& node, PartitionId partition);
+
+// The deadline of a request that waits for a partition from which this node is cut off.
+inline Instant shortened(Instant deadline, Instant now) {
+  constexpr Duration kWaitMax = Duration::millis(250);
+  return std::min(deadline, now + kWaitMax);
+}
+
+// Whether this node has lost contact with a replica of the partition. Nobody can then tell that an increment
+// of an earlier epoch was not counted (rule 14).
+bool misses_a_replica(const NodeState& node, PartitionId partition);
+
+}  // namespace atolldb::region

@@ -1,0 +1,49 @@
+#include "region/diagnosis/suspected.h"
+
+#include <cmath>
+#include <cstdint>
+#include <map>
+
+namespace atolldb::diagnosis {
+
+namespace {
+
+constexpr size_t kSuspectersNamed = 4;
+// The nodes of a cluster do not start at the same moment.
+constexpr int64_t kStartsWithinMs = 10'000;
+
+std::string time_suspected(int64_t ms) {
+  const int64_t seconds = ms / 1000;
+  if (seconds < 120) return std::to_string(seconds) + " s";
+  return seconds < 7200 ? std::to_string(seconds / 60) + " min" : std::to_string(seconds / 3600) + " h";
+}
+
+std::string strength_of(const nlohmann::ordered_json& suspicion) {
+  const std::string reason = suspicion.value("reason", "");
+  if (reason == "never_heard") return "never heard";
+  if (reason == "does_not_hear") return "it does not hear that node";
+  return "phi " + std::to_string(std::lround(suspicion.value("phi", 0.0)));
+}
+
+}  // namespace
+
+std::vector<std::string> find_suspected(const std::vector<nlohmann::ordered_json>& nodes) {
+  std::map<std::string, std::vector<std::string>> suspecters;
+  for (const nlohmann::ordered_json& node : nodes)
+    for (const nlohmann::ordered_json& one : node.value("suspicions", nlohmann::ordered_json::array())) {
+      const int64_t for_ms = one.value("for_ms", int64_t{0});
+      if (one.value("reason", "") == "never_heard" && for_ms < kStartsWithinMs) continue;
+      suspecters[one.value("peer", "")].push_back(node.value("node", "") + " for " + time_suspected(for_ms) +
+                                                  " (" + strength_of(one) + ")");
+    }
+  std::vector<std::string> lines;
+  for (const auto& [peer, all] : suspecters) {
+    std::string& line = lines.emplace_back(peer + " is suspected to be down by ");
+    for (size_t i = 0; i < std::min(all.size(), kSuspectersNamed); ++i) line += (i > 0 ? ", " : "") + all[i];
+    if (all.size() > kSuspectersNamed)
+      line += " and " + std::to_string(all.size() - kSuspectersNamed) + " more";
+  }
+  return lines;
+}
+
+}  // namespace atolldb::diagnosis

@@ -1,0 +1,42 @@
+// Failed nodes are replaced soon, nodes that are merely slow are not, and large updates hold up nobody.
+
+#include <catch2/catch.hpp>
+#include <string>
+
+#include "tests/sim/failover_runs.h"
+#include "tests/sim/run.h"
+
+namespace atolldb::sim {
+
+TEST_CASE("failovers: scripted stalls, cuts and large updates, each ends in time and shows no part (G7)",
+          "[sim]") {
+  const std::string name = GENERATE(from_range(failover_runs()));
+  INFO(name);
+  CHECK(run_failover(name, 1).value_or("") == "");
+}
+
+TEST_CASE("failovers: a region of five nodes, nodes without a replica follow as quickly", "[sim]") {
+  CHECK(run_failover("failover: frozen", 2).value_or("") == "");
+  CHECK(run_failover("failover: cut off", 2).value_or("") == "");
+}
+
+TEST_CASE("failovers: the scripted runs with other timings, all hold", "[.failover-seeds]") {
+  const std::string name = GENERATE(from_range(failover_runs()));
+  for (uint64_t seed = 2; seed <= 20; ++seed) {
+    INFO(name << ", seed " << seed);
+    CHECK(run_failover(name, seed).value_or("") == "");
+  }
+}
+
+TEST_CASE("failovers: adaptive timeouts and merges in steps among other faults, no guarantee is broken",
+          "[sim]") {
+  const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/adaptive.toml");
+  REQUIRE(scenario);
+  for (uint64_t seed = 1; seed <= 6; ++seed) {
+    const RunResult result = run(make_plan(*scenario, seed));
+    INFO("seed " << seed);
+    if (result.violation) FAIL(result.violation->property << ": " << result.violation->what);
+  }
+}
+
+}  // namespace atolldb::sim
