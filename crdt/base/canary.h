@@ -163,7 +163,6 @@ namespace atolldb {
   X(levelling_ends_early, "a departed region is forgotten before its updates are everywhere")         \
   X(removal_waits_for_gone, "expired keys wait for a region that is gone")                            \
   X(gone_actors_stay, "rows wait for ever for updates that were lost with a region")                  \
-  X(kept_timer_forgotten, "a removal that keeps a timer never looks at the key again")                \
   X(unsent_writes_are_safe, "a region reports writes as replicated that it has not sent")             \
   X(any_rows_win, "a replica takes different rows from any other, whatever the vote says")            \
   X(late_by_present_clock, "what came while an exchange was asked for does not count as late")

@@ -265,19 +265,16 @@ Replica::Expired Replica::remove_expired(KeyView name, const Dot& dot) {
   keep_timers(string, {}, false, delta);
   const Part* part = find_part(delta, string_row());
   bool drops_timers = false;
-  uint64_t timers_next_ms = kNever;
   for (const Timer& timer : string.timers) {
     if (part != nullptr && find(part->live, timer.dot) == nullptr)
       drops_timers = true;
     else
-      timers_next_ms = std::min(timers_next_ms, next_look(key, timer, time_.now_ms));
+      out.next_ms = std::min(out.next_ms, next_look(key, timer, time_.now_ms));
   }
   remove_items(key, kItemsOfRemoval, out.next_ms, delta);
   remove_rows(key, RowTag::journal, SIZE_MAX, out.next_ms, delta);
   out.latest_ms = std::exchange(time_.passed, 0);
-  const bool removes = (out.latest_ms != 0 || drops_timers) && !delta.parts.empty();
-  if (!removes || !canary(Canary::kept_timer_forgotten)) out.next_ms = std::min(out.next_ms, timers_next_ms);
-  if (!removes) return out;
+  if ((out.latest_ms == 0 && !drops_timers) || delta.parts.empty()) return out;
   sort_parts(delta.parts);
   out.delta = std::move(delta);
   return out;
