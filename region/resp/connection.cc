@@ -289,6 +289,7 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
   node_.statistics->begin(command.number);
   Slot slot = slot_for_routine(command, words, who, std::move(hold));
   Conversation& conversation = *slot.conversation;
+  if (execution_) conversation.left_out = execution_->keys_left_out();
   Routine routine = (command.routine != nullptr ? command.routine : in_portions)(conversation, node_);
   if (!converse(std::move(slot), std::move(routine), asked)) return;
   // What it has not asked yet would be overtaken.

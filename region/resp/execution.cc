@@ -18,11 +18,16 @@ constexpr BytesView kNobodyKnows = "-UNKNOWN ";
 constexpr const char* kWrongReplies = "the key's coordinator has not sent one reply for each command";
 constexpr const char* kNoRoomForReplies =
     "-BUSY replies that wait for earlier ones fill this node's memory for them; read less in one transaction";
+constexpr const char* kWatchNeedsOneUpdate =
+    "-NOTOFFERED a command on siblings cannot share one update with the key's other writes, which WATCH "
+    "requires; send it outside the transaction\r\n";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
 
+// After a harmless command, EXEC may still return null, because repeating the command does no damage.
 bool may_change_something(const Command& command) {
-  constexpr std::array<BytesView, 4> kHarmless = {"echo", "ping", "time", "unwatch"};
+  constexpr std::array<BytesView, 7> kHarmless = {"atoll.quorum", "atoll.token", "echo",   "ping",
+                                                  "script",       "time",        "unwatch"};
   return (command.flags & Command::kReadOnly) == 0 &&
          std::ranges::find(kHarmless, BytesView(command.name)) == kHarmless.end();
 }
@@ -57,12 +62,28 @@ Execution::Execution(Session& session, const Node& node, Prng& random)
       transaction_(std::move(session.queued)),
       watched_(std::exchange(session.watched, {})),
       plan_(transaction_->commands(), session.database, watched_),
-      steps_(plan_.steps(node.takes_transactions() ? Grouping::whole : Grouping::none)),
       replies_(transaction_->commands(), *node.room),
-      name_(needs_name(steps_, watched_) ? random_place(random) : Bytes()),
-      previews_(plan_, node, name_) {}
+      previews_(plan_, node, name_) {
+  adopt(plan_.steps(node.takes_transactions() ? Grouping::whole : Grouping::none));
+  if (needs_name(steps_, watched_)) name_ = random_place(random);
+}
 
 // -- steps
+
+// Replaces the steps that have not begun. If the planner has refused, stops instead and returns false.
+bool Execution::adopt(Result<std::deque<Step>>&& steps) {
+  if (!steps) {
+    stopped_by_ = steps.error().message;
+    return false;
+  }
+  steps_ = std::move(*steps);
+  for (Step& step : steps_) {
+    if (step.kind != Step::Kind::command || step.has_key) continue;
+    replies_.expect_left_out(step.pieces.front().command, step.left_out);
+    std::ranges::sort(step.left_out, KeyLess());
+  }
+  return true;
+}
 
 // Until something has changed, a group on a watched key checks its watch again within its update.
 bool Execution::is_guarded(const Step& step) const {
@@ -131,7 +152,7 @@ void Execution::end_previews(const Step& step) {
     return;
   }
   const bool releases = steps_.back().kind == Step::Kind::release;
-  steps_ = plan_.steps_without_previews(step.position);
+  if (!adopt(plan_.steps_without_previews(step.position))) return;
   if (previews_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
   if (releases) steps_.push_back({.kind = Step::Kind::release});
 }
@@ -203,8 +224,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   region::Response response = co_await c.ask(std::move(request));
   const bool wrote = response.number != 0;
   if (response.message == region::kNeedsSeveralUpdates && step.pieces.size() > 1) {
-    const std::vector<Step> parts = plan_.parts_of(step);
-    steps_.insert(steps_.begin(), parts.begin(), parts.end());
+    split_group(step, replies);
   } else if (response.outcome != region::Outcome::done) {
     fail_group(step, replies, response);
   } else if (!response.found && guarded) {
@@ -215,6 +235,16 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
     note_outcome({}, wrote);
     keep_if_incomplete(std::move(replies));
   }
+}
+
+// A client that watches keys relies on isolation, so its group is refused instead.
+void Execution::split_group(const Step& step, GroupReplies& replies) {
+  if (!watched_.tokens.empty()) {
+    stop(kWatchNeedsOneUpdate);
+    return replies.fail(kWatchNeedsOneUpdate);
+  }
+  const std::vector<Step> parts = plan_.parts_of(step);
+  steps_.insert(steps_.begin(), parts.begin(), parts.end());
 }
 
 void Execution::keep_if_incomplete(GroupReplies&& replies) {
@@ -261,7 +291,7 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
     if (piece.previewed_keys > 0)
       commands.add(previews_.recorded(piece));
     else
-      commands.add(queued, piece);
+      commands.add(queued, piece, step.key);
     const Bytes* text = names_digest(*queued.command) ? node_.scripts->find(lower(queued.words[1])) : nullptr;
     if (text != nullptr && known.insert(text).second) texts.push_back(*text);
   }

@@ -10,6 +10,7 @@
 #include <deque>
 #include <map>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -34,6 +35,8 @@ class Execution {
   // carried out by routine().
   const QueuedCommand* begin_step();
   Routine routine(Conversation& conversation);
+  // The sorted keys that the command of the latest step has to leave out. They last until that step ends.
+  std::span<const KeyView> keys_left_out() const { return running_.back().left_out; }
   // The oldest step that has begun has ended. `reply` is that of a command. A script's reply may be any
   // error.
   void end_step(Output&& reply, bool of_script);
@@ -44,6 +47,7 @@ class Execution {
 
  private:
   bool has_ended() const { return steps_.empty() && running_.empty(); }
+  bool adopt(Result<std::deque<Step>>&& steps);
   bool is_fetch_due() const;
   bool replies_must_wait(const Step& step) const;
   bool is_guarded(const Step& step) const;
@@ -56,6 +60,7 @@ class Execution {
   region::Request lookup_of_texts(const Step& step) const;
   region::Request request_for(const Step& step, Protocol protocol);
   void fail_group(const Step& step, GroupReplies& replies, const region::Response& response);
+  void split_group(const Step& step, GroupReplies& replies);
   void keep_if_incomplete(GroupReplies&& replies);
   Routine fetch_replies(Conversation& c);
   void end_previews(const Step& step);
@@ -74,7 +79,7 @@ class Execution {
   TransactionReplies replies_;
   // The groups whose further replies wait at their coordinators, by the next command that they answer.
   std::multimap<uint32_t, GroupReplies> incomplete_;
-  const Bytes name_;  // of this transaction's claims and holds
+  Bytes name_;  // of this transaction's claims and holds
   Previews previews_;
   std::vector<Key> claimed_;
   bool runs_guarded_ = false;  // the running step may yet find that a watch does not hold

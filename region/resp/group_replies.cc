@@ -4,6 +4,11 @@
 
 namespace atolldb::resp {
 
+namespace {
+// A portion has up to 24 MiB, and its timeout loses the replies of commands that have taken effect.
+constexpr uint32_t kPortionDeadlineMs = 30'000;
+}  // namespace
+
 GroupReplies::GroupReplies(const Step& group, const std::vector<QueuedCommand>& commands,
                            Statistics& statistics, TransactionReplies& replies)
     : commands_(commands), statistics_(statistics), replies_(replies), key_(group.key) {
@@ -55,12 +60,13 @@ region::Request GroupReplies::request_for_more() const {
   request.op = region::Op::transaction_replies;
   request.key = Key(key_);
   request.args = {cursor_};
+  request.deadline_ms = kPortionDeadlineMs;
   return request;
 }
 
 void GroupReplies::count_call(BytesView reply) const {
   const Piece& piece = pieces_[next_];
-  if (piece.key_word > 1) return;
+  if (piece.key_word > 1 || piece.left_out != 0) return;
   statistics_.begin(commands_[piece.command].command->number);
   if (reply.starts_with('-')) statistics_.fail(reply.substr(1, reply.find('\r') - 1));
 }

@@ -1,9 +1,11 @@
 #include "region/resp/group_request.h"
 
 #include <algorithm>
+#include <array>
 #include <utility>
 #include <vector>
 
+#include "crdt/encoding/sizes.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::resp {
@@ -13,6 +15,15 @@ namespace {
 constexpr size_t kWordsInMillisecond = 4;
 constexpr size_t kCommandMs = 10;             // Any command may have to copy a large value.
 constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many members that it does not name.
+// A busy node needs this long to put the largest value into a reply. Only so many such replies are allowed.
+constexpr size_t kLargeValueMs = 500;
+constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / crdt::kValueBytesMax;
+
+bool returns_value(const Command& command) {
+  constexpr std::array<BytesView, 8> kNames = {"get",    "getdel", "getex", "getrange",
+                                               "getset", "hget",   "hmget", "mget"};
+  return std::ranges::find(kNames, BytesView(command.name)) != kNames.end();
+}
 
 bool walks_collection(const Command& command, const std::vector<BytesView>& words) {
   const BytesView name = command.name;
@@ -28,11 +39,12 @@ void append_command(Bytes& out, const std::vector<BytesView>& words) {
 
 }  // namespace
 
-void GroupCommands::add(const QueuedCommand& queued, const Piece& piece) {
-  const std::vector<BytesView> words = words_of(queued, piece);
+void GroupCommands::add(const QueuedCommand& queued, const Piece& piece, KeyView key) {
+  const std::vector<BytesView> words = words_of(queued, piece, key);
   append_command(bytes, words);
-  extra_ms += words.size() / kWordsInMillisecond +
-              (walks_collection(*queued.command, words) ? kWholeCollectionMs : kCommandMs);
+  const bool walks = piece.left_out == 0 && walks_collection(*queued.command, words);
+  extra_ms += words.size() / kWordsInMillisecond + (walks ? kWholeCollectionMs : kCommandMs);
+  value_reads += returns_value(*queued.command) ? 1 : 0;
 }
 
 void GroupCommands::add(const region::Request& request, BytesView digest) {
@@ -47,6 +59,7 @@ void GroupCommands::add(const region::Request& request, BytesView digest) {
 void GroupCommands::add(const GroupCommands& other) {
   bytes += other.bytes;
   extra_ms += other.extra_ms;
+  value_reads += other.value_reads;
 }
 
 region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name) {
@@ -55,7 +68,8 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
   request.key = Key(key);
   request.value = std::move(commands.bytes);
   request.args = {Bytes(), Bytes(name)};
-  const size_t needed_ms = region::default_deadline_ms(request) + commands.extra_ms;
+  const size_t needed_ms = region::default_deadline_ms(request) + commands.extra_ms +
+                           kLargeValueMs * std::min(commands.value_reads, kLargeValuesMax);
   request.deadline_ms = static_cast<uint32_t>(std::min<size_t>(needed_ms, region::kDeadlineMaxMs));
   return request;
 }

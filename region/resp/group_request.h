@@ -12,8 +12,9 @@ namespace atolldb::resp {
 struct GroupCommands {
   Bytes bytes;
   size_t extra_ms = 0;
+  size_t value_reads = 0;  // the commands whose replies may hold a large value
 
-  void add(const QueuedCommand& queued, const Piece& piece);
+  void add(const QueuedCommand& queued, const Piece& piece, KeyView key);
   // Adds a request of a command on several keys. With the digest of a response, the group fails unless the
   // request has that response.
   void add(const region::Request& request, BytesView digest = {});

@@ -16,7 +16,36 @@ Error malformed_transaction(const std::string& found) {
   return {Errc::invalid,
           "found " + found + " in a transaction, expected commands on its key; nothing was done"};
 }
+
+// Has the effect and the errors of one `spop` request, but lets the coordinator pause between the portions.
+Routine pop_in_portions(Conversation& c, const Node&) {
+  region::Request sample = request_of(region::Op::sample, c.words[1]);
+  sample.args.push_back(random_place(c.random));
+  sample.amount = std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1);
+  region::Response drawn = co_await c.ask(std::move(sample));
+  if (c.failed(drawn)) co_return;
+  std::vector<Bytes>& members = drawn.values;
+  if (members.size() > region::kElementsMax) {
+    c.reply.error(kTooLarge + ("at most " + std::to_string(region::kElementsMax)) +
+                  " members are taken at once");
+    co_return;
+  }
+  for (size_t at = 0; at < members.size(); at += kElementsAtOnce) {
+    const auto portion = std::span(members).subspan(at, std::min(kElementsAtOnce, members.size() - at));
+    region::Request removal = request_of(region::Op::srem, c.words[1]);
+    removal.args.assign(portion.begin(), portion.end());
+    const region::Response removed = co_await c.ask(std::move(removal));
+    if (c.failed(removed)) co_return;
+  }
+  c.reply.set(members.size());
+  for (Bytes& member : members) c.reply.bulk(std::move(member));
+}
 }  // namespace
+
+bool pops_in_portions(const std::vector<BytesView>& words) {
+  return words.size() == 3 && equals(words.front(), "spop") &&
+         parse_number(words[2]).value_or(0) > static_cast<int64_t>(kElementsAtOnce);
+}
 
 std::optional<BytesView> sole_key_of(const Command& command, std::span<const BytesView> words) {
   if ((command.flags & Command::kAtOnce) != 0) return std::nullopt;
@@ -72,7 +101,7 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
   if (transaction.op == region::Op::transaction_read && (command->flags & Command::kWrite) != 0)
     return malformed_transaction("a write among reads");
   session_.protocol = (transaction.amount & region::kScriptResp3) != 0 ? Protocol::resp3 : Protocol::resp2;
-  if (command->routine != nullptr || comes_in_portions(words)) {
+  if (command->routine != nullptr || comes_in_portions(words) || pops_in_portions(words)) {
     begin_routine(transaction, *command, words);
     return ok();
   }
@@ -131,7 +160,8 @@ void KeyCommands::begin_routine(const region::Request& transaction, const Comman
   Conversation& conversation =
       conversation_.emplace(std::vector<Bytes>(words.begin(), words.end()), session_.protocol, random_,
                             *node_.statistics, Hold(*node_.room));
-  conversation.run((command.routine != nullptr ? command.routine : in_portions)(conversation, node_));
+  const auto of_large_write = pops_in_portions(words) ? pop_in_portions : in_portions;
+  conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
   take_asked();
 }
 

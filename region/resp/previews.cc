@@ -111,7 +111,7 @@ Previews::Held* Previews::held_for(const region::Request& request, uint32_t comm
   const std::vector<Piece>& pieces = held.group->pieces;
   for (; held.next < pieces.size() && pieces[held.next].command < command; ++held.next)
     if (const Piece& piece = pieces[held.next]; !is_previewed_piece(piece))
-      held.earlier.add(plan_.commands()[piece.command], piece);
+      held.earlier.add(plan_.commands()[piece.command], piece, at->first);
   return held.next < pieces.size() && pieces[held.next].command == command ? &held : nullptr;
 }
 

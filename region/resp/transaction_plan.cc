@@ -2,12 +2,15 @@
 
 #include <algorithm>
 #include <map>
+#include <optional>
+#include <string>
 #include <unordered_map>
 #include <utility>
 
 #include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/key_commands.h"
+#include "region/resp/left_out.h"
 
 namespace atolldb::resp {
 
@@ -39,34 +42,62 @@ bool writes_key_at(const Command& command, size_t place) {
   return writes_keys(command) && (place == 0 || (command.flags & Command::kStores) == 0);
 }
 
-// Commands of keys must not be moved past this command, which names no key.
-bool ends_all_groups(const QueuedCommand& queued) {
-  const Command& command = *queued.command;
-  if (is_named(command, {"atoll.token", "atoll.quorum"})) return queued.words.size() > 1;
-  return is_named(command, {"auth", "hello", "script"}) ||
-         (looks_at_all_keys(command) && !is_named(command, {"info"}));
+// The kinds of commands in a transaction that other commands have to allow for.
+struct Contents {
+  bool combines_keys = false, splits_by_key = false, has_script = false, has_evalsha_ro = false;
+};
+
+Contents contents_of(const std::vector<QueuedCommand>& commands) {
+  Contents contents;
+  for (const QueuedCommand& queued : commands) {
+    const bool is_script = (queued.command->flags & Command::kScript) != 0;
+    contents.combines_keys = contents.combines_keys || combines_keys(*queued.command);
+    contents.splits_by_key = contents.splits_by_key || can_be_split(queued);
+    contents.has_script = contents.has_script || is_script;
+    contents.has_evalsha_ro =
+        contents.has_evalsha_ro || (is_script && is_named(*queued.command, {"evalsha_ro"}));
+  }
+  return contents;
 }
 
-// By itself such a command is not isolated: it reads in pages, or writes in portions.
+// Commands of keys must not be moved past this command, which names no key. Writes only move to later places,
+// so SCRIPT LOAD matters only to a script that reads. Previews must not run before an earlier flush.
+bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
+  const Command& command = *queued.command;
+  if (is_named(command, {"atoll.token", "atoll.quorum", "hello"})) return queued.words.size() > 1;
+  if (is_named(command, {"script"}))
+    return equals(queued.words[1], "load") ? contents.has_evalsha_ro : contents.has_script;
+  if (is_named(command, {"flushdb", "flushall"})) return contents.combines_keys && flushes_keys(queued);
+  return looks_at_all_keys(command) && !lists_keys(command) && !is_named(command, {"info"});
+}
+
+// By itself such a command would not be isolated, because it reads in pages or writes in portions, or it
+// would hold its node for long.
 bool takes_several_requests(const Command& command, const std::vector<BytesView>& words) {
-  return command.routine != nullptr ? (command.flags & Command::kOneStep) == 0 : comes_in_portions(words);
+  return command.routine != nullptr ? (command.flags & Command::kOneStep) == 0
+                                    : comes_in_portions(words) || pops_in_portions(words);
 }
 
 class Planner {
  public:
   Planner(const TransactionPlan& plan, const WatchedKeys& watched, Grouping grouping, uint32_t first)
-      : plan_(plan), commands_(plan.commands()), watched_(watched), grouping_(grouping), segment_(first) {
-    const auto names_several = [](const QueuedCommand& one) {
-      return combines_keys(*one.command) || can_be_split(one);
-    };
-    if (grouping != Grouping::none && std::ranges::any_of(commands_, names_several)) count_keys(first);
+      : plan_(plan),
+        commands_(plan.commands()),
+        contents_(contents_of(commands_)),
+        watched_(watched),
+        grouping_(grouping),
+        segment_(first) {
+    if (grouping != Grouping::none && (contents_.combines_keys || contents_.splits_by_key)) count_keys(first);
     const auto end = static_cast<uint32_t>(commands_.size());
-    for (uint32_t index = first; index < end; ++index)
+    for (uint32_t index = first; index < end && !refusal_; ++index)
       if (grouping == Grouping::none)
         add_alone(index);
       else
         add(index);
+    if (refusal_) return;
     place_tokens(end);
+    if (passed_groups_ > 0)
+      for (Step& step : steps_) std::ranges::stable_sort(step.pieces, {}, &Piece::command);
     const auto place = [](const Step& step) { return std::pair(step.position, step.rank); };
     if (!std::ranges::is_sorted(steps_, {}, place)) std::ranges::stable_sort(steps_, {}, place);
     mark_joins();
@@ -87,7 +118,10 @@ class Planner {
     if (writes) steps_.push_back({.kind = Step::Kind::release});
   }
 
-  std::deque<Step> take_steps() { return std::move(steps_); }
+  Result<std::deque<Step>> take_steps() {
+    if (refusal_) return Error{Errc::refused, *refusal_};
+    return std::move(steps_);
+  }
 
  private:
   struct Uses {
@@ -95,9 +129,10 @@ class Planner {
     bool by_itself = false;  // A command that does not combine keys names the key.
     bool written = false;    // A command that combines keys writes the key.
   };
-  struct Closed {
-    const Command* by = nullptr;
-    bool written = false;
+  // A command on all keys that does not end the groups.
+  struct Walk {
+    uint32_t command = 0;
+    size_t step = 0;
   };
 
   void count_keys(size_t first) {
@@ -150,16 +185,18 @@ class Planner {
 
   void add_without_keys(uint32_t index) {
     const Command& command = *commands_[index].command;
-    if (ends_all_groups(commands_[index])) {
-      for (const auto& [key, step] : open_) {
-        Closed& closed = closed_[key];
-        closed = {&command, closed.written || steps_[step].writes};
-      }
+    if (ends_all_groups(commands_[index], contents_)) {
+      for (const auto& [key, step] : open_) closed_[key] = &command;
       if (!open_.empty()) open_ = {};
       place_tokens(index);
       preview_.reset();
       segment_ = index + 1;
       ++steps_on_keys_;
+    } else if (lists_keys(command) || flushes_keys(commands_[index])) {
+      (lists_keys(command) ? listings_ : flushes_).push_back({index, steps_.size()});
+      ++steps_on_keys_;
+    } else if (is_named(command, {"script"}) && contents_.has_script) {
+      ++steps_on_keys_;  // The group of a watched key must not go first.
     } else if (is_named(command, {"atoll.token"})) {
       tokens_.push_back(steps_.size());
     }
@@ -183,6 +220,10 @@ class Planner {
     });
     if (grouping_ == Grouping::whole && (is_among_others || writes_key_at(command, 1)))
       return add_previewed(index, keys);
+    if (is_among_others && !watched_.tokens.empty())
+      refusal_ = std::string("NOTOFFERED '") + command.name +
+                 "' cannot share one update with the other commands on its keys, which WATCH requires: it "
+                 "follows a script on such a key, or the transaction combines too many or too large keys";
     for (const BytesView key : keys) open_.erase({key, database});
     ++steps_on_keys_;
     add_alone(index).split_by = is_among_others ? &command : nullptr;
@@ -226,6 +267,8 @@ class Planner {
       ++steps_on_keys_;
     }
     Step& step = steps_[at->second];
+    if (!is_new && !flushes_.empty()) pass_flushes(step, piece.command);
+    if (writes && !listings_.empty()) pass_listings(step, piece.command);
     step.pieces.push_back(piece);
     if (!is_new || needs_group || watched_.tokens.contains(key)) step.kind = Step::Kind::group;
     if (writes || !step.writes) {
@@ -234,8 +277,48 @@ class Planner {
     }
     step.writes = step.writes || writes;
     if (closed_.empty()) return;
-    if (const auto closed = closed_.find(key); closed != closed_.end() && (writes || closed->second.written))
-      step.split_by = closed->second.by;
+    if (const auto closed = closed_.find(key); closed != closed_.end())
+      refusal_ =
+          std::string("NOTOFFERED found '") + closed->second->name +
+          "' between two commands on one key, which have to run as one update; move it before or behind "
+          "all commands on that key";
+  }
+
+  // The group takes over the deletion of its key from the flushes since its last command.
+  void pass_flushes(Step& group, uint32_t until) {
+    auto flush = std::ranges::upper_bound(flushes_, group.pieces.back().command, {}, &Walk::command);
+    for (; flush != flushes_.end() && flush->command < until && !refusal_; ++flush) {
+      if (!leave_out(group, *flush)) continue;
+      pass_listings(group, flush->command);
+      group.position = flush->command;
+      group.rank = Step::Rank::ordinary;
+      group.writes = true;
+    }
+  }
+
+  // The group is about to move to a further write. The listings since its last write would then miss its
+  // earlier writes.
+  void pass_listings(Step& group, uint32_t until) {
+    if (!group.writes) return;
+    auto listing = std::ranges::upper_bound(listings_, group.position, {}, &Walk::command);
+    for (; listing != listings_.end() && listing->command < until && !refusal_; ++listing)
+      leave_out(group, *listing);
+  }
+
+  // Returns false if the command does not concern the key's database.
+  bool leave_out(Step& group, const Walk& walk) {
+    if (++passed_groups_ > kPassedGroupsMax)
+      refusal_ = kTooLarge +
+                 ("commands on all keys stand between two commands on one key more than " +
+                  std::to_string(kPassedGroupsMax)) +
+                 " times; move commands such as DBSIZE to the beginning or the end of the transaction";
+    if (plan_.database_of(walk.command) != group.key.database() &&
+        !is_named(*commands_[walk.command].command, {"flushall"}))
+      return false;
+    std::vector<KeyView>& keys = steps_[walk.step].left_out;
+    keys.push_back(group.key);
+    group.pieces.push_back({.command = walk.command, .left_out = static_cast<uint32_t>(keys.size())});
+    return true;
   }
 
   // The pieces of one command run together, and so do the steps of a long run of one command name.
@@ -258,17 +341,20 @@ class Planner {
 
   const TransactionPlan& plan_;
   const std::vector<QueuedCommand>& commands_;
+  const Contents contents_;
   const WatchedKeys& watched_;
   const Grouping grouping_;
   std::deque<Step> steps_;
-  std::unordered_map<KeyView, size_t, KeyHash, KeyEqual> open_;    // the step that takes a key's next command
-  std::unordered_map<KeyView, Closed, KeyHash, KeyEqual> closed_;  // keys whose groups were all ended
+  std::unordered_map<KeyView, size_t, KeyHash, KeyEqual> open_;  // the step that takes a key's next command
+  std::unordered_map<KeyView, const Command*, KeyHash, KeyEqual> closed_;  // what has ended a key's group
   std::unordered_map<KeyView, Uses, KeyHash, KeyEqual> uses_;  // counted only if a command has several keys
   // The commands since all groups were last ended: the first of them, their preview step, and their tokens.
   uint32_t segment_;
   std::optional<size_t> preview_;
   std::vector<size_t> tokens_;
-  size_t steps_on_keys_ = 0;
+  std::vector<Walk> listings_, flushes_;
+  size_t steps_on_keys_ = 0, passed_groups_ = 0;
+  std::optional<std::string> refusal_;
   std::vector<BytesView> words_;  // kept for its capacity
 };
 
@@ -286,13 +372,13 @@ TransactionPlan::TransactionPlan(const std::vector<QueuedCommand>& commands, uin
   }
 }
 
-std::deque<Step> TransactionPlan::steps(Grouping grouping) const {
+Result<std::deque<Step>> TransactionPlan::steps(Grouping grouping) const {
   Planner planner(*this, watched_, grouping, 0);
   planner.add_watches();
   return planner.take_steps();
 }
 
-std::deque<Step> TransactionPlan::steps_without_previews(uint32_t first) const {
+Result<std::deque<Step>> TransactionPlan::steps_without_previews(uint32_t first) const {
   return Planner(*this, watched_, Grouping::without_previews, first).take_steps();
 }
 
@@ -317,11 +403,12 @@ std::vector<Step> TransactionPlan::parts_of(const Step& group) const {
   return parts;
 }
 
-std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece) {
+std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece, KeyView key) {
+  if (piece.left_out != 0) return words_for_left_out(*command.command, key);
   if (piece.key_word == 0) return command.views();
   std::vector<BytesView> words{command.words.front()};
-  const auto key = command.words.begin() + piece.key_word;
-  words.insert(words.end(), key, key + command.command->key_step);
+  const auto first = command.words.begin() + piece.key_word;
+  words.insert(words.end(), first, first + command.command->key_step);
   return words;
 }
 

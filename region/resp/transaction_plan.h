@@ -4,26 +4,31 @@
 // The commands of one key form a group, which the key's coordinator runs as one update. A group stands where
 // its last write stood, or its last command if it only reads. DEL, EXISTS, MGET, MSET and their synonyms are
 // split by key where that is needed. The other commands on several keys carry data from one key to another.
-// They are previewed first (previews.h), and then have a piece in the group of each key. A command that
-// concerns all keys, or the connection's session, ends all groups. Steps follow each other, except in bulk
-// runs.
+// They are previewed first (previews.h), and then have a piece in the group of each key. A command on all
+// keys has a piece in each group that it would split (left_out.h). A command that changes how later commands
+// run ends all groups, and the transaction is refused if that would split a group. Steps follow each other,
+// except in bulk runs.
 
 #include <cstdint>
 #include <deque>
 #include <vector>
 
+#include "crdt/base/result.h"
 #include "region/resp/dispatch/transaction.h"
 
 namespace atolldb::resp {
 
 // More commands of one name in a row, on different keys, run at the same time.
 inline constexpr size_t kOrderedRunMax = 64;
+// The commands on all keys of one transaction may pass this many groups together.
+inline constexpr size_t kPassedGroupsMax = 100'000;
 
 // A command, or its part for one key.
 struct Piece {
   uint32_t command = 0;         // index into the transaction's commands
   uint32_t key_word = 0;        // index of that key among the command's words; 0: the whole command
   uint32_t previewed_keys = 0;  // If the command is previewed, it has this many pieces.
+  uint32_t left_out = 0;  // For a key that a command on all keys leaves out: 1 + its index in Step::left_out.
 };
 
 struct Step {
@@ -50,6 +55,7 @@ struct Step {
   bool passes_holds = false;  // see region::Request
   // The command that keeps a key's commands before and after it from being one update, or nullptr.
   const Command* split_by = nullptr;
+  std::vector<KeyView> left_out = {};  // The keys for which groups do the work of this command on all keys.
 };
 
 enum class Grouping : uint8_t {
@@ -64,9 +70,10 @@ class TransactionPlan {
   // `database`: the connection's at EXEC. `commands` and `watched` outlive the object.
   TransactionPlan(const std::vector<QueuedCommand>& commands, uint8_t database, const WatchedKeys& watched);
 
-  std::deque<Step> steps(Grouping grouping) const;
+  // An error is the text of a Redis error, and means that the transaction must not go on.
+  Result<std::deque<Step>> steps(Grouping grouping) const;
   // The steps from `first` on, in place of a preview step that has given up. They check no watches.
-  std::deque<Step> steps_without_previews(uint32_t first) const;
+  Result<std::deque<Step>> steps_without_previews(uint32_t first) const;
   // The steps in place of a group in which each ATOLL command has to run by itself.
   std::vector<Step> parts_of(const Step& group) const;
 
@@ -79,8 +86,8 @@ class TransactionPlan {
   std::vector<uint8_t> databases_;  // of each command
 };
 
-// The words of a piece that is not previewed.
-std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece);
+// The words of a piece that is not previewed. `key` is the key of its group.
+std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece, KeyView key);
 
 // Whether the command's result depends on keys that it does not name.
 bool looks_at_all_keys(const Command& command);

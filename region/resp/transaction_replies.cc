@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "region/resp/dispatch/command.h"
+#include "region/resp/left_out.h"
 
 namespace atolldb::resp {
 
@@ -43,6 +44,7 @@ Output reply_of_split(const Command& command, std::vector<Bytes>&& replies) {
 
 void TransactionReplies::set(const Piece& piece, Output&& reply) {
   hold(piece.command, reply.size());
+  if (left_out_.contains(piece.command)) return set_part_of_walk(piece, std::move(reply));
   Reply& whole = replies_[piece.command];
   if (piece.key_word == 0) {
     whole.own = std::move(reply);
@@ -62,8 +64,28 @@ void TransactionReplies::set(const Piece& piece, Output&& reply) {
   splits_.erase(piece.command);
 }
 
+void TransactionReplies::expect_left_out(uint32_t command, const std::vector<KeyView>& keys) {
+  if (keys.empty())
+    left_out_.erase(command);
+  else
+    left_out_[command] = keys;
+}
+
+void TransactionReplies::set_part_of_walk(const Piece& piece, Output&& reply) {
+  const std::vector<KeyView>& keys = left_out_.at(piece.command);
+  Split& split = splits_[piece.command];
+  split.replies.resize(1 + keys.size());
+  split.replies[piece.left_out] = std::move(reply).joined();
+  if (++split.arrived < split.replies.size()) return;
+  Reply& whole = replies_[piece.command];
+  whole.own.append(reply_with_left_out(commands_[piece.command], keys, std::move(split.replies)));
+  whole.is_set = true;
+  splits_.erase(piece.command);
+  left_out_.erase(piece.command);
+}
+
 void TransactionReplies::set(const Piece& piece, const std::shared_ptr<const Bytes>& reply) {
-  if (piece.key_word != 0) {
+  if (piece.key_word != 0 || left_out_.contains(piece.command)) {
     Output copy;
     copy.append(Bytes(*reply));
     return set(piece, std::move(copy));

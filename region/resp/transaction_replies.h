@@ -23,6 +23,8 @@ class TransactionReplies {
   void set(const Piece& piece, const std::shared_ptr<const Bytes>& reply);
   // Keeps the reply of a previewed command. Each of its pieces then gets an empty reply or an error.
   void predict(uint32_t command, Output&& reply);
+  // The command on all keys gets a further reply for each of these keys.
+  void expect_left_out(uint32_t command, const std::vector<KeyView>& keys);
   size_t held_bytes() const { return hold_.bytes(); }
   // A reply that waits for earlier ones has found no room. It is kept, but no further step should begin.
   bool is_overfull() const { return is_overfull_; }
@@ -43,11 +45,13 @@ class TransactionReplies {
     size_t arrived = 0;
   };
 
+  void set_part_of_walk(const Piece& piece, Output&& reply);
   void hold(uint32_t command, size_t bytes);
 
   const std::vector<QueuedCommand>& commands_;
   std::vector<Reply> replies_;
-  std::map<uint32_t, Split> splits_;  // by command
+  std::map<uint32_t, Split> splits_;                   // by command
+  std::map<uint32_t, std::vector<KeyView>> left_out_;  // by command
   size_t written_ = 0;
   const Bytes* last_shared_ = nullptr;  // only compared
   Hold hold_;

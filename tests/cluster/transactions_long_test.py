@@ -93,11 +93,10 @@ class TransactionsLongTest(ClusterTest):
     def test_many_members_are_popped(self):
         client = self.client("eu-1")
         self.assertEqual(client.call("SADD", "s", *range(330_000)), 330_000)
-        # One SPOP runs in one event. With 65,536 members, peers may take a busy node for dead meanwhile.
-        replies = execute(client, [["SPOP", "s", 8_192]] * 40 + [["SCARD", "s"]])
+        replies = execute(client, [["SPOP", "s", 65_536]] * 5 + [["SCARD", "s"]])
         self.assertIsInstance(replies, list)
         self.assertEqual([one for one in replies if isinstance(one, Error)][:1], [])
-        self.assertEqual([len(members) for members in replies[:40]] + replies[40:], [8_192] * 40 + [2_320])
+        self.assertEqual([len(members) for members in replies[:5]] + replies[5:], [65_536] * 5 + [2_320])
 
     def test_large_replies(self):
         values = [bytes([number]) * (15 << 20) for number in range(12)]

@@ -163,17 +163,11 @@ TEST_CASE("transactions: commands cannot be one update, they run one by one and 
           "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
-  world.ask(client, {"WATCH", "a"});
   SECTION("after a script") {
     CHECK(world.exec(client, {{"EVAL", "return redis.call('sadd', KEYS[1], 'x')", "1", "a"},
                               {"SMOVE", "a", "b", "x"},
                               {"SCARD", "b"}}) == "*3\r\n:1\r\n:1\r\n:1\r\n");
     CHECK(client.splits == "smove");
-  }
-  SECTION("around a command on all keys") {
-    CHECK(world.exec(client, {{"SADD", "a", "x"}, {"DBSIZE"}, {"SMOVE", "a", "b", "x"}}) ==
-          "*3\r\n:1\r\n:2\r\n:1\r\n");
-    CHECK(client.splits == "dbsize");
   }
   SECTION("around a read of a context") {
     const Bytes reply =
@@ -181,8 +175,63 @@ TEST_CASE("transactions: commands cannot be one update, they run one by one and 
     CHECK(reply.ends_with(context_of(world, "a") + "\r\n:1\r\n"));
     CHECK(client.splits == "atoll.context");
   }
+}
+
+TEST_CASE("transactions: commands cannot be one update and a key is watched, nothing is done", "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  const Commands commands = GENERATE(
+      Commands{{"EVAL", "return redis.call('sadd', KEYS[1], 'x')", "1", "a"}, {"SMOVE", "a", "b", "x"}},
+      Commands{{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"EXPIRE", "a", "60"}});
+  world.ask(client, {"WATCH", "a", "b"});
+  CHECK_THAT(world.exec(client, commands), Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED"));
   world.ask(client, {"WATCH", "a"});
-  CHECK(world.exec(client, {{"DEL", "a"}}) != kNullReply);  // The claim has been released.
+  CHECK(world.exec(client, {{"DEL", "a"}}) == "*1\r\n:0\r\n");  // The claim has been released.
+}
+
+TEST_CASE("transactions: a command on all keys stands between a key's commands, the key gets one update",
+          "[region]") {
+  const Bytes ok = "+OK\r\n", a = "$1\r\na\r\n", old = "$3\r\nold\r\n", scanned = "*2\r\n$1\r\n0\r\n";
+  const auto [commands, reply] = GENERATE_COPY(table<Commands, Bytes>({
+      {{{"GET", "a"}, {"DBSIZE"}, {"DEL", "a"}}, old + ":2\r\n:1\r\n"},
+      {{{"DEL", "a"}, {"DBSIZE"}, {"GET", "a"}}, ":1\r\n:1\r\n$-1\r\n"},
+      {{{"DEL", "a"}, {"DBSIZE"}, {"EXISTS", "a"}, {"SET", "a", "v"}, {"DBSIZE"}, {"DEL", "a"}},
+       ":1\r\n:1\r\n:0\r\n" + ok + ":2\r\n:1\r\n"},
+      {{{"SET", "a", "v"}, {"KEYS", "a*"}, {"KEYS", "b*"}, {"DEL", "a"}}, ok + "*1\r\n" + a + "*0\r\n:1\r\n"},
+      {{{"DEL", "a"},
+        {"SADD", "a", "x"},
+        {"SCAN", "0", "TYPE", "set"},
+        {"SCAN", "0", "MATCH", "b"},
+        {"SCAN", "x"},
+        {"DEL", "a"}},
+       ":1\r\n:1\r\n" + scanned + "*1\r\n" + a + scanned + "*0\r\n-ERR invalid cursor\r\n:1\r\n"},
+      {{{"DEL", "first"}, {"SET", "a", "v"}, {"RANDOMKEY"}, {"DEL", "a"}}, ":1\r\n" + ok + a + ":1\r\n"},
+      {{{"GET", "a"}, {"FLUSHDB"}, {"DBSIZE"}, {"INCR", "a"}}, old + ok + ":0\r\n:1\r\n"},
+      {{{"SET", "a", "v"}, {"DBSIZE"}, {"FLUSHALL"}, {"GET", "a"}}, ok + ":2\r\n" + ok + "$-1\r\n"},
+      {{{"SET", "a", "v"},
+        {"FLUSHALL", "NOW"},
+        {"SELECT", "1"},
+        {"FLUSHDB"},
+        {"DBSIZE"},
+        {"SELECT", "0"},
+        {"DEL", "a"}},
+       ok + "-ERR syntax error\r\n" + ok + ok + ":0\r\n" + ok + ":1\r\n"},
+      {{{"DEL", "a"}, {"SADD", "a", "x"}, {"DBSIZE"}, {"SMOVE", "a", "b", "x"}}, ":1\r\n:1\r\n:2\r\n:1\r\n"},
+      {{{"SET", "a", "v"},
+        {"SCRIPT", "LOAD", "return 1"},
+        {"EVALSHA", "e0e1f9fabfc9d4800c877a703b823ac0578ff8db", "1", "a"}},
+       ok + "$40\r\ne0e1f9fabfc9d4800c877a703b823ac0578ff8db\r\n:1\r\n"},
+  }));
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  world.ask(client, {"SET", "a", "old"});
+  size_t requests = 0;
+  client.on_request = [&requests](const region::Request& request) {
+    requests += request.key == KeyView("a") && !region::is_preview(request) ? 1 : 0;
+  };
+  CHECK(world.exec(client, commands) == "*" + std::to_string(commands.size()) + "\r\n" + reply);
+  CHECK(requests == 1);
+  CHECK(client.splits.empty());
 }
 
 TEST_CASE("transactions: the disks are full, a member is not moved away without being added", "[region]") {

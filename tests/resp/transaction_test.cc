@@ -5,6 +5,8 @@
 #include <array>
 #include <deque>
 
+#include "region/resp/dispatch/portions.h"
+#include "region/resp/key_commands.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {
@@ -309,7 +311,9 @@ TEST_CASE("RESP transaction: commands are grouped by key, and groups run in the 
       {{{"DEL", "a"}, {"SELECT", "1"}, {"DEL", "a"}, {"SELECT", "0"}, {"DEL", "a"}}, "a a(2) "},
       {{{"DEL", "c"}, {"SUNION", "a", "b"}, {"DEL", "c"}}, "a b c(2) "},
       {{{"DEL", "a"}, {"ATOLL.QUORUM"}, {"DEL", "a"}}, "a(2) "},
-      {{{"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"DEL", "a"}}, "a a "},
+      {{{"DEL", "a"}, {"ATOLL.QUORUM", "0", "0"}, {"DEL", "b"}}, "a b "},
+      {{{"DEL", "a"}, {"AUTH", "secret"}, {"HELLO"}, {"DEL", "a"}}, "a(2) "},
+      {{{"SPOP", "a", "65536"}}, "a(1) "},
       {{{"HGETALL", "a"}}, "a(1) "},
   }));
   Groups at;
@@ -319,6 +323,60 @@ TEST_CASE("RESP transaction: commands are grouped by key, and groups run in the 
   CHECK(at.steps == steps);
   CHECK(at.output().starts_with("*" + std::to_string(commands.size())));
   CHECK(at.get().idle());
+}
+
+TEST_CASE("RESP transaction: a command would split a key's commands, nothing is done", "[resp]") {
+  using Commands = std::vector<std::vector<Bytes>>;
+  const auto [between, name] = GENERATE(table<Commands, Bytes>({
+      {{{"ATOLL.QUORUM", "0", "0"}}, "atoll.quorum"},
+      {{{"HELLO", "3"}}, "hello"},
+      {{{"ATOLL.CONFLICTS"}}, "atoll.conflicts"},
+      {{{"EVAL", "return 1", "1", "a"}, {"SCRIPT", "FLUSH"}}, "script"},
+      {{{"FLUSHDB"}, {"SMOVE", "b", "c", "x"}}, "flushdb"},
+  }));
+  Commands commands{{"SET", "first", "1"}, {"GET", "a"}};
+  commands.insert(commands.end(), between.begin(), between.end());
+  commands.push_back({"DEL", "a"});
+  Groups at;
+  at.queue(commands);
+  at.send({"EXEC"});
+  CHECK(at.asked.empty());
+  CHECK(at.output().starts_with("-EXECABORT nothing was done: NOTOFFERED found '" + name + "' between"));
+  CHECK(at.get().idle());
+}
+
+TEST_CASE("RESP transaction: many commands on all keys pass many groups, refused at once (G9)",
+          "[resp][G9]") {
+  std::vector<std::vector<Bytes>> commands;
+  for (int i = 0; i < 1'200; ++i)
+    commands.push_back(i / 400 == 1 ? std::vector<Bytes>{"DBSIZE"}
+                                    : std::vector<Bytes>{"INCR", std::to_string(i % 400)});
+  Groups at;
+  at.queue(commands);
+  at.send({"EXEC"});
+  CHECK(at.asked.empty());
+  CHECK(at.output().starts_with("-EXECABORT nothing was done: TOOLARGE"));
+}
+
+TEST_CASE("RESP transaction: SPOP takes many members, the coordinator can pause between portions", "[resp]") {
+  const Groups at;
+  region::Request transaction;
+  transaction.op = region::Op::transaction;
+  transaction.key = "a";
+  transaction.value = encode({"SPOP", "a", "100000"});
+  const size_t members = GENERATE(region::kElementsMax, region::kElementsMax + 1);
+  KeyCommands commands(at.node, 1);
+  size_t removed = 0;
+  while (const region::Request* request = commands.next(transaction).value()) {
+    REQUIRE(request->args.size() <= kElementsAtOnce);
+    region::Response response;
+    if (request->op == region::Op::sample) response.values.assign(members, "m");
+    if (request->op == region::Op::srem) removed += request->args.size();
+    commands.answer(std::move(response));
+  }
+  const bool fits = members == region::kElementsMax;
+  CHECK(removed == (fits ? members : 0));
+  CHECK(commands.take_replies().at(0).starts_with(fits ? "*65536\r\n" : "-TOOLARGE "));
 }
 
 TEST_CASE("RESP transaction: a session's token between a key's commands, it covers their one update",
@@ -337,7 +395,8 @@ TEST_CASE("RESP transaction: a session's token between a key's commands, it cove
 
 TEST_CASE("RESP transaction: many or costly commands on one key, the timeout grows with them", "[resp]") {
   const auto [words, ms_each] = GENERATE(table<std::vector<Bytes>, uint32_t>({
-      {{"GET", "a"}, 10},
+      {{"STRLEN", "a"}, 10},
+      {{"GET", "a"}, 10 + 64 * 500 / 100},
       {{"HGETALL", "a"}, 2'000},
       {{"SPOP", "a", "65536"}, 2'000},
   }));
@@ -409,6 +468,14 @@ TEST_CASE("RESP transaction: watches are checked within the update, or claimed b
     CHECK(at.asked.at(0).request.args.at(0) == "token");
     at.serve();
     CHECK(at.steps == "begin:a a(1) ");
+  }
+  SECTION("one key behind a command on the connection") {
+    at.serve();
+    at.queue({{"ATOLL.QUORUM", "0", "0"}, {"DEL", "a"}});
+    at.send({"EXEC"});
+    at.serve(1);
+    CHECK(at.asked.at(0).request.args.at(0) == "token");
+    at.serve();
   }
   SECTION("several keys") {
     at.send({"WATCH", "c", "a"});

@@ -131,10 +131,6 @@ Routine dbsize(Conversation& c, const Node& node) {
   c.reply.integer(static_cast<int64_t>(walk.found()));
 }
 
-bool is_flush(const Words<Bytes>& words) {
-  return words.size() == 1 || (words.size() == 2 && (equals(words[1], "sync") || equals(words[1], "async")));
-}
-
 std::vector<Request> in_database(std::vector<Request>&& requests, uint8_t database) {
   for (Request& request : requests) request.key.move_to(database);
   return std::move(requests);
@@ -143,7 +139,7 @@ std::vector<Request> in_database(std::vector<Request>&& requests, uint8_t databa
 // A delete of every key that is seen: updates that no replica here has seen survive. FLUSHALL goes on with
 // the databases that the walk through the first one has met.
 Routine flush(Conversation& c, const Node& node) {
-  if (!is_flush(c.words)) {
+  if (!is_flush({c.words.begin(), c.words.end()})) {
     c.reply.error(kSyntax);
     co_return;
   }

@@ -54,12 +54,24 @@ std::vector<Conversation::Asked> Conversation::take_asked() {
 }
 
 void Conversation::answer(uint32_t number, region::Response&& response) {
+  if (!left_out.empty() && asked_[number].op == region::Op::keys) remove_left_out(asked_[number], response);
   if (region::reads_key(asked_[number].op)) bound(response);
   answers_[number] = std::move(response);
   if (++answered_ < asked_.size()) return;
   asked_.clear();
   sent_ = answered_ = 0;
   routine_->resume();
+}
+
+// Keys and their types alternate in a page.
+void Conversation::remove_left_out(const region::Request& request, region::Response& page) const {
+  const uint8_t of_page = names_databases ? request.key.database() : database;
+  std::vector<Bytes> all = std::exchange(page.values, {});
+  for (size_t i = 0; i + 1 < all.size(); i += 2) {
+    if (std::ranges::binary_search(left_out, KeyView(all[i], of_page), KeyLess())) continue;
+    page.values.push_back(std::move(all[i]));
+    page.values.push_back(std::move(all[i + 1]));
+  }
 }
 
 void Conversation::bound(region::Response& response) {

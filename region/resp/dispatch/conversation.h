@@ -13,6 +13,7 @@
 
 #include <coroutine>
 #include <exception>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -85,11 +86,12 @@ class Conversation {
   Writer reply;
   // Its requests say themselves in which database they look; otherwise in the connection's.
   bool names_databases = false;
-  bool asks_again = false;         // despite Command::kOneStep: the commands behind it have to wait
-  bool is_scripts_reply = false;   // whatever it says, the command was carried out
-  region::Who who;                 // who gave the command, or the node itself where that asks for them
-  WatchedKeys* watched = nullptr;  // of the connection; nullptr between MULTI and EXEC
-  uint8_t database = 0;            // of the connection
+  bool asks_again = false;            // despite Command::kOneStep: the commands behind it have to wait
+  bool is_scripts_reply = false;      // whatever it says, the command was carried out
+  region::Who who;                    // who gave the command, or the node itself where that asks for them
+  WatchedKeys* watched = nullptr;     // of the connection; nullptr between MULTI and EXEC
+  uint8_t database = 0;               // of the connection
+  std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;
 
   // Answers in the order of the requests.
@@ -147,6 +149,7 @@ class Conversation {
   void begin(std::vector<region::Request>&& requests);
   // Refuses an answer for which there is no room.
   void bound(region::Response& response);
+  void remove_left_out(const region::Request& request, region::Response& page) const;
 
   std::optional<Routine> routine_;
   std::vector<region::Request> asked_;

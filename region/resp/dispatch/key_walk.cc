@@ -39,6 +39,10 @@ void append(std::vector<Bytes>& keys, std::vector<Bytes>&& more) {
 }
 }  // namespace
 
+bool is_flush(std::span<const Bytes> words) {
+  return words.size() == 1 || (words.size() == 2 && (equals(words[1], "sync") || equals(words[1], "async")));
+}
+
 KeyWalk::KeyWalk(uint64_t cursor, uint32_t partitions, bool goes_on)
     : partitions_(std::max<uint32_t>(1, partitions)),
       cursor_(cursor),

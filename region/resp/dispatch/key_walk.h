@@ -4,12 +4,16 @@
 // one of many: several are asked at once, as many as are likely to have what is wanted.
 
 #include <cstdint>
+#include <span>
 #include <vector>
 
 #include "crdt/base/bytes.h"
 #include "region/request/request.h"
 
 namespace atolldb::resp {
+
+// Whether the words are those of a well-formed FLUSHDB or FLUSHALL.
+bool is_flush(std::span<const Bytes> words);
 
 // In the order of the hashes, from any place on.
 class KeyWalk {

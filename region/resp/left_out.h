@@ -1,0 +1,27 @@
+#pragma once
+// Lets a command on all keys, such as DBSIZE or FLUSHDB, stand between the commands of one key without
+// splitting that key's update (docs/internals/replication.md, rule 24).
+//
+// The command leaves such a key out of its walk. The key's group has a piece in the command's place instead,
+// which asks for the key's type or deletes the key. The command's reply is put together from both parts.
+
+#include <vector>
+
+#include "region/resp/dispatch/transaction.h"
+
+namespace atolldb::resp {
+
+// Whether the command is DBSIZE, KEYS, SCAN or RANDOMKEY.
+bool lists_keys(const Command& command);
+// Whether the command is a well-formed FLUSHDB or FLUSHALL.
+bool flushes_keys(const QueuedCommand& queued);
+
+// The words that do the work of such a command for one key.
+std::vector<BytesView> words_for_left_out(const Command& command, KeyView key);
+
+// Returns the reply of such a command. replies[0] is the reply of its walk, and the further replies are those
+// of words_for_left_out() for `keys`. The transaction names these keys, so its user may see them.
+Bytes reply_with_left_out(const QueuedCommand& queued, const std::vector<KeyView>& keys,
+                          std::vector<Bytes>&& replies);
+
+}  // namespace atolldb::resp
