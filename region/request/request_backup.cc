@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <string>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/encoding/fields.h"
 
 namespace atolldb::crdt {
@@ -35,6 +36,7 @@ namespace atolldb::region {
 namespace {
 
 constexpr uint8_t kPieceVersion = 1;
+constexpr size_t kPageKeysBytes = 2;
 
 template <typename Message>
 Status decode_versioned(BytesView bytes, const char* what, Message& message) {
@@ -78,20 +80,27 @@ Request dump_request(const Key& routing_key, const DumpQuery& query) {
   request.op = Op::dump;
   request.key = routing_key;
   request.value = query.prefix;
-  if (!query.cursor.empty()) request.args = {query.cursor};
+  const bool is_smaller = query.page_keys < kDumpKeysMax;
+  if (!query.cursor.empty() || is_smaller) request.args = {query.cursor};
+  if (is_smaller) append_big_endian(request.args.emplace_back(), query.page_keys, kPageKeysBytes);
   request.amount = query.database ? *query.database + 1 : 0;
   return request;
 }
 
 Result<DumpQuery> dump_query_of(const Request& request) {
-  if (request.args.size() > 1)
-    return {Errc::invalid,
-            "a dump takes one cursor; found " + std::to_string(request.args.size()) + " arguments"};
+  if (request.args.size() > 2)
+    return {Errc::invalid, "a dump takes a cursor and a page size; found " +
+                               std::to_string(request.args.size()) + " arguments"};
   if (request.amount < 0 || request.amount > kDatabases)
     return {Errc::invalid, "a dump selects one of the databases 0 to 15, or all of them"};
   DumpQuery query;
   query.prefix = request.value;
   if (!request.args.empty()) query.cursor = request.args.front();
+  if (request.args.size() == 2) {
+    const uint64_t keys = request.args[1].size() == kPageKeysBytes ? read_big_endian(request.args[1]) : 0;
+    if (keys == 0) return {Errc::invalid, "the page size of a dump has 2 bytes, and is at least 1"};
+    query.page_keys = static_cast<uint32_t>(std::min<uint64_t>(keys, kDumpKeysMax));
+  }
   if (request.amount > 0) query.database = static_cast<uint8_t>(request.amount - 1);
   return query;
 }

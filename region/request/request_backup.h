@@ -11,10 +11,14 @@
 
 namespace atolldb::region {
 
+// Other clients wait while a page is read, so a page of a dump is much shorter than a page of `keys`.
+inline constexpr uint32_t kDumpKeysMax = 170;
+
 struct DumpQuery {
   Bytes cursor;  // DumpPage::next of the page before; empty: the beginning of the partition
   Bytes prefix;  // of the keys; the user must have the right to read every key that begins with it
-  std::optional<uint8_t> database;  // nothing: all databases
+  std::optional<uint8_t> database;    // nothing: all databases
+  uint32_t page_keys = kDumpKeysMax;  // A page takes the work of this many plain strings.
 };
 
 // Pieces ascend by hash, database, length of the key and key. The pieces of one key are consecutive, also

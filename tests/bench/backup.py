@@ -2,7 +2,10 @@
 """Measures backups and restores in a region of three nodes, each beside a reference from the same run.
 
     tests/bench/backup.py [--build build] [--keys 200000] [--memory-keys 1000000] [--only speed|memory] [--dir DIR]
+                          [--variant="OPTIONS OF atoll backup"]... [--repeated-dir DIR]
 
+Each variant, such as --variant="--nice 0 --page-keys 40", adds a line with the speed of such backups and the latency of
+other clients. With --repeated-dir on another disk, these backups do not share the disk of the nodes' logs.
 The exit status is 1 if a figure misses its target."""
 
 from __future__ import annotations
@@ -12,6 +15,7 @@ import contextlib
 import json
 import os
 import random
+import shlex
 import socket
 import subprocess
 import sys
@@ -96,13 +100,25 @@ class Bench:
         self.missed += not met
         print("%-34s %-66s %s: %s" % (name, figures, target, "met" if met else "MISSED"), flush=True)
 
-    def p99_ms(self, folder: str | None) -> float:
+    def p99_ms(self, folder: str | None, *variant: str) -> float:
         """Measures other clients. With a folder, full backups run one after the other meanwhile."""
         with self.start("bench", "--rate", "1000", "--keys", "1000", "--seconds", str(self.options.seconds)) as load:
             while folder and load.poll() is None:
-                self.run("backup", "--to", folder, "--full", "--keep", "1s")
+                with self.start("backup", "--to", folder, "--full", "--keep", "1s", *variant) as backup:
+                    assert backup.wait() == 0, "atoll backup has failed"
             assert load.stdout
             return json.load(load.stdout)["all"]["latency_us"]["p99"] / 1000
+
+    def latency(self) -> None:
+        with tempfile.TemporaryDirectory(dir=self.options.repeated_dir or self.directory) as folder:
+            alone, beside = self.p99_ms(None), self.p99_ms(folder)
+            self.report("p99 of other clients", "%.2f ms during backups; %.2f ms without; ratio %.2f" % (
+                beside, alone, beside / alone), "at most 2", beside <= 2 * alone)
+            for variant in self.options.variant:
+                full = self.run("backup", "--to", folder, "--full", *shlex.split(variant))
+                beside = self.p99_ms(folder, *shlex.split(variant))
+                print("  %-32s %.2f ms during backups; ratio %.2f; backup %.0f keys/s" % (
+                    variant, beside, beside / alone, full["keys"] / full["seconds"]), flush=True)
 
     def speed(self) -> None:
         keys, folder = self.options.keys, os.path.join(self.directory, "speed")
@@ -119,9 +135,7 @@ class Bench:
             self.report("increment after 1 % of changes", "%d bytes in %.2f s; full backup %d bytes; %.2f %%" % (
                 increment["file_bytes"], increment["seconds"], full["file_bytes"], 100 * share),
                 "below 2 %", share < 0.02)
-            alone, beside = self.p99_ms(None), self.p99_ms(os.path.join(self.directory, "repeated"))
-            self.report("p99 of other clients", "%.2f ms during backups; %.2f ms without; ratio %.2f" % (
-                beside, alone, beside / alone), "at most 2", beside <= 2 * alone)
+            self.latency()
         with self.new_cluster():
             restore = self.run("restore", folder)
             rate = restore["written"] / restore["seconds"]
@@ -153,6 +167,8 @@ def main() -> None:
     parser.add_argument("--only", choices=("speed", "memory"))
     parser.add_argument("--base-port", type=int, default=21000)
     parser.add_argument("--dir", help="the folder in which a temporary folder holds the clusters and backups")
+    parser.add_argument("--variant", action="append", default=[], help="further options of `atoll backup` to compare")
+    parser.add_argument("--repeated-dir", help="the folder for the backups during which the latency is measured")
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="atoll-backup-", dir=options.dir) as directory:
         bench = Bench(options, directory)

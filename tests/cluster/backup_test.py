@@ -33,11 +33,11 @@ class OneNode(BackupTest):
         return self.result(self.cluster, "restore", self.folder, "--yes", *options)
 
     def files(self):
-        return sorted(name for name in os.listdir(self.folder) if name != ".lock")
+        return sorted(name for name in os.listdir(self.folder) if not name.startswith("."))
 
     def test_a_chain_a_stream_and_an_export_each_bring_everything_back(self):
         write(self.cluster, [*every_kind(1100), ("SET", "gone", 1)])
-        self.assertTrue(self.back_up()["full"])
+        self.assertTrue(self.back_up("--page-keys", "20")["full"])
         write(self.cluster, [("DEL", "gone"), ("SET", "new", 1), ("INCR", "counter")])
         increment = self.back_up()
         self.assertEqual((increment["full"], increment["changed"], increment["deleted"]), (False, 2, 1))

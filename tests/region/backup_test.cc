@@ -104,6 +104,9 @@ TEST_CASE("backup: keys of all kinds are dumped in pages, and put back into a cl
   CHECK(content_in(dump.pieces) == content_in(written));
   CHECK(std::ranges::is_sorted(dump.pieces, {}, &Piece::hash));
   CHECK(dump.cursors.size() >= 6);
+  const WholeDump in_small_pages = dump_all(source, {.page_keys = 1});
+  CHECK(in_small_pages.pieces == dump.pieces);
+  CHECK(in_small_pages.cursors.size() >= 200);
 
   WorldOptions other;
   other.regions = 2;

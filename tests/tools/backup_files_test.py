@@ -107,6 +107,14 @@ class Files(unittest.TestCase):
         self.assert_refused(THIRD, "number 2, which is missing")
         self.assert_refused("number 2, which is missing", commands=[["backup", "list"]])
 
+    def test_a_lost_newest_backup_is_named(self):
+        (self.folder / ".newest-000003").touch()
+        self.atoll("backup", "verify", "b")
+        (self.folder / THIRD).unlink()
+        self.assert_refused("number 3, is missing")
+        self.assert_refused("number 3, is missing", commands=[["backup", "list"]])
+        self.atoll("export", "--from", "b/" + SECOND)
+
     def test_a_foreign_backup_is_named(self):
         ours = re.search(r"id (\w+)\): move", self.refuse_foreign({}, "another cluster"))[1]
         self.refuse_foreign({"cluster_id": ours}, "another chain")

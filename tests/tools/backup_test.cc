@@ -169,6 +169,21 @@ TEST_CASE("backup: old backups are removed, whole chains go and the newest chain
   CHECK(left_after(99) == std::vector<uint64_t>{5, 6});
 }
 
+TEST_CASE("backup: the newest file is lost, the folder says so until the next backup") {
+  const Backups backups;
+  backups.take({}, true);
+  const Folder::Entry second = backups.take({}, false, kNowMs + kHourMs);
+  std::filesystem::remove(backups.take({}, false, kNowMs + 2 * kHourMs).path);
+  CHECK_THAT(choose_backup(backups.path(), std::nullopt).error().message,
+             Catch::Contains("number 3, is missing"));
+  CHECK_FALSE(choose_backup(backups.path(), kNowMs + 3 * kHourMs));
+  CHECK(choose_backup(backups.path(), kNowMs + 1));
+  CHECK(choose_backup(second.path, std::nullopt));
+  CHECK(backups.take({}, true).number == 4);
+  CHECK(choose_backup(backups.path(), std::nullopt));
+  CHECK(Folder::read(backups.path())->markers().size() == 1);
+}
+
 TEST_CASE("backup: a second writer or a failed one, leaves the folder as it was") {
   const Backups backups;
   auto writer = FolderWriter::lock(backups.path());

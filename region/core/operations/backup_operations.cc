@@ -16,10 +16,10 @@ namespace atolldb::region {
 
 namespace {
 
-// Other clients wait while a page is read, so a page is much shorter than a page of `keys`. Its work is
-// counted in rows that the walk passes. It ends between two keys, and may exceed these limits by one piece.
-constexpr size_t kDumpWorkMax = 512, kDumpBytesMax = 128U << 10;
-constexpr size_t kWorkOfItem = 2, kWorkOfLookUp = 8;
+// The work of a page is counted in rows that the walk passes. A page ends between two keys, and may exceed
+// its limits by one piece.
+constexpr size_t kDumpBytesMax = 128U << 10;
+constexpr size_t kWorkOfItem = 2, kWorkOfLookUp = 8, kWorkOfString = 1 + kWorkOfItem;
 // After this many rows of one key, the walk jumps to the next key.
 constexpr size_t kRowsBeforeJump = 4;
 
@@ -56,7 +56,9 @@ Result<DumpCursor> parse_dump_cursor(BytesView bytes, const Placement& placement
 class DumpWalk {
  public:
   DumpWalk(const NodeState& node, Partition& partition, const DumpQuery& query)
-      : partition_(partition), query_(query), work_max_(std::min(kDumpWorkMax, node.host.walked_max)) {}
+      : partition_(partition),
+        query_(query),
+        work_max_(std::min(kWorkOfString * query.page_keys, node.host.walked_max)) {}
 
   Result<Response> read(const DumpCursor& cursor) {
     hash_ = cursor.hash;

@@ -8,6 +8,7 @@
 #include <optional>
 #include <string>
 
+#include "region/request/request_backup.h"
 #include "tools/atoll/backup/cluster.h"
 #include "tools/atoll/backup/format/line.h"
 
@@ -25,6 +26,8 @@ struct Arguments {
   bool full = false;
   uint64_t every_ms = 0, keep_ms = 0, overdue_after_ms = 0, newer_than_ms = 0;
   std::string metrics_file;
+  uint32_t page_keys = region::kDumpKeysMax;
+  int nice = 10;
 
   // atoll restore, export and import
   std::optional<uint64_t> before_ms;

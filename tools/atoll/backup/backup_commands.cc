@@ -155,6 +155,16 @@ void register_backup_command(CLI::App& app, Globals& globals) {
       .add_span("--overdue-after", arguments.overdue_after_ms,
                 "The age at which the alert calls a backup overdue (default: three intervals, or else 26h)")
       ->needs(metrics);
+  command.app
+      .add_option("--nice", arguments.nice,
+                  "Run with at least this nice value, so that nodes on this machine go first")
+      ->check(CLI::Range(0, 19))
+      ->capture_default_str();
+  command.app
+      .add_option("--page-keys", arguments.page_keys,
+                  "Read about this many keys with one request; other clients wait during each request")
+      ->check(CLI::Range(uint32_t{1}, region::kDumpKeysMax))
+      ->capture_default_str();
   command.add_cluster_options();
   command.check_with([&arguments] { check_backup_target(arguments); });
   register_backup_inspection(command.app, globals);

@@ -13,15 +13,17 @@ namespace {
 
 // Each page occupies its coordinator's event loop, so more pages in flight would delay other clients.
 constexpr uint32_t kPartitionsInFlight = 3;
-// A page passes about so many keys, also if the selection leaves them out.
-constexpr size_t kKeysOfPage = 200;
 
 // Yields the pages of all partitions in order. While the caller works on a page, the next page of that
 // partition and the first pages of the following partitions are already in flight.
 class Pages {
  public:
-  Pages(const Cluster& cluster, const Selection& selection, Meter& meter)
-      : cluster_(cluster), selection_(selection), meter_(meter), calls_(cluster.client()) {
+  Pages(const Cluster& cluster, const Selection& selection, Meter& meter, uint32_t page_keys)
+      : cluster_(cluster),
+        selection_(selection),
+        meter_(meter),
+        page_keys_(page_keys),
+        calls_(cluster.client()) {
     for (uint32_t partition = 0; partition < kPartitionsInFlight; ++partition) ask(partition, {});
   }
 
@@ -41,8 +43,9 @@ class Pages {
     if (!joined) return joined.error();
     token_ = std::move(*joined);
     if (page->pieces.empty()) meter_.advance(partition_, partitions());
+    // The keys that the selection leaves out count toward the rate, too.
     if (!selection_.is_everything() && !page->next.empty())
-      meter_.admit(kKeysOfPage - std::min(kKeysOfPage, page->pieces.size()));
+      meter_.admit(page_keys_ - std::min<size_t>(page_keys_, page->pieces.size()));
     if (page->next.empty())
       ask(partition_++ + kPartitionsInFlight, {});
     else
@@ -54,7 +57,7 @@ class Pages {
   void ask(uint32_t partition, Bytes cursor) {
     if (partition >= partitions()) return;
     region::Request request = region::dump_request(
-        routing_keys_[partition], {std::move(cursor), selection_.prefix, selection_.database});
+        routing_keys_[partition], {std::move(cursor), selection_.prefix, selection_.database, page_keys_});
     request.session = true;
     request.deadline_ms = cluster_.retry_limit_ms();
     calls_.start(std::move(request), cluster_.region().id, [this, partition](region::Response&& response) {
@@ -76,6 +79,7 @@ class Pages {
   const Cluster& cluster_;
   const Selection& selection_;
   Meter& meter_;
+  const uint32_t page_keys_;
   const std::vector<Key> routing_keys_ = region::routing_keys(cluster_.topology().placement);
   Calls calls_;
   std::array<std::optional<region::Response>, kPartitionsInFlight> slots_;
@@ -128,9 +132,9 @@ class PieceJoiner {
 
 }  // namespace
 
-Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& meter,
-                   const LineVisitor& visit) {
-  Pages pages(cluster, selection, meter);
+Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& meter, const LineVisitor& visit,
+                   uint32_t page_keys) {
+  Pages pages(cluster, selection, meter, page_keys);
   PieceJoiner joiner(meter, visit);
   while (!pages.at_end()) {
     auto page = pages.next();
@@ -147,7 +151,7 @@ Result<Bytes> dump(const Cluster& cluster, const Selection& selection, Meter& me
 }
 
 Result<bool> has_keys(const Cluster& cluster, const Selection& selection, Meter& meter) {
-  for (Pages pages(cluster, selection, meter); !pages.at_end();) {
+  for (Pages pages(cluster, selection, meter, region::kDumpKeysMax); !pages.at_end();) {
     const auto page = pages.next();
     if (!page) return page.error();
     for (const crdt::Piece& piece : page->pieces)

@@ -1,5 +1,7 @@
 // `atoll backup`: takes one backup, or one backup after the other.
 
+#include <sys/resource.h>
+
 #include <filesystem>
 #include <thread>
 #include <utility>
@@ -29,7 +31,9 @@ Result<Envelope> write_backup(const Arguments& arguments, const Cluster& cluster
       out, {topology.cluster, topology.digest, cluster.region().name, wall_now_ms(), {}, arguments.selection},
       topology::format(topology), parent, arguments.path);
   Meter meter("backing up", arguments.rate);
-  auto token = dump(cluster, arguments.selection, meter, [&writer](Line&& line) { return writer.add(line); });
+  auto token = dump(
+      cluster, arguments.selection, meter, [&writer](Line&& line) { return writer.add(line); },
+      arguments.page_keys);
   if (!token) return token.error();
   return writer.finish(wall_now_ms(), std::move(*token));
 }
@@ -75,7 +79,9 @@ Status check_same_source(const Folder& folder, const Cluster& cluster, const Sel
 // Returns the chain that the next backup continues. A damaged chain is not continued, and does not prevent
 // further backups either.
 std::optional<Chain> parent_in(const Folder& folder, const Arguments& arguments) {
-  if (arguments.full || folder.entries().empty()) return std::nullopt;
+  const Status whole = folder.check_newest();
+  if (!whole) arguments.warn(whole.error().message + "; taking a full backup");
+  if (!whole || arguments.full || folder.entries().empty()) return std::nullopt;
   auto chain = folder.open_chain(folder.entries().size() - 1);
   if (!chain) arguments.warn(chain.error().message + "; taking a full backup");
   if (!chain || chain->is_worn_out()) return std::nullopt;
@@ -126,6 +132,12 @@ Status record_attempt(const Arguments& arguments, const Result<Envelope>& backup
                             arguments.overdue_after_ms > 0 ? arguments.overdue_after_ms : by_default);
 }
 
+// Compressing takes a whole processor. On Linux, the nice value belongs to a thread, and the threads that
+// begin later inherit it.
+void lower_priority(int nice) {
+  if (::getpriority(PRIO_PROCESS, 0) < nice) ::setpriority(PRIO_PROCESS, 0, nice);
+}
+
 Status back_up_once(const Arguments& arguments) {
   const Result<Envelope> backup =
       arguments.path == "-" ? back_up_to_output(arguments) : back_up_to_folder(arguments);
@@ -139,6 +151,7 @@ Status back_up_once(const Arguments& arguments) {
 
 // A failure of the first backup ends the command, because it usually means a mistake in the command line.
 Status run_backup(const Arguments& arguments) {
+  lower_priority(arguments.nice);
   auto began = std::chrono::steady_clock::now();
   if (Status first = back_up_once(arguments); !first || arguments.every_ms == 0) return first;
   for (;;) {

@@ -171,6 +171,7 @@ Status run_list(const Arguments& arguments) {
     problems.note(links[i]);
   }
   problems.note(folder->check());
+  problems.note(folder->check_newest());
   if (arguments.newer_than_ms > 0) problems.note(check_age(*folder, links, arguments.newer_than_ms));
   return problems.verdict();
 }
@@ -181,6 +182,7 @@ Status run_verify(const Arguments& arguments) {
   if (!folder) return folder.error();
   Problems problems(arguments);
   problems.note(folder->check());
+  problems.note(folder->check_newest());
   Status of_chain = ok();
   for (size_t i = 0; i < folder->entries().size(); ++i) {
     const Folder::Entry& entry = folder->entries()[i];

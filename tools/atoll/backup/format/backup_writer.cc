@@ -101,6 +101,7 @@ Status BackupWriter::compress(bool is_last) {
     if (Status written = out_.write(bytes); !written) return written;
     done = is_last ? left == 0 : in.pos == in.size;
   }
+  out_.start_write_back();
   plain_.clear();
   return ok();
 }

@@ -13,7 +13,7 @@
 namespace atolldb::tools::backup {
 namespace {
 
-constexpr size_t kCopyBytes = 256u << 10;
+constexpr size_t kCopyBytes = 256u << 10, kWriteBackBytes = 256u << 10;
 constexpr size_t kSpoolBlockBytes = 4u << 20;
 constexpr int kRecordLengthBytes = 4;
 
@@ -116,6 +116,13 @@ Status File::write(BytesView bytes) {
     size_ += static_cast<uint64_t>(written);
   }
   return ok();
+}
+
+// A pipe refuses the call, and sync() reports the errors of a disk.
+void File::start_write_back() {
+  if (size_ - written_back_ < kWriteBackBytes) return;
+  written_back_ = size_;
+  ::sync_file_range(descriptor_.get(), 0, 0, SYNC_FILE_RANGE_WRITE);
 }
 
 Status File::sync() {

@@ -32,6 +32,9 @@ class File {
   // Replaces the content of `out` with exactly `bytes` bytes.
   Status read(uint64_t offset, size_t bytes, Bytes& out) const;
   Status write(BytesView bytes);
+  // Starts writing back what was written so far, and does not wait. Otherwise sync() would write everything
+  // at once, and stall the log of a node on the same disk.
+  void start_write_back();
   // Succeeds for pipes and devices, which have nothing to sync.
   Status sync();
 
@@ -42,7 +45,7 @@ class File {
 
   Descriptor descriptor_;
   std::string name_;
-  uint64_t size_ = 0;
+  uint64_t size_ = 0, written_back_ = 0;
 };
 
 // Makes the creation, renaming or removal of a folder's files durable.

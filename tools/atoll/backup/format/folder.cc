@@ -19,6 +19,7 @@ namespace fs = std::filesystem;
 
 constexpr std::string_view kSuffix = ".jsonl.zst", kFullSuffix = "-full.jsonl.zst",
                            kIncrementSuffix = "-incr.jsonl.zst";
+constexpr std::string_view kMarkerPrefix = ".newest-";
 constexpr size_t kNumberDigitsMin = 6, kNumberDigitsMax = 18, kNameTimeBytes = 16;
 // Backups hold all data unencrypted.
 constexpr unsigned kOwnerOnly = 0600, kFolderOwnerOnly = 0700;
@@ -34,10 +35,17 @@ std::string name_time(const Folder::Entry& entry) {
   return entry.name.substr(entry.name.find('-') + 1, kNameTimeBytes);
 }
 
-std::string file_name(uint64_t number, const Header& header) {
+std::string digits_of(uint64_t number) {
   std::string digits = std::to_string(number);
-  digits.insert(0, kNumberDigitsMin - std::min(kNumberDigitsMin, digits.size()), '0');
-  return digits + "-" + name_time(header.began_ms) +
+  return digits.insert(0, kNumberDigitsMin - std::min(kNumberDigitsMin, digits.size()), '0');
+}
+
+std::string marker_path(const std::string& folder, uint64_t number) {
+  return fs::path(folder) / (std::string(kMarkerPrefix) + digits_of(number));
+}
+
+std::string file_name(uint64_t number, const Header& header) {
+  return digits_of(number) + "-" + name_time(header.began_ms) +
          std::string(header.is_full() ? kFullSuffix : kIncrementSuffix);
 }
 
@@ -95,9 +103,24 @@ bool is_folder(const std::string& path) {
   return path != "-" && fs::is_directory(path, ignored);
 }
 
+void Folder::read_markers() {
+  std::error_code error;
+  for (fs::directory_iterator at(path_, error), end; !error && at != end; at.increment(error)) {
+    const std::string name = at->path().filename();
+    const std::string digits = name.starts_with(kMarkerPrefix) ? name.substr(kMarkerPrefix.size()) : "";
+    if (digits.empty() || digits.size() > kNumberDigitsMax ||
+        digits.find_first_not_of("0123456789") != std::string::npos)
+      continue;
+    markers_.push_back(at->path());
+    marked_number_ = std::max<uint64_t>(marked_number_, std::stoull(digits));
+  }
+}
+
+// The markers are read first, because a writer may add a backup and its marker meanwhile.
 Result<Folder> Folder::read(const std::string& path) {
   Folder folder;
   folder.path_ = path;
+  folder.read_markers();
   std::error_code error;
   for (fs::directory_iterator at(path, error), end; !error && at != end; at.increment(error)) {
     const std::string name = at->path().filename();
@@ -130,6 +153,14 @@ Status Folder::check() const {
   }
   return ok();
 }
+
+Status Folder::check_newest() const {
+  if (marked_number_ <= last_number()) return ok();
+  return {Errc::not_found, "the newest backup in " + path_ + ", number " + std::to_string(marked_number_) +
+                               ", is missing (recorded by " + marker_path(path_, marked_number_) + ")"};
+}
+
+uint64_t Folder::next_number() const { return std::max(marked_number_, last_number()) + 1; }
 
 Status Folder::check_link(size_t index) const {
   const Entry& entry = entries_[index];
@@ -199,11 +230,18 @@ Result<Folder::Entry> FolderWriter::add(const std::function<Result<Envelope>(Fil
     ::unlink(partial.c_str());
     return envelope.error();
   }
-  const uint64_t number = folder_.entries().empty() ? 1 : folder_.entries().back().number + 1;
+  const uint64_t number = folder_.next_number();
   const std::string name = file_name(number, envelope->header), path = fs::path(folder_.path()) / name;
   if (::rename(partial.c_str(), path.c_str()) != 0) return system_error("create", path);
   if (Status synced = sync_folder(folder_.path()); !synced) return synced.error();
+  mark_newest(number);
   return Folder::Entry{name, path, number, std::move(envelope)};
+}
+
+// The backup is complete without its marker, so a failure only leaves the earlier marker in place.
+void FolderWriter::mark_newest(uint64_t number) const {
+  if (!File::create(marker_path(folder_.path(), number), kOwnerOnly) || !sync_folder(folder_.path())) return;
+  for (const std::string& marker : folder_.markers()) ::unlink(marker.c_str());
 }
 
 // Removes the newest file of a chain first, so that an interruption leaves a shorter chain, and no gap.
@@ -238,6 +276,9 @@ Result<ChosenBackup> choose_backup(const std::string& path, std::optional<uint64
   if (Status usable = folder->check(); !usable) return usable.error();
   const Result<size_t> index = before_ms ? folder->last_before(*before_ms) : folder->entries().size() - 1;
   if (!index) return index.error();
+  if (const Status whole = folder->check_newest(); !whole && *index + 1 == folder->entries().size())
+    return {whole.error().code,
+            whole.error().message + "; to use " + folder->entries().back().name + ", name that file"};
   return choose_entry(*folder, *index);
 }
 

@@ -1,7 +1,8 @@
 #pragma once
 // A folder of backups. A file is named like 000042-20261225T214000Z-incr.jsonl.zst. The number orders the
 // files, so a clock that jumps cannot reorder them. Each increment follows the file with the next lower
-// number. A file gets its name only when it is complete and synced, and never changes afterwards.
+// number. A file gets its name only when it is complete and synced, and never changes afterwards. An empty
+// file such as .newest-000042 then records its number, so that the loss of the newest files shows.
 
 #include <cstdint>
 #include <functional>
@@ -30,16 +31,25 @@ class Folder {
   // Fails if the folder has no backup, has backups of several clusters, or has a backup under another name. A
   // restore could then silently use the wrong data.
   Status check() const;
+  // Fails if the folder has had a newer backup than its last entry.
+  Status check_newest() const;
   // Fails unless the entry is a full backup, or an increment of the entry before it.
   Status check_link(size_t index) const;
   Result<Chain> open_chain(size_t index) const;
+  uint64_t next_number() const;
+  // The paths of the files that record the newest backup. An interruption or a copy can leave several.
+  const std::vector<std::string>& markers() const { return markers_; }
   // Returns the newest backup that ended before the time.
   Result<size_t> last_before(uint64_t time_ms) const;
 
  private:
+  void read_markers();
+  uint64_t last_number() const { return entries_.empty() ? 0 : entries_.back().number; }
+
   std::string path_;
   std::vector<Entry> entries_;
-  std::vector<std::string> misnamed_;
+  std::vector<std::string> misnamed_, markers_;
+  uint64_t marked_number_ = 0;
 };
 
 // The right to add and remove the backups of a folder, which one process has at a time.
@@ -58,6 +68,7 @@ class FolderWriter {
 
  private:
   FolderWriter(Descriptor lock, Folder folder) : lock_(std::move(lock)), folder_(std::move(folder)) {}
+  void mark_newest(uint64_t number) const;
 
   Descriptor lock_;
   Folder folder_;
