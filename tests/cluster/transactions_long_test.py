@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Twenty clients add to one number by WATCH, GET and SET while a node dies every 10 s; and the largest transactions."""
+"""Twenty clients add to one number by WATCH, GET and SET while a node dies every 10 s; the largest transactions; and
+transactions while a node of release 0.3.0 remains (upgrade_test.py says where the release comes from)."""
 
 import collections
 import contextlib
@@ -9,9 +10,10 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster, ClusterTest, main
+from cluster import ATOLL, Cluster, ClusterTest, main, wait_until
 from resp_client import Client, Error
 from transactions_test import encoded, execute, wait_for_watch
+from upgrade_test import released_atoll
 
 CLIENTS, DEATHS, PERIOD_SECONDS, DEAD_SECONDS, PAUSE_SECONDS = 20, 6, 10, 3, 0.02
 
@@ -116,6 +118,31 @@ class TransactionsLongTest(ClusterTest):
             self.assertEqual(execute(client, [["SET", key, value], ["SET", key, value]]), ["OK", "OK"])
             self.assertTrue(execute(client, [["GET", key]] * 8 + [["GETRANGE", key, 1, -1], ["GETDEL", key]]) ==
                             [value] * 8 + [value[1:], value])
+
+
+class MixedClusterTest(ClusterTest):
+    def test_exec_works_as_before_and_watch_waits_for_the_last_node(self):
+        def upgrade(node):
+            cluster.kill(node)
+            cluster.start(node)
+
+        def serves(client):
+            return not isinstance(client.call("DBSIZE"), Error)
+
+        with Cluster(regions="eu", nodes=3, program=released_atoll()) as cluster:
+            cluster.program = ATOLL
+            upgrade("eu-1")
+            upgrade("eu-2")
+            for node in cluster.names():
+                with Client(cluster.port(node)) as client:
+                    wait_until(node + " serves", lambda: serves(client))
+                    self.assertIn("NOTOFFERED", str(client.call("WATCH", "key")))
+                    for key in range(20):
+                        commands = [["HSET", key, "f", 1], ["DBSIZE"], ["ATOLL.QUORUM", 0, 0], ["HINCRBY", key, "f", 2],
+                                    ["SADD", "s", "x"], ["SPOP", "s", 65_536], ["DEL", key]]
+                        self.assertEqual(execute(client, commands), [1, 1, "OK", 3, 1, [b"x"], 1])
+            upgrade("eu-3")
+            wait_for_watch(cluster)
 
 
 if __name__ == "__main__":

@@ -364,7 +364,8 @@ TEST_CASE("RESP transaction: SPOP takes many members, the coordinator can pause 
   transaction.op = region::Op::transaction;
   transaction.key = "a";
   transaction.value = encode({"SPOP", "a", "100000"});
-  const size_t members = GENERATE(region::kElementsMax, region::kElementsMax + 1);
+  const bool fits = GENERATE(true, false);
+  const size_t members = region::kElementsMax + (fits ? 0 : 1);
   KeyCommands commands(at.node, 1);
   size_t removed = 0;
   while (const region::Request* request = commands.next(transaction).value()) {
@@ -374,7 +375,6 @@ TEST_CASE("RESP transaction: SPOP takes many members, the coordinator can pause 
     if (request->op == region::Op::srem) removed += request->args.size();
     commands.answer(std::move(response));
   }
-  const bool fits = members == region::kElementsMax;
   CHECK(removed == (fits ? members : 0));
   CHECK(commands.take_replies().at(0).starts_with(fits ? "*65536\r\n" : "-TOOLARGE "));
 }
