@@ -5,7 +5,6 @@
 #include <utility>
 #include <vector>
 
-#include "crdt/encoding/sizes.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::resp {
@@ -17,7 +16,7 @@ constexpr size_t kCommandMs = 10;             // Any command may have to copy a 
 constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many members that it does not name.
 // A busy node needs this long to put the largest value into a reply. Only so many such replies are allowed.
 constexpr size_t kLargeValueMs = 500;
-constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / crdt::kValueBytesMax;
+constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / (16U << 20);
 
 bool returns_value(const Command& command) {
   constexpr std::array<BytesView, 8> kNames = {"get",    "getdel", "getex", "getrange",
