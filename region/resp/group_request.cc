@@ -18,9 +18,10 @@ constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many 
 constexpr size_t kLargeValueMs = 500;
 constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / (16U << 20);
 
-bool returns_value(const Command& command) {
-  constexpr std::array<BytesView, 8> kNames = {"get",    "getdel", "getex", "getrange",
-                                               "getset", "hget",   "hmget", "mget"};
+// The deletion of a hash reads all of its values.
+bool reads_values(const Command& command) {
+  constexpr std::array<BytesView, 10> kNames = {"del",      "unlink", "get",  "getdel", "getex",
+                                                "getrange", "getset", "hget", "hmget",  "mget"};
   return std::ranges::find(kNames, BytesView(command.name)) != kNames.end();
 }
 
@@ -43,7 +44,7 @@ void GroupCommands::add(const QueuedCommand& queued, const Piece& piece, KeyView
   append_command(bytes, words);
   const bool walks = piece.left_out == 0 && walks_collection(*queued.command, words);
   extra_ms += words.size() / kWordsInMillisecond + (walks ? kWholeCollectionMs : kCommandMs);
-  value_reads += returns_value(*queued.command) ? 1 : 0;
+  value_reads += reads_values(*queued.command) ? 1 : 0;
 }
 
 void GroupCommands::add(const region::Request& request, BytesView digest) {

@@ -12,7 +12,7 @@ namespace atolldb::resp {
 struct GroupCommands {
   Bytes bytes;
   size_t extra_ms = 0;
-  size_t value_reads = 0;  // the commands whose replies may hold a large value
+  size_t value_reads = 0;  // the commands that may read large values
 
   void add(const QueuedCommand& queued, const Piece& piece, KeyView key);
   // Adds a request of a command on several keys. With the digest of a response, the group fails unless the
