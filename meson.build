@@ -119,11 +119,13 @@ if get_option('fuzz')
 elif get_option('tests')
   subdir('tests')
   # Simulator and growth laws are programs for people, too: they land beside the others.
-  executable('atoll-sim', atoll_sim_sources, include_directories: root_inc, dependencies: [sim_dep, command_line_dep])
+  # jemalloc saves a quarter of a simulation's time. atoll-scale does without it, because it measures glibc's heap.
+  executable('atoll-sim', atoll_sim_sources, include_directories: root_inc,
+    dependencies: [jemalloc_dep, sim_dep, command_line_dep])
   executable('atoll-scale', atoll_scale_sources, include_directories: root_inc, dependencies: [scale_dep, command_line_dep])
   canaries_exe = executable('atoll-sim-canaries', atoll_sim_canaries_sources, include_directories: root_inc,
-    dependencies: [crdt_model_dep, storage_lives_dep, sim_dep, command_line_dep], cpp_args: atoll_sim_canaries_args,
-    override_options: batch_options)
+    dependencies: [jemalloc_dep, crdt_model_dep, storage_lives_dep, sim_dep, command_line_dep],
+    cpp_args: atoll_sim_canaries_args, override_options: batch_options)
   test('canaries: each bug is caught', yielding, args: yield_args + [canaries_exe], suite: ['check', 'canaries'],
     timeout: 900, verbose: true, priority: 95)
 endif

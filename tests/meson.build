@@ -2,10 +2,12 @@ catch2_dep = dependency('catch2', version: '<3')
 rapidcheck_dep = meson.get_compiler('cpp').find_library('rapidcheck')
 
 # Debian's own Catch2 with its main: to compile it anew takes 19 s of CPU.
-catch_library_dep = declare_dependency(
+# CATCH_CONFIG_FAST_COMPILE removes the try block around each assertion, so an unexpected exception fails its test case
+# instead of its assertion. The setting changes only the macros, and not Catch2's compiled part.
+catch_library_dep = declare_dependency(compile_args: '-DCATCH_CONFIG_FAST_COMPILE',
   dependencies: [catch2_dep, meson.get_compiler('cpp').find_library('Catch2WithMain', static: true)])
-# Most test code runs once, so it is not optimized, which saves a third of its compile time. The libraries under test
-# keep their optimization. Tests that compute for long in their own code use catch_optimized_dep.
+# Most test code runs once, so it is not optimized, which saves a third of its compile time. The linker prefers the test's
+# unoptimized copy of each template to the library's copy, so tests that compute for long use catch_optimized_dep.
 unoptimized_dep = declare_dependency(compile_args: ['-O0', '-U_FORTIFY_SOURCE'])
 catch_main_dep = declare_dependency(dependencies: [catch_library_dep, unoptimized_dep])
 catch_optimized_dep = declare_dependency(dependencies: catch_library_dep, compile_args: '-O1')

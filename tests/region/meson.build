@@ -26,7 +26,7 @@ foreach name, files : region_tests
     region_test_files += file + '_test.cc'
   endforeach
 endforeach
-region_test = executable('region_test', region_test_files, dependencies: [world_dep, resp_dep, catch_main_dep],
+region_test = executable('region_test', region_test_files, dependencies: [jemalloc_dep, world_dep, resp_dep, catch_optimized_dep],
   override_options: batch_options)
 foreach name, files : region_tests
   tags = []

@@ -89,16 +89,19 @@ bool Faults::lose_region(const PlannedFault& fault) {
 void Faults::note_kept() {
   const WorldOptions& options = world_.options();
   kept_.assign(options.partitions, {});
-  for (const Update& update : world_.facts().updates()) {
-    if (!lost_[update.region]) continue;
-    for (uint32_t region = 0; region < options.regions; ++region) {
+  for (uint32_t region = 0; region < options.regions; ++region) {
+    if (absent(region)) continue;
+    std::vector<std::vector<region::RingMembers>> rings;
+    for (uint16_t p = 0; p < options.partitions; ++p) rings.push_back(world_.members(region, PartitionId{p}));
+    for (const Update& update : world_.facts().updates()) {
+      if (!lost_[update.region]) continue;
       const auto has = [&](NodeNumber node) {
         return world_.facts().synced(world_.machine(node), update.partition).contains(update.dot);
       };
       const auto settled_in = [&](const region::RingMembers& ring) {
         return std::ranges::count_if(ring.nodes, has) >= ring.w;
       };
-      if (!absent(region) && std::ranges::all_of(world_.members(region, update.partition), settled_in))
+      if (std::ranges::all_of(rings[raw(update.partition)], settled_in))
         kept_[raw(update.partition)].insert(update.dot);
     }
   }
