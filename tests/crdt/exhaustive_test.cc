@@ -4,7 +4,8 @@
 // is healed, and everybody must end with the same bytes and nothing lost silently. "All of them, up to a
 // small size" finds what random search finds only by luck (Jackson's small scope hypothesis).
 //
-// ATOLL_EXHAUSTIVE_DEEPER=1 goes one operation deeper everywhere (many minutes).
+// The ordinary run stops one operation short of each scope's size, and the suite long runs the full size.
+// ATOLL_EXHAUSTIVE_DEEPER=1 makes the long test go one operation deeper everywhere (many minutes).
 #include <catch2/catch.hpp>
 #include <cstdlib>
 #include <map>
@@ -133,15 +134,21 @@ class Search {
   uint64_t steps_ = 0;
 };
 
+void exhaust(const Scope& scope, size_t operations) {
+  Search search(scope);
+  search.run(operations);
+  WARN(scope.name << ", " << operations << " operations: " << search.states() << " states, " << search.steps()
+                  << " steps");
+  CHECK(search.states() > 100);
+}
+
 }  // namespace
 
 TEST_CASE("Replica: every interleaving of a few operations, shows what the oracle says", "[crdt]") {
+  for (const Scope& scope : scopes()) exhaust(scope, scope.operations - 1);
+}
+
+TEST_CASE("Replica: every interleaving of one more operation, shows what the oracle says", "[.full-scopes]") {
   const size_t deeper = std::getenv("ATOLL_EXHAUSTIVE_DEEPER") == nullptr ? 0 : 1;
-  for (const Scope& scope : scopes()) {
-    Search search(scope);
-    search.run(scope.operations + deeper);
-    WARN(scope.name << ", " << scope.operations + deeper << " operations: " << search.states() << " states, "
-                    << search.steps() << " steps");
-    CHECK(search.states() > 100);
-  }
+  for (const Scope& scope : scopes()) exhaust(scope, scope.operations + deeper);
 }

@@ -13,14 +13,14 @@ foreach name : crdt_tests
   crdt_test_sources += name + '_test.cc'
 endforeach
 crdt_test = executable('crdt_test', crdt_test_sources,
-  dependencies: [crdt_model_dep, crdt_dep, catch_optimized_dep, rapidcheck_dep],
+  dependencies: [jemalloc_dep, crdt_model_dep, crdt_dep, catch_optimized_dep, rapidcheck_dep],
   cpp_args: ['-DATOLL_SLOW_CHECKS',
              '-DATOLL_GOLDEN_DIR="' + meson.current_source_dir() / 'golden' + '"'],
   override_options: batch_options)
 foreach name : crdt_tests
-  test('crdt ' + name, crdt_test, args: only_file + ['[#@0@_test]'.format(name)],
+  test('crdt ' + name, crdt_test, args: only_file + ['[#@0@_test]~[full-scopes]'.format(name)],
     env: name == 'laws' ? ['RC_PARAMS=max_success=1000'] : [],
     timeout: 300,
-    priority: name == 'exhaustive' ? 1 : 0,
     suite: ['fast', 'crdt'])
 endforeach
+test('crdt exhaustive, full scopes', crdt_test, args: '[full-scopes]', suite: 'long', timeout: 600)
