@@ -103,11 +103,14 @@ class PageTest(unittest.TestCase):
         done = None
 
         def in_time():
-            """On a busy machine, a reply can miss a short --deadline. A command that has done nothing is repeated."""
+            """On a busy machine, a reply can miss a short --deadline, and `atoll status` can meet a leader election.
+            A command that has done nothing is repeated."""
             nonlocal done
             done = subprocess.run(["bash", "-c", self.here(command)], cwd=self.dir, capture_output=True, text=True,
                                   timeout=SECONDS_MAX, env=self.environment,
                                   input="".join(self.here(line) + "\n" for line in typed))
+            if command == "atoll status" and self.MUST_SUCCEED:
+                return done.returncode == 0
             return "--deadline" not in command or "nothing was done (timeout)" not in done.stdout + done.stderr
 
         wait_until(command + " is answered in time", in_time)
