@@ -18,7 +18,7 @@ def clang_format():
         version = subprocess.run([program, "--version"], capture_output=True, text=True, check=True).stdout
         if re.search(r"version {}\.".format(VERSION), version):
             return program
-    raise tree.Skip("found no clang-format {}, expected it; tools/packages test installs it".format(VERSION))
+    raise tree.Skip("found no clang-format {}, expected it; tools/packages check installs it".format(VERSION))
 
 
 def check(root):

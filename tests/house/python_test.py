@@ -15,7 +15,7 @@ MYPY = ["mypy", "--disallow-untyped-defs", "--ignore-missing-imports", "--follow
 
 def run(root: str, command: list[str], paths: list[str]) -> list[str]:
     if shutil.which(command[0]) is None:
-        raise tree.Skip("found no {}, expected it; tools/packages test installs it".format(command[0]))
+        raise tree.Skip("found no {}, expected it; tools/packages check installs it".format(command[0]))
     done = subprocess.run(command + paths, cwd=root, capture_output=True, text=True, check=False)
     findings = done.stdout.splitlines()
     if done.returncode != 0 and not findings:

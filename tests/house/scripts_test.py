@@ -21,7 +21,7 @@ def check_python(root):
 
 def check(root):
     if shutil.which("shellcheck") is None:
-        raise tree.Skip("found no shellcheck, expected it; tools/packages test installs it")
+        raise tree.Skip("found no shellcheck, expected it; tools/packages check installs it")
     scripts = tree.scripts(root)
     findings = ["{}:1: found no executable file, expected chmod +x".format(path)
                 for path in scripts

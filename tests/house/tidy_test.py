@@ -59,7 +59,7 @@ def by_layer(paths: list[str]) -> list[list[str]]:
 
 def check(root: str) -> list[str]:
     if shutil.which("clang-tidy") is None:
-        raise tree.Skip("found no clang-tidy, expected it; tools/packages test installs it")
+        raise tree.Skip("found no clang-tidy, expected it; tools/packages check installs it")
     new = tree.new_files(root, tree.CODE)
     if "--all" not in sys.argv:
         new = sorted({*new}.intersection(tree.touched_files(root, tree.CODE)))

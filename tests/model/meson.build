@@ -1,25 +1,27 @@
 # The executable specifications: short, deterministic runs with every random choice from a seed. Those of rings and expiry
 # are slow: with --long they run more.
 python = import('python').find_installation('python3')
+# The specifications run none of the product's code, so tools/check runs them.
+specifications = ['check', 'model']
 
-test('model data', python, args: [files('data_model.py'), '--runs', '1500'], suite: ['model'], timeout: 300)
-test('model coordinator', python, args: [files('coordinator_model.py'), '--runs', '40'], suite: ['model'], timeout: 300)
-test('model ring', python, args: [files('ring_model.py'), '--runs', '50'], suite: ['model'], timeout: 300)
+test('model data', python, args: [files('data_model.py'), '--runs', '1500'], suite: specifications, timeout: 300)
+test('model coordinator', python, args: [files('coordinator_model.py'), '--runs', '40'], suite: specifications, timeout: 300)
+test('model ring', python, args: [files('ring_model.py'), '--runs', '50'], suite: specifications, timeout: 300)
 test('model ring, more runs', python, args: [files('ring_model.py'), '--runs', '300'], suite: ['long'], timeout: 900)
-test('model files', python, args: [files('files_model.py'), '--runs', '5000'], suite: ['model'], timeout: 120)
-test('model regions', python, args: [files('regions_model.py'), '--runs', '1000'], suite: ['model'], timeout: 120)
-test('model retirement', python, args: [files('retirement_model.py')], suite: ['model'], timeout: 120)
-test('model fitness', python, args: [files('fitness_model.py')], suite: ['model'], timeout: 120)
-test('model suspicion', python, args: [files('suspicion_model.py')], suite: ['model'], timeout: 120)
-test('model detours', python, args: [files('detour_model.py')], suite: ['model'], timeout: 120)
-test('model expiry', python, args: [files('expiry_model.py'), '--runs', '1500'], suite: ['model'], timeout: 300)
+test('model files', python, args: [files('files_model.py'), '--runs', '5000'], suite: specifications, timeout: 120)
+test('model regions', python, args: [files('regions_model.py'), '--runs', '1000'], suite: specifications, timeout: 120)
+test('model retirement', python, args: [files('retirement_model.py')], suite: specifications, timeout: 120)
+test('model fitness', python, args: [files('fitness_model.py')], suite: specifications, timeout: 120)
+test('model suspicion', python, args: [files('suspicion_model.py')], suite: specifications, timeout: 120)
+test('model detours', python, args: [files('detour_model.py')], suite: specifications, timeout: 120)
+test('model expiry', python, args: [files('expiry_model.py'), '--runs', '1500'], suite: specifications, timeout: 300)
 test('model expiry, more runs', python, args: [files('expiry_model.py'), '--runs', '10000'], suite: ['long'], timeout: 900)
-test('model backup', python, args: [files('backup_model.py'), '300'], suite: ['model'], timeout: 120)
+test('model backup', python, args: [files('backup_model.py'), '300'], suite: specifications, timeout: 120)
 test('model backup, more runs', python, args: [files('backup_model.py'), '9000'], suite: ['long'], timeout: 900)
-test('model forms', python, args: [files('forms_model.py')], suite: ['model'], timeout: 120)
-test('model transactions', python, args: [files('transaction_model.py')], suite: ['model'], timeout: 120)
-test('model repair', python, args: [files('repair_model.py')], suite: ['model'], timeout: 120)
-test('model difference', python, args: [files('difference_model.py')], suite: ['model'], timeout: 300)
+test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)
+test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
+test('model repair', python, args: [files('repair_model.py')], suite: specifications, timeout: 120)
+test('model difference', python, args: [files('difference_model.py')], suite: specifications, timeout: 300)
 
 expiry_replicas = executable('expiry_replicas', 'expiry_replicas.cc', dependencies: crdt_dep,
   cpp_args: ['-DATOLL_SLOW_CHECKS'], override_options: batch_options)

@@ -77,7 +77,7 @@ sim_test = executable('sim_test', 'backup_test.cc', 'checkers_test.cc', 'deadlin
   'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
-  args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['fast', 'sim'])
+  args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['check', 'fast', 'sim'])
 test('simulator: detours', sim_test, args: only_file + '[#detours_test]~[detour-seeds]', suite: ['sim'], timeout: 120)
 test('simulator: detours, more seeds', sim_test, args: '[detour-seeds]', suite: ['long'], timeout: 600)
 test('simulator: failovers', sim_test, args: only_file + '[#failovers_test]~[failover-seeds]', suite: ['sim'], timeout: 180)
@@ -86,6 +86,6 @@ test('simulator: backups', sim_test, args: only_file + '[#backup_test]~[many-bac
 test('simulator: backups, more seeds', sim_test, args: '[many-backups]', suite: ['long'], timeout: 900)
 test('simulator: seeds', sim_test, args: only_file + '[#seeds_test]', suite: ['sim'], timeout: 600, priority: 1)
 test('simulator: growth', sim_test, args: only_file + '[#scale_test]', suite: ['sim'], timeout: 300)
-test('simulator: six hours', yielding, args: yield_args + [sim_test, '[six-hours]'], suite: ['sim'], timeout: 900,
+test('simulator: six hours', yielding, args: yield_args + [sim_test, '[six-hours]'], suite: ['check', 'sim'], timeout: 900,
   priority: 85)
 test('simulator: one day', sim_test, args: '[one-day]', suite: ['long'], timeout: 900)
