@@ -31,6 +31,13 @@ bool walks_collection(const Command& command, const std::vector<BytesView>& word
   return command.routine != nullptr && (command.flags & (Command::kOneStep | Command::kScript)) == 0;
 }
 
+// Removing a popped member takes as long as removing a member that the command names.
+size_t members_popped(const std::vector<BytesView>& words) {
+  if (words.size() != 3 || !equals(words.front(), "spop")) return 0;
+  return static_cast<size_t>(
+      std::clamp<int64_t>(parse_number(words[2]).value_or(0), 0, region::kElementsMax));
+}
+
 void append_command(Bytes& out, const std::vector<BytesView>& words) {
   out.append("*").append(std::to_string(words.size())).append("\r\n");
   for (const BytesView word : words)
@@ -43,7 +50,8 @@ void GroupCommands::add(const QueuedCommand& queued, const Piece& piece, KeyView
   const std::vector<BytesView> words = words_of(queued, piece, key);
   append_command(bytes, words);
   const bool walks = piece.left_out == 0 && walks_collection(*queued.command, words);
-  extra_ms += words.size() / kWordsInMillisecond + (walks ? kWholeCollectionMs : kCommandMs);
+  extra_ms += (words.size() + members_popped(words)) / kWordsInMillisecond +
+              (walks ? kWholeCollectionMs : kCommandMs);
   value_reads += reads_values(*queued.command) ? 1 : 0;
 }
 

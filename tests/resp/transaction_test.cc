@@ -398,7 +398,7 @@ TEST_CASE("RESP transaction: many or costly commands on one key, the timeout gro
       {{"STRLEN", "a"}, 10},
       {{"GET", "a"}, 10 + 64 * 500 / 100},
       {{"HGETALL", "a"}, 2'000},
-      {{"SPOP", "a", "65536"}, 2'000},
+      {{"SPOP", "a", "4000"}, 2'000 + 4'000 / 4},
   }));
   Groups at;
   at.queue(std::vector<std::vector<Bytes>>(100, words));
