@@ -11,6 +11,8 @@ test('model ring, more runs', python, args: [files('ring_model.py'), '--runs', '
 test('model files', python, args: [files('files_model.py'), '--runs', '5000'], suite: specifications, timeout: 120)
 test('model regions', python, args: [files('regions_model.py'), '--runs', '1000'], suite: specifications, timeout: 120)
 test('model retirement', python, args: [files('retirement_model.py')], suite: specifications, timeout: 120)
+test('model healing', python, args: [files('healing_model.py'), '--runs', '50'], suite: specifications, timeout: 120)
+test('model healing, more runs', python, args: [files('healing_model.py'), '--runs', '3000'], suite: ['long'], timeout: 900)
 test('model fitness', python, args: [files('fitness_model.py')], suite: specifications, timeout: 120)
 test('model suspicion', python, args: [files('suspicion_model.py')], suite: specifications, timeout: 120)
 test('model detours', python, args: [files('detour_model.py')], suite: specifications, timeout: 120)
