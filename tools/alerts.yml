@@ -64,6 +64,15 @@ groups:
       action: 'Start the nodes that `atoll status` names, or repair the network path to them. See
         docs/monitoring.md#atollpeerssilent.'
 
+  - alert: AtollHealingWaits
+    expr: atoll_healing_waits{reason!="held"} == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: 'The region of node {{ $labels.instance }} cannot repair its ring: {{ $labels.reason }}'
+      action: 'Run `atoll status`, which says why re-replication waits and what to do. See
+        docs/monitoring.md#atollhealingwaits.'
+
   - alert: AtollPeersUnreached
     expr: atoll_peers_unreached > 0
     for: 5m

@@ -21,6 +21,12 @@ std::string names_of(const std::vector<const Node*>& nodes) {
 
 }  // namespace
 
+std::string names_of_nodes(const Topology& file, const std::vector<NodeNumber>& nodes) {
+  std::string out;
+  for (const NodeNumber node : nodes) out += (out.empty() ? "" : ", ") + file.find(node)->name;
+  return out;
+}
+
 std::string why_not_without(const std::string& names) {
   return "w replicas of some partitions do not run (" + names +
          "): what was written last may be on their disks alone. Start one of them; if their disks are lost, "

@@ -9,6 +9,9 @@
 
 namespace atolldb::topology {
 
+// Returns "eu-1, eu-2". `file` has all these nodes.
+std::string names_of_nodes(const Topology& file, const std::vector<NodeNumber>& nodes);
+
 // Why a change cannot go on without these nodes, which hold W copies of some partition.
 std::string why_not_without(const std::string& names);
 

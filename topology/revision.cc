@@ -6,6 +6,7 @@
 #include "topology/region_placement.h"
 #include "topology/region_steps.h"
 #include "topology/ring.h"
+#include "topology/ring_needs.h"
 
 namespace atolldb::topology {
 namespace {
@@ -49,9 +50,52 @@ std::string never_changes(const Revision& now, const Topology& file) {
   return find_moved_together(known, file);
 }
 
+// Says which region has too few nodes in its ring. Empty: none.
+std::string find_short_ring(const Topology& file, const OutNodes& out) {
+  for (const Region& region : file.regions) {
+    std::string names;
+    size_t in_ring = region.nodes.size();
+    for (const NodeNumber node : region.nodes) {
+      if (find_out(out, node) == nullptr) continue;
+      names += (names.empty() ? "" : ", ") + file.find(node)->name;
+      --in_ring;
+    }
+    if (!names.empty() && in_ring < region.n)
+      return "with " + names + " out of the ring, region " + region.name + " would have " +
+             std::to_string(in_ring) + " nodes for n = " + std::to_string(region.n) +
+             ": first add a node, bring a node back with `atoll node in`, or lower n";
+  }
+  return {};
+}
+
+void end_change(Revision& revision) {
+  revision.base = revision.change;
+  revision.other = {};
+  revision.other_out.clear();
+  revision.dead.clear();
+}
+
+std::string why_still_moving(const Revision& now) {
+  if (now.moves_automatically())
+    return "the nodes are moving partitions by themselves, because a node has failed or returned: wait for "
+           "the "
+           "end (`atoll topology apply --resume` shows it, and --rate speeds it up), and apply again";
+  return "partitions are still on their way from the last change: wait for its end (`atoll topology apply` "
+         "with its file shows it), or go back with --undo";
+}
+
 }  // namespace
 
+Topology without_out(Topology file, const OutNodes& out) {
+  for (Region& region : file.regions)
+    std::erase_if(region.nodes, [&](NodeNumber node) { return find_out(out, node) != nullptr; });
+  return file;
+}
+
 void note_left(const Revision& before, Revision& next) {
+  const auto is_removed = [&](const auto& one) { return next.file.find(one.node) == nullptr; };
+  std::erase_if(next.out, is_removed);
+  std::erase_if(next.holds, is_removed);
   const Topology present = next.with_leaving();
   const auto is_present = [&](const auto& one) { return present.find(one.first) != nullptr; };
   std::erase_if(next.left, is_present);
@@ -65,10 +109,10 @@ void note_left(const Revision& before, Revision& next) {
 }
 
 Topology Revision::target() const {
-  Topology out = file;
+  Topology wanted = file;
   for (const RegionState& state : regions)
-    if (is_leaving(state.region)) vacate(out, state.region);
-  return out;
+    if (is_leaving(state.region)) vacate(wanted, state.region);
+  return wanted;
 }
 
 NodeNumber Revision::highest_number() const {
@@ -78,11 +122,11 @@ NodeNumber Revision::highest_number() const {
 }
 
 std::vector<NodeNumber> Revision::given_up_nodes(uint64_t up_to) const {
-  std::vector<NodeNumber> out;
+  std::vector<NodeNumber> nodes;
   for (const RegionState& state : regions)
     for (const auto& [node, region] : left)
-      if (region == state.region && state.given_up && state.left_in <= up_to) out.push_back(node);
-  return out;
+      if (region == state.region && state.given_up && state.left_in <= up_to) nodes.push_back(node);
+  return nodes;
 }
 
 std::string Revision::region_name_of(NodeNumber node) const {
@@ -93,15 +137,20 @@ std::string Revision::region_name_of(NodeNumber node) const {
 }
 
 Topology Revision::with_leaving() const {
-  Topology out = file;
+  Topology all = file;
   for (const Node& node : other.nodes)
-    if (file.find(node.number) == nullptr) out.nodes.push_back(node);
-  std::ranges::sort(out.nodes, {}, &Node::number);
-  return out;
+    if (file.find(node.number) == nullptr) all.nodes.push_back(node);
+  std::ranges::sort(all.nodes, {}, &Node::number);
+  return all;
 }
 
 Result<Revision> next_revision(const Revision& now, const Topology& file, bool ended,
                                const std::vector<RegionId>& dead) {
+  return next_revision_with(now, file, now.out, ended, dead);
+}
+
+Result<Revision> next_revision_with(const Revision& now, const Topology& file, const OutNodes& out,
+                                    bool ended, const std::vector<RegionId>& dead) {
   if (file.digest != now.file.digest)
     return refuse(
         "name, seed and partitions of [cluster] stay for the cluster's life: copy the data into a new "
@@ -109,28 +158,30 @@ Result<Revision> next_revision(const Revision& now, const Topology& file, bool e
   auto placed = in_places_of(now.file, file);
   if (!placed) return placed.error();
   Revision next = now;
-  if (now.moves() && ended) {
-    next.base = now.change;
-    next.other = {};
-    next.dead.clear();
-  }
+  if (now.moves() && ended) end_change(next);
   ++next.number;
   if (std::string why = never_changes(now, *placed); !why.empty()) return refuse(std::move(why));
+  if (std::string why = find_short_ring(*placed, out); !why.empty()) return refuse(std::move(why));
   auto stepped = step_regions(next, std::move(*placed), dead);
   if (!stepped) return stepped.error();
   next.file = std::move(*stepped);
-  const RegionPlacements after = placements_of(next.file);
-  // A file that changes the set of regions changes no ring.
-  if (present_regions(next.file) != present_regions(now.file) || after == placements_of(now.file)) {
+  next.out = out;
+  if (regions_that_move(now.ring_file(), next.ring_file()).empty()) {
     note_left(now, next);
     return next;
   }
-  if (next.moves() && after != placements_of(now.other))
+  // step_regions() has compared only the files, whose rings include the nodes that are out.
+  const auto comes_or_goes = [](const RegionState& state) { return state.left_in == 0; };
+  if (present_regions(next.file) != present_regions(now.file) ||
+      std::ranges::any_of(now.regions, comes_or_goes))
     return refuse(
-        "partitions are still on their way from the last change: wait for its end (`atoll topology apply` "
-        "with its file shows it), or go back with --undo");
+        "a ring cannot change while a region is being added or removed: `atoll topology apply --resume` "
+        "completes the change of regions");
+  if (next.moves() && placements_of(next.ring_file()) != placements_of(now.ring_other()))
+    return refuse(why_still_moving(now));
   if (!next.moves()) next.base = now.change;
   next.other = now.file;
+  next.other_out = now.out;
   ++next.change;
   next.began = next.number;
   note_left(now, next);
@@ -147,7 +198,7 @@ Result<Revision> revision_without(const Revision& now, const std::vector<NodeNum
     if (is_dead(node.number)) names += (names.empty() ? "" : ", ") + node.name;
   for (const Region& region : next.file.regions) {
     if (is_gone(region)) continue;
-    const Ring after(next.file, region.id), before(next.other, region.id);
+    const Ring after(next.ring_file(), region.id), before(next.ring_other(), region.id);
     const uint32_t w_before = next.other.region(region.id).w;
     for (uint32_t p = 0; p < next.file.placement.partitions; ++p) {
       const PartitionId partition{static_cast<uint16_t>(p)};
@@ -164,9 +215,7 @@ Result<Revision> revision_without(const Revision& now, const std::vector<NodeNum
 Revision settled_revision(const Revision& now) {
   Revision next = now;
   ++next.number;
-  next.base = now.change;
-  next.other = {};
-  next.dead.clear();
+  end_change(next);
   note_left(now, next);
   return next;
 }

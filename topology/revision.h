@@ -38,6 +38,27 @@ struct RegionState {
   uint64_t safe_stamp = 0;   // Sessions have seen nothing there up to this stamp that is lost.
 };
 
+// A node that stays in the file and holds no partitions (docs/internals/replication.md, rule 32).
+struct OutNode {
+  NodeNumber node{};
+  bool by_hand = false;  // An operator took the node out, so only an operator brings it back.
+  friend bool operator==(const OutNode&, const OutNode&) = default;
+};
+using OutNodes = std::vector<OutNode>;
+
+inline const OutNode* find_out(const OutNodes& out, NodeNumber node) {
+  const auto at = std::ranges::find(out, node, &OutNode::node);
+  return at == out.end() ? nullptr : &*at;
+}
+// Returns the topology from which rings are computed: the nodes of `out` are in no region's list.
+Topology without_out(Topology file, const OutNodes& out);
+
+// Stewards leave the node in or out of the ring, as it is, until this time of the nodes' wall clocks.
+struct Hold {
+  NodeNumber node{};
+  uint64_t until_ms = 0;
+};
+
 struct Revision {
   Revision() = default;
   // The file that a node was started with: none has been applied.
@@ -61,6 +82,25 @@ struct Revision {
   std::vector<uint64_t> replaced;
   // The regions that do not simply serve. Only programs that read form 5 understand these.
   std::vector<RegionState> regions;
+  // The nodes that are out of the rings of `file` and of `other`. Only programs that read form 6 understand
+  // these.
+  OutNodes out, other_out;
+  std::vector<Hold> holds;
+  uint64_t steward_number = 0;  // of the latest revision that a steward has proposed
+  uint32_t steward_change = 0;  // the latest change that a steward has begun
+
+  Topology ring_file() const { return without_out(file, out); }
+  Topology ring_other() const { return without_out(other, other_out); }
+  bool is_out(NodeNumber node) const { return find_out(out, node) != nullptr; }
+  // Whether the node is out, or is on its way back into the ring.
+  bool is_excluded(NodeNumber node) const { return is_out(node) || find_out(other_out, node) != nullptr; }
+  bool excludes_nodes() const { return !out.empty() || !other_out.empty(); }
+  bool is_held(NodeNumber node, uint64_t wall_ms) const {
+    return std::ranges::any_of(holds,
+                               [&](const Hold& one) { return one.node == node && wall_ms < one.until_ms; });
+  }
+  bool is_by_steward() const { return number > 0 && steward_number == number; }
+  bool moves_automatically() const { return moves() && steward_change == change; }
 
   const RegionState* state_of(RegionId region) const {
     const auto at = std::ranges::find(regions, region, &RegionState::region);
@@ -99,7 +139,11 @@ struct Revision {
 // have ended the change that is under way. `dead`: regions that `file` lacks and that are given up.
 Result<Revision> next_revision(const Revision& now, const Topology& file, bool ended,
                                const std::vector<RegionId>& dead = {});
-// Notes in `next` the nodes that only `before` has, and forgets those that have returned.
+// The same, but with these nodes out of the ring instead of those that are out now.
+Result<Revision> next_revision_with(const Revision& now, const Topology& file, const OutNodes& out,
+                                    bool ended, const std::vector<RegionId>& dead = {});
+// Notes in `next` the nodes that only `before` has, and forgets those that have returned. A node that
+// `next.file` lacks is neither out nor held.
 void note_left(const Revision& before, Revision& next);
 // Declares nodes dead for the change that is under way; they must not run. Errc::refused: some writes may be
 // on their disks alone.
@@ -134,13 +178,23 @@ void fields(Io& io, RegionState& s) {
   io(s.region, s.step, s.left_in, s.given_up, s.given_up_ms, s.nodes, s.safe_ms, s.safe_stamp);
 }
 template <typename Io>
+void fields(Io& io, OutNode& o) {
+  io(o.node, o.by_hand);
+}
+template <typename Io>
+void fields(Io& io, Hold& h) {
+  io(h.node, h.until_ms);
+}
+template <typename Io>
 void fields(Io& io, Revision& r) {
   io(r.number, r.file, r.change, r.base, r.other, r.began, r.left, r.bytes_per_second);
-  const bool replaced = !r.replaced.empty() || !r.regions.empty();
+  const bool heals = r.excludes_nodes() || !r.holds.empty() || r.steward_number > 0;
+  const bool replaced = !r.replaced.empty() || !r.regions.empty() || heals;
   io.behind(!r.left_identities.empty() || !r.dead.empty() || replaced, r.left_identities);
   io.behind(!r.dead.empty() || replaced, r.dead);
   io.behind(replaced, r.replaced);
-  io.behind(!r.regions.empty(), r.regions);
+  io.behind(!r.regions.empty() || heals, r.regions);
+  io.behind(heals, r.out, r.other_out, r.holds, r.steward_number, r.steward_change);
 }
 
 }  // namespace atolldb::topology

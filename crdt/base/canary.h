@@ -135,6 +135,22 @@ namespace atolldb {
   X(who_has_left_is_heard, "what a replica says counts after it has left")                            \
   X(who_has_left_remembers, "a replica that comes back goes on with what it had")                     \
   X(lost_disk_of_a_newcomer, "a new replica that has lost its disk votes at once")                    \
+  X(old_ring_forgets_out, "a node that comes back counts in the ring that it had left")               \
+  X(minority_counts_silence, "a node that reaches few others counts their silence")                   \
+  X(one_witness_takes_out, "a node goes out that one other node misses")                              \
+  X(node_returns_at_once, "a node comes back into the ring as soon as it is heard")                   \
+  X(out_by_hand_returns, "a steward brings back a node that an operator has taken out")               \
+  X(hold_ignored, "a steward takes out a node that is held")                                          \
+  X(out_beyond_a_third, "a steward takes out more than a third of a region")                          \
+  X(whole_zone_goes_out, "a steward takes out all nodes of a zone")                                   \
+  X(steward_fills_disks, "a steward gives partitions to nodes without room")                          \
+  X(steward_begins_what_cannot_end, "a steward begins a change that needs a dead node")               \
+  X(steward_ends_change_early, "a steward ends a change before its partitions have arrived")          \
+  X(stalled_change_stays, "a steward does not undo a change whose newcomer has died")                 \
+  X(steward_ignores_accepted, "a steward proposes its own revision over an accepted one")             \
+  X(steward_completes_any_file, "a steward completes an operator's interrupted change")               \
+  X(stewards_proposal_stays, "nobody completes the proposal of a steward that has stopped")           \
+  X(steward_overwrites_edited_file, "a steward's revision replaces a file edited by hand")            \
   X(newcomers_vote, "replicas that are to come are counted as if they had arrived")                   \
   X(learners_get_all, "replicas that are to come get what may yet be lost")                           \
   X(steps_ignored, "a walk that has passed as many entries as it may goes on")                        \

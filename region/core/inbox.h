@@ -9,6 +9,7 @@
 #include "region/core/election/coordinators.h"
 #include "region/core/election/fitness.h"
 #include "region/core/formats/message.h"
+#include "region/core/healing/steward.h"
 #include "region/core/moves.h"
 #include "region/core/repair/exchange.h"
 #include "region/core/repair/memory.h"
@@ -33,7 +34,8 @@ class Inbox final : private MessageHandler {
   // `hurry`: something is to be done soon.
   Inbox(const NodeState& node, Work& work, HeldPartitions& partitions, Coordinators& coordinators,
         Moves& moves, Exchanges& exchanges, Memory& memory, Router& router, Versions& versions,
-        Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups, std::function<void()> hurry)
+        Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups, Steward& steward,
+        std::function<void()> hurry)
       : node_(node),
         work_(work),
         partitions_(partitions),
@@ -46,6 +48,7 @@ class Inbox final : private MessageHandler {
         fitness_(fitness),
         upkeep_(upkeep),
         lookups_(lookups),
+        steward_(steward),
         hurry_(std::move(hurry)) {}
 
   // Who speaks, and which of its processes.
@@ -92,6 +95,10 @@ class Inbox final : private MessageHandler {
   void on(const AskHorizon& m) override;
   void on(const Horizon& m) override;
   void on(const Revised& m) override;
+  void on(const AskSurvey& m) override { steward_.on(from_, m); }
+  void on(const Survey& m) override { steward_.on(from_, m); }
+  void on(const AskFileVote& m) override { steward_.on(from_, m); }
+  void on(const FileVoted& m) override { steward_.on(from_, m); }
   void on(const Compare& m) override;
   void on(const Delivered& m) override { compare(m); }
   void on(const AskLeafVote& m) override { compare(m); }
@@ -125,6 +132,7 @@ class Inbox final : private MessageHandler {
   Fitness& fitness_;
   Upkeep& upkeep_;
   ScriptLookups& lookups_;
+  Steward& steward_;
   const std::function<void()> hurry_;
   NodeNumber from_{};
   uint32_t process_ = 0;

@@ -11,6 +11,7 @@ region_forms_dep = declare_dependency(link_with: region_forms_lib, include_direc
 # The files that hold canaries, apart: tests/canaries compiles all of these once more, and takes none from here.
 region_core_with_canaries = files(
   'cluster/peers.cc',
+  'cluster/rings.cc',
   'cluster/suspicion.cc',
   'coordinator/coordinator.cc',
   'coordinator/coordinator_requests.cc',
@@ -24,6 +25,10 @@ region_core_with_canaries = files(
   'coordinator/session_waits.cc',
   'coordinator/verdicts.cc',
   'election/fitness.cc',
+  'healing/absences.cc',
+  'healing/proposer.cc',
+  'healing/remedy.cc',
+  'healing/steward.cc',
   'inbox.cc',
   'moves.cc',
   'operations/reads.cc',
@@ -51,13 +56,13 @@ region_core_with_canaries_lib = static_library('region_core_with_canaries', regi
   dependencies: [crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])
 region_core_lib = static_library('region_core',
   'cluster/configurations.cc',
-  'cluster/rings.cc',
   'coordinator/markers.cc',
   'coordinator/progress_reports.cc',
   'election/coordinators.cc',
   'election/disk_watch.cc',
   'election/signs_of_life.cc',
   'election/why_unserved.cc',
+  'healing/file_voter.cc',
   'node.cc',
   'operations/backup_operations.cc',
   'operations/map_operations.cc',

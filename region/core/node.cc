@@ -54,8 +54,10 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
           [this](const topology::Revision& next) { state_.adopt(next); }, [this] { dismiss(); }),
       scripts_(state_, state_.work, [this](PartitionId id) { return wake_coordinator(id); }),
       lookups_(state_, state_.work),
+      steward_(state_, state_.work, partitions_, coordinators_,
+               [this](const topology::Revision& next) { return moves_.adopt(next); }),
       inbox_(state_, state_.work, partitions_, coordinators_, moves_, exchanges_, memory_, router_, versions_,
-             fitness_, upkeep_, lookups_, [this] { hurry(); }) {
+             fitness_, upkeep_, lookups_, steward_, [this] { hurry(); }) {
   partitions_.hold_own();
 }
 
@@ -317,6 +319,7 @@ void Node::tick_second() {
   }
   state_.journal.store.release_log(keep_from);
   moves_.look(seconds_);
+  steward_.tick();
   upkeep_.comparisons().gaps().tick_second(exchanges_);
   signs_.tell_hearing(true);
   coordinators_.tell_if_unserved();

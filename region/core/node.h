@@ -13,6 +13,7 @@
 #include "region/core/election/fitness.h"
 #include "region/core/election/signs_of_life.h"
 #include "region/core/formats/message.h"
+#include "region/core/healing/steward.h"
 #include "region/core/inbox.h"
 #include "region/core/moves.h"
 #include "region/core/repair/exchange.h"
@@ -106,6 +107,7 @@ class Node {
     return state_.own.joining && !memory_.joined() ? memory_.waits_for() : "";
   }
   bool has_regained(const Partition& partition) const { return memory_.has_regained(partition); }
+  Steward& steward() { return steward_; }
   Exchanges& exchanges() { return exchanges_; }
   size_t in_work() const { return router_.in_work(); }
   // The latest frame came from a process beside which another one of that node is at work.
@@ -144,6 +146,7 @@ class Node {
   Moves moves_;
   ScriptRunner scripts_;
   ScriptLookups lookups_;
+  Steward steward_;
   Inbox inbox_;
   Instant next_tick_, next_second_, next_merge_;
   bool had_room_ = true;  // when the store was asked last

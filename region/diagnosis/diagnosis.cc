@@ -4,6 +4,7 @@
 
 #include "region/diagnosis/access_remarks.h"
 #include "region/diagnosis/differing.h"
+#include "region/diagnosis/healing.h"
 #include "region/diagnosis/remarks.h"
 #include "region/diagnosis/suspected.h"
 #include "region/diagnosis/unreached.h"
@@ -55,6 +56,8 @@ Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohman
 
   add(Severity::warning, find_remarks(nodes));
 
+  add(Severity::warning, find_healing(topology, nodes));
+  add(Severity::note, find_orders(nodes));
   add(Severity::warning, changes);
   add(Severity::warning, find_access_remarks(nodes));
   add(Severity::note, find_missing_users(nodes));

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "region/diagnosis/healing.h"
 #include "topology/ring.h"
 
 namespace atolldb::diagnosis {
@@ -78,9 +79,10 @@ std::string find_unwritable(const topology::Topology& topology, const topology::
 
 }  // namespace
 
-Unserved find_unserved(const topology::Topology& topology, const std::vector<Json>& nodes) {
+Unserved find_unserved(const topology::Topology& file, const std::vector<Json>& nodes) {
   const std::map<std::string, Answer> answers = by_node(nodes);
-  const bool theirs = is_theirs(topology, nodes);
+  const bool theirs = is_theirs(file, nodes);
+  const topology::Topology topology = ring_topology(file, nodes);
   Unserved out;
   for (const topology::Region& region : topology.regions) {
     const topology::Ring ring(topology, region.id);

@@ -16,6 +16,6 @@ struct Unserved {
 };
 
 // `nodes`: what each has answered to `status`; those that have not answered lack its fields.
-Unserved find_unserved(const topology::Topology& topology, const std::vector<nlohmann::ordered_json>& nodes);
+Unserved find_unserved(const topology::Topology& file, const std::vector<nlohmann::ordered_json>& nodes);
 
 }  // namespace atolldb::diagnosis

@@ -227,6 +227,18 @@ void add_failure_detector(Families& families, const json& status) {
                    number(status, "paused_ms") / 1000);
 }
 
+void add_healing(Families& families, const json& status) {
+  const json healing = status.value("healing", json::object());
+  families.gauge("atoll_nodes_out", "Nodes of the cluster that are out of the ring.",
+                 size(status, "nodes_out"));
+  Families::set(families.add(MetricType::Gauge, "atoll_healing_state",
+                             "Always 1; the label says what this node does for automatic re-replication."),
+                {{"state", healing.value("state", "off")}}, 1);
+  Families::set(families.add(MetricType::Gauge, "atoll_healing_waits",
+                             "1 while automatic re-replication waits; the label says why."),
+                {{"reason", healing.value("reason", "none")}}, healing.contains("reason") ? 1 : 0);
+}
+
 void add_node(Families& families, const json& status) {
   const auto gauge = [&](const char* field, const char* name, const char* help) {
     families.gauge(name, help, number(status, field));
@@ -370,6 +382,7 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_convergence(families, status);
   add_detours(families, status);
   add_failure_detector(families, status);
+  add_healing(families, status);
   add_node(families, status);
   add_process(families, figures);
   return families.text();

@@ -406,6 +406,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   node::EngineConfig config{daemon.self->number, entropy(), {}, options.version};
   config.joins = options.joins;
   config.gives_notice = true;
+  config.out_after = Duration::seconds(static_cast<int64_t>(daemon.settings.out_after_s));
   config.token_key = daemon.tokens->fingerprint();
   config.interpreter = daemon.interpreter;
   config.scripts = daemon.scripts;

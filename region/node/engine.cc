@@ -38,9 +38,12 @@ class Engine::Impl {
         detour_port(node, reach, streams, cuts, config.detours),
         detours(detour_port),
         health(node.state(), config.disk_space, [this](NodeNumber peer) { return reach.reaches(peer); }),
-        departures(node.state()),
-        vote(config.vote),
-        keep_vote(config.keep_vote) {
+        departures(node.state()) {
+    node.steward().voter().restore(config.vote, config.keep_vote);
+    node.steward().configure(config.out_after, [disk_space = config.disk_space] {
+      const DiskSpace disk = disk_space();
+      return disk.bytes == 0 ? std::nullopt : std::optional(disk.free_bytes);
+    });
     if (config.fixed_timeouts) node.fix_timeouts();
     node.host().awaits_file = config.joins;
     node.host().walked_max = config.walked_max;
@@ -256,32 +259,13 @@ class Engine::Impl {
     }
   }
 
-  // A node that has not joined, or that lost its memory, does not vote.
-  Status vote_on_file(BytesView bytes) {
-    const auto asked = region::decode_ballot(bytes);
-    if (!asked) return asked.error();
-    const region::NodeState& state = node.state();
-    if (!asked->file.empty()) {
-      const auto revision = region::decode_revision(asked->file);
-      if (!revision) return revision.error();
-      if (revision->number != asked->number || revision->file.digest != state.topology.digest)
-        return {Errc::refused,
-                "the topology file is another cluster's, or has another number than its ballot"};
-    }
-    if (state.own.joining || state.own.standing != region::Standing::vote) return ok();
-    region::FileVote next = vote;
-    if (!next.answer(state.revision.number, *asked)) return ok();
-    if (Status kept = keep_vote(next); !kept) return kept;
-    vote = std::move(next);
-    return ok();
-  }
-
   void take_file(const region::Request& request, region::Response& response) {
     if (!request.args.empty()) {
-      if (const Status voted = vote_on_file(request.args.front()); !voted)
+      region::FileVoter& voter = node.steward().voter();
+      if (const Status voted = voter.answer(request.args.front()); !voted)
         response = region::rejected(voted.error());
       else
-        response.values.push_back(region::encode_vote(vote));
+        response.values.push_back(region::encode_vote(voter.vote()));
     }
     if (!request.value.empty()) {
       const auto revision = region::decode_revision(request.value);
@@ -330,8 +314,6 @@ class Engine::Impl {
   std::vector<RegionId> regions = node.state().present;  // as the streams know them
   Health health;
   Departures departures;
-  region::FileVote vote;
-  std::function<Status(const region::FileVote&)> keep_vote;
   region::KeyCounts keys_known{};
   Instant keys_again{INT64_MIN};
 };

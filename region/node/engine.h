@@ -80,6 +80,7 @@ struct EngineConfig {
   // The node's vote on the next topology file, from its disk, and what makes a new vote durable.
   region::FileVote vote;
   std::function<Status(const region::FileVote&)> keep_vote = [](const region::FileVote&) { return ok(); };
+  Duration out_after = {};  // the setting `out_after_s`; zero: this node never acts as a steward
   // Makes programs that do not read this form refuse the node's data. It is called again until it succeeds.
   std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
   // Says what is wrong with the node's TLS certificate; empty if nothing is.

@@ -1,6 +1,7 @@
 node_lib = static_library('node',
   'detour_port.cc',
   'engine.cc',
+  'healing_report.cc',
   'health.cc',
   'region_report.cc',
   'report.cc',

@@ -8,6 +8,7 @@
 #include "crdt/encoding/digest.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
+#include "region/node/healing_report.h"
 #include "region/node/suspicions.h"
 #include "region/request/request_conflict.h"
 #include "topology/known_nodes.h"
@@ -260,6 +261,10 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"file_number", state.revision.number},
       {"file_moves", state.revision.moves()},
       {"awaits_restart", self != nullptr && topology::has_moved(state.started_as, *self)},
+      {"nodes_out", nodes_out_json(state)},
+      {"nodes_held", nodes_held_json(state)},
+      {"healing", healing_json(state, node.steward())},
+      {"wall_ms", now_ms},
       {"arrived", arrived},
       {"moving", moving},
       {"leaving_partitions", leaving},

@@ -7,6 +7,7 @@
 #include "tests/crdt/random_history.h"
 #include "tests/sim/detour_runs.h"
 #include "tests/sim/failover_runs.h"
+#include "tests/sim/healing_runs.h"
 #include "tests/sim/planted.h"
 #include "tests/sim/run.h"
 #include "tests/storage/lives.h"
@@ -205,7 +206,7 @@ std::string names(const sim::RunResult& result) {
 }  // namespace
 
 std::vector<std::string> checkers() {
-  std::vector<std::string> out{"G13", "lives", "model", "planted", "failovers", "detours"};
+  std::vector<std::string> out{"G13", "lives", "model", "planted", "failovers", "healing", "detours"};
   const sim::History history;
   sim::Probes probes;
   const sim::Facts facts(topology::Topology{}, {}, probes);
@@ -226,6 +227,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("failover: ")) {
     const auto wrong = sim::run_failover(where, seed);
     return wrong ? Catch{"failovers", *wrong} : Catch{};
+  }
+  if (where.starts_with("healing: ")) {
+    const auto wrong = sim::run_healing(where, seed);
+    return wrong ? Catch{"healing", *wrong} : Catch{};
   }
   if (where.starts_with("detour: ")) {
     const auto wrong = sim::run_detour(where, seed);

@@ -90,6 +90,14 @@ foreach name, suite : {'Operators': 'cluster', 'Disasters': 'long', 'UnderLoad':
     timeout: 1800)
 endforeach
 
+test('cluster healing', python, args: [files('healing_test.py'), 'Stewards'], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe, cluster_load], suite: 'cluster', timeout: 600)
+# One of these cases builds the last release, as the upgrade test does.
+test('cluster healing, all cases at full size', python, args: [files('healing_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_CLUSTER_LONG': '1',
+        'ATOLL_RELEASE_DIR': meson.project_build_root()},
+  depends: [atoll_exe, atolld_exe, cluster_load], suite: 'long', is_parallel: false, timeout: 1800)
+
 # The referee kills nodes for a minute. The others install libraries from the npm registry.
 foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactions_long', 'transactions_node']
   test('cluster ' + name.replace('_', ' '), python,

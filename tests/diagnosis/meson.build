@@ -1,6 +1,7 @@
 diagnosis_tests = executable('diagnosis_test',
   'access_remarks_test.cc',
   'differing_test.cc',
+  'healing_test.cc',
   'remarks_test.cc',
   'suspected_test.cc',
   'unreached_test.cc',

@@ -43,7 +43,7 @@ SUB_FOLDERS = {
              "types/counters", "types/sets", "types/maps", "types"],
     "storage": ["interface", "files", "log", "tables"],
     "region/core": ["formats", "cluster", "state", "replica", "operations", "coordinator", "election", "routing",
-                    "repair"],
+                    "repair", "healing"],
     "region/resp": ["protocol", "dispatch", "commands"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "keys", "status", "bench", "drill",

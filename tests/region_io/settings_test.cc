@@ -24,6 +24,7 @@ TEST_CASE("settings: the example of the docs, read", "[region]") {
   CHECK(settings->listen.ring == Addresses{"10.1.0.1"});
   CHECK(settings->access_file == "/etc/atoll/access.toml");
   CHECK(settings->http.idle_s == 75);
+  CHECK(settings->out_after_s == 600);
   CHECK(settings->http.hosts == std::vector<std::string>{"atoll.example.com"});
   CHECK(settings->http.origins == std::vector<std::string>{"https://app.example.com"});
 }
@@ -31,6 +32,7 @@ TEST_CASE("settings: the example of the docs, read", "[region]") {
 TEST_CASE("settings: an empty file, the defaults; a port listens where the topology says", "[region]") {
   const auto settings = parse_settings("", "f");
   REQUIRE(settings);
+  CHECK(settings->out_after_s == 0);
   const auto usual = listen_addresses(settings->listen.resp, {"db-1", 7000});
   REQUIRE(usual.size() == 1);
   CHECK(usual[0].host == "db-1");
@@ -43,8 +45,8 @@ TEST_CASE("settings: an empty file, the defaults; a port listens where the topol
 TEST_CASE("settings: unknown keys and values of another kind, refused with what is known", "[region]") {
   CHECK(why_refused("[scripts]\nsteps_max = 5\n").starts_with("f:2:13: found "));
   CHECK(why_refused("[listne]\n") ==
-        "f:1:2: found unknown key \"listne\" in the node's settings, expected listen, http, access, tls or "
-        "scripts; did "
+        "f:1:2: found unknown key \"listne\" in the node's settings, expected listen, http, access, tls, "
+        "scripts or healing; did "
         "you mean "
         "\"listen\"?");
   CHECK_THAT(

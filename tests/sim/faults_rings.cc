@@ -15,7 +15,8 @@ const Quorum* fitting(const std::vector<Quorum>& quorums, size_t nodes, Prng& di
 }
 }  // namespace
 
-// Nodes come or go, or both, or other quorums count from now on; or all of it is taken back.
+// Nodes come or go, or both, or other quorums count from now on; or all of it is taken back. Beside stewards,
+// operators also take nodes out of the ring and bring them back.
 bool Faults::change_ring(const PlannedFault& fault) {
   static const std::vector<Quorum> kQuorums{{3, 2, 2}, {3, 1, 3}, {3, 3, 1}, {5, 3, 3},
                                             {4, 2, 3}, {1, 1, 1}, {2, 1, 2}};
@@ -27,6 +28,14 @@ bool Faults::change_ring(const PlannedFault& fault) {
     if (file.regions[fault.a].n == 1 && world_.options().regions == 1 && !latent_.empty()) return false;
     return world_.apply(file, dice.next());
   };
+  if (world_.options().out_after > Duration{} && Prng(fault.amount ^ 0x6f7574).chance(1, 3)) {
+    const topology::Region& home = now.file.regions[fault.a];
+    const NodeNumber node = home.nodes[dice.below(home.nodes.size())];
+    topology::OutNodes out = now.out;
+    if (std::erase_if(out, [node](const auto& one) { return one.node == node; }) == 0)
+      out.push_back({node, true});
+    return home.n > 1 && world_.set_out(out, dice.next());
+  }
   if (now.moves() && Prng(~fault.amount).chance(1, 2))
     for (uint32_t j = 0; j < world_.options().nodes; ++j)
       if (world_.give_up(world_.machine(fault.a, j))) return true;

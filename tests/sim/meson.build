@@ -36,6 +36,7 @@ sim_lib = static_library('sim',
   'faults_rings.cc',
   'frame_probe.cc',
   'gone_load.cc',
+  'healing_runs.cc',
   'history.cc',
   'judge.cc',
   'network.cc',
@@ -52,6 +53,7 @@ sim_lib = static_library('sim',
   'world.cc',
   'world_files.cc',
   'world_requests.cc',
+  'world_stewards.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [node_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep])
@@ -73,7 +75,7 @@ scale_dep = declare_dependency(link_with: scale_lib, dependencies: [sim_dep])
 atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
-sim_test = executable('sim_test', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'failovers_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'long_test.cc', 'scenario_test.cc',
+sim_test = executable('sim_test', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'failovers_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'long_test.cc', 'scenario_test.cc',
   'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
@@ -82,6 +84,8 @@ test('simulator: detours', sim_test, args: only_file + '[#detours_test]~[detour-
 test('simulator: detours, more seeds', sim_test, args: '[detour-seeds]', suite: ['long'], timeout: 600)
 test('simulator: failovers', sim_test, args: only_file + '[#failovers_test]~[failover-seeds]', suite: ['sim'], timeout: 180)
 test('simulator: failovers, more seeds', sim_test, args: '[failover-seeds]', suite: ['long'], timeout: 900)
+test('simulator: healing', sim_test, args: only_file + '[#healing_test]~[healing-seeds]', suite: ['sim'], timeout: 120)
+test('simulator: healing, more seeds', sim_test, args: '[healing-seeds]', suite: ['long'], timeout: 900)
 test('simulator: backups', sim_test, args: only_file + '[#backup_test]~[many-backups]', suite: ['sim'], timeout: 120)
 test('simulator: backups, more seeds', sim_test, args: '[many-backups]', suite: ['long'], timeout: 900)
 test('simulator: seeds', sim_test, args: only_file + '[#seeds_test]', suite: ['sim'], timeout: 600, priority: 1)

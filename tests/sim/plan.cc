@@ -57,6 +57,8 @@ WorldOptions draw_world(const Scenario& scenario, uint64_t seed, Prng& dice) {
   out.walked_max = scenario.walked_max;
   if (scenario.link_bytes_per_second.most > 0)
     out.network.far_bytes_per_second = scenario.link_bytes_per_second.draw(dice);
+  if (scenario.out_after_s.most > 0)
+    out.out_after = Duration::seconds(static_cast<int64_t>(scenario.out_after_s.draw(dice)));
   if (out.seed % 2 == 0 && out.walked_max == region::kWalkedMax)
     out.clears = {2, 2};  // what others clear at once goes in steps
   if (out.adaptive && out.seed / 2 % 2 == 0) {
@@ -485,6 +487,9 @@ std::string describe(const Plan& plan) {
          (w.adaptive ? ", adaptive" : "") + (w.clears.merged_at_once_max < 10 ? ", merges in steps" : "") +
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +
          (w.network.datagrams ? ", datagrams" : "") + (w.detours ? ", detours" : "") +
+         (w.out_after > Duration{}
+              ? ", out after " + number(static_cast<uint64_t>(w.out_after.as_millis())) + " ms"
+              : "") +
          (w.network.far_bytes_per_second > 0 ? ", links of " + number(w.network.far_bytes_per_second) + " B/s"
                                              : "") +
          ", memtable " + number(w.disk.memtable_bytes >> 10) + " KiB, log " +

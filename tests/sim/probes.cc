@@ -36,6 +36,8 @@ std::string_view Probes::name(Probe probe) {
       return "clone stopped beside its original";
     case Probe::passed_over_stopped:
       return "original stopped after its clone took over";
+    case Probe::automatic_change:
+      return "ring changed by a steward";
     case Probe::partition_reset:
       return "partition began again after damage";
     case Probe::checkpoint:

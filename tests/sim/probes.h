@@ -24,6 +24,7 @@ enum class Probe : uint8_t {
   too_few_kept_theirs,  // it was regained from all that were left
   newcomer_stopped,     // a clone, beside its original
   passed_over_stopped,  // an original whose clone had taken over
+  automatic_change,     // a steward began to change a ring
   partition_reset,
   checkpoint,
   outbox_cut,

@@ -82,7 +82,9 @@ class Runner {
   bool takes_another_change() {
     for (uint32_t r = 0; r < plan_.world.regions; ++r)
       if (faults_.lost(r) && world_.has_region(r)) return true;
-    return world_.run_until([this] { return world_.end_change(); }, kChangeBound, Duration::millis(500));
+    // Stewards bring nodes back one after the other.
+    const Duration bound = kChangeBound * (plan_.world.out_after > Duration{} ? 2 : 1);
+    return world_.run_until([this] { return world_.end_change(); }, bound, Duration::millis(500));
   }
 
   // A damaged row is found when it is read: every replica looks at every key, and repairs what it finds.
@@ -366,6 +368,8 @@ class Runner {
     for (const auto& [key, held] : evidence.scripted) keys.insert(key_of(key));
     if (converged) check_listed(keys);
     if (!result_.violation && faults_.two_act()) result_.violation = Violation{"G12", *faults_.two_act(), {}};
+    if (!result_.violation && world_.two_revisions())
+      result_.violation = Violation{"changes", *world_.two_revisions(), {}};
     if (!result_.violation && faults_.wrong_step())
       result_.violation = Violation{"regions", *faults_.wrong_step(), {}};
     if (!result_.violation && !finished)

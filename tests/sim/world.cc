@@ -232,6 +232,7 @@ void World::wipe(uint32_t i) {
   *machines_[i].disk = {};
   *machines_[i].facts = {};
   machines_[i].revision.reset();
+  machines_[i].vote = {};
   // People take the file from another machine, and start the node with --join.
   if (revision_->number > 0 && revision_->file.find(node(i)) != nullptr) {
     give_topology(i, without_empty_places(revision_->file));
@@ -241,7 +242,7 @@ void World::wipe(uint32_t i) {
 }
 
 World::Image World::image(uint32_t i) const {
-  return {*machines_[i].disk, *machines_[i].facts, machines_[i].revision};
+  return {*machines_[i].disk, *machines_[i].facts, machines_[i].revision, machines_[i].vote};
 }
 
 void World::restore(uint32_t i, const Image& image) {
@@ -255,6 +256,7 @@ void World::restore(uint32_t i, const Image& image) {
   machines_[i].disk->cut_power(prng_);
   *machines_[i].facts = image.facts;
   machines_[i].revision = image.revision;
+  machines_[i].vote = image.vote;
   if (options_.keep_facts) facts_.forget(i);
 }
 
@@ -276,6 +278,7 @@ void World::adopt_clone(uint32_t i) {
   *machines_[i].disk = image.disk;
   *machines_[i].facts = image.facts;
   machines_[i].revision = image.revision;
+  machines_[i].vote = image.vote;
   if (options_.keep_facts) facts_.forget(i);
 }
 

@@ -59,6 +59,8 @@ struct WorldOptions {
   // A third region carries the traffic of a link that is cut. Otherwise a cut stops all traffic between its
   // ends.
   bool detours = false;
+  Duration out_after;  // Of all nodes. If it is not zero, stewards change rings, and operators have to agree
+                       // with them.
 };
 
 // What one machine's engine was called for, and the processor time that it took.
@@ -103,6 +105,14 @@ class World {
   // An operator applies another file, as `atoll topology apply` does. False: the nodes do not take it.
   bool apply(const topology::Topology& file, uint64_t dice, const std::vector<RegionId>& dead = {});
   void take(const topology::Revision& next, uint64_t dice);  // the nodes have agreed on it
+  // An operator takes these nodes out of the ring, and brings the others in. False: the nodes do not take it.
+  bool set_out(const topology::OutNodes& out, uint64_t dice);
+  // An operator agrees with the nodes on the next revision, in no time. Without stewards, that always
+  // succeeds.
+  bool agree(const topology::Revision& next);
+  region::FileVote ask_vote(uint32_t machine, const region::FileBallot& ballot);
+  // Two nodes have used different revisions with the same number.
+  const std::optional<std::string>& two_revisions() const { return two_revisions_; }
   bool has_region(uint32_t region) const {
     return revision_->has_region(RegionId{static_cast<uint16_t>(region)});
   }
@@ -115,7 +125,8 @@ class World {
   std::vector<region::RingMembers> members(uint32_t region, PartitionId partition) const;
   // Every partition is known to have come to the ring of the last file.
   bool has_arrived(bool where_nobody_runs = true);
-  // Ends the change that is under way, if it has come so far. True: none is under way any more.
+  // Ends an operator's change that is under way, if it has come so far. True: no change is under way any
+  // more, and stewards have brought back all nodes that they took out.
   bool end_change();
   // The machines of a region that its clients know: those that have joined.
   std::vector<uint32_t> known_to_clients(uint32_t region);
@@ -153,6 +164,7 @@ class World {
     storage::VirtualDisk disk;
     DiskFacts facts;
     std::shared_ptr<const topology::Revision> revision;
+    region::FileVote vote;
   };
   Image image(uint32_t machine) const;  // also of a running one
   void restore(uint32_t machine, const Image& image);
@@ -238,6 +250,7 @@ class World {
     std::unique_ptr<topology::Topology> topology;        // nullptr: the world's
     std::shared_ptr<const topology::Revision> revision;  // on its disk; nullptr: none
     std::shared_ptr<const topology::Revision> kept;      // the last one that its process has stored
+    region::FileVote vote;                               // on its disk
     std::unique_ptr<Process> process;
     bool paused = false, mute = false;
     bool joins = false;   // it has come with a later file
@@ -260,6 +273,8 @@ class World {
   uint32_t slots() const { return static_cast<uint32_t>(machines_.size()); }
   uint32_t receiver(uint32_t from, uint32_t machine) const;
   topology::Revision revision_of(uint32_t machine) const;
+  void note_agreed(const topology::Revision& next);
+  void follow_stewards(const topology::Revision& revision);
   void settle();
   void hand_over(uint32_t machine);
   void retire(uint32_t machine);
@@ -298,6 +313,8 @@ class World {
   uint32_t least_w_ = 0;
   std::set<uint32_t> knew_;  // machines that went by the last file when the change began
   std::set<std::pair<uint32_t, uint64_t>> arrived_;  // by region: partitions under the last file
+  std::map<uint64_t, Bytes> used_;                   // the revisions that nodes have used, by number
+  std::optional<std::string> two_revisions_;
   std::map<uint16_t, uint32_t> machine_of_;
   Prng prng_;
   Instant now_{0};

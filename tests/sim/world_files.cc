@@ -20,23 +20,29 @@ topology::Revision World::revision_of(uint32_t i) const {
 
 bool World::apply(const topology::Topology& file, uint64_t dice, const std::vector<RegionId>& dead) {
   const auto next = topology::next_revision(*revision_, file, has_arrived(), dead);
-  if (next) take(*next, dice);
-  return static_cast<bool>(next);
+  if (!next || !agree(*next)) return false;
+  take(*next, dice);
+  return true;
 }
 
-// Nodes that are new are started first, with the new file.
-void World::take(const topology::Revision& next, uint64_t dice) {
+void World::note_agreed(const topology::Revision& next) {
   if (next.change != revision_->change) {
     knew_.clear();
     for (uint32_t i = 0; i < machines(); ++i)
       if (serves(i) && revision_of(i).number == revision_->number) knew_.insert(i);
   }
-  const topology::Topology before = present_;
-  const auto was = std::exchange(revision_, std::make_shared<topology::Revision>(next));
-  const topology::Topology& file = next.file;
+  revision_ = std::make_shared<topology::Revision>(next);
   present_ = next.with_leaving();
-  for (const RegionId id : present_regions(file)) rings_[raw(id)] = topology::Ring(file, id);
+  for (const RegionId id : present_regions(next.file)) rings_[raw(id)] = topology::Ring(next.ring_file(), id);
   arrived_.clear();
+}
+
+// Nodes that are new are started first, with the new file.
+void World::take(const topology::Revision& next, uint64_t dice) {
+  const topology::Topology before = present_;
+  const auto was = revision_;
+  const topology::Topology& file = next.file;
+  note_agreed(next);
   for (const auto& region : file.regions) least_w_ = std::min({least_w_, region.w, region.n});
   for (uint32_t i = 0; i < machines(); ++i)
     if (before.find(node(i)) == nullptr && belongs(i)) {
@@ -80,6 +86,7 @@ void World::welcome_back(uint32_t i) {
 
 // It opens connections to those that it has not known before.
 void World::adopt(uint32_t i, const std::shared_ptr<const topology::Revision>& revision) {
+  if (options_.out_after > Duration{}) follow_stewards(*revision);
   Process& process = *machines_[i].process;
   const topology::Topology before = std::exchange(process.knows, revision->with_leaving());
   machines_[i].revision = revision;
@@ -128,6 +135,7 @@ bool World::give_up(uint32_t i) {
   auto next = topology::revision_without(*revision_, {node(i)});
   if (!next) return false;
   ++next->number;
+  if (!agree(*next)) return false;
   const auto dead = static_cast<uint32_t>(std::ranges::count_if(
       next->dead, [&](NodeNumber node) { return region_of(machine(node)) == region_of(i); }));
   for (const topology::Topology* file : {&next->file, &next->other}) {
@@ -145,17 +153,18 @@ void World::apply_again() {
 
 // As `atoll topology apply` ends.
 void World::settle() {
-  revision_ = std::make_shared<topology::Revision>(topology::settled_revision(*revision_));
-  present_ = revision_->with_leaving();
-  arrived_.clear();
+  const topology::Revision next = topology::settled_revision(*revision_);
+  if (!agree(next)) return;
+  note_agreed(next);
   for (uint32_t i = 0; i < machines(); ++i)
     if (!belongs(i)) retire(i);
   apply_again();
 }
 
 bool World::end_change() {
-  if (revision_->moves() && has_arrived(true)) settle();
-  return !revision_->moves() && !revision_->changes_regions();
+  if (revision_->moves() && !revision_->moves_automatically() && has_arrived(true)) settle();
+  return !revision_->moves() && !revision_->changes_regions() &&
+         std::ranges::all_of(revision_->out, &topology::OutNode::by_hand);
 }
 
 void World::hand_over(uint32_t i) {

@@ -29,6 +29,17 @@ struct World::Process final : EventLog {
       kept = std::make_shared<topology::Revision>(revision);
       return ok();
     };
+    config.out_after = world.options_.out_after;
+    config.vote = world.machines_[machine].vote;
+    config.keep_vote = [&kept = world.machines_[machine].vote](const region::FileVote& vote) {
+      kept = vote;
+      return ok();
+    };
+    if (config.out_after > Duration{})
+      config.disk_space = [&disk = *world.machines_[machine].disk] {
+        const uint64_t bytes = disk.capacity_bytes == UINT64_MAX ? 0 : disk.capacity_bytes;
+        return node::DiskSpace{bytes, bytes - std::min<uint64_t>(bytes, disk.used_bytes())};
+      };
     return config;
   }
   void write(LogLevel level, std::string_view text) override { world.line(machine, level, text); }

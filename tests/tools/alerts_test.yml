@@ -17,6 +17,7 @@ tests:
   - {series: 'atoll_disk_free_bytes{instance="unknown"}', values: '0x240'}
   - {series: 'atoll_clock_ahead_seconds{instance="well"}', values: '-0.1x240'}
   - {series: 'atoll_peers_silent{instance="well"}', values: '0 1 1 0x237'}  # a restart
+  - {series: 'atoll_healing_waits{instance="well",reason="held"}', values: '1x240'}
   - {series: 'atoll_peers_unreached{instance="well"}', values: '0 1 1 0x237'}
   - {series: 'atoll_awaits_upgrade_of{instance="well"}', values: '5x20 0x219'}  # an upgrade
   - {series: 'atoll_region_behind_seconds{instance="well",from="eu",to="us"}', values: '0 1 0.5 120 90 60 30 0x233'}
@@ -53,6 +54,7 @@ tests:
   - {series: 'atoll_disk_free_bytes{instance="AtollDiskFillsUp"}', values: '9000000000x90'}
   - {series: 'atoll_clock_ahead_seconds{instance="AtollClockOff"}', values: '-11x90'}
   - {series: 'atoll_peers_silent{instance="AtollPeersSilent"}', values: '1x90'}
+  - {series: 'atoll_healing_waits{instance="AtollHealingWaits",reason="disk_space"}', values: '1x90'}
   - {series: 'atoll_peers_unreached{instance="AtollPeersUnreached"}', values: '1x90'}
   - {series: 'atoll_awaits_upgrade_of{instance="AtollUpgradeUnfinished"}', values: '1x90'}
   - {series: 'atoll_region_behind_seconds{instance="AtollRegionBehind",from="eu",to="us"}', values: '0+30x90'}
@@ -92,6 +94,7 @@ tests:
     - {value: 1, labels: '{alertname="AtollDiskFillsUp",instance="AtollDiskFillsUp"}'}
     - {value: 1, labels: '{alertname="AtollClockOff",instance="AtollClockOff"}'}
     - {value: 1, labels: '{alertname="AtollPeersSilent",instance="AtollPeersSilent"}'}
+    - {value: 1, labels: '{alertname="AtollHealingWaits",instance="AtollHealingWaits"}'}
     - {value: 1, labels: '{alertname="AtollPeersUnreached",instance="AtollPeersUnreached"}'}
     - {value: 1, labels: '{alertname="AtollUpgradeUnfinished",instance="AtollUpgradeUnfinished"}'}
     - {value: 1, labels: '{alertname="AtollRegionBehind",instance="AtollRegionBehind"}'}

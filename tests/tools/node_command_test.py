@@ -52,13 +52,25 @@ class NodeInit(unittest.TestCase):
 
     def test_makes_a_cluster_of_one_node(self):
         out = self.done("eu-1", "--region", "eu", "--address", ADDRESS)
-        self.assertEqual(set(self.files()), {"etc/topology.toml", "etc/token.key", "data/eu-1/node.key"})
+        self.assertEqual(set(self.files()),
+                         {"etc/topology.toml", "etc/token.key", "etc/atolld.toml", "data/eu-1/node.key"})
+        self.assertIn("\nout_after_s = 600\n", self.files()["etc/atolld.toml"])
         self.assertEqual([os.stat(self.path(name)).st_mode & 0o777
                           for name in ("etc/topology.toml", "etc/token.key", "data/eu-1", "data/eu-1/node.key")],
                          [0o644, 0o600, 0o700, 0o600])
-        self.assertIn("atolld --topology etc/topology.toml --node eu-1 --data data/eu-1", out)
+        self.assertIn("atolld --topology etc/topology.toml --node eu-1 --data data/eu-1 --config etc/atolld.toml", out)
         self.assertIn(ADDRESS + ":7000", out)
         self.assertEqual(self.run_atoll("topology", "check", "etc/topology.toml")[0], 0)
+
+    def test_settings_that_exist_are_kept(self):
+        os.makedirs(self.path("etc"), exist_ok=True)
+        for text, is_extended in (("[healing]\nout_after_s = 0\n", False), ("[http]\nidle_s = 9", True)):
+            with open(self.path("etc/atolld.toml"), "w", encoding="utf-8") as file:
+                file.write(text)
+            self.done("--address", ADDRESS)
+            written = self.files()["etc/atolld.toml"]
+            self.assertTrue(written.startswith(text + "\n\n[healing]\n") if is_extended else written == text, written)
+            os.unlink(self.path("etc/topology.toml"))
 
     def test_given_again_changes_nothing(self):
         first = self.done("--address", ADDRESS)
@@ -102,7 +114,7 @@ class NodeInit(unittest.TestCase):
     def test_section_without_a_cluster(self):
         section = self.done("us-1", "--section", "--region", "us", "--number", "12", "--address", "127.0.61.2")
         self.assertEqual(re.findall("number = (.*)", section), ["12"])
-        self.assertEqual(set(self.files()), {"data/us-1/node.key"})
+        self.assertEqual(set(self.files()), {"data/us-1/node.key", "etc/atolld.toml"})
 
     def test_sections_without_a_cluster_get_different_numbers(self):
         numbers = ["1"]  # The cluster's first node has this number.

@@ -6,7 +6,7 @@
 
 #include "region/request/request_revision.h"
 #include "tests/topology/small_topology.h"
-#include "tools/atoll/topology/topology_agreement.h"
+#include "topology/agreement.h"
 
 namespace atolldb::tools {
 namespace {

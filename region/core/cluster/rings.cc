@@ -4,6 +4,8 @@
 #include <iterator>
 #include <utility>
 
+#include "crdt/base/canary.h"
+
 namespace atolldb::region {
 namespace {
 
@@ -24,12 +26,15 @@ std::vector<RingMembers> members_of(const topology::Topology& topology, RegionId
 
 Rings::Rings(const topology::Revision& revision, RegionId home)
     : version_(revision.number), change_(revision.change), base_(revision.base), dead_(revision.dead) {
-  for (const topology::Region& region : revision.file.regions) now_.emplace_back(revision.file, region.id);
-  target_ = members_of(revision.file, home, of(home));
+  const topology::Topology file = revision.ring_file();
+  for (const topology::Region& region : file.regions) now_.emplace_back(file, region.id);
+  target_ = members_of(file, home, of(home));
   if (!revision.moves()) return;
+  const topology::Topology other =
+      canary(Canary::old_ring_forgets_out) ? revision.other : revision.ring_other();
   for (const topology::Region& region : revision.file.regions) {
-    const topology::Ring before(revision.other, region.id);
-    if (region.id == home) other_ = members_of(revision.other, home, before);
+    const topology::Ring before(other, region.id);
+    if (region.id == home) other_ = members_of(other, home, before);
     auto& lists = asked_.emplace_back();
     for (uint32_t p = 0; p < revision.file.placement.partitions; ++p) {
       const PartitionId partition{static_cast<uint16_t>(p)};
@@ -44,6 +49,11 @@ Rings::Rings(const topology::Revision& revision, RegionId home)
 std::span<const NodeNumber> Rings::replicas(RegionId region, PartitionId partition) const {
   if (asked_.empty()) return of(region).replicas(partition);
   return asked_[raw(region)][raw(partition)];
+}
+
+bool Rings::moves_data(PartitionId partition) const {
+  const auto is_new = [&](NodeNumber node) { return !other_[raw(partition)].has(node); };
+  return !other_.empty() && std::ranges::any_of(target(partition).nodes, is_new);
 }
 
 Members Rings::members(PartitionId partition, uint32_t stage) const {

@@ -27,7 +27,7 @@ class Rings {
   // Another number whenever members() may answer something else.
   uint64_t version() const { return version_; }
   uint32_t change() const { return change_; }
-  // The file's own.
+  // The file's own, without the nodes that are out.
   const topology::Ring& of(RegionId region) const { return now_[raw(region)]; }
   const std::vector<topology::Ring>& all() const { return now_; }
   // Whom to ask for a partition: its replicas by the file's ring, then those that it may be leaving.
@@ -42,6 +42,8 @@ class Rings {
   bool moves(PartitionId partition) const {
     return !other_.empty() && !(other_[raw(partition)] == target(partition));
   }
+  // The change gives the partition a replica that has to be sent its data.
+  bool moves_data(PartitionId partition) const;
   // Whether a change may end without this newcomer, because it is declared dead. Not after an undo: the node
   // could then hold increments that clients have repeated since.
   bool excuses(NodeNumber node) const { return change_ == base_ + 1 && is_dead(node); }

@@ -6,7 +6,9 @@
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kMovesMax = 4;  // at once
+constexpr size_t kMovesMax = 4;  // at once, of the partitions whose data has to be sent
+// Other partitions need only two elections. So many of those begin in one tick, and the rest keep serving.
+constexpr uint32_t kQuickStepsMax = 8;
 }  // namespace
 
 const Coordinator* Coordinators::peek(PartitionId id) const {
@@ -134,11 +136,16 @@ bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
     moving_.erase(id);
     return false;
   }
-  if (!moving_.contains(id) && moving_.size() >= kMovesMax) return false;
-  moving_.insert(id);
+  const bool moves_data = node_.rings.moves_data(id);
+  if (moves_data && !moving_.contains(id) && moving_.size() >= kMovesMax) return false;
+  if (moves_data) moving_.insert(id);
   coordinator.teach();
   const auto stage = coordinator.next_stage();
   if (!stage) return false;
+  if (!moves_data && !coordinator.handing_over()) {
+    if (std::exchange(quick_steps_at_, node_.now.monotonic) != node_.now.monotonic) quick_steps_ = 0;
+    if (++quick_steps_ > kQuickStepsMax) return true;
+  }
   const bool rests = coordinator.try_pause() && coordinator.is_drained();
   if (!rests && (coordinator.handing_over() || !coordinator.is_superseded()))
     return coordinator.handing_over();

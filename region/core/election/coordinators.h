@@ -81,7 +81,9 @@ class Coordinators {
   std::map<PartitionId, std::shared_ptr<Coordinator>> running_;
   std::map<PartitionId, Instant> takeover_after_;
   std::set<PartitionId> moving_;  // coordinated here, and on the way to another ring
-  uint64_t round_ = 0;            // of confirmations
+  Instant quick_steps_at_;
+  uint32_t quick_steps_ = 0;  // that partitions without new replicas have asked for in that tick
+  uint64_t round_ = 0;        // of confirmations
   uint32_t unserved_seconds_ = 0;
 };
 

@@ -67,6 +67,10 @@ inline constexpr size_t kPeerFrameTargetBytes =
   X(129, compare, Compare)            \
   X(130, ask_scripts, AskScripts)     \
   X(131, scripts, Scripts)            \
+  X(156, ask_survey, AskSurvey)       \
+  X(157, survey, Survey)              \
+  X(158, ask_file_vote, AskFileVote)  \
+  X(159, file_voted, FileVoted)       \
   X(140, delivered, Delivered)        \
   X(141, ask_leaf_vote, AskLeafVote)  \
   X(142, leaf_vote, LeafVote)
@@ -285,6 +289,29 @@ struct Handover {  // nobody serves under this epoch or has anything in work: ta
 // The topology file that the sender goes by, for who goes by an earlier one (rule 21).
 struct Revised {
   topology::Revision revision;
+};
+// A steward asks the nodes of its region how they are (rule 33).
+struct AskSurvey {
+  uint64_t asked = 0;  // the steward's monotonic time, by which it knows the age of an answer
+};
+struct Survey {
+  uint64_t asked = 0;
+  uint64_t revision = 0;
+  bool votes = false;
+  std::vector<NodeNumber> overdue;   // The sender has missed these for its `out_after_s`.
+  std::vector<NodeNumber> back;      // These are out of the ring, and the sender has heard them for a while.
+  std::vector<PartitionId> arrived;  // It coordinates these, and they have ended the change of `revision`.
+  uint32_t partitions = 0;
+  uint64_t data_bytes = 0;
+  uint64_t free_bytes = 0;    // UINT64_MAX: unknown
+  bool has_proposal = false;  // It has accepted a steward's next revision.
+};
+// A steward's ballot for the next revision, and a node's vote (rule 22), as file_vote.h encodes them.
+struct AskFileVote {
+  BytesView ballot;
+};
+struct FileVoted {
+  BytesView vote;
 };
 // Of replicas with the same clock (comparisons.h).
 struct PartitionSum {

@@ -169,6 +169,23 @@ void fields(Io& io, Revised& m) {
   io(m.revision);
 }
 template <typename Io>
+void fields(Io& io, AskSurvey& m) {
+  io(m.asked);
+}
+template <typename Io>
+void fields(Io& io, Survey& m) {
+  io(m.asked, m.revision, m.votes, m.overdue, m.back, m.arrived, m.partitions, m.data_bytes, m.free_bytes,
+     m.has_proposal);
+}
+template <typename Io>
+void fields(Io& io, AskFileVote& m) {
+  io(m.ballot);
+}
+template <typename Io>
+void fields(Io& io, FileVoted& m) {
+  io(m.vote);
+}
+template <typename Io>
 void fields(Io& io, PartitionSum& s) {
   io(s.partition, s.clock, s.digest);
   io.behind(s.leads, s.leads);

@@ -170,6 +170,13 @@ void Memory::tell_if_waiting() {
   node_.note(LogLevel::warn, "this node does not join: " + why);
 }
 
+// Whatever a node witnessed before it went out of the ring, the partitions' new replicas have heard since.
+bool Memory::is_awaited_when_down(NodeNumber node) const {
+  const topology::Revision& now = node_.revision;
+  const bool has_gone_out = now.is_out(node) && (!now.moves() || find_out(now.other_out, node) != nullptr);
+  return node_.topology.strict_disks && !has_gone_out;
+}
+
 void Memory::try_join() {
   if (!own_.joining || joined_) return;
   const Duration since = node_.now.monotonic - std::exchange(looked_, node_.now.monotonic);
@@ -184,7 +191,7 @@ void Memory::try_join() {
       ++against;
     else if (agreed_.contains(node))
       ++witnesses;
-    else if (peer.local ? peer.up || node_.topology.strict_disks : peer.up && age < kFarAnswersWithin)
+    else if (peer.local ? peer.up || is_awaited_when_down(node) : peer.up && age < kFarAnswersWithin)
       return;
   }
   // Nobody has joined yet, and their files differ: most of them go on.

@@ -77,6 +77,7 @@ class Memory {
   void ask();
   void try_join();
   bool gives_way_to(const Peer& peer) const;
+  bool is_awaited_when_down(NodeNumber node) const;
   bool is_to_be_told() const;
   bool may_be_of_new_region() const;
   bool awaits_word_of_data() const;

@@ -150,6 +150,9 @@ void Router::handle(const ReplyTo& to, Request&& request) {
 
 void Router::answer_locally(const Job& job) {
   Partition* partition = partitions_.wake(job.partition);
+  // C++ clients compute the ring from the file alone, and turn to the next replica after this error.
+  if (node_.revision.is_excluded(node_.self) && (partition == nullptr || !partition->is_member()))
+    return reject(node_, work_, job.to, Errc::unavailable, "this node is out of the ring; ask another node");
   // A partition that has moved away stays here without its rows, and one that is to come has only some.
   if (partition == nullptr || !partition->is_member())
     return reject(node_, work_, job.to, Errc::refused, "this node holds no replica of the key");

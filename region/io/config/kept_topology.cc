@@ -73,8 +73,10 @@ Result<std::optional<Bytes>> read_whole(const std::string& path, const char* rem
 }
 
 Status write_topology(const std::string& data_directory, const KeptTopology& kept) {
-  // Version 0.1 would not know the epochs that follow, and version 0.3 would not know the regions' states.
-  const unsigned format = kept.revision.regions.empty() ? 2 : kFormsRegions;
+  // Version 0.1 would not know the epochs that follow, and version 0.3 would not know the regions' states
+  // or the nodes that are out.
+  unsigned format = kept.revision.regions.empty() ? 2 : kFormsRegions;
+  if (kept.revision.excludes_nodes()) format = kFormsSelfHealing;
   if (Status raised = storage::raise_directory_format(data_directory, format); !raised) return raised;
   return write_whole(data_directory, path_of(data_directory), encode_versioned(kKeptVersion, kept));
 }
@@ -135,9 +137,12 @@ Result<topology::Revision> choose_revision(const std::optional<KeptTopology>& ke
   auto edited = topology::with_edited_file(revision, file);
   std::string moved = edited ? "" : edited.error().message;
   if (edited) {
-    const topology::RegionPlacements after = topology::placements_of(edited->file);
-    moved =
-        topology::difference(after, topology::without_removed(topology::placements_of(revision.file), after));
+    const auto compare = [](const topology::Topology& before, const topology::Topology& now) {
+      const topology::RegionPlacements after = topology::placements_of(now);
+      return topology::difference(after, topology::without_removed(topology::placements_of(before), after));
+    };
+    moved = compare(revision.file, edited->file);
+    if (moved.empty()) moved = compare(revision.ring_file(), edited->ring_file());
   }
   const bool has_other_regions = edited && present_regions(edited->file) != present_regions(revision.file);
   if (has_other_regions && (revision.moves() || revision.changes_regions()))

@@ -93,15 +93,21 @@ uint64_t read_scripts(const Section& section) {
   return section.number("steps_max", {10'000, 100'000'000}).value_or(kScriptStepsDefault);
 }
 
+uint64_t read_healing(const Section& section) {
+  section.allow({"out_after_s"});
+  return section.number("out_after_s", {0, uint64_t{30} * 86'400}).value_or(0);
+}
+
 // Each section has a function of its own.
 Settings read_document(const Section& document) {
   Settings settings;
-  document.allow({"listen", "http", "access", "tls", "scripts"});
+  document.allow({"listen", "http", "access", "tls", "scripts", "healing"});
   if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
   if (const auto section = document.section("http")) settings.http = read_http(*section);
   if (const auto section = document.section("access")) settings.access_file = read_access(*section);
   if (const auto section = document.section("tls")) settings.tls = read_tls(*section);
   if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
+  if (const auto section = document.section("healing")) settings.out_after_s = read_healing(*section);
   return settings;
 }
 

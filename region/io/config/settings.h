@@ -40,6 +40,7 @@ struct Settings {
     TlsVersion oldest = TlsVersion::v1_3;
   } tls;
   uint64_t script_steps_max = kScriptStepsDefault;
+  uint64_t out_after_s = 0;  // 0: this node does not take part in automatic re-replication
 };
 
 // Errc::invalid: "FILE:LINE:COLUMN: found ..., expected ...".

@@ -26,8 +26,9 @@ void add_key_option(CLI::App& command);
 void register_topology(CLI::App& app, Globals& globals);  // topology check | keygen
 void register_access(CLI::App& app, Globals& globals);  // access init | add | remove | list | check | import
 void register_node(CLI::App& app, Globals& globals);    // node init
-void register_dev(CLI::App& app, Globals& globals);     // dev up | status | kill | start | cut | heal | down
-void register_keys(CLI::App& app, Globals& globals);    // get set del incr decr sadd srem smembers
+void register_node_orders(CLI::App& node, Globals& globals);  // node out | in | hold
+void register_dev(CLI::App& app, Globals& globals);   // dev up | status | kill | start | cut | heal | down
+void register_keys(CLI::App& app, Globals& globals);  // get set del incr decr sadd srem smembers
 void register_key_list(CLI::App& app, Globals& globals);  // keys
 void register_cluster(CLI::App& app, Globals& globals);   // status, digest, inspect
 void register_bench(CLI::App& app, Globals& globals);     // bench

@@ -14,6 +14,7 @@
 #include <deque>
 #include <filesystem>
 #include <fstream>
+#include <iterator>
 #include <nlohmann/json.hpp>
 #include <tuple>
 
@@ -30,6 +31,11 @@ using nlohmann::json;
 
 constexpr int kManifestVersion = 1;
 constexpr size_t kKeyBytes = 40;  // of Z85
+constexpr const char* kHealingSection =
+    "[healing]\n"
+    "# A node that its region has missed for this many seconds goes out of the ring, and its partitions are\n"
+    "# copied to other nodes (docs/self-healing.md). 0 turns that off.\n"
+    "out_after_s = 600\n";
 
 Error cannot(const std::string& what, const std::string& path) {
   return {Errc::io, "cannot " + what + " " + path + ": " + std::strerror(errno)};
@@ -113,6 +119,23 @@ Status replace_file(const std::string& path, const std::string& content, mode_t 
   return ok();
 }
 
+std::string read_whole(const std::string& path) {
+  std::ifstream file(path, std::ios::binary);
+  return {std::istreambuf_iterator<char>(file), {}};
+}
+
+Status enable_healing(const std::string& settings) {
+  std::error_code error;
+  if (!fs::exists(settings, error)) return replace_file(settings, kHealingSection, 0644);
+  const std::string text = read_whole(settings);
+  if (text.find("[healing]") != std::string::npos || text.find("out_after_s") != std::string::npos)
+    return ok();
+  // Appending keeps the owner and the permissions of the operator's file.
+  std::ofstream file(settings, std::ios::app);
+  file << (text.empty() || text.ends_with('\n') ? "\n" : "\n\n") << kHealingSection << std::flush;
+  return file ? ok() : Status(cannot("append to", settings));
+}
+
 Result<std::optional<DevSpec>> read_manifest(const DevPaths& paths) {
   std::error_code error;
   const fs::file_status status = fs::status(paths.dir(), error);
@@ -175,6 +198,7 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   if (Status kept = replace_file(paths.token_secret(), *token_secret + "\n", 0600); !kept) return kept;
   if (spec.secure)
     if (Status secured = write_secure_files(paths); !secured) return secured;
+  if (Status enabled = enable_healing(paths.settings()); !enabled) return enabled;
   for (topology::Node& node : made.nodes) {
     auto key = make_node_key(paths, node.name);
     if (!key) return key.error();
@@ -223,6 +247,7 @@ Status wipe_cluster_files(const DevPaths& paths, const topology::Topology& topol
   if (const auto spec = read_json(paths.manifest()); spec && spec->value("secure", false))
     files.insert(files.begin(), {paths.certificate(), paths.certificate_key(), paths.user_key(),
                                  paths.password(), paths.users(), paths.settings()});
+  if (read_whole(paths.settings()) == kHealingSection) files.insert(files.begin(), paths.settings());
   for (const std::string& file : files) {
     fs::remove(file, error);
     if (error) return {Errc::io, "cannot remove " + file + ": " + error.message()};

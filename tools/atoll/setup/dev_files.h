@@ -28,6 +28,12 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec);
 Result<std::string> make_node_key(const DevPaths& paths, const std::string& node);
 // Beside and renamed, so that a reader or a crash never meets half a file. `mode` holds from the first byte.
 Status replace_file(const std::string& path, const std::string& content, mode_t mode);
+// Returns an empty text if the file cannot be read.
+std::string read_whole(const std::string& path);
+
+// Turns automatic re-replication on in the settings file of a new cluster, unless the file already decides
+// that.
+Status enable_healing(const std::string& settings);
 Status write_topology(const std::string& path, const topology::Topology& topology);
 
 struct Cut {

@@ -10,9 +10,7 @@
 #include <algorithm>
 #include <cctype>
 #include <filesystem>
-#include <fstream>
 #include <iostream>
-#include <iterator>
 #include <memory>
 #include <string>
 #include <vector>
@@ -25,6 +23,7 @@
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
+#include "tools/atoll/setup/dev_files.h"
 #include "tools/atoll/setup/node_files.h"
 #include "topology/format.h"
 #include "topology/names.h"
@@ -88,8 +87,11 @@ void print_ports(const InitOptions& options, const topology::Node& node) {
 }
 
 std::string daemon_command(const InitOptions& options) {
+  std::error_code ignored;
+  const NodeFiles files = options.files();
   return "atolld --topology " + shell_word(options.topology) + " --node " + options.name + " --data " +
-         shell_word(options.files().data);
+         shell_word(files.data) +
+         (fs::exists(files.settings(), ignored) ? " --config " + shell_word(files.settings()) : "");
 }
 
 // Of a node whose files are complete.
@@ -121,11 +123,6 @@ uint16_t number_in(const std::string& name) {
   const std::string text(digits.base(), name.end());
   const unsigned long number = text.empty() || text.size() > 5 ? 0 : std::stoul(text);
   return static_cast<uint16_t>(number <= UINT16_MAX ? number : 0);
-}
-
-std::string read_whole(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  return {std::istreambuf_iterator<char>(file), {}};
 }
 
 // Chooses a number for a new node. Without a topology file the numbers of the other nodes are unknown, and
@@ -191,6 +188,10 @@ int print_section(const InitOptions& options, const topology::Topology* known) {
   auto key = keep_node_key(options.files());
   if (!key) return report("node init", key.error());
   node.public_key = *std::move(key);
+  // A machine that has a topology file has its settings from that cluster.
+  if (const Status written = known == nullptr ? write_new_settings(options.files()) : ok(); !written)
+    std::cerr << "Automatic re-replication stays off on this machine (docs/self-healing.md): "
+              << written.error().message << "\n";
   std::cout << region_text << topology::format(region, node);
   std::cerr
       << "\nAppend this text to the cluster's topology file. No other node may ever have had the number "
@@ -238,8 +239,8 @@ int make_cluster(const InitOptions& options) {
   if (const std::string taken = ports_in_use({&alone, 1}); !taken.empty())
     return refuse("another process holds port " + taken +
                   "; stop that process, or choose other ports with --base-port");
-  const bool has_settings = fs::exists(fs::path(options.topology).parent_path() / "atolld.toml", ignored);
-  if (!has_settings && !is_own_address(node.resp.host))
+  const bool sets_addresses = read_whole(files.settings()).find("listen") != std::string::npos;
+  if (!sets_addresses && !is_own_address(node.resp.host))
     return refuse("found the address " + node.resp.host +
                   ", expected an address of this machine. Behind NAT, first set the listen addresses in "
                   "atolld.toml");
@@ -282,7 +283,8 @@ int init(const InitOptions& options) {
 }  // namespace
 
 void register_node(CLI::App& app, Globals& globals) {
-  CLI::App* node = app.add_subcommand("node", "Set up a node on this machine");
+  CLI::App* node =
+      app.add_subcommand("node", "Set up a node on this machine, or take a node out of the ring and back in");
   node->require_subcommand(1);
   const auto options = std::make_shared<InitOptions>();
   CLI::App* command = node->add_subcommand(
@@ -309,12 +311,13 @@ void register_node(CLI::App& app, Globals& globals) {
       ->capture_default_str();
   command->add_flag(
       "--section", options->section,
-      "Create only the node's key, and print the text to append to the cluster's topology file");
+      "Create no cluster, but the node's key, and print the text to append to the cluster's topology file");
   command->add_flag("--no-start", options->no_start, "Create the files without starting the node");
   command->add_option("-t,--topology", options->topology, "Path of the topology file")->capture_default_str();
   command->add_option("--data", options->data, "Parent directory of the nodes' data directories")
       ->capture_default_str();
   command->callback([&globals, options] { globals.exit_status = init(*options); });
+  register_node_orders(*node, globals);
 }
 
 }  // namespace atolldb::tools

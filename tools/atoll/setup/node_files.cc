@@ -31,6 +31,8 @@ Status give_to_node(const std::string& path, const NodeFiles& files) {
 
 std::string NodeFiles::token() const { return fs::path(topology).replace_filename("token.key"); }
 
+std::string NodeFiles::settings() const { return fs::path(topology).replace_filename("atolld.toml"); }
+
 Result<std::string> keep_node_key(const NodeFiles& files) {
   std::error_code ignored;
   if (!fs::exists(files.key(), ignored)) {
@@ -75,12 +77,17 @@ std::string cluster_of_one(const std::string& cluster, const std::string& region
          topology::format(topology::Region{region, {}, 1, 1, 1, {}}, node);
 }
 
-Status write_cluster_of_one(const NodeFiles& files, const std::string& topology) {
+Status write_new_settings(const NodeFiles& files) {
   const fs::path folder = fs::path(files.topology).parent_path();
   std::error_code error;
   if (!folder.empty()) fs::create_directories(folder, error);
   if (error) return {Errc::io, "cannot create " + folder.string() + ": " + error.message()};
-  if (!fs::exists(files.token(), error)) {
+  return enable_healing(files.settings());
+}
+
+Status write_cluster_of_one(const NodeFiles& files, const std::string& topology) {
+  if (Status written = write_new_settings(files); !written) return written;
+  if (std::error_code error; !fs::exists(files.token(), error)) {
     const auto secret = random_hex(kTokenSecretBytes);
     if (!secret) return secret.error();
     if (Status written = write_secret(files.token(), *secret + "\n"); !written) return written;

@@ -14,7 +14,9 @@ struct NodeFiles {
   std::string topology;  // the cluster's file
   std::string data;      // the node's directory
   std::string key() const { return data + "/node.key"; }
-  std::string token() const;  // beside the topology
+  // These two lie beside the topology.
+  std::string token() const;
+  std::string settings() const;
 };
 
 // The public half of the node's key, which is made where there is none. Secrets that root has made or copied
@@ -31,7 +33,10 @@ std::string region_of_one(const std::string& region);
 std::string cluster_of_one(const std::string& cluster, const std::string& region, const std::string& seed,
                            const topology::Node& node);
 
-// Writes token.key and then the topology, so that where the topology is, all is there.
+// Prepares the settings of a machine that has no cluster yet.
+Status write_new_settings(const NodeFiles& files);
+
+// Writes the settings, token.key and then the topology, so that where the topology is, all is there.
 Status write_cluster_of_one(const NodeFiles& files, const std::string& topology);
 
 }  // namespace atolldb::tools

@@ -14,6 +14,7 @@
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
+#include "tools/atoll/topology/topology_answers.h"
 #include "topology/ring.h"
 
 namespace atolldb::tools {
@@ -240,7 +241,14 @@ int run_inspect(const Globals& globals, KeyView key) {
   options.wait_for_nodes = false;
   const auto client = Client::open(*topology, options);
   if (!client) return report("inspect", client.error());
-  const std::vector<Replica> replicas = ask_replicas(**client, *topology, key);
+  std::vector<Replica> replicas = ask_replicas(**client, *topology, key);
+  // A node that is out of the ring has been replaced by another replica.
+  Topology rings;
+  if (std::ranges::any_of(replicas, [](const Replica& one) { return !one.answer.value("replica", false); }))
+    if (const auto now = ask_revision(*topology); now && !now->out.empty()) {
+      rings = without_out(*topology, now->out);
+      replicas = ask_replicas(**client, rings, key);
+    }
   const std::vector<Group> groups = group(replicas);
   if (globals.json) {
     std::cout << json_of(*topology, key, replicas, groups).dump() << "\n";

@@ -25,6 +25,12 @@ std::string names_of_leaving(const Revision& now) {
 std::string remark_on_moves(const TopologyNews& news) {
   const Arrivals& arrivals = news.arrivals;
   const std::string file = number_of(news.now.number), leaving = names_of_leaving(news.now);
+  if (news.now.moves_automatically())
+    return std::to_string(arrivals.arrived()) + " of " + std::to_string(arrivals.all()) +
+           " partitions are where the new ring has them; `atoll topology apply --resume --rate MEGABYTES` "
+           "sets "
+           "the speed" +
+           (arrivals.waits().empty() ? "" : ". The change waits: " + arrivals.waits());
   if (arrivals.complete())
     return "all partitions are where " + file + " has them: `atoll topology apply --resume` ends the change" +
            (leaving.empty() ? "" : ", and the nodes that were removed (" + leaving + ")");
@@ -83,7 +89,8 @@ std::vector<std::string> find_topology_remarks(const Topology& known,
   if (!now) return now.error().code == Errc::refused ? std::vector{now.error().message} : apart;
   const bool is_outdated =
       now->number == 0 ? !fits : known.file_hash() != without_empty_places(now->target()).file_hash();
-  TopologyNews news{is_outdated, *now, {}, find_begun(*now, answering).has_value()};
+  const auto begun = find_begun(*now, answering);
+  TopologyNews news{is_outdated, *now, {}, begun && !begun->is_by_steward()};
   if (now->moves()) {
     const Topology present = now->with_leaving();
     std::vector<NodeNumber> others = numbers_in(present);

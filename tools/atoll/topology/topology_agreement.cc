@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <chrono>
 #include <random>
+#include <set>
+#include <string>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -10,6 +12,7 @@
 #include "region/request/file_vote.h"
 #include "region/request/request_revision.h"
 #include "tools/atoll/base/clock.h"
+#include "topology/agreement.h"
 #include "topology/ring.h"
 
 namespace atolldb::tools {
@@ -26,24 +29,6 @@ constexpr Duration kVoteWithin = Duration::seconds(2);
 constexpr Duration kWriteWithin = Duration::seconds(4);
 constexpr Duration kPause = Duration::millis(300);
 constexpr int kRoundShift = 32;
-
-// Half of them are enough with the first one, so that a region of two nodes can lose the other.
-bool is_most(const std::vector<bool>& has) {
-  const auto count = static_cast<size_t>(std::ranges::count(has, true));
-  return 2 * count > has.size() || (2 * count == has.size() && !has.empty() && has.front());
-}
-
-bool has_most(const Region& region, const std::set<NodeNumber>& nodes) {
-  std::vector<bool> has;
-  for (const NodeNumber node : region.nodes) has.push_back(nodes.contains(node));
-  return is_most(has);
-}
-
-std::vector<RegionId> voting_regions(const Revision& now) {
-  std::vector<RegionId> ids = present_regions(now.file);
-  std::erase_if(ids, [&](RegionId id) { return now.step_of(id) == topology::RegionStep::arriving; });
-  return ids;
-}
 
 std::string another_file(uint64_t number) {
   return "the nodes have begun to agree on another file with number " + std::to_string(number) +
@@ -137,44 +122,23 @@ Key key_of_file(uint64_t number, const Region& region) {
   return Key("atoll:topology:" + std::to_string(number) + ":" + region.name);
 }
 
-bool are_enough(const Revision& now, const std::set<NodeNumber>& nodes, const std::vector<RegionId>& dead) {
-  std::vector<bool> has;
-  bool all_survivors = !dead.empty();
-  for (const RegionId id : voting_regions(now)) {
-    has.push_back(has_most(now.file.region(id), nodes));
-    all_survivors &= has.back() || std::ranges::count(dead, id) > 0;
-  }
-  return all_survivors || is_most(has);
-}
-
-std::string find_missing(const Revision& now, const std::set<NodeNumber>& nodes,
-                         const std::vector<RegionId>& dead) {
-  std::string out;
-  if (are_enough(now, nodes, dead)) return out;
-  for (const RegionId id : voting_regions(now)) {
-    const Region& region = now.file.region(id);
-    if (has_most(region, nodes) || std::ranges::count(dead, id) > 0) continue;
-    const auto count =
-        std::ranges::count_if(region.nodes, [&](NodeNumber node) { return nodes.contains(node); });
-    out += (out.empty() ? "region " : ", region ") + region.name + ": " + std::to_string(count) + " of " +
-           std::to_string(region.nodes.size()) + ", more than half are needed";
-  }
-  return out;
-}
-
 Status agree_on(const Revision& now, const Revision& next, const std::vector<RegionId>& dead) {
   const Bytes bytes = region::encode_revision(next);
   const Topology present = now.with_leaving();
   const Statuses statuses = ask_statuses(present, numbers_outside(present, dead));
   std::random_device entropy;
-  const bool has_keys = now.regions.empty() && next.regions.empty();  // no older version reads the others
-  bool in_all = has_keys;                                             // regions
+  // No older version reads other revisions, and stewards do not write keys.
+  const auto is_old_form = [](const Revision& one) { return one.regions.empty() && !one.excludes_nodes(); };
+  const bool has_keys = is_old_form(now) && is_old_form(next) && !next.is_by_steward();
+  bool in_all = has_keys;  // regions
   for (const Region& region : now.file.regions) {
     if (!has_keys) break;
     Written written = Written::not_now;  // a takeover may be under way
-    for (const Instant end = monotonic_now() + kWriteWithin; written == Written::not_now; pause(entropy)) {
+    for (const Instant end = monotonic_now() + kWriteWithin;; pause(entropy)) {
       written = write_key(now.file, region, next.number, bytes, statuses);
-      if (monotonic_now() >= end || !takes_writes(now.file, region, next.number, statuses)) break;
+      if (written != Written::not_now || monotonic_now() >= end ||
+          !takes_writes(now.file, region, next.number, statuses))
+        break;
     }
     if (written == Written::other) return {Errc::refused, another_file(next.number)};
     in_all &= written == Written::yes;
@@ -218,7 +182,7 @@ std::optional<Revision> find_begun(const Revision& now, const std::vector<NodeNu
   const Votes votes = ask_for_votes(now.file, nodes, {number, 0, {}});
   if (votes.accepted.accepted > 0)
     if (auto found = region::decode_revision(votes.accepted.file)) return *found;
-  if (!now.regions.empty()) return std::nullopt;
+  if (!now.regions.empty() || now.excludes_nodes()) return std::nullopt;
   region::Request read;
   read.op = region::Op::get;
   const Region& first = now.file.regions.front();

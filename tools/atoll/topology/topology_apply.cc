@@ -14,7 +14,6 @@
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_needs.h"
 #include "tools/atoll/topology/topology_regions.h"
-#include "topology/change.h"
 #include "topology/known_nodes.h"
 #include "topology/reverts.h"
 
@@ -28,6 +27,7 @@ using topology::Topology;
 constexpr Duration kReadyWithin = Duration::seconds(5);
 constexpr Duration kLookEvery = Duration::millis(300);
 constexpr Duration kTellAfter = Duration::seconds(20);  // without any progress
+constexpr int kAttemptsBesideStewards = 4;
 
 void sleep_for(Duration time) { std::this_thread::sleep_for(std::chrono::nanoseconds(time.ns)); }
 
@@ -50,16 +50,11 @@ class Applying {
     auto now = ask_revision(known_);
     if (!now) return now;
     now_ = std::move(*now);
-    if (Status begun = begin(); !begun) return begun.error();
+    if (Status begun = begin_beside_stewards(); !begun) return begun.error();
     if (options_.no_wait) return now_;
     if (Status followed = follow_regions(); !followed) return followed.error();
     if (!now_.moves()) return now_;
-    if (Status followed = follow(); !followed) return followed.error();
-    if (!now_.moves()) return now_;  // somebody else followed, too, and has ended the change
-    if (const Status settled = agree(topology::settled_revision(now_)); !settled) {
-      const Status same = look_again();  // somebody else may have ended it at the same time
-      if (!same || now_.moves()) return settled.error();
-    }
+    if (Status ended = follow_to_the_end(); !ended) return ended.error();
     return now_;
   }
 
@@ -73,7 +68,7 @@ class Applying {
 
   // Returns the file that the operator asks for, as an operator would write it.
   Result<Topology> wanted_file() const {
-    if (options_.resume) return without_empty_places(now_.target());
+    if (options_.resume || options_.order) return without_empty_places(now_.target());
     if (!options_.undo) {
       auto loaded = topology::load(options_.file);
       if (!loaded) return loaded;
@@ -109,7 +104,36 @@ class Applying {
     return ok();
   }
 
+  // Whether a steward has taken the next number. The nodes' latest revision is then in `now_`.
+  bool catch_up_with_steward() {
+    const auto latest = ask_revision(now_.with_leaving());
+    if (!latest) return false;
+    if (latest->number > now_.number) {
+      if (latest->is_by_steward()) now_ = *latest;
+      return latest->is_by_steward();
+    }
+    const auto begun = find_begun(now_, numbers_in(now_.file));
+    return begun && begun->is_by_steward() && agree(*begun);
+  }
+
+  // A steward's revision changes nothing that the operator has written, so the command is simply repeated.
+  // An --undo is not repeated, because it might then take another change back.
+  Status begin_beside_stewards() {
+    for (int attempt = 1;; ++attempt) {
+      Status begun = begin();
+      if (begun || begun.error().code != Errc::refused || options_.undo) return begun;
+      if (attempt == kAttemptsBesideStewards || !catch_up_with_steward()) return begun;
+    }
+  }
+
+  Status hold(const NodeOrder& order) {
+    const Topology present = now_.with_leaving();
+    const auto next = revision_with_holds(now_, order, ask_statuses(present, numbers_in(present)));
+    return next ? agree(*next) : next.error();
+  }
+
   Status begin() {
+    if (options_.order && options_.order->kind == NodeOrder::Kind::hold) return hold(*options_.order);
     const auto file = wanted_file();
     if (!file) return file.error();
     auto dead = find_dead(now_, *file, options_.dead);
@@ -125,10 +149,14 @@ class Applying {
   Status change_to(const Topology& file) {
     const auto is_present = [&](RegionId id) { return now_.has_region(id); };
     const Topology target = now_.target();
-    if (std::ranges::none_of(dead_.regions, is_present) &&
+    Result<topology::OutNodes> out = options_.undo && now_.moves() ? now_.other_out : now_.out;
+    if (options_.order) out = out_after(now_, *options_.order);
+    if (!out) return out.error();
+    if (std::ranges::none_of(dead_.regions, is_present) && *out == now_.out &&
         file.file_hash() == without_empty_places(target).file_hash())
       return go_on();
-    auto next = topology::next_revision(now_, file, !now_.moves() || have_all_arrived(), dead_.regions);
+    auto next =
+        topology::next_revision_with(now_, file, *out, !now_.moves() || have_all_arrived(), dead_.regions);
     if (!next) return next.error();
     for (topology::RegionState& state : next->regions)
       if (state.given_up && state.left_in == next->number) state.given_up_ms = wall_now_ms();
@@ -136,7 +164,7 @@ class Applying {
     if (!now_.moves()) next->bytes_per_second = topology::kMoveBytesPerSecond;  // not that of earlier changes
     if (options_.megabytes_per_second > 0) next->bytes_per_second = options_.megabytes_per_second << 20;
     if (Status given_up = give_up_dead(*next); !given_up) return given_up;
-    for (const std::string& what : topology::change_of(target, file).done) say(what);
+    for (const std::string& what : change_in_rings(now_, file, next->out).done) say(what);
     if (Status ready = check_needs(*next); !ready) return ready;
     const Topology before = now_.file;
     if (Status agreed = agree(*next); !agreed) return agreed;
@@ -175,7 +203,10 @@ class Applying {
     for (const Instant end = monotonic_now() + kReadyWithin; monotonic_now() < end; sleep_for(kLookEvery)) {
       const Statuses statuses = ask_old_and_new(now_, next.file, dead_.regions);
       needs = find_region_needs(now_, next, statuses);
-      for (std::string& need : find_needs(now_, next.file, statuses, dead_)) needs.push_back(std::move(need));
+      for (std::string& need : find_needs(now_, next.ring_file(), statuses, dead_))
+        needs.push_back(std::move(need));
+      if (std::string need = need_of_form(now_, statuses); options_.order && !need.empty())
+        needs.push_back(std::move(need));
       if (needs.empty()) return ok();
     }
     std::string text = "nothing was handed over; first:";
@@ -284,13 +315,32 @@ class Applying {
       if (before.step_of(region.id) != now_.step_of(region.id)) say(describe_step(now_, region.id));
   }
 
-  Status follow() {
+  // A steward or another operator may end the change first, and may already have begun the next one.
+  Status follow_to_the_end() {
+    const uint32_t change = now_.change;
+    for (int attempt = 1;; ++attempt) {
+      if (Status followed = follow(change); !followed) return followed;
+      if (now_.base >= change) break;
+      const uint64_t number = now_.number;
+      Status settled = agree(topology::settled_revision(now_));
+      if (settled) return settled;
+      if (!catch_up_with_steward() && !look_again()) return settled;
+      if (now_.base >= change) break;
+      if (now_.number == number || attempt == kAttemptsBesideStewards) return settled;
+    }
+    return ok();
+  }
+
+  Status follow(uint32_t change) {
     arrivals_ = {};
     size_t before = 0;
     Instant news = monotonic_now();
-    while (!have_all_arrived()) {
+    while (now_.change != change || !have_all_arrived()) {
+      if (now_.change != change)
+        return {Errc::refused,
+                "somebody has taken this change back: `atoll status` shows which nodes are out"};
       if (arrivals_.newest_file() > now_.number)
-        if (Status same = look_again(); !same || !now_.moves()) return same;
+        if (Status same = look_again(); !same || now_.base >= change) return same;
       if (std::exchange(before, arrivals_.arrived()) != arrivals_.arrived()) news = monotonic_now();
       const bool stuck = monotonic_now() - news > kTellAfter;
       progress_.update(arrivals_.arrived(), arrivals_.all(),

@@ -9,11 +9,13 @@
 //
 // A region comes or goes in several steps, each with a number of its own (topology/region_steps.h).
 
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "crdt/base/result.h"
 #include "tools/atoll/base/progress.h"
+#include "tools/atoll/topology/topology_out.h"
 #include "topology/revision.h"
 
 namespace atolldb::tools {
@@ -23,6 +25,7 @@ struct ApplyOptions {
   bool undo = false;    // back to the file before the last change, as long as that is in progress
   bool resume = false;  // goes on with what somebody has begun and not handed over
   bool no_wait = false;
+  std::optional<NodeOrder> order;     // `atoll node out`, `in` or `hold`; the file then stays as it is
   std::vector<std::string> dead;      // names of nodes or regions that do not run, and are not waited for
   uint64_t megabytes_per_second = 0;  // 0: as the change under way has it, or 5 for a new one
 };

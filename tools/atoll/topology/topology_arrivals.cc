@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "crdt/base/human_bytes.h"
-#include "topology/region_placement.h"
+#include "topology/ring_needs.h"
 
 namespace atolldb::tools {
 namespace {
@@ -31,10 +31,10 @@ std::string reason_of(const Json& status) {
 
 void Arrivals::note_unmoved(const topology::Revision& now) {
   if (std::exchange(noted_, now.number) == std::optional(now.number) || !now.moves()) return;
-  const topology::RegionPlacements after = topology::placements_of(now.file),
-                                   before = topology::placements_of(now.other);
+  if (std::exchange(change_, now.change) != now.change) arrived_.clear();
+  const std::vector<RegionId> moving = topology::regions_that_move(now.ring_other(), now.ring_file());
   for (const RegionId id : present_regions(now.file))
-    if (after[raw(id)] == before[raw(id)])
+    if (std::ranges::count(moving, id) == 0)
       for (uint32_t p = 0; p < now.file.placement.partitions; ++p) arrived_.emplace(raw(id), p);
 }
 
@@ -45,7 +45,7 @@ void Arrivals::note(const topology::Revision& now, const Statuses& statuses) {
   for (const topology::Node& node : now.with_leaving().nodes) {
     const auto status = statuses.find(node.number);
     const std::string why = status == statuses.end() ? kSilent : reason_of(status->second);
-    const bool is_waited_for = std::ranges::count(now.dead, node.number) == 0;
+    const bool is_waited_for = std::ranges::count(now.dead, node.number) == 0 && !now.is_out(node.number);
     if (!why.empty() && is_waited_for) waits_ += (waits_.empty() ? "" : ", ") + node.name + " " + why;
     if (status == statuses.end()) continue;
     const uint64_t file = status->second.value("file_number", uint64_t{0});

@@ -32,7 +32,8 @@ class Arrivals {
   // Counts the partitions of regions where nothing moves as arrived: such a region may be down.
   void note_unmoved(const topology::Revision& now);
 
-  std::optional<uint64_t> noted_;                    // the number of the file for which that is known
+  std::optional<uint64_t> noted_;  // the number of the file for which that is known
+  uint32_t change_ = 0;            // the change in which the partitions of `arrived_` have arrived
   std::set<std::pair<uint32_t, uint64_t>> arrived_;  // by region
   std::map<NodeNumber, uint64_t> bytes_sent_;
   size_t all_ = 0;

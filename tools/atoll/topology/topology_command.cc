@@ -247,6 +247,9 @@ int show(const Globals& globals) {
             << ", as its nodes use it.\n";
   for (const topology::RegionState& state : now->regions)
     std::cout << "# Note: " << describe_step(*now, state.region) << ".\n";
+  for (const topology::OutNode& out : now->out)
+    std::cout << "# Note: node " << now->file.find(out.node)->name
+              << " is out of the ring, and stays out when this file is applied.\n";
   if (!now->left.empty() || now->with_leaving().nodes.size() > file.nodes.size())
     std::cout << topology::format_highest_number(now->highest_number());
   std::cout << topology::format_to_edit(file);

@@ -48,21 +48,20 @@ std::map<NodeNumber, NodeMoves> moves_between(const topology::Topology& from, co
 }
 
 uint32_t seconds_of_steps(const topology::Topology& from, const topology::Topology& to) {
-  std::map<NodeNumber, uint32_t> led;  // of those that move
+  std::map<NodeNumber, uint32_t> led;  // of the partitions that get new replicas
   for (const topology::Region& region : to.regions) {
     if (is_gone(region)) continue;
-    const topology::Region& before = from.region(region.id);
-    const bool all = before.n != region.n || before.r != region.r || before.w != region.w;
     const topology::Ring old_ring(from, region.id), new_ring(to, region.id);
     for (uint32_t p = 0; p < to.placement.partitions; ++p) {
       const PartitionId partition{static_cast<uint16_t>(p)};
       const auto nodes = old_ring.replicas(partition), next = new_ring.replicas(partition);
-      if (all || !std::ranges::is_permutation(nodes, next)) ++led[nodes.front()];
+      const auto is_new = [&](NodeNumber node) { return std::ranges::count(nodes, node) == 0; };
+      if (std::ranges::any_of(next, is_new)) ++led[nodes.front()];
     }
   }
   uint32_t most = 0;
   for (const auto& [node, count] : led) most = std::max(most, count);
-  return (most + kMovesPerSecond - 1) / kMovesPerSecond;
+  return std::max(1U, (most + kMovesPerSecond - 1) / kMovesPerSecond);
 }
 
 std::vector<std::string> risks_of(const topology::Topology& topology) {

@@ -2,12 +2,11 @@
 
 #include <algorithm>
 #include <set>
-#include <tuple>
 
-#include "tools/atoll/topology/topology_agreement.h"
+#include "topology/agreement.h"
 #include "topology/known_nodes.h"
 #include "topology/reverts.h"
-#include "topology/ring.h"
+#include "topology/ring_needs.h"
 
 namespace atolldb::tools {
 namespace {
@@ -106,50 +105,35 @@ std::string need_of_moved_node(const Topology& known, const Topology& file, cons
 // docs/internals/replication.md). One that is dead never does, and the change would not end.
 std::string need_of_silent_node(const Revision& now, const Topology& file, const Region& region,
                                 const Statuses& statuses) {
-  const topology::Ring before(now.file, region.id), after(file, region.id);
-  for (const NodeNumber node : region.nodes) {
-    if (statuses.contains(node) || now.file.find(node) == nullptr) continue;
-    uint32_t gets = 0;
-    for (uint32_t p = 0; p < file.placement.partitions; ++p) {
-      const PartitionId partition{static_cast<uint16_t>(p)};
-      gets += std::ranges::count(after.replicas(partition), node) >
-              std::ranges::count(before.replicas(partition), node);
-    }
-    if (gets > 0)
-      return "node " + file.find(node)->name + " does not answer, and the file gives it " +
-             std::to_string(gets) +
-             " partitions more: the change would wait for it without end. Start it; or, if it is gone for "
-             "good, take it "
-             "out of the file, too";
+  for (const auto& [node, gets] : topology::find_newcomers(now.ring_file(), file, region.id)) {
+    if (statuses.contains(node) || now.file.find(node) == nullptr || now.is_out(node)) continue;
+    return "node " + file.find(node)->name + " does not answer, and the file gives it " +
+           std::to_string(gets) +
+           " partitions more: the change would wait for it without end. Start it; or, if it is gone for "
+           "good, "
+           "take it out of the file, too. `atoll node out` takes several nodes out of the ring together";
   }
   return {};
 }
 
-// A partition leaves its old ring once the replicas that have not voted are too few to act alone (rule 21).
-// With w = n or r = 1 every replica has to vote.
+std::string need_of_returning_node(const Revision& now, const Region& region, const Statuses& statuses) {
+  for (const NodeNumber node : region.nodes)
+    if (now.is_out(node) && standing_of(statuses, node) != "vote")
+      return "node " + now.file.find(node)->name +
+             " is to come back into the ring, and is not a voting member: start it, and wait until `atoll "
+             "status` shows `vote`";
+  return {};
+}
+
 std::string need_of_old_ring(const Revision& now, const Topology& file, const Region& region,
                              const Statuses& statuses, const std::vector<NodeNumber>& dead) {
-  const Region& before = now.file.region(region.id);
-  const topology::Ring from(now.file, region.id), to(file, region.id);
-  const bool other_quorums = std::tie(before.n, before.r, before.w) != std::tie(region.n, region.r, region.w);
-  std::string names;
-  for (uint32_t p = 0; p < file.placement.partitions && names.empty(); ++p) {
-    const PartitionId partition{static_cast<uint16_t>(p)};
-    const auto replicas = from.replicas(partition);
-    if (!other_quorums && std::ranges::equal(replicas, to.replicas(partition))) continue;
-    const auto n = static_cast<uint32_t>(replicas.size()), w = std::min(before.w, n),
-               r = std::min(before.r, n);
-    uint32_t silent = 0;
-    std::string silent_names;
-    for (const NodeNumber node : replicas) {
-      if (statuses.contains(node) || std::ranges::count(dead, node) > 0) continue;
-      ++silent;
-      silent_names += (silent_names.empty() ? "" : ", ") + now.file.find(node)->name;
-    }
-    if (silent >= w) return topology::why_not_without(silent_names);
-    if (silent > 0 && (n - silent < w || silent >= std::min({r, w, n - w + 1}))) names = silent_names;
-  }
-  if (names.empty()) return {};
+  const auto is_silent = [&](NodeNumber node) {
+    return !statuses.contains(node) && std::ranges::count(dead, node) == 0;
+  };
+  const auto missing = topology::find_missing_voters(now.ring_file(), file, region.id, is_silent);
+  if (missing.nodes.empty()) return {};
+  const std::string names = topology::names_of_nodes(now.file, missing.nodes);
+  if (missing.hold_writes) return topology::why_not_without(names);
   return "the change would wait without end for " + names +
          ", which did not answer: start what can be started. A node that does not run any more, and will not "
          "before the change has ended, is left out with --dead NAME";
@@ -203,6 +187,7 @@ std::vector<std::string> find_needs(const Revision& now, const Topology& file, c
   for (const Region& region : file.regions) {
     if (is_gone(region) || !now.has_region(region.id)) continue;
     need(need_of_moved_node(known, file, region, statuses, dead.nodes));
+    need(need_of_returning_node(now, region, statuses));
     if (!now.moves()) need(need_of_silent_node(now, file, region, statuses));
     need(need_of_old_ring(now, file, region, statuses, dead.nodes));
   }

@@ -25,7 +25,7 @@ Statuses ask_old_and_new(const topology::Revision& now, const topology::Topology
                          const std::vector<RegionId>& dead = {});
 
 // Lists what to do, in this order; empty: nothing. `statuses`: from ask_old_and_new(). `dead`: nobody waits
-// for these. `file` has the region ids of the cluster.
+// for these. `file` is the next revision's ring_file().
 std::vector<std::string> find_needs(const topology::Revision& now, const topology::Topology& file,
                                     const Statuses& statuses, const Dead& dead = {});
 

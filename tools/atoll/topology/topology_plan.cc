@@ -10,6 +10,7 @@
 #include "tools/atoll/topology/topology_arrivals.h"
 #include "tools/atoll/topology/topology_moves.h"
 #include "tools/atoll/topology/topology_needs.h"
+#include "tools/atoll/topology/topology_out.h"
 #include "tools/atoll/topology/topology_regions.h"
 #include "topology/change.h"
 
@@ -48,7 +49,7 @@ uint64_t bytes_per_partition(const Statuses& statuses) {
 // Which partitions come to whom, and how many bytes that is.
 void add_moves(const Revision& now, const Topology& to, const Statuses& statuses, Plan& plan) {
   const uint64_t each = bytes_per_partition(statuses);
-  const Topology& from = now.file;
+  const Topology from = now.ring_file();
   std::map<NodeNumber, uint64_t> sent;
   for (const auto& [number, moves] : moves_between(from, to)) {
     const Node* node = to.find(number) != nullptr ? to.find(number) : from.find(number);
@@ -120,7 +121,11 @@ Plan make_plan(const Topology& known, const Topology& file, const std::vector<st
     refused.push_back(next.error().message);
     return plan;
   }
-  const Topology& to = next->file;
+  const Topology to = next->ring_file();
+  plan.change = change_in_rings(now, file, next->out);
+  for (const topology::OutNode& out : next->out)
+    plan.risks.push_back("node " + to.find(out.node)->name +
+                         " stays out of the ring, and holds no partitions");
   for (std::string& risk : risks_of_moved_nodes(now.file, to)) plan.risks.push_back(std::move(risk));
   for (const RegionId id : dead->regions)
     plan.change.done.push_back("gives up region " + now.file.region(id).name);

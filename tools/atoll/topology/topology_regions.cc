@@ -140,8 +140,9 @@ std::vector<std::string> find_region_needs(const Revision& now, const Revision& 
     return state.left_in == 0 && now.state_of(state.region) == nullptr;
   };
   if (std::ranges::none_of(next.regions, begins)) return needs;
-  for (const RegionId id : present_regions(now.file))
-    if (std::string need = need_of_region(now.file.region(id), statuses, next.is_leaving(id)); !need.empty())
+  const Topology rings = now.ring_file();
+  for (const RegionId id : present_regions(rings))
+    if (std::string need = need_of_region(rings.region(id), statuses, next.is_leaving(id)); !need.empty())
       needs.push_back(std::move(need));
   return needs;
 }

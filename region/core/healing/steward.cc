@@ -1,0 +1,273 @@
+#include "region/core/healing/steward.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "region/core/formats/forms.h"
+#include "topology/agreement.h"
+#include "topology/ring_needs.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr Duration kSurveyLasts = Duration::millis(3'500);
+// By then the answers have come, and a node that starts has heard of a steward with a lower number.
+constexpr uint32_t kRoundsBeforeActing = 3;
+// Nodes notice a failure at slightly different times, and a short split is not worth a warning.
+constexpr Duration kDisputedAfter = Duration::seconds(5);
+constexpr int64_t kBackAfterShare = 10;  // A node comes in after a tenth of `out_after_s`.
+constexpr uint64_t kProposeAgainMs = 3'000;
+
+uint64_t token_of(Instant time) { return static_cast<uint64_t>(time.ns); }
+}  // namespace
+
+Steward::Steward(const NodeState& node, Work& work, const HeldPartitions& partitions,
+                 const Coordinators& coordinators, Adopt adopt)
+    : node_(node),
+      work_(work),
+      partitions_(partitions),
+      coordinators_(coordinators),
+      adopt_(std::move(adopt)),
+      voter_(node),
+      proposer_(node, work, voter_),
+      absences_(node),
+      number_(node.revision.number),
+      out_(node.revision.out) {}
+
+void Steward::configure(Duration out_after, FreeBytes free_bytes) {
+  out_after_ = out_after;
+  free_bytes_ = std::move(free_bytes);
+  if (out_after > Duration{}) remedy_.state = Remedy::State::standby;
+}
+
+bool Steward::votes() const {
+  return !node_.own.joining && node_.own.standing == Standing::vote && !node_.leaving &&
+         node_.revision.file.find(node_.self) != nullptr;
+}
+
+// -- what every node does
+
+Survey Steward::survey(uint64_t asked) const {
+  Survey out;
+  out.asked = asked;
+  out.revision = node_.revision.number;
+  out.votes = votes();
+  if (out_after_ > Duration{}) {
+    out.overdue = absences_.missed_for(out_after_);
+    out.back = absences_.back_for(Duration{out_after_.ns / kBackAfterShare});
+  }
+  for (const auto& [id, partition] : partitions_.all()) {
+    out.partitions += partition->is_member() ? 1 : 0;
+    const Coordinator* coordinator = node_.rings.moves(id) ? coordinators_.peek(id) : nullptr;
+    if (coordinator != nullptr && coordinator->active() && coordinator->has_arrived())
+      out.arrived.push_back(id);
+  }
+  const storage::Usage usage = node_.store.usage();
+  out.data_bytes = usage.map_bytes + usage.memtable_bytes;
+  out.free_bytes = node_.full ? 0 : free_bytes_().value_or(UINT64_MAX);
+  out.has_proposal = voter_.has_stewards_proposal();
+  return out;
+}
+
+void Steward::on(NodeNumber from, const AskSurvey& m) {
+  if (node_.own.joining || node_.region_of(from) != node_.region) return;
+  if (from < node_.self && node_.peers.up(from)) lower_asked_ = node_.now.monotonic;
+  work_.out.send(from, survey(m.asked));
+}
+
+void Steward::on(NodeNumber from, const AskFileVote& m) {
+  if (!voter_.answer(m.ballot) || node_.own.joining) return;
+  const Bytes vote = encode_vote(voter_.vote());
+  work_.out.send(from, FileVoted{vote});
+}
+
+void Steward::note_revision() {
+  const topology::Revision& now = node_.revision;
+  if (std::exchange(number_, now.number) == now.number) return;
+  arrived_.clear();
+  moves_elsewhere_.reset();
+  const topology::OutNodes before = std::exchange(out_, now.out);
+  for (const topology::Node& node : now.file.nodes) {
+    const topology::OutNode* out = find_out(now.out, node.number);
+    if (node.region != node_.region || (out != nullptr) == (find_out(before, node.number) != nullptr))
+      continue;
+    if (out == nullptr)
+      node_.note(LogLevel::info, "a node comes back into the ring peer=" + node.name);
+    else
+      node_.note(
+          out->by_hand ? LogLevel::info : LogLevel::warn,
+          "a node goes out of the ring peer=" + node.name + " by=" + (out->by_hand ? "operator" : "steward"));
+  }
+}
+
+// -- what the steward does
+
+void Steward::on(NodeNumber from, const Survey& m) {
+  if (rounds_ == 0 || node_.region_of(from) != node_.region) return;
+  note_revision();
+  if (m.revision == number_)
+    for (const PartitionId id : m.arrived)
+      if (raw(id) < node_.topology.placement.partitions) arrived_.insert(id);
+  Survey& known = surveys_[from];
+  if (m.asked >= known.asked && m.asked <= token_of(node_.now.monotonic)) known = m;
+}
+
+void Steward::on(NodeNumber from, const FileVoted& m) {
+  if (const auto vote = decode_vote(m.vote)) proposer_.on_vote(from, *vote);
+}
+
+void Steward::ask_region() {
+  rounds_ = std::min(rounds_ + 1, kRoundsBeforeActing);
+  const uint64_t now = token_of(node_.now.monotonic);
+  std::erase_if(surveys_, [&](const auto& one) {
+    return now - one.second.asked > static_cast<uint64_t>(kSurveyLasts.ns) ||
+           node_.revision.file.find(one.first) == nullptr;
+  });
+  for (const NodeNumber node : node_.home().nodes)
+    if (node_.peers.up(node)) work_.out.send(node, AskSurvey{now});
+  on(node_.self, survey(now));
+}
+
+// A removed node that still runs is given the time to finish its requests, as in `atoll topology apply`.
+bool Steward::has_arrived() const {
+  for (uint32_t p = 0; p < node_.topology.placement.partitions; ++p) {
+    const PartitionId id{static_cast<uint16_t>(p)};
+    if (node_.rings.moves(id) && !arrived_.contains(id)) return false;
+  }
+  return std::ranges::none_of(node_.peers.all(), [this](const auto& one) {
+    return one.second.up && !one.second.leaving && node_.revision.file.find(one.first) == nullptr;
+  });
+}
+
+Findings Steward::gather() const {
+  Findings found;
+  found.region = node_.region;
+  found.wall_ms = node_.peers.clamped_wall(node_.now);
+  std::map<NodeNumber, size_t> missed_by;
+  std::map<NodeNumber, size_t> heard_by;
+  for (const auto& [node, said] : surveys_) {
+    for (const NodeNumber other : std::set(said.overdue.begin(), said.overdue.end())) ++missed_by[other];
+    for (const NodeNumber other : std::set(said.back.begin(), said.back.end())) ++heard_by[other];
+    if (!said.votes || (node != node_.self && !node_.peers.up(node))) continue;
+    const auto free_bytes = said.free_bytes == UINT64_MAX ? std::nullopt : std::optional(said.free_bytes);
+    found.able[node] = {free_bytes, said.data_bytes, said.partitions};
+  }
+  for (const auto& [node, count] : missed_by)
+    if (absences_.is_most(count) || canary(Canary::one_witness_takes_out)) found.overdue.insert(node);
+  for (const auto& [node, count] : heard_by)
+    if (absences_.is_most(count)) found.back.insert(node);
+  for (const NodeNumber node : absences_.missed_for(out_after_ + kDisputedAfter))
+    if (!found.overdue.contains(node)) found.disputed.insert(node);
+  // A node that most others miss cannot vote in their partitions, even if the steward hears it.
+  for (const NodeNumber node : found.overdue) found.able.erase(node);
+  found.moves_elsewhere = moves_elsewhere_.value_or(false);
+  found.has_arrived = node_.revision.moves() && has_arrived();
+  return found;
+}
+
+std::optional<Remedy> Steward::why_not_propose() const {
+  if (!node_.may_write(kFormsSelfHealing))
+    return Remedy::wait("old_version", "not every node of the cluster has run version 0.4 or later yet");
+  std::set<NodeNumber> voters{node_.self};
+  for (const auto& [node, peer] : node_.peers.all()) {
+    if (!peer.up) continue;
+    if (peer.vote) voters.insert(node);
+    // The revision carries this node's file, and would replace a file that was edited by hand.
+    const Configurations::Other* other = node_.configurations.find(node);
+    if (other != nullptr && other->file != node_.configurations.own().file && !peer.joining &&
+        !canary(Canary::steward_overwrites_edited_file))
+      return Remedy::wait("files_differ", node_.name_of(node) + " uses another topology file than " +
+                                              node_.name_of(node_.self) + ". Give all nodes the same file");
+  }
+  if (const std::string missing = find_missing(node_.revision, voters); !missing.empty())
+    return Remedy::wait("no_agreement",
+                        "too few nodes are up to agree on a topology change (" + missing + ")");
+  return std::nullopt;
+}
+
+Remedy Steward::propose(Remedy remedy) {
+  if (auto waits = why_not_propose()) {
+    waits->text = "the ring cannot change: " + waits->text;
+    return *std::move(waits);
+  }
+  if (!proposer_.is_busy() && node_.now.monotonic >= propose_after_) {
+    propose_after_ =
+        node_.now.monotonic +
+        Duration::millis(static_cast<int64_t>(kProposeAgainMs + work_.prng.below(kProposeAgainMs)));
+    remedy.next->steward_number = remedy.next->number;
+    proposer_.begin(*remedy.next);
+  }
+  if (proposer_.trouble() == Proposer::Trouble::foreign)
+    return Remedy::wait(
+        "begun_by_operator",
+        "the ring cannot change: an operator's topology change was interrupted. `atoll topology "
+        "apply --resume` completes it");
+  if (proposer_.trouble() == Proposer::Trouble::no_answer)
+    return Remedy::wait(
+        "no_agreement",
+        "the ring cannot change: too few nodes have voted for the change. Their disks may be full");
+  return remedy;
+}
+
+Remedy Steward::act() {
+  const topology::Revision& now = node_.revision;
+  const bool is_cut_off = !absences_.is_most(absences_.heard());
+  if (!votes() || is_cut_off || node_.now.monotonic - lower_asked_ < kSurveyLasts) {
+    rounds_ = 0;
+    surveys_.clear();
+    if (absences_.in_minority() < out_after_) return {Remedy::State::standby, {}, {}, std::nullopt};
+    return Remedy::wait("minority", "nodes that reach at most half of their region do not change its ring");
+  }
+  ask_region();
+  if (rounds_ < kRoundsBeforeActing) return {Remedy::State::standby, {}, {}, std::nullopt};
+  if (now.moves() && !moves_elsewhere_)
+    moves_elsewhere_ = std::ranges::any_of(topology::regions_that_move(now.ring_other(), now.ring_file()),
+                                           [this](RegionId id) { return id != node_.region; });
+  Remedy remedy = find_remedy(now, gather());
+  if (remedy.next) return propose(std::move(remedy));
+  // A steward that stopped halfway has left a proposal behind, which would stand in an operator's way. Paxos
+  // completes either that proposal or this revision, which changes nothing.
+  const auto is_begun = [&](const auto& one) {
+    return one.second.revision == now.number && one.second.has_proposal;
+  };
+  if (std::ranges::any_of(surveys_, is_begun) && !canary(Canary::stewards_proposal_stays)) {
+    Remedy same;
+    same.next = now;
+    ++same.next->number;
+    propose(std::move(same));
+  }
+  return remedy;
+}
+
+void Steward::tell(Remedy remedy) {
+  remedy.next.reset();
+  const Remedy before = std::exchange(remedy_, std::move(remedy));
+  if (remedy_.text == before.text) return;
+  if (remedy_.state == Remedy::State::waiting)
+    node_.note(remedy_.reason == "held" ? LogLevel::info : LogLevel::warn,
+               "re-replication waits reason=" + remedy_.reason + " why=\"" + remedy_.text + "\"");
+  else if (remedy_.state == Remedy::State::moving)
+    node_.note(LogLevel::info, "re-replication is under way what=\"" + remedy_.text + "\"");
+  else if (remedy_.state == Remedy::State::idle)
+    node_.note(LogLevel::info, "re-replication has nothing more to do");
+}
+
+void Steward::tick() {
+  if (node_.revision.has_left(node_.self)) return;
+  proposer_.tick();
+  if (const auto chosen = proposer_.take_chosen()) {
+    // The peers are told at once, because this node's disk may not take the revision.
+    for (const NodeNumber node : node_.home().nodes)
+      if (node_.peers.up(node)) work_.out.send(node, Revised{*chosen});
+    if (adopt_(*chosen)) propose_after_ = node_.now.monotonic;
+    if (node_.revision.has_left(node_.self)) return;
+  }
+  note_revision();
+  if (out_after_ == Duration{} || node_.own.joining) return;
+  absences_.tick();
+  tell(act());
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,33 @@
+#pragma once
+// What `atoll node out`, `in` and `hold` make of the revision that the nodes use (docs/self-healing.md).
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "tools/atoll/topology/topology_answers.h"
+#include "topology/change.h"
+
+namespace atolldb::tools {
+
+struct NodeOrder {
+  enum class Kind : uint8_t { out, in, hold };
+  Kind kind = Kind::out;
+  std::vector<std::string> names;
+  uint64_t hold_ms = 0;  // 0 ends a hold.
+};
+
+// Returns the nodes that are out after an `out` or an `in`. Errc::invalid: a name is unknown.
+Result<topology::OutNodes> out_after(const topology::Revision& now, const NodeOrder& order);
+// Returns the revision that follows a `hold`. The hold ends by the clocks of the nodes in `statuses`.
+Result<topology::Revision> revision_with_holds(const topology::Revision& now, const NodeOrder& order,
+                                               const Statuses& statuses);
+
+// Says why the cluster cannot take such orders yet. Empty: it can.
+std::string need_of_form(const topology::Revision& now, const Statuses& statuses);
+
+// Describes the step to `file` with the nodes of `out` out of the ring. next_revision_with() has accepted it.
+topology::Change change_in_rings(const topology::Revision& now, const topology::Topology& file,
+                                 const topology::OutNodes& out);
+
+}  // namespace atolldb::tools

@@ -1,0 +1,30 @@
+#pragma once
+// The nodes without which a change of a region's ring cannot end (docs/internals/replication.md, rule 21).
+// `atoll topology apply` and the steward check them before they begin a change.
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <vector>
+
+#include "topology/topology.h"
+
+namespace atolldb::topology {
+
+// Returns the newcomers: the nodes that get partitions, each with the number of those partitions.
+std::map<NodeNumber, uint32_t> find_newcomers(const Topology& from, const Topology& to, RegionId region);
+
+struct MissingVoters {
+  std::vector<NodeNumber> nodes;  // of one partition; empty if every partition can leave its old ring
+  bool hold_writes = false;       // They are W or more, so some writes may be on their disks alone.
+};
+
+// A partition leaves its old ring once the replicas that have not voted are too few to act alone. With w = n
+// or r = 1, every replica has to vote.
+MissingVoters find_missing_voters(const Topology& from, const Topology& to, RegionId region,
+                                  const std::function<bool(NodeNumber)>& is_silent);
+
+// Returns the regions of both topologies in which some partition has other replicas or other quorums.
+std::vector<RegionId> regions_that_move(const Topology& from, const Topology& to);
+
+}  // namespace atolldb::topology
