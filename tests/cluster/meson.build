@@ -90,8 +90,10 @@ foreach name, suite : {'Operators': 'cluster', 'Disasters': 'long', 'UnderLoad':
     timeout: 1800)
 endforeach
 
-test('cluster healing', python, args: [files('healing_test.py'), 'Stewards'], env: cluster_environment,
-  depends: [atoll_exe, atolld_exe, cluster_load], suite: 'cluster', timeout: 600)
+foreach name : ['Stewards', 'Operators']
+  test('cluster healing ' + name, python, args: [files('healing_test.py'), name], env: cluster_environment,
+    depends: [atoll_exe, atolld_exe, cluster_load], suite: 'cluster', timeout: 600)
+endforeach
 # One of these cases builds the last release, as the upgrade test does.
 test('cluster healing, all cases at full size', python, args: [files('healing_test.py')],
   env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_CLUSTER_LONG': '1',

@@ -152,6 +152,7 @@ void node_is_held(uint64_t seed) {
   const topology::Revision held = ward.with_hold(4, 25);
   expect(ward.world.agree(held), "the nodes refuse a hold");
   ward.world.take(held, seed);
+  ward.world.apply_again();
   ward.world.kill(4, true);
   ward.expect_waiting(20, "held");
   ward.await_out(4);

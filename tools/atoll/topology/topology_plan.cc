@@ -158,6 +158,10 @@ void print_moves(const Plan& plan) {
     std::cout << "\n";
   }
   if (plan.moves.empty()) return;
+  if (std::ranges::all_of(plan.moves, [](const Json& one) { return one["comes"] == 0; })) {
+    std::cout << "No data moves: this takes a few seconds\n";
+    return;
+  }
   if (plan.bytes > 0)
     std::cout << "About " << megabytes(plan.bytes) << " move";
   else
