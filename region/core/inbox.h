@@ -10,6 +10,7 @@
 #include "region/core/election/fitness.h"
 #include "region/core/formats/message.h"
 #include "region/core/healing/steward.h"
+#include "region/core/hot_survey.h"
 #include "region/core/moves.h"
 #include "region/core/repair/exchange.h"
 #include "region/core/repair/memory.h"
@@ -34,7 +35,7 @@ class Inbox final : private MessageHandler {
   // `hurry`: something is to be done soon.
   Inbox(const NodeState& node, Work& work, HeldPartitions& partitions, Coordinators& coordinators,
         Moves& moves, Exchanges& exchanges, Memory& memory, Router& router, Versions& versions,
-        Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups, Steward& steward,
+        Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups, HotSurvey& hot, Steward& steward,
         std::function<void()> hurry)
       : node_(node),
         work_(work),
@@ -48,6 +49,7 @@ class Inbox final : private MessageHandler {
         fitness_(fitness),
         upkeep_(upkeep),
         lookups_(lookups),
+        hot_(hot),
         steward_(steward),
         hurry_(std::move(hurry)) {}
 
@@ -103,6 +105,8 @@ class Inbox final : private MessageHandler {
   void on(const Delivered& m) override { compare(m); }
   void on(const AskLeafVote& m) override { compare(m); }
   void on(const LeafVote& m) override { compare(m); }
+  void on(const AskHotKeys& m) override { hot_.on_asked(from_, m); }
+  void on(const HotAnswer& m) override { hot_.on_answer(from_, m); }
   void on(const AskScripts& m) override { lookups_.on_asked(from_, m); }
   void on(const Scripts& m) override { lookups_.on_answer(from_, m); }
   void on_wan(BytesView message) override;
@@ -132,6 +136,7 @@ class Inbox final : private MessageHandler {
   Fitness& fitness_;
   Upkeep& upkeep_;
   ScriptLookups& lookups_;
+  HotSurvey& hot_;
   Steward& steward_;
   const std::function<void()> hurry_;
   NodeNumber from_{};

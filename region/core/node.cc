@@ -54,10 +54,11 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
           [this](const topology::Revision& next) { state_.adopt(next); }, [this] { dismiss(); }),
       scripts_(state_, state_.work, [this](PartitionId id) { return wake_coordinator(id); }),
       lookups_(state_, state_.work),
+      hot_(state_, state_.work, partitions_, seed),
       steward_(state_, state_.work, partitions_, coordinators_,
                [this](const topology::Revision& next) { return moves_.adopt(next); }),
       inbox_(state_, state_.work, partitions_, coordinators_, moves_, exchanges_, memory_, router_, versions_,
-             fitness_, upkeep_, lookups_, steward_, [this] { hurry(); }) {
+             fitness_, upkeep_, lookups_, hot_, steward_, [this] { hurry(); }) {
   partitions_.hold_own();
 }
 
@@ -187,6 +188,7 @@ struct Node::Handlers {
   void ask_about_scripts(const ReplyTo& to, const Request& request) const {
     self.lookups_.begin(to, request);
   }
+  void survey_hot_keys(const ReplyTo& to, const Request& /*request*/) const { self.hot_.begin(to); }
 
   Node& self;
 };
@@ -196,6 +198,7 @@ void Node::handle_request(Now now, const ReplyTo& to, Request&& request) {
   hurry();
   if (const Op op = request.op; info_of(op).site == OpSite::node)
     return call_member_handler<OpSite::node>(op, Handlers{*this}, to, std::move(request));
+  hot_.count(request);
   router_.handle(to, std::move(request));
 }
 
@@ -261,6 +264,7 @@ void Node::handle_tick(Now now) {
   for (Partition* partition : again) wake(*partition);
   router_.tick();
   lookups_.tick();
+  hot_.tick();
   exchanges_.tick();
   upkeep_.tick();
   checkpoint();

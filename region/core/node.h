@@ -14,6 +14,7 @@
 #include "region/core/election/signs_of_life.h"
 #include "region/core/formats/message.h"
 #include "region/core/healing/steward.h"
+#include "region/core/hot_survey.h"
 #include "region/core/inbox.h"
 #include "region/core/moves.h"
 #include "region/core/repair/exchange.h"
@@ -146,6 +147,7 @@ class Node {
   Moves moves_;
   ScriptRunner scripts_;
   ScriptLookups lookups_;
+  HotSurvey hot_;
   Steward steward_;
   Inbox inbox_;
   Instant next_tick_, next_second_, next_merge_;

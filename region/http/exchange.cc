@@ -86,6 +86,12 @@ Answer forbidden(const Door& door) {
   return unauthorized();
 }
 
+Answer limited(const std::string& message, Duration retry_after) {
+  Answer out = failure(429, "limited", message);
+  out.headers.emplace_back("Retry-After", std::to_string(retry_after.as_millis() / 1000 + 1));
+  return out;
+}
+
 Answer unauthorized(const char* message) {
   Answer out = failure(401, "unauthorized", message);
   out.headers.emplace_back("WWW-Authenticate", "Basic realm=\"atoll\", charset=\"UTF-8\"");

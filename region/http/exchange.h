@@ -30,6 +30,8 @@ Answer invalid(const std::string& message);
 Answer not_found(const char* what);
 // To a caller who may not do that: 401 where signing in may help, else 403.
 Answer forbidden(const Door& door);
+// 429, to a user who has reached a limit.
+Answer limited(const std::string& message, Duration retry_after);
 // 401 with the challenge upon which clients send their password.
 Answer unauthorized(
     const char* message = "this node requires authentication: send a user name and a password");
@@ -72,6 +74,9 @@ struct Path {
   };
   std::span<const Method> methods;
 };
+
+// Handles GET /v1/hot, which is one of node_paths().
+Answer hot_keys(const Exchange& exchange);
 
 std::span<const Path> value_paths();
 std::span<const Path> expiry_paths();

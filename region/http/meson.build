@@ -4,7 +4,7 @@ openapi_source = custom_target('openapi.cc',
   command: [find_program('python3'), '@INPUT0@', '@INPUT1@', '@OUTPUT@'])
 # Those that read JSON first, so that one batch has them all.
 http_lib = static_library('http',
-  'answer.cc', 'collections.cc', 'conflicts.cc', 'encoding.cc', 'exchange.cc', 'expiry.cc', 'metrics.cc', 'node_paths.cc', 'values.cc', 'body.cc', 'head.cc',
+  'answer.cc', 'collections.cc', 'conflicts.cc', 'encoding.cc', 'exchange.cc', 'expiry.cc', 'hot_keys.cc', 'metrics.cc', 'node_paths.cc', 'values.cc', 'body.cc', 'head.cc',
   'meter.cc', 'names.cc', 'request_reader.cc', 'sites.cc', 'target.cc', openapi_source,
   include_directories: root_inc,
   override_options: batch_options,

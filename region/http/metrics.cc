@@ -126,6 +126,28 @@ void add_doors(Families& families, const Figures& figures) {
        [](const DoorFigures& door) { return door.refused_total; });
 }
 
+void add_users(Families& families, const Figures& figures) {
+  using region::UserFigures;
+  const auto fill = [&](MetricType type, const char* name, const char* help, uint64_t UserFigures::*value) {
+    MetricFamily& family = families.add(type, name, help);
+    for (const UserFigures& user : figures.users)
+      Families::set(family, {{"user", user.user}}, static_cast<double>(user.*value));
+  };
+  fill(MetricType::Counter, "atoll_user_requests_total", "Accepted requests of each user who has limits.",
+       &UserFigures::requests);
+  fill(MetricType::Counter, "atoll_user_bytes_total",
+       "Bytes of the requests and replies of each user who has limits.", &UserFigures::bytes);
+  fill(MetricType::Gauge, "atoll_user_connections", "Open connections of each user who has limits.",
+       &UserFigures::connections);
+  MetricFamily& family =
+      families.add(MetricType::Counter, "atoll_user_limited_total",
+                   "Times that a user's limit delayed or refused a request or connection.");
+  for (const UserFigures& user : figures.users)
+    for (const region::LimitInfo& info : region::kUserLimits)
+      Families::set(family, {{"user", user.user}, {"limit", info.name}},
+                    static_cast<double>(user.limited[info.limit]));
+}
+
 void add_regions(Families& families, const json& status) {
   const auto regions = status.find("regions");
   if (regions == status.end()) return;
@@ -377,6 +399,7 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_outcomes(families, figures.counts);
   add_doors(families, figures);
   add_busy(families, figures);
+  add_users(families, figures);
   add_regions(families, status);
   add_losses(families, status);
   add_convergence(families, status);

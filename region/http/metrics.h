@@ -4,9 +4,11 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "crdt/base/bytes.h"
 #include "region/http/meter.h"
+#include "region/request/allowance.h"
 
 namespace atolldb::http {
 
@@ -20,6 +22,7 @@ struct DoorFigures {
 struct Figures {
   Counts counts;
   std::array<DoorFigures, kDoors> doors;
+  std::vector<region::UserFigures> users;  // those who have limits
   uint64_t resident_bytes = 0;
   double cpu_seconds = 0;
   double uptime_seconds = 0;

@@ -81,11 +81,13 @@ Answer metrics(const Exchange& exchange) {
 constexpr Path::Method kHealthz[] = {{"GET", healthz, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kReadyz[] = {{"GET", readyz, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kStatus[] = {{"GET", status, {}, false, false, region::Need::status}};
+constexpr Path::Method kHotKeys[] = {{"GET", hot_keys, {}}};
 constexpr Path::Method kOpenApiMethods[] = {{"GET", openapi, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kMetrics[] = {{"GET", metrics, {}, false, false, region::Need::status}};
 constexpr Path kNodePaths[] = {{"/healthz", kHealthz},
                                {"/readyz", kReadyz},
                                {"/v1/status", kStatus},
+                               {"/v1/hot", kHotKeys},
                                {"/v1/openapi.json", kOpenApiMethods},
                                {"/metrics", kMetrics}};
 

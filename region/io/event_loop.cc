@@ -124,6 +124,7 @@ void EventLoop::adopt_access() {
   if (!access) return;
   gate_.set_access(access);
   parts_.transport.zap().set_access(access);
+  parts_.clients.set_access(access);
   if (parts_.keyed_clients != nullptr) parts_.keyed_clients->set_access(access);
   parts_.resp.set_access(access);
   parts_.http.set_access(access);

@@ -1,6 +1,8 @@
 # The messages between clients and nodes, which the client library shares.
 request_lib = static_library('request',
+  'allowance.cc',
   'file_vote.cc',
+  'hot_report.cc',
   'request_access.cc',
   'request_backup.cc',
   'request_conflict.cc',

@@ -104,6 +104,8 @@ inline constexpr uint32_t kListsKeys = 1U << 15;
 inline constexpr uint32_t kNamesDatabase = 1U << 16;
 // The reply shows siblings, so a user may go on to resolve them (request_resolve.h).
 inline constexpr uint32_t kShowsSiblings = 1U << 24;
+// No user's limits apply, so that clients can always find the nodes, and monitoring goes on.
+inline constexpr uint32_t kFreeOfLimits = 1U << 28;
 // The reply shows any keys of the partition, so it waits until all earlier updates of the partition commit.
 inline constexpr uint32_t kReadsPartition = 1U << 17;
 

@@ -1,9 +1,11 @@
 #include "region/request/request_access.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "crdt/rows/row_key.h"
 #include "region/request/file_vote.h"
+#include "region/request/hot_report.h"
 #include "region/request/request_conflict.h"
 #include "region/request/request_own_keys.h"
 
@@ -93,6 +95,19 @@ const User* Access::user_of(Who who) const {
   return number < secrets_.size() ? secrets_[number].user : nullptr;
 }
 
+const std::shared_ptr<Allowance>& Access::allowance_of(Who who) const {
+  static constinit const std::shared_ptr<Allowance> kNobodys;
+  const User* user = user_of(who);
+  return user != nullptr ? user->allowance : kNobodys;
+}
+
+std::vector<UserFigures> Access::figures_of_limited() const {
+  std::vector<UserFigures> out;
+  for (const User& user : users_)
+    if (user.allowance && user.allowance->has_limits()) out.push_back(user.allowance->figures());
+  return out;
+}
+
 bool Access::admits_everybody() const { return may({}, Need::all_write) && far_plain_; }
 
 std::optional<Who> Access::sign_in(BytesView name, BytesView secret) const {
@@ -162,8 +177,23 @@ Result<Admitted> Access::admit(Who who, Request&& request) const {
   return Admitted(std::move(request));
 }
 
+// The rates of partitions include other users' requests, so they count as the state of the nodes.
+void Access::hide_hot_keys(Who who, Response& response) const {
+  auto report = decode_hot_report(std::exchange(response.value, {}));
+  if (!report) return;
+  report->has_all_keys = false;
+  std::erase_if(report->keys, [&](const HotKey& one) { return !may(who, Need::read, one.key); });
+  if (!may(who, Need::status)) {
+    report->has_totals = false;
+    report->partitions.clear();
+    report->total = {};
+  }
+  response.value = encode_hot_report(*report);
+}
+
 void Access::hide(Who who, Op op, Response& response) const {
   if (is_open() || may(who, Need::all_read)) return;
+  if (op == Op::hot) return hide_hot_keys(who, response);
   std::vector<Bytes> shown;
   const size_t each = op == Op::keys ? 2 : 1;  // a key and its type, or a conflict
   for (size_t i = 0; i + each <= response.values.size(); i += each) {

@@ -15,6 +15,7 @@
 
 #include "crdt/base/key.h"
 #include "crdt/base/result.h"
+#include "region/request/allowance.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
@@ -44,6 +45,9 @@ struct User {
   std::vector<KeyPattern> write, read;  // whoever may write may read
   bool status = false, operate = false;
   std::vector<std::string> secrets;  // as the file has them: "password:...", "curve:...", "none"
+  UserLimits limits = {};            // as the file has them
+  // What the user has used on this node. Only the users of a running node have one.
+  std::shared_ptr<Allowance> allowance = {};
 };
 inline constexpr std::string_view kCurveSecret = "curve:";              // and the public key behind it
 inline constexpr std::string_view kCertificateSecret = "certificate:";  // and the SHA-256 of its public key
@@ -80,10 +84,14 @@ class Access {
   const User* user_of(Who who) const;
   bool knows(Who who) const { return is_open() || who == kNodeItself || user_of(who) != nullptr; }
   bool may(Who who, Need need, KeyView key = {}) const;
+  // The allowance of the user behind a secret, or nullptr.
+  const std::shared_ptr<Allowance>& allowance_of(Who who) const;
+  // The figures of the users who have limits.
+  std::vector<UserFigures> figures_of_limited() const;
 
   // Errc::forbidden.
   Result<Admitted> admit(Who who, Request&& request) const;
-  // Removes what `who` may not read from a list of keys or conflicts, and from its cursor.
+  // Removes what `who` may not read from a list of keys, hot keys or conflicts, and from its cursor.
   void hide(Who who, Op op, Response& response) const;
 
  private:
@@ -91,6 +99,8 @@ class Access {
     const User* user = nullptr;
     BytesView text;
   };
+  void hide_hot_keys(Who who, Response& response) const;
+
   std::vector<User> users_;
   std::vector<Secret> secrets_;  // by Who::number
   uint32_t anonymous_ = 0;       // the number of whoever has not signed in; 0: nobody

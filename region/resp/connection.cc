@@ -16,6 +16,8 @@ namespace {
 constexpr size_t kInputKept = 16u << 10;  // memory of an input buffer that has run empty
 constexpr size_t kRoutineWordsMax = 128u << 10;
 constexpr Duration kGuessEvery = Duration::seconds(1);
+// Under a high limit, commands then begin in batches, and the loop is not woken for each of them.
+constexpr Duration kSlowedAtLeast = Duration::millis(1);
 // Of a connection that has not signed in: what AUTH and HELLO need.
 constexpr ParserLimits kBeforeSignIn{10, 16u << 10, 16u << 10, 160u << 10};
 constexpr size_t kUnreadBeforeSignIn = 64u << 10;
@@ -47,6 +49,12 @@ Connection::Connection(uint64_t id, Endpoint&& endpoint, const Node& node, Prng&
 Connection::Connection(Connection&&) noexcept = default;
 Connection::~Connection() = default;
 
+// If the user has no connection left, the first command gets the error.
+void Connection::sign_in(region::Who who) {
+  session_.who = session_.shown = who;
+  session_.seat.take(node_.access->allowance_of(who));
+}
+
 // While a command is incomplete, as much as it needs; else what may wait behind those in work. Many clients
 // send all that they have before they read: where nothing goes on until they do, the rest is taken, too.
 size_t Connection::input_wanted() const {
@@ -61,7 +69,7 @@ bool Connection::is_unread() const {
 
 bool Connection::blocked() const {
   return wrong_password_ || barrier_ != nullptr || execution_ || (awaits_all_ && !slots_.empty()) ||
-         slots_.size() >= pipeline_max() || is_unread() || postponed_.any();
+         slots_.size() >= pipeline_max() || is_unread() || postponed_.any() || slowed_until_;
 }
 
 size_t Connection::pipeline_max() const {
@@ -121,7 +129,8 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
       refuse(kTooLarge + parser_.error());
     } else if (!parser_.words().empty()) {
       awaits_all_ = !slots_.empty() && follows_all(parser_.words());
-      if (awaits_all_) {  // read again when its turn has come
+      if (awaits_all_ ||
+          (!node_.access->is_open() && !admit(parser_.words()))) {  // read again when its turn has come
         parser_.next();
         break;
       }
@@ -132,6 +141,35 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
     parser_.next();
   }
   return closing() ? bytes.size() : begun;
+}
+
+// Applies the user's limits to the next command. False: the command has to wait, or the connection has ended.
+// AUTH is free, so the limits of the user `default` keep nobody from authenticating as another user.
+bool Connection::admit(const std::vector<BytesView>& words) {
+  const auto& allowance = node_.access->allowance_of(session_.who);
+  if (std::exchange(has_paid_, false) || !allowance) return true;
+  if (allowance->has_limits())
+    if (const Command* command = find_command(words.front()); command && is_for_anybody(*command, words))
+      return true;
+  if (const auto refusal = take_seat(*node_.access, session_.who, session_)) {
+    reply_error(*refusal);
+    return false;
+  }
+  if (!allowance->has_limits()) return true;
+  // Without an advance for the replies in work, a pipeline of small reads could run up minutes of debt at
+  // once.
+  const size_t advance = std::max(prepaid_bytes_, reply_bytes_ * slots_.size()) - prepaid_bytes_;
+  prepaid_bytes_ += advance;
+  const Instant now = node_.statistics->now(), begins = allowance->reserve(now, parser_.size() + advance);
+  if (begins <= now) return true;
+  slowed_until_ = std::max(begins, now + kSlowedAtLeast);
+  has_paid_ = true;
+  return false;
+}
+
+void Connection::resume(std::vector<Asked>& asked) {
+  slowed_until_.reset();
+  go_on(asked);
 }
 
 // A command about all keys sees what the commands before it did, whichever keys those were about. So does a
@@ -330,8 +368,11 @@ bool Connection::converse(Slot&& slot, Routine&& routine, std::vector<Asked>& as
   return true;
 }
 
+// A command on many keys counts against the user's limit once for each key. The first key is paid already.
 void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vector<Asked>& asked) {
+  region::Allowance* limits = session_.seat.limits();
   for (Conversation::Asked& one : conversation.take_asked()) {
+    if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
     prepare(one.request, conversation.names_databases);
     asked.push_back({slot, one.number, std::move(one.request), conversation.who});
   }
@@ -475,6 +516,11 @@ void Connection::finish_slots() {
 }
 
 std::vector<Bytes> Connection::take_output() {
+  if (region::Allowance* limits = session_.seat.limits()) {
+    const size_t prepaid = std::min(prepaid_bytes_, output_.size());
+    prepaid_bytes_ -= prepaid;
+    limits->charge(node_.statistics->now(), 0, output_.size() - prepaid);
+  }
   output_bytes_ = 0;
   return output_.take();
 }

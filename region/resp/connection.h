@@ -7,6 +7,9 @@
 // will be is not known when commands begin: a connection begins with few at a time, and has as many in work
 // as would fit if they were all like the largest of the latest replies. A read whose reply
 // finds no room all the same is repeated later (postponed_reads.h).
+//
+// A connection whose user is over a rate limit (allowance.h) begins its next command later. A command or
+// transaction that has begun is never held up.
 
 #include <cstdint>
 #include <deque>
@@ -51,7 +54,7 @@ class Connection {
   Connection(Connection&&) noexcept;
 
   // By a certificate, before the first command.
-  void sign_in(region::Who who) { session_.who = session_.shown = who; }
+  void sign_in(region::Who who);
   // Bytes that have arrived.
   void receive(BytesView bytes, std::vector<Asked>& asked);
   // The answer to what was asked. Another one to the same is ignored.
@@ -65,6 +68,9 @@ class Connection {
   void end_input() { ended_ = true; }
   // Answers a wrong password once its time has come.
   void tick(Instant now, std::vector<Asked>& asked);
+  // The next command waits until this time because of the user's limits. The owner then calls resume().
+  const std::optional<Instant>& slowed_until() const { return slowed_until_; }
+  void resume(std::vector<Asked>& asked);
   // Ends the connection: commands in work are answered, and a transaction that has begun is finished. Then
   // comes the error `why`, and the commands behind them are dropped.
   void end(BytesView why);
@@ -123,6 +129,7 @@ class Connection {
   void note_reply(size_t bytes);
   // Begins the commands that lie in `bytes`; how many bytes they were.
   size_t begin_commands(BytesView bytes, std::vector<Asked>& asked);
+  bool admit(const std::vector<BytesView>& words);
   void begin_command(const std::vector<BytesView>& words, std::vector<Asked>& asked);
   void run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
                    std::vector<Asked>& asked);
@@ -174,6 +181,9 @@ class Connection {
   std::optional<Instant> wrong_password_;  // since then this command waits for its answer:
   uint32_t wrong_slot_ = 0;
   bool awaits_all_ = false;  // the next command begins when those in work are answered
+  std::optional<Instant> slowed_until_;
+  bool has_paid_ = false;     // The user's allowance has been charged for the next command.
+  size_t prepaid_bytes_ = 0;  // It has also been charged for this much of the coming replies.
   uint64_t commands_ = 0;
 };
 

@@ -215,7 +215,8 @@ Does what(Op op) {
       {Op::ping, Does::greet},       {Op::keys, Does::ask},         {Op::status, Does::ask_node},
       {Op::digest, Does::ask_node},  {Op::scan, Does::all},         {Op::dump, Does::all},
       {Op::cut, Does::operate},      {Op::heal, Does::operate},     {Op::file, Does::operate},
-      {Op::script_alone, Does::ask}, {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any}};
+      {Op::script_alone, Does::ask}, {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any},
+      {Op::hot, Does::ask}};
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
   const bool only_looks = op == Op::inspect || op == Op::route || op == Op::transaction_replies;
   return reads_key(op) || only_looks ? Does::read : Does::write;

@@ -53,6 +53,14 @@ class HttpTest(ConflictCalls, MetricsPage, SharedClusterTest):
         cls.eu, cls.eu2, cls.eu3 = (Node(base + number, cls.seen) for number in (1, 2, 3))
         cls.us = Node(base + REGION_PORTS + 1, cls.seen)
 
+    def test_hot_keys(self):
+        def is_listed():
+            for _ in range(5):
+                self.eu2.get("/v1/kv/much-read?database=9")
+            return [key["key"] for key in self.eu.get("/v1/hot?database=9").json()["keys"]] == ["much-read"]
+
+        wait_until("the key is listed at another node", is_listed)
+
     def test_zz_the_document_describes_what_was_seen(self):
         """The last one by its name: it compares what all the others have called with docs/openapi.json."""
         with open(DOCUMENT, "rb") as file:

@@ -53,8 +53,11 @@ struct NodeParts {
                       [this](const topology::Revision& next) { node.adopt(next); },
                       [this] { node.leaving = true; }};
   region::ScriptLookups lookups{node, node.work};
-  region::Inbox inbox{node,   node.work, held,    coordinators, moves,   exchanges, memory,
-                      router, versions,  fitness, upkeep,       lookups, [] {}};
+  region::HotSurvey hot{node, node.work, held, 1};
+  region::Steward steward{node, node.work, held, coordinators,
+                          [this](const topology::Revision& next) { return moves.adopt(next); }};
+  region::Inbox inbox{node,     node.work, held,   coordinators, moves, exchanges, memory, router,
+                      versions, fitness,   upkeep, lookups,      hot,   steward,   [] {}};
 };
 
 }  // namespace atolldb::testing

@@ -57,6 +57,38 @@ class Access(unittest.TestCase):
         return {user["name"]: user for user in json.loads(self.done("list", "--json")[0])["users"]}
 
 
+class Limit(Access):
+    def test_limits_are_set_changed_and_removed_in_place(self):
+        self.done("init")
+        self.done("add", "shop", "--write", "shop:*")
+        before = self.read()
+        out, err = self.done("limit", "shop", "--requests-per-second", "1000", "--connections", "5")
+        self.assertEqual(out, "shop is limited on each node to 1000 requests/s, 5 connections.\n")
+        self.assertIn("upgrade all nodes", err)
+        self.assertIn("upgrade all nodes", self.done("check")[1])
+        self.write("access.toml", self.read().replace("= 1000", "= 1_000  # ask Ann") + '\n[[user]]\nname = "last"\n')
+        self.done("limit", "shop", "--requests-per-second", "20")
+        self.done("add", "shop", "--read", "motd")
+        self.assertIn('_max = 20  # ask Ann\nconnections_max = 5\nread = ["motd"]\n\n[[user]]', self.read())
+        self.assertEqual(self.users()["shop"]["requests_per_second_max"], 20)
+        self.assertRegex(self.done("list")[0], "shop.*20 requests/s, 5 connections")
+        self.done("limit", "shop", "--requests-per-second", "none", "--connections", "none",
+                  "--bytes-per-second", "none")
+        self.assertEqual(self.read(), before + 'read = ["motd"]\n\n[[user]]\nname = "last"\n')
+
+    def test_mistakes_change_nothing(self):
+        self.done("init")
+        self.done("add", "shop", "--write", "shop:*")
+        self.assertIn("found no limit", self.refused("limit", "shop", status=2))
+        for value in ("0", "1k", "1.5", "1000001", "9" * 30):
+            self.assertIn("from 1 to 1000000,", self.refused("limit", "shop", "--connections", value, status=2))
+        self.assertIn('did you mean "shop"', self.refused("limit", "shap", "--connections", "1"))
+        self.assertIn("operators are never limited", self.refused("limit", "ops", "--connections", "1"))
+        self.done("limit", "shop", "--connections", "1")
+        self.done("add", "shop", "--may", "operate")
+        self.assertIn("The limits of shop have no effect", self.done("check")[1])
+
+
 class Init(Access):
     def test_file_and_key_are_for_their_owner_and_never_overwritten(self):
         out, _ = self.done("init")

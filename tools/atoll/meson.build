@@ -31,6 +31,7 @@ atoll_command_sources = files(
   'setup/dev_command.cc',
   'setup/node_command.cc',
   'status/cluster_commands.cc',
+  'status/hot_command.cc',
   'status/inspect_command.cc',
   'topology/out_command.cc',
   'topology/topology_command.cc',
@@ -39,6 +40,7 @@ atoll_command_sources = files(
 # What `atoll access`, `dev` and `drill` are made of, apart from their command lines: tests link it too.
 dev_tools_lib = static_library('dev_tools',
   'access/access_edit.cc',
+  'access/access_limits.cc',
   'access/access_text.cc',
   'access/redis_users.cc',
   'base/new_certificate.cc',

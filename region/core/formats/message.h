@@ -71,6 +71,8 @@ inline constexpr size_t kPeerFrameTargetBytes =
   X(157, survey, Survey)              \
   X(158, ask_file_vote, AskFileVote)  \
   X(159, file_voted, FileVoted)       \
+  X(170, ask_hot_keys, AskHotKeys)    \
+  X(171, hot_answer, HotAnswer)       \
   X(140, delivered, Delivered)        \
   X(141, ask_leaf_vote, AskLeafVote)  \
   X(142, leaf_vote, LeafVote)
@@ -345,6 +347,14 @@ struct AskScripts {
 struct Scripts {
   uint64_t token = 0;
   std::vector<std::pair<BytesView, BytesView>> texts;  // by digest
+};
+// Asks another node of the region which keys its clients use most (hot_survey.h).
+struct AskHotKeys {
+  uint64_t token = 0;
+};
+struct HotAnswer {
+  uint64_t token = 0;
+  BytesView report;  // an encoded HotReport
 };
 struct Refuse {  // this node number belongs to the process with this start and this random part now
   uint32_t start = 0;

@@ -207,6 +207,14 @@ void fields(Io& io, Compare& m) {
   io(m.sums);
 }
 template <typename Io>
+void fields(Io& io, AskHotKeys& m) {
+  io(m.token);
+}
+template <typename Io>
+void fields(Io& io, HotAnswer& m) {
+  io(m.token, m.report);
+}
+template <typename Io>
 void fields(Io& io, AskScripts& m) {
   io(m.token, m.digests);
 }

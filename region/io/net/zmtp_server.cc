@@ -61,6 +61,7 @@ struct ZmtpServer::Connection {
   const std::string address;
   ZmtpSession session;
   std::shared_ptr<Peer> peer;  // once the session is open
+  const std::shared_ptr<Seat> seat = std::make_shared<Seat>();
   uint32_t watched = EPOLLIN;
 
   std::shared_ptr<wan::ByteGauge> input = std::make_shared<wan::ByteGauge>();
@@ -236,6 +237,7 @@ void ZmtpServer::consume(Connection& connection, BytesView input) {
     if (step == Step::opened) {
       connection.peer = std::make_shared<Peer>();
       connection.peer->id = connection.id;
+      connection.peer->seat = connection.seat;
       connection.peer->client = session.client();
     } else if (step == Step::message) {
       arrived_.push_back({{connection.peer, session.take_message()}, std::move(connection.frame)});

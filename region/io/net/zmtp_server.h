@@ -25,6 +25,7 @@
 #include "crdt/base/time.h"
 #include "region/io/net/listener.h"
 #include "region/io/net/zmtp_session.h"
+#include "region/request/allowance.h"
 #include "wan/io/counted_message.h"
 #include "wan/io/log_limit.h"
 
@@ -47,6 +48,7 @@ class ZmtpServer {
     uint64_t id = 0;  // never reused
     ZmtpSession::Client client;
     std::atomic<bool> gone{false};
+    std::weak_ptr<Seat> seat;  // The loop uses it, and it expires when the connection ends.
   };
   struct Message {
     std::shared_ptr<const Peer> from;

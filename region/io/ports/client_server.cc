@@ -45,6 +45,18 @@ std::vector<std::vector<Response>> split(std::vector<Response>&& responses) {
   return frames;
 }
 
+size_t payload_bytes(const Request& request) {
+  size_t bytes = request.key.size() + request.value.size();
+  for (const Bytes& arg : request.args) bytes += arg.size();
+  return bytes;
+}
+
+size_t payload_bytes(const Response& response) {
+  size_t bytes = response.value.size();
+  for (const Bytes& value : response.values) bytes += value.size();
+  return bytes;
+}
+
 Response rejected(uint64_t correlation, NodeNumber node, Errc code, std::string message) {
   Response response;
   response.correlation = correlation;
@@ -138,7 +150,9 @@ void ClientServer::take_frame(Instant now, const ZmtpServer::Message& message,
                      : Result<std::vector<Request>>(
                            Errc::corrupt, "found a message of several parts, expected one frame in one part");
   if (decoded) {
-    for (auto& request : *decoded) accept(client, *sender, std::move(request), requests);
+    for (auto& request : *decoded)
+      if (access_->is_open() || admit(now, client, sender->who, request))
+        accept(client, *sender, std::move(request), requests);
     return;
   }
   ++stats_.refused_frames;
@@ -159,6 +173,23 @@ void ClientServer::turn_away(const std::string& why) {
   turned_away_ = why;
   for (const auto& [id, number] : number_of_)
     if (clients_[number].in_flight == 0) refuse_frame(number, Errc::version, why);
+}
+
+// Applies the user's limits. False: the request has been answered busy.
+bool ClientServer::admit(Instant now, uint32_t number, Who who, const Request& request) {
+  if (has_trait(request.op, op_table::kFreeOfLimits)) return true;
+  Client& client = clients_[number];
+  const auto& allowance = access_->allowance_of(who);
+  client.allowance = allowance && allowance->has_limits() ? allowance : nullptr;
+  std::optional<Limit> reached;
+  if (const auto seat = client.peer->seat.lock(); seat && !seat->take(allowance))
+    reached = Limit::connections;
+  else if (client.allowance)
+    if (const auto refusal = allowance->try_begin(now, payload_bytes(request))) reached = refusal->limit;
+  if (!reached) return true;
+  ++stats_.requests;
+  queue(number, rejected(request.correlation, node_.number, Errc::busy, allowance->why_limited(*reached)));
+  return false;
 }
 
 void ClientServer::accept(uint32_t number, const Sender& sender, Request&& request,
@@ -263,6 +294,8 @@ void ClientServer::flush_client(Instant now, Client& client) {
   const auto send_frame = [&](const std::vector<Response>& frame) {
     (send(client, frame) ? stats_.responses : dropped) += frame.size();
   };
+  if (client.allowance)
+    for (const Response& response : client.pending) client.allowance->charge(now, 0, payload_bytes(response));
   for (auto& response : client.pending)
     if (!FrameRoom().take(response))
       response = rejected(response.correlation, node_.number, Errc::too_large,

@@ -9,7 +9,7 @@
 // Bounds (G9): a frame's size; requests in flight for each client and for all, in number and bytes; response
 // bytes that wait for a client that does not read. Beyond the first limits a request is answered busy and
 // nothing of it happens; beyond the hard limit of waiting bytes responses are dropped, and the client's
-// deadline tells it.
+// deadline tells it. A request beyond its user's limits (allowance.h) is answered busy too.
 //
 // One thread, the protocol loop, calls everything; nothing blocks.
 
@@ -102,6 +102,7 @@ class ClientServer {
     uint32_t in_flight = 0;
     std::vector<Response> pending;
     std::shared_ptr<wan::ByteGauge> waiting;
+    std::shared_ptr<Allowance> allowance;  // It pays for the responses; null if the user has no limits.
   };
 
   // The client at the other end of a message's connection.
@@ -114,6 +115,7 @@ class ClientServer {
                const ClientLimits& limits, EventLog& log);
   std::optional<Sender> sender_of(const ZmtpSession::Client& client) const;
   void take_frame(Instant now, const ZmtpServer::Message& message, std::vector<Accepted>& requests);
+  bool admit(Instant now, uint32_t number, Who who, const Request& request);
   void accept(uint32_t client, const Sender& sender, Request&& request, std::vector<Accepted>& requests);
   const char* why_busy(const Client& client) const;
   const char* why_too_much_waits(const Client& client) const;

@@ -14,6 +14,9 @@ namespace atolldb::region {
 
 inline bool would_block() { return errno == EAGAIN || errno == EWOULDBLOCK || errno == EINTR; }
 
+// Whether the call asks about the node itself. Such calls have their own workers, and no user's limits apply.
+bool asks_for_node(const http::Call& call);
+
 struct HttpServer::Connection {
   enum class State : uint8_t {
     read,    // waits for a request, or is in it
@@ -43,6 +46,7 @@ struct HttpServer::Connection {
   bool begun_once = false;         // its first byte has come
   std::unique_ptr<TlsStream> tls;  // none: unencrypted
   ClientCertificate certificate;
+  Seat seat;           // among the connections of the user who called last
   std::string from;    // "HOST:PORT"
   Instant late_until;  // the answer leaves then; 0: at once
   bool close = false;  // once `output` is written

@@ -29,12 +29,12 @@ constexpr Duration kFlush = Duration::millis(500);  // at the end
 
 constexpr BytesView kNodeTargets[] = {"/healthz", "/readyz", "/metrics", "/v1/status"};
 
+}  // namespace
+
 bool asks_for_node(const http::Call& call) {
   return std::any_of(std::begin(kNodeTargets), std::end(kNodeTargets),
                      [&](BytesView path) { return call.target.starts_with(path); });
 }
-
-}  // namespace
 
 void HttpServer::look_after() {
   pthread_setname_np(pthread_self(), "http");

@@ -234,6 +234,7 @@ std::string HttpServer::metrics() {
   request.op = Op::status;
   const Response response = ask(std::move(request), kNodeItself, figures.get());
   if (response.outcome != Outcome::done) return {};
+  figures->users = access()->figures_of_limited();
   return http::metrics_text(*figures, response.value);
 }
 
@@ -280,6 +281,20 @@ HttpServer::Caller HttpServer::sign_in(Connection& connection, const Access& acc
   return {{}, http::unauthorized("found a wrong name or password")};
 }
 
+// Returns the refusal if the caller is over a limit. A call is admitted or refused as a whole.
+std::optional<http::Answer> HttpServer::apply_limits(Connection& connection, const Access& access, Who who) {
+  const auto& allowance = access.allowance_of(who);
+  if (!connection.seat.take(allowance)) {
+    connection.call.keep_alive = false;
+    return http::limited(allowance->why_limited(Limit::connections), {});
+  }
+  if (connection.seat.limits() == nullptr) return std::nullopt;
+  const size_t bytes = connection.call.target.size() + connection.call.body.size();
+  const auto refusal = allowance->try_begin(system_now().monotonic, bytes);
+  if (!refusal) return std::nullopt;
+  return http::limited(allowance->why_limited(refusal->limit), refusal->retry_after);
+}
+
 // Before the user `default` can go, somebody has to find those who still need it.
 void HttpServer::note_unknown(const Connection& connection) {
   const std::lock_guard lock(mutex_);
@@ -313,6 +328,9 @@ http::Answer HttpServer::answer(Connection& connection) {
   Caller caller = sign_in(connection, *access);
   if (caller.refusal) return std::move(*caller.refusal);
   if (output_bytes_ > limits_.output_bytes_all_max) return unread();
+  const bool is_free = asks_for_node(connection.call);
+  if (auto refused = is_free ? std::nullopt : apply_limits(connection, *access, caller.who))
+    return std::move(*refused);
   const auto note_default = [&] {
     if (!access->is_open() && caller.who == Who{}) note_unknown(connection);
   };
@@ -343,6 +361,8 @@ http::Answer HttpServer::answer(Connection& connection) {
     ++refused_;
     return unread();
   }
+  if (Allowance* limits = connection.seat.limits(); limits != nullptr && !is_free)
+    limits->charge(system_now().monotonic, 0, size);
   connection.output_bytes = size;
   return answer;
 }

@@ -128,6 +128,7 @@ class HttpServer {
     std::optional<http::Answer> refusal;  // before anything is looked at
   };
   Caller sign_in(Connection& connection, const Access& access);
+  static std::optional<http::Answer> apply_limits(Connection& connection, const Access& access, Who who);
   void note_unknown(const Connection& connection);
   bool may_send_much(const Connection& connection) const;
   void refuse_unknown(Connection& connection);

@@ -55,6 +55,7 @@ struct RespServer::Peer {
   bool is_deaf = false;            // writing has failed, and replies are dropped
   std::optional<Instant> left;     // all that there will be is written
   bool waiting_to_write = false, queued = false, paused = false, ready = false;
+  bool slowed = false;  // It is listed in RespServer::slowed_.
 };
 
 }  // namespace atolldb::region

@@ -264,6 +264,8 @@ void RespServer::took(Peer& peer) {
   }
   asked_.clear();
   if (!peer.asked.empty() && !std::exchange(peer.ready, true)) ready_.push_back(peer.name);
+  if (const auto& until = peer.connection.slowed_until(); until && !std::exchange(peer.slowed, true))
+    slowed_.emplace(*until, peer.name);
   commands_ += peer.connection.commands() - peer.commands;
   peer.commands = peer.connection.commands();
   input_bytes_ += peer.connection.input_bytes() - peer.input_bytes;
@@ -466,6 +468,7 @@ void RespServer::resume_reading() {
 
 void RespServer::tick(Instant now) {
   now_ = now;
+  if (!slowed_.empty()) resume_slowed(now);
   if (now < next_tick_) return;
   next_tick_ = now + kTick;
   commands_a_second_ = commands_ - std::exchange(commands_before_, commands_);

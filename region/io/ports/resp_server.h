@@ -15,7 +15,9 @@
 // connection again before its answers are out: waiting for them would save a recv, and delay clients that
 // send on without waiting.
 
+#include <algorithm>
 #include <cstdint>
+#include <map>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -70,9 +72,11 @@ class RespServer {
   void set_now(Instant now);
   // Writes what is there to be written.
   void flush(Instant now);
-  // Once a second: ends connections that do not go on.
+  // Resumes connections that have waited for their user's limits. Once a second, it ends stalled connections.
   void tick(Instant now);
-  Instant next_deadline() const { return next_tick_; }
+  Instant next_deadline() const {
+    return slowed_.empty() ? next_tick_ : std::min(next_tick_, slowed_.begin()->first);
+  }
   resp::NodeFigures figures() const;
   // Other quorums count in the node's region.
   void adopt(const topology::Region& region);
@@ -106,6 +110,7 @@ class RespServer {
   bool make_room();
   std::string why_unwelcome(const Peer& peer) const;
   bool is_welcome(const Peer& peer);
+  void resume_slowed(Instant until);
   void note_unknown(const resp::Session& session);
   void note_refused(const resp::Session& session, const char* command);
   std::optional<Who> sign_in(const resp::Session& session, BytesView user, BytesView password);
@@ -159,6 +164,7 @@ class RespServer {
   size_t passed_ = 0;                           // of ready_, since the last flush()
   std::vector<uint32_t> to_write_, writing_;    // numbers
   std::vector<Name> paused_;
+  std::multimap<Instant, Name> slowed_;        // by the time at which their user's limits let them go on
   size_t input_bytes_ = 0, output_bytes_ = 0;  // that wait, of all connections
   std::optional<Name> favoured_;               // reads on although there is too much input
   Instant favoured_since_{INT64_MIN / 2};

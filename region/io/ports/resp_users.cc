@@ -16,6 +16,23 @@ constexpr Duration kSignIn = Duration::seconds(10);
 void RespServer::set_access(std::shared_ptr<const Access> access) {
   node_.access = std::move(access);
   if (handshakes_) handshakes_->ask_for_certificates(node_.access->knows_certificates());
+  resume_slowed(Instant::never());  // Their limits may have been raised.
+}
+
+// A connection that has to wait again is listed again, and is not resumed twice by one call.
+void RespServer::resume_slowed(Instant until) {
+  set_now(now_);
+  std::vector<Name> due;
+  for (; !slowed_.empty() && slowed_.begin()->first <= until; slowed_.erase(slowed_.begin()))
+    due.push_back(slowed_.begin()->second);
+  for (const Name& name : due) {
+    Peer* peer = find(name);
+    if (peer == nullptr) continue;
+    peer->slowed = false;
+    peer->heard = now_;  // The wait was not the client's silence.
+    peer->connection.resume(asked_);
+    took(*peer);
+  }
 }
 
 // Handshakes count as connections. At the limit, a new connection takes the place of one whose client has

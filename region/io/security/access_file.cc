@@ -87,6 +87,7 @@ void AccessFile::publish(int64_t now_s) {
       next_expiry_s_ = std::min(next_expiry_s_, expiry_s);
       user.secrets.emplace_back(without_expiry(secret));
     }
+  allowances_.assign(users);
   auto next = std::make_shared<Access>(std::move(users), rules_.far_plain, digest_, numbers_);
   const std::lock_guard lock(mutex_);
   news_ = latest_ = std::move(next);
@@ -98,6 +99,7 @@ void AccessFile::look(bool changed) {
   // A clock that was ahead and has been corrected makes certificates valid again.
   const int64_t now_s = std::time(nullptr);
   if (now_s >= next_expiry_s_ || now_s < published_s_) publish(now_s);
+  allowances_.log_reached(now_s, node_, log_);
 }
 
 void AccessFile::read_again(bool changed) {

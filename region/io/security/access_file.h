@@ -13,6 +13,7 @@
 #include "crdt/base/result.h"
 #include "region/io/os/file_watch.h"
 #include "region/io/security/access_rules.h"
+#include "region/io/security/user_allowances.h"
 
 namespace atolldb::region {
 
@@ -41,6 +42,7 @@ class AccessFile {
   const std::string path_, node_;
   EventLog& log_;
   SecretNumbers numbers_;
+  UserAllowances allowances_;
   AccessRules rules_;  // of the last file that could be used
   std::string digest_;
   int64_t published_s_ = 0, next_expiry_s_ = INT64_MAX;

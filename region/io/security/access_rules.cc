@@ -85,7 +85,8 @@ void read_secrets(const Section& section, User& user) {
 }
 
 User read_user(Section section) {
-  section.allow({"name", "write", "read", "may", "secrets"});
+  section.allow({"name", "write", "read", "may", "secrets", "requests_per_second_max", "bytes_per_second_max",
+                 "connections_max"});
   User user;
   constexpr std::string_view kName = "a name without blanks and colons, of at most 128 characters";
   user.name = section.required_text("name", kName);
@@ -99,6 +100,8 @@ User read_user(Section section) {
     (right == "status" ? user.status : user.operate) = true;
   }
   read_secrets(section, user);
+  for (const LimitInfo& info : kUserLimits)
+    user.limits[info.limit] = section.number(info.key, {1, info.max}).value_or(0);
   return user;
 }
 

@@ -7,6 +7,7 @@
 //   write = ["shop:*"]
 //   read = ["prices:*", "motd"]
 //   secrets = ["password:9f2c..."]
+//   requests_per_second_max = 1000
 
 #include <cstdint>
 #include <string>

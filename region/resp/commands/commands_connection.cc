@@ -1,6 +1,7 @@
 // The connection itself.
 
 #include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/rights.h"
 
 namespace atolldb::resp {
 namespace {
@@ -58,8 +59,13 @@ bool sign_in(Call& call, BytesView user, BytesView password) {
   }
   const auto who = call.node.sign_in(call.session, user, password);
   call.refused = !who;
-  if (who) call.session.who = *who;
-  return who.has_value();
+  if (!who) return false;
+  if (const auto refusal = take_seat(*call.node.access, *who, call.session)) {
+    call.reply.error(*refusal);
+    return false;
+  }
+  call.session.who = *who;
+  return true;
 }
 
 void auth(Call& call) {

@@ -46,4 +46,11 @@ std::optional<std::string> why_forbidden(const region::Access& access, region::W
   return std::nullopt;
 }
 
+std::optional<std::string> take_seat(const region::Access& access, region::Who who, Session& session) {
+  const auto& allowance = access.allowance_of(who);
+  if (session.seat.take(allowance)) return std::nullopt;
+  session.closing = true;
+  return "ERR max number of clients reached: " + allowance->why_limited(region::Limit::connections);
+}
+
 }  // namespace atolldb::resp

@@ -18,4 +18,8 @@ bool is_for_anybody(const Command& command, const std::vector<BytesView>& words)
 std::optional<std::string> why_forbidden(const region::Access& access, region::Who who,
                                          const Command& command, const std::vector<BytesView>& words);
 
+// Counts the connection among those of the user `who`. If that user has no connection left, the session is
+// closed, and the error for the client is returned.
+std::optional<std::string> take_seat(const region::Access& access, region::Who who, Session& session);
+
 }  // namespace atolldb::resp

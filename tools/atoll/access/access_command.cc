@@ -16,6 +16,7 @@
 
 #include "crdt/base/printable.h"
 #include "tools/atoll/access/access_edit.h"
+#include "tools/atoll/access/access_limits.h"
 #include "tools/atoll/access/redis_users.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/new_certificate.h"
@@ -67,6 +68,7 @@ struct AccessOptions {
   std::string key_file, public_key, certificate, password_from, redis_file;
   size_t secret = 0;  // counts from 1
   bool open = false;
+  GivenLimits limits;
 
   bool has_rights() const { return !write.empty() || !read.empty() || !may.empty(); }
 };
@@ -109,6 +111,7 @@ void warn_of(const region::AccessRules& rules) {
         std::cerr
             << "Secret " << i + 1 << " of " << printable(user.name) << " is a certificate " << why
             << ": register a current one with `atoll access add --certificate`, and remove this secret.\n";
+  for (const std::string& remark : remarks_on_limits(rules)) std::cerr << remark << "\n";
   const auto operates = [](const User& user) { return user.operate && !user.secrets.empty(); };
   if (std::ranges::none_of(rules.users, operates))
     std::cerr
@@ -361,6 +364,27 @@ int run_remove(const AccessOptions& options) {
   return 0;
 }
 
+int run_limit(const AccessOptions& options) {
+  if (const Status valid = check_limits(options.limits); !valid) {
+    std::cerr << "atoll access limit: " << valid.error().message << "\n";
+    return kUsageStatus;
+  }
+  std::string now;
+  const Status edited = edit_access(options.file, [&](AccessText& access) -> Status {
+    if (access.find(options.name) == nullptr)
+      return no_such_user(access, options.name, "one that `atoll access list` shows");
+    if (Status changed = set_limits(access, options.name, options.limits); !changed) return changed;
+    now = text_of_limits(access.find(options.name)->limits);
+    for (const std::string& remark : remarks_on_limits(access.rules())) std::cerr << remark << "\n";
+    return ok();
+  });
+  if (!edited) return report("access limit", edited.error());
+  std::cout << printable(options.name)
+            << (now.empty() ? " has no limits" : " is limited on each node to " + now) << ".\n";
+  tell_to_copy(options.file);
+  return 0;
+}
+
 const char* kind_of(const std::string& secret) {
   if (secret == region::kNoSecret) return "none needed";
   if (secret.starts_with(region::kCertificateSecret)) return "certificate";
@@ -372,7 +396,10 @@ int run_list(const AccessOptions& options, bool json) {
   if (!text) return report("access list", text.error());
   const auto rules = region::parse_access(*text, options.file);
   if (!rules) return report("access list", rules.error());
-  Table table({{"user"}, {"write"}, {"read"}, {"may"}, {"secrets"}});
+  std::vector<Table::Column> columns{{"user"}, {"write"}, {"read"}, {"may"}, {"secrets"}};
+  const bool has_limits = std::ranges::any_of(rules->users, [](const User& one) { return one.limits.any(); });
+  if (has_limits) columns.push_back({"limits on each node"});
+  Table table(columns);
   Json users = Json::array();
   for (const User& user : rules->users) {
     std::vector<std::string> kinds;
@@ -380,10 +407,14 @@ int run_list(const AccessOptions& options, bool json) {
     const auto write = values_of(user, "write"), read = values_of(user, "read"), may = values_of(user, "may");
     users.push_back(
         {{"name", user.name}, {"write", write}, {"read", read}, {"may", may}, {"secrets", kinds}});
+    for (const region::LimitInfo& info : region::kUserLimits)
+      if (user.limits[info.limit] != 0) users.back()[info.key] = user.limits[info.limit];
     for (size_t i = 0; i < kinds.size() && kinds.size() > 1; ++i)
       kinds[i].insert(0, std::to_string(i + 1) + " ");  // as `remove --secret` counts
-    table.add(
-        {user.name, list_of_names(write), list_of_names(read), list_of_names(may), list_of_names(kinds)});
+    std::vector<std::string> cells{user.name, list_of_names(write), list_of_names(read), list_of_names(may),
+                                   list_of_names(kinds)};
+    if (has_limits) cells.push_back(user.limits.any() ? text_of_limits(user.limits) : "-");
+    table.add(std::move(cells));
   }
   if (json)
     std::cout << Json{{"access", region::access_digest(*text)}, {"users", users}}.dump() << "\n";
@@ -457,7 +488,7 @@ void add_rights_options(CLI::App& command, AccessOptions& options) {
 }  // namespace
 
 void register_access(CLI::App& app, Globals& globals) {
-  CLI::App* access = app.add_subcommand("access", "Manage users, their credentials and their permissions");
+  CLI::App* access = app.add_subcommand("access", "Manage users, their credentials, permissions and limits");
   access->require_subcommand(1);
   const auto options = std::make_shared<AccessOptions>();
   const auto add_command = [&](const char* name, const char* help, auto run) {
@@ -518,6 +549,13 @@ void register_access(CLI::App& app, Globals& globals) {
                    "Remove only the credential with this number in `atoll access list`")
       ->check(CLI::Range(1, 1'000'000));
   add_rights_options(*remove, *options);
+
+  CLI::App* limit = add_command("limit", "Set or remove a user's limits, which each node enforces by itself",
+                                [](const AccessOptions& given, bool) { return run_limit(given); });
+  add_file(limit);
+  limit->add_option("NAME", options->name, "The user's name")->required();
+  for (const LimitOption& option : kLimitOptions)
+    limit->add_option(option.flag, options->limits[option.limit], option.help)->type_name("NUMBER|none");
 
   CLI::App* list =
       add_command("list", "List the users with their permissions and kinds of credentials", run_list);

@@ -46,6 +46,8 @@ size_t end_of_string(std::string_view text, size_t at) {
 
 // Behind a value that the parser has accepted.
 size_t end_of_value(std::string_view text, size_t at) {
+  if (text.find_first_of("\"'[{", at) != at)
+    return std::min(text.find_first_of(" \t\r\n#,}", at), text.size());
   size_t depth = 0;
   while (at < text.size()) {
     const char c = text[at];
@@ -122,8 +124,9 @@ std::string with_item(const std::string& text, const Value& list, const std::str
   return has_comma ? out : out.insert(behind, ",");
 }
 
-std::string with_list(const std::string& text, const Value& table, std::string_view key,
-                      const std::string& item) {
+// Adds a line behind the table's last entry.
+std::string with_entry(const std::string& text, const Value& table, std::string_view key,
+                       const std::string& value) {
   size_t begin = 0, behind = 0;
   for (const Entry& entry : table.entries) {
     const size_t at = offset_of(text, entry.value.place);
@@ -132,9 +135,9 @@ std::string with_list(const std::string& text, const Value& table, std::string_v
   }
   const size_t line = line_begin(text, begin);
   std::string out = text;
-  return out.insert(line_end(text, behind), feed_of(text) +
-                                                text.substr(line, skip_blanks(text, line) - line) +
-                                                std::string(key) + " = [" + item + "]");
+  return out.insert(
+      line_end(text, behind),
+      feed_of(text) + text.substr(line, skip_blanks(text, line) - line) + std::string(key) + " = " + value);
 }
 
 std::string without_item(const std::string& text, const Value& list, size_t index) {
@@ -180,6 +183,7 @@ std::vector<std::vector<std::string>> meaning_of(const std::vector<User>& users)
       const auto values = values_of(user, key);
       out.push_back(values);
     }
+    for (const uint64_t limit : user.limits.values) out.push_back({std::to_string(limit)});
   }
   return out;
 }
@@ -306,8 +310,9 @@ Status AccessText::add_value(const std::string& name, std::string_view key, cons
   set_values(user, key, values);
   const Value* list = find_value(*table, key);
   const std::string item = toml_text(value);
-  return accept(list == nullptr ? with_list(text_, *table, key, item) : with_item(text_, *list, item),
-                expected);
+  return accept(
+      list == nullptr ? with_entry(text_, *table, key, "[" + item + "]") : with_item(text_, *list, item),
+      expected);
 }
 
 Status AccessText::remove_value(const std::string& name, std::string_view key, const std::string& value) {
@@ -321,6 +326,20 @@ Status AccessText::remove_value(const std::string& name, std::string_view key, c
   const Value& list = *find_value(*find_table(document_, name), key);
   const auto item = std::ranges::find(list.items, value, &Value::text);  // a single text has no items
   return accept(without_item(text_, list, static_cast<size_t>(item - list.items.begin())), expected);
+}
+
+Status AccessText::set_limit(const std::string& name, const region::LimitInfo& limit, uint64_t value) {
+  const Value* table = find_table(document_, name);
+  if (table == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
+  std::vector<User> expected = rules_.users;
+  if (std::exchange(std::ranges::find(expected, name, &User::name)->limits[limit.limit], value) == value)
+    return ok();
+  const Value* before = find_value(*table, limit.key);
+  if (before == nullptr) return accept(with_entry(text_, *table, limit.key, std::to_string(value)), expected);
+  std::string changed = text_;
+  const size_t at = offset_of(text_, before->place), line = line_begin(text_, at);
+  if (value == 0) return accept(changed.erase(line, next_line(text_, at) - line), expected);
+  return accept(changed.replace(at, end_of_value(text_, at) - at, std::to_string(value)), expected);
 }
 
 }  // namespace atolldb::tools

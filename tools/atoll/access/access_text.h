@@ -29,6 +29,8 @@ class AccessText {
   // `key`: "write", "read", "may" or "secrets"; `value` as the file has it.
   Status add_value(const std::string& name, std::string_view key, const std::string& value);
   Status remove_value(const std::string& name, std::string_view key, const std::string& value);
+  // The value 0 removes the limit.
+  Status set_limit(const std::string& name, const region::LimitInfo& limit, uint64_t value);
 
  private:
   AccessText(std::string text, std::string file) : text_(std::move(text)), file_(std::move(file)) {}

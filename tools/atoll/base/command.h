@@ -31,6 +31,7 @@ void register_dev(CLI::App& app, Globals& globals);   // dev up | status | kill 
 void register_keys(CLI::App& app, Globals& globals);  // get set del incr decr sadd srem smembers
 void register_key_list(CLI::App& app, Globals& globals);  // keys
 void register_cluster(CLI::App& app, Globals& globals);   // status, digest, inspect
+void register_hot(CLI::App& app, Globals& globals);       // hot
 void register_bench(CLI::App& app, Globals& globals);     // bench
 void register_drill(CLI::App& app, Globals& globals);     // drill
 void register_backup(CLI::App& app, Globals& globals);    // backup, restore, export, import
