@@ -160,6 +160,23 @@ TEST_CASE("topology needs: nodes that came after the operator's copy, named; tho
   CHECK(find_overlooked(three, three, four).empty());
 }
 
+TEST_CASE("topology revision: a node is out, older programs refuse it; it is back, they read it again",
+          "[tools]") {
+  const Topology five = one_region("-----", 3);
+  Revision going = *topology::next_revision_with(five, five, {{NodeNumber{5}, true}}, false);
+  going.holds.push_back({NodeNumber{2}, 77});
+  going.steward_number = going.number;
+  const Bytes bytes = region::encode_revision(going);
+  CHECK(bytes[bytes[0] == '\xdc' ? 3 : 1] == 3);  // the version, behind the array's header
+  const Revision read = *region::decode_revision(bytes);
+  CHECK(read.out == going.out);
+  CHECK(read.is_held(NodeNumber{2}, 76));
+  CHECK(read.is_by_steward());
+  const Bytes back =
+      region::encode_revision(settled_revision(*topology::next_revision_with(read, five, {}, true)));
+  CHECK(back[back[0] == '\xdc' ? 3 : 1] == 1);
+}
+
 TEST_CASE("topology revision: nodes that have left, written and read; without them, as older versions write",
           "[tools]") {
   Revision revision(one_region("---", 3));
