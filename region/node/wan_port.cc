@@ -23,6 +23,12 @@ std::vector<PartitionId> WanPort::coordinated() const {
   return out;
 }
 
+crdt::DotSet WanPort::entered(PartitionId id) const {
+  crdt::DotSet out = clock(id);
+  for (const auto& [dot, pending] : node_.peek(id)->pending()) out.insert(dot);
+  return out;
+}
+
 std::optional<crdt::Hlc> WanPort::settled_stamp(PartitionId id) const {
   const region::Partition* partition = node_.peek(id);
   if (!partition->unsettled().empty() || !partition->unsettled_bulk().empty()) return std::nullopt;

@@ -37,6 +37,7 @@ class WanPort final : public wan::Port {
   const crdt::DotSet& clock(PartitionId partition) const override {
     return node_.peek(partition)->data().clock();
   }
+  crdt::DotSet entered(PartitionId partition) const override;
   std::optional<crdt::Hlc> settled_stamp(PartitionId partition) const override;
   const storage::Outbox& outbox(PartitionId partition) const override {
     return node_.peek(partition)->outbox();

@@ -86,11 +86,12 @@ bool Faults::lose_region(const PlannedFault& fault) {
 }
 
 // What W synced logs of one region have is there whatever happens next, unless that region is lost, too.
+// An arriving region does not count, because an operator may withdraw it with all its data.
 void Faults::note_kept() {
   const WorldOptions& options = world_.options();
   kept_.assign(options.partitions, {});
   for (uint32_t region = 0; region < options.regions; ++region) {
-    if (absent(region)) continue;
+    if (absent(region) || world_.revision().step_of(id_of(region)) == RegionStep::arriving) continue;
     std::vector<std::vector<region::RingMembers>> rings;
     for (uint16_t p = 0; p < options.partitions; ++p) rings.push_back(world_.members(region, PartitionId{p}));
     for (const Update& update : world_.facts().updates()) {

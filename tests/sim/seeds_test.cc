@@ -38,6 +38,15 @@ TEST_CASE(
   run_clean(6002461, false);  // A segment pool on a full disk does not spin when it needs no segment.
 }
 
+// A coordinator acknowledges a write and is cut off. Its successor cannot commit the write, and the region
+// dies.
+TEST_CASE("simulator: a region is given up, no write before its safe moment is lost (G1)", "[sim]") {
+  const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/regions.toml");
+  REQUIRE(scenario);
+  const RunResult result = run(make_plan(*scenario, 9100652));
+  if (result.violation) FAIL(result.violation->property << ": " << result.violation->what);
+}
+
 TEST_CASE("simulator: seeds that nobody has run, no guarantee is broken", "[sim]") {
   const auto first = static_cast<uint64_t>(std::chrono::system_clock::now().time_since_epoch().count()) /
                      1'000'000 % 1'000'000'000;

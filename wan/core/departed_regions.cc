@@ -62,12 +62,14 @@ bool Streams::holds_departed(PartitionId partition) const {
 
 // -- the moment up to which a region's writes are safe
 
-// Returns the time before which `region` has acknowledged all writes of this region, or nothing.
+// Returns the time before which `region` has acknowledged all writes of this region, or nothing. Updates
+// that are not committed here count, too, because an earlier coordinator may have acknowledged them.
 std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionId region) const {
-  if (at_rest(partition, region) || canary(Canary::unsent_writes_are_safe)) return now_.wall_ms;
+  const bool is_idle = at_rest(partition, region) && port_.settled_stamp(partition).has_value();
+  if (is_idle || canary(Canary::unsent_writes_are_safe)) return now_.wall_ms;
   const auto at = sending_.find({partition, region});
   crdt::DotSet lacks =
-      crdt::minus(of_region(port_.settled(partition), port_.region()), port_.confirmed(partition));
+      crdt::minus(of_region(port_.entered(partition), port_.region()), port_.confirmed(partition));
   if (at != sending_.end()) lacks.subtract(at->second.stream.acked());
   if (lacks.empty()) return now_.wall_ms;
   const auto oldest = port_.first_stamp(partition, lacks);

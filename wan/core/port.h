@@ -40,6 +40,8 @@ class Port {
   virtual bool leads_surely(PartitionId partition) const { return coordinates(partition); }
   virtual const crdt::DotSet& settled(PartitionId partition) const = 0;
   virtual const crdt::DotSet& clock(PartitionId partition) const = 0;
+  // The clock, and the conditional writes that wait for their verdicts.
+  virtual crdt::DotSet entered(PartitionId partition) const { return clock(partition); }
   // The highest stamp up to which all that entered is settled; nothing while that cannot be said.
   virtual std::optional<crdt::Hlc> settled_stamp(PartitionId partition) const = 0;
   virtual const storage::Outbox& outbox(PartitionId partition) const = 0;
