@@ -125,3 +125,37 @@ TEST_CASE("regaining: two of three nodes start after another region has data, th
   world.start(world.node(1, 2));
   require_converged(world);
 }
+
+TEST_CASE(
+    "regaining: with W = N all disks are lost, a sync with a replica that was still empty does not count",
+    "[region][wan][G1]") {
+  World world({.regions = 2, .n = 3, .r = 1, .w = 3, .partitions = 1});
+  start(world);
+  REQUIRE(world.set(world.node(0, 0), "k", "v").outcome == Outcome::done);
+  require_converged(world);
+  const NodeNumber slow = world.node(0, 0);
+  bool others_fetch = false;
+  world.loses = [&](NodeNumber from, NodeNumber to, BytesView frame) {
+    const bool is_far = world.topology().find(from)->region == testing::kUs;
+    return is_far && has(frame, MessageType::chunk) && (to == slow || !others_fetch);
+  };
+  for (const uint32_t i : {0, 1, 2}) replace_disk(world, world.node(0, i));
+  world.run_for(Duration::seconds(20));
+  others_fetch = true;
+  REQUIRE(world.run_until([&] { return has_vote(world, slow); }, Duration::seconds(60)));
+  CHECK(world.rows_stored(slow) > 0);
+}
+
+// The third node would start as a voter without data, and could be elected by its own promise.
+TEST_CASE("regaining: fewer than W nodes of a new region have started, they do not vote", "[region][wan]") {
+  World world({.regions = 2, .n = 3, .r = 1, .w = 3, .partitions = 1});
+  for (const uint32_t i : {0, 1, 2}) world.start(world.node(0, i));
+  world.run_for(Duration::seconds(10));
+  REQUIRE(world.set(world.node(0, 0), "k", "v").outcome == Outcome::done);
+  for (const uint32_t i : {0, 1}) world.start(world.node(1, i));
+  world.run_for(Duration::seconds(15));
+  CHECK_FALSE(has_vote(world, world.node(1, 0)));
+  world.start(world.node(1, 2));
+  REQUIRE(world.run_until([&] { return has_vote(world, world.node(1, 2)); }));
+  CHECK(world.rows_stored(world.node(1, 2)) > 0);
+}

@@ -320,30 +320,39 @@ bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& 
 
 // All other replicas are there, and too few of them have a vote to give this one back its own: what W disks
 // had alone is gone, and waiting brings nothing back. What all of them and the other regions still have is
-// all there is (docs/internals/replication.md, rule 16). A node of a new region has never acknowledged
-// anything, so it does not wait for replicas that are away.
+// all there is (docs/internals/replication.md, rule 16).
+//
+// A node of a new region has never acknowledged anything, so it needs only W replicas to be there. The others
+// will start as voters without data, and are too few to elect one of themselves.
 bool Memory::too_few_kept_theirs(const Partition& partition) const {
   if (is_alone(partition)) return false;
-  std::set<NodeNumber> voting;
-  for (const NodeNumber replica : partition.members().all()) {
-    if (replica == node_.self) continue;
-    const Peer* peer = peers_.find(replica);
-    if (is_of_new_region_ && !peers_.up(replica)) continue;
-    if (peer == nullptr || !peer->up || peer->joining) return false;
-    if (peer->vote) voting.insert(replica);
-  }
-  return !has_enough(partition, voting);
+  const auto is_there = [this](NodeNumber node) {
+    return node == node_.self || (peers_.up(node) && !peers_.find(node)->joining);
+  };
+  const auto has_gathered = [&](const RingMembers& ring) {
+    return std::ranges::count_if(ring.nodes, is_there) >= (is_of_new_region_ ? ring.w : ring.n());
+  };
+  return std::ranges::all_of(partition.members().rings(), has_gathered) &&
+         !has_enough(partition, voting_replicas(partition));
 }
 
-// Every committed update is on one of any N-W+1 voting replicas. While so many are left, other regions have
-// nothing to give back, and waiting for them could close a cycle: they may be waiting for this node's vote.
-bool Memory::may_lack_committed(const Partition& partition) const {
-  const auto votes = [this](NodeNumber node) {
-    return node != node_.self && peers_.up(node) && peers_.votes(node);
+// The other replicas that are up and have a vote.
+std::set<NodeNumber> Memory::voting_replicas(const Partition& partition) const {
+  std::set<NodeNumber> out;
+  for (const NodeNumber replica : partition.members().all())
+    if (const Peer* peer = peers_.find(replica); peer != nullptr && peer->up && !peer->joining && peer->vote)
+      out.insert(replica);
+  return out;
+}
+
+// Every committed update is on one of any N-W+1 voting replicas. Beside so many, other regions have nothing
+// to give back, and waiting for them could close a cycle: they may be waiting for this node's vote.
+bool Memory::hold_all_committed(const Partition& partition, const std::set<NodeNumber>& voters) const {
+  const auto is_covered = [&](const RingMembers& ring) {
+    const auto counts = [&ring](NodeNumber node) { return ring.counts(node); };
+    return std::ranges::count_if(voters, counts) >= ring.promises();
   };
-  return is_of_new_region_ || std::ranges::any_of(partition.members().rings(), [&](const RingMembers& ring) {
-           return std::ranges::count_if(ring.counting(), votes) < ring.promises();
-         });
+  return !is_of_new_region_ && std::ranges::all_of(partition.members().rings(), is_covered);
 }
 
 bool Memory::regained(const Partition& partition) const {
@@ -354,7 +363,7 @@ bool Memory::regained(const Partition& partition) const {
   const auto have = [&](NodeNumber node) { return done.any.contains(node); };
   const auto is_done = [&](NodeNumber node) { return have(node) || (is_of_new_region_ && !peers_.up(node)); };
   if (!std::ranges::all_of(witnesses(partition), is_done)) return false;
-  if (!may_lack_committed(partition)) return true;
+  if (hold_all_committed(partition, done.with_vote)) return true;
   const auto far = far_witnesses(partition);
   return std::ranges::all_of(far, have) && (!far.empty() || !node_.has_other_regions());
 }
@@ -374,7 +383,7 @@ void Memory::regain() {
       ids_forgotten_ms =
           std::max(work_.hlc.highest().wall_ms(), node_.now.wall_ms) + crdt::HybridClock::kDriftMaxMs;
     const bool is_new = is_of_new_region_ || node_.step == topology::RegionStep::arriving;
-    const bool needs_far = last_resort && may_lack_committed(*partition);
+    const bool needs_far = last_resort && !hold_all_committed(*partition, voting_replicas(*partition));
     if (needs_far && !is_new && !std::exchange(told_too_few_, true))
       node_.note(LogLevel::error,
                  "too many replicas have lost their disks: what only they had acknowledged is lost, the rest "
@@ -390,7 +399,8 @@ void Memory::regain() {
       }
     };
     want(witnesses(*partition), !last_resort);
-    if (needs_far) want(far_witnesses(*partition), true);
+    // A replica that has gained its vote since it was pulled may have been empty then.
+    if (last_resort) want(needs_far ? far_witnesses(*partition) : witnesses(*partition), true);
   }
   if (!all || regaining_done_ || !node_.held.damaged.empty()) return;
   regaining_done_ = true;

@@ -89,7 +89,8 @@ class Memory {
   bool has_enough(const Partition& partition, const std::set<NodeNumber>& given_back) const;
   bool regained(const Partition& partition) const;
   bool too_few_kept_theirs(const Partition& partition) const;
-  bool may_lack_committed(const Partition& partition) const;
+  std::set<NodeNumber> voting_replicas(const Partition& partition) const;
+  bool hold_all_committed(const Partition& partition, const std::set<NodeNumber>& voters) const;
   crdt::Hlc highest_marker(RegionId region) const;
   bool is_alone(const Partition& partition) const;  // no other replica counts, as far as this disk knows
   std::vector<NodeNumber> witnesses(const Partition& partition) const;
