@@ -69,7 +69,8 @@ bool Connection::is_unread() const {
 
 bool Connection::blocked() const {
   return wrong_password_ || barrier_ != nullptr || execution_ || (awaits_all_ && !slots_.empty()) ||
-         slots_.size() >= pipeline_max() || is_unread() || postponed_.any() || slowed_until_;
+         slots_.size() >= pipeline_max() || items_in_work_ >= limits_.pipeline_items_max || is_unread() ||
+         postponed_.any() || slowed_until_;
 }
 
 size_t Connection::pipeline_max() const {
@@ -278,6 +279,8 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   }
   slot.held = Hold(*node_.room);
   if (!slot.held.grow(region::bytes_of(*call.request))) return reply_error(no_room());
+  slot.items = static_cast<uint32_t>(call.request->args.size());
+  items_in_work_ += slot.items;
   slot.read = region::reads_key(call.request->op);
   slot.command = command.number;
   slot.begun = node_.statistics->now();
@@ -499,6 +502,7 @@ void Connection::finish_slots() {
   while (!slots_.empty() && (slots_.front().done || slots_.front().later != nullptr)) {
     Slot& slot = slots_.front();
     ahead_bytes_ -= slot.reply_bytes;
+    items_in_work_ -= slot.items;
     if (slot.later != nullptr) {
       Writer reply = writer(slot.reply, slot.protocol);
       slot.later(reply, session_, node_);

@@ -31,6 +31,7 @@ class Execution;
 struct ConnectionLimits {
   ParserLimits parser;
   size_t pipeline_max = 1024;                 // commands in work
+  size_t pipeline_items_max = 16'384;         // their members and fields, which have to be served in time
   size_t pipeline_first = 4;                  // before any has been answered; one more with each answer
   size_t output_bytes_max = 1u << 20;         // waiting: no further command is begun
   size_t output_bytes_pressed = 64u << 10;    // the same, while all connections together have too much
@@ -108,6 +109,7 @@ class Connection {
     bool done = false;
     bool read = false;
     bool of_script = false;  // its reply may be any error, and says nothing of the region
+    uint32_t items = 0;      // members and fields of its request
     Hold held;               // by the request, until it is answered
     Output reply;            // rendered before its turn
     size_t reply_bytes = 0;
@@ -174,6 +176,7 @@ class Connection {
   PostponedReads postponed_;
   Output output_;
   size_t output_bytes_ = 0, ahead_bytes_ = 0, unwritten_ = 0;
+  size_t items_in_work_ = 0;
   size_t answered_ = 0;     // up to pipeline_max
   size_t reply_bytes_ = 1;  // of the largest of the latest replies
   bool pressed_ = false;

@@ -132,6 +132,19 @@ TEST_CASE("RESP connection: a value over the limit, its neighbours are carried o
   CHECK(f.get().idle());
 }
 
+TEST_CASE("RESP connection: a deep pipeline of large commands, only a few wait for their timeout at once",
+          "[resp]") {
+  Fixture at;
+  std::vector<Bytes> words(4'002, "member");
+  words.front() = "SADD";
+  for (int i = 0; i < 40; ++i) at.send(words);
+  for (int answered = 0; answered < 40; ++answered) {
+    REQUIRE_FALSE(at.asked.empty());
+    CHECK(at.asked.size() <= 5);
+    at.answer(at.next(), {});
+  }
+}
+
 TEST_CASE("RESP connection: in the middle of a value that is passed over, it is half sent and not idle",
           "[resp]") {
   Fixture f;
