@@ -53,7 +53,7 @@ Status LoggedStore::recover(const RecordVisitor& old, const RecordVisitor& apply
 
 void LoggedStore::start(RecoveredLog&& found) {
   damaged_ = found.damaged;
-  replayed_bytes_ = active_.bytes();
+  excess_bytes_ = active_.bytes();
   durable_ = {found.end};
   SegmentPool::Options pool_options;
   pool_options.directory = log_directory_;
@@ -117,13 +117,14 @@ Result<std::vector<LogPosition>> LoggedStore::commit(Batch&& batch) {
     if (const auto error = failed()) return Error{Errc::io, error->message};
     if (disk_full_ && !batch.from_reserve && !batch.continues)
       return Error{Errc::full, "the disk is full: only what makes room is taken"};
-    if (active_.bytes() >= 2 * options_.memtable_bytes + replayed_bytes_ && !batch.continues)
+    if (active_.bytes() >= 2 * options_.memtable_bytes + excess_bytes_ && !batch.continues)
       return Error{Errc::full, checkpointer_->has_room() ? "both memtables are full"
                                                          : "both memtables are full, and so is the disk"};
   }
   std::vector<LogPosition> positions;
   if (recovered()) positions = log_->append(batch.records);
   records_ += positions.size();
+  const size_t bytes_before = active_.bytes();
   for (Batch::Range& range : batch.erased) {
     if (!rows_damaged_.empty()) subtract(rows_damaged_, range.from, range.to);
     active_.rows.erase_range(std::move(range.from), std::move(range.to));
@@ -131,6 +132,8 @@ Result<std::vector<LogPosition>> LoggedStore::commit(Batch&& batch) {
   for (Batch::Change& change : batch.rows)
     active_.rows.change(change.key, std::move(change.value), change.is_new);
   for (Batch::Change& change : batch.meta) active_.meta.change(change.key, std::move(change.value));
+  // A caller that has found room may commit after it has finished such an update.
+  if (batch.continues && active_.bytes() > bytes_before) excess_bytes_ += active_.bytes() - bytes_before;
   return positions;
 }
 
@@ -231,7 +234,7 @@ bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta) {
   if (frozen_ || failed()) return false;
   for (Batch::Change& change : meta) active_.meta.change(change.key, std::move(change.value));
   frozen_ = std::make_shared<MemtablePair>(std::exchange(active_, {}));
-  replayed_bytes_ = 0;
+  excess_bytes_ = 0;
   frozen_at_ = log_->end();
   checkpointer_->freeze(frozen_, frozen_at_);
   return true;

@@ -111,8 +111,10 @@ class LoggedStore : public Store {
   const std::unique_ptr<Table> table_;
 
   MemtablePair active_;
-  size_t walks_ = 0;           // that are going on: a visitor may begin another one
-  size_t replayed_bytes_ = 0;  // of it: a start may apply again what filled both memtables
+  size_t walks_ = 0;  // that are going on: a visitor may begin another one
+  // Bytes of `active_` that its limit does not count: those that a start has replayed, which may have filled
+  // both memtables, and those of batches that continue an update.
+  size_t excess_bytes_ = 0;
   std::shared_ptr<const MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;

@@ -61,8 +61,9 @@ void Upkeep::remove_expired() {
   if (!knows_its_data() || !node_.store.has_reserve() || !held_.half_merged.empty()) return;
   const bool removed = removals_.step();
   if (removed) wake_(*partitions_.at(removals_.last()));
-  const bool dropped = removals_.drop_baselines();
-  const bool stripped = removals_.strip_retired();
+  const bool all_whole = held_.half_merged.empty();  // A large removal is merged in steps, too.
+  const bool dropped = all_whole && removals_.drop_baselines();
+  const bool stripped = all_whole && removals_.strip_retired();
   if (removed || dropped || stripped)
     next_removal_ = std::max(due + Removals::kEvery, now + Removals::kPauseMin);
 }

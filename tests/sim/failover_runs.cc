@@ -269,8 +269,9 @@ void large_map_is_deleted(uint64_t seed) {
   increment("field 7");
   at.call(0, request_on(region::Op::del, "map"));
   at.world.run_for(Duration::seconds(2));  // The fields are erased.
+  const Turn& longest = at.world.longest_turn();
+  expect(longest.passed < kFields / 2, "the whole map is read for " + longest.event);
   expect(at.call(0, request_on(region::Op::hlen, "map")).number == 0, "a counter outlives its map");
-  expect(at.world.longest_turn().passed < kFields / 2, "one event reads the whole map");
 }
 
 using FailoverRun = void (*)(uint64_t);

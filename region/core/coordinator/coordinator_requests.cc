@@ -319,7 +319,8 @@ bool Coordinator::set_plain(const Request& request, const ReplyTo& to, Instant d
 uint64_t Coordinator::remove_expired(KeyView key, uint64_t covered_ms) {
   constexpr uint64_t kSoonMs = 1'000, kLaterMs = 60'000;
   const crdt::Hlc stamp = next_stamp();
-  if (partition_.awaits_verdict(key) || key_waits_.is_in_transaction(Key(key)) || !may_enter())
+  if (partition_.awaits_verdict(key) || key_waits_.is_in_transaction(Key(key)) || !may_enter() ||
+      partition_.data().is_half_merged(key))
     return stamp.wall_ms() + kSoonMs;
   partition_.data().set_time(stamp.wall_ms());
   const Actor actor = node_.actor();

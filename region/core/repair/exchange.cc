@@ -331,7 +331,7 @@ bool Exchanges::admit_merge(const Partition& partition) {
 // Merges what lies aside, a few chunks at a time: the rest in the next tick.
 void Exchanges::apply_some(PartitionId id) {
   Partition& partition = *wake_(id);
-  if (!admit_merge(partition)) return;
+  if (partition.data().is_half_merged() || !admit_merge(partition)) return;
   if (partition.rows_ahead() && !end_scans(id)) return;
   for (size_t bytes = 0; bytes < kApplyBytes && node_.store.has_reserve();) {
     Bytes chunk;
@@ -400,7 +400,6 @@ Result<Exchanges::Applied> Exchanges::apply_next(Partition& partition, Bytes& ch
 
 Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record, storage::Batch& batch) {
   const StagedChunks& staging = partition.staging();
-  partition.finish_merge();
   if (staging.merged() == 0) partition.data().begin_pull(staging.clock(), staging.difference());
   const bool more = is(kRows, record.next);
   const auto received = partition.data().receive(

@@ -143,6 +143,7 @@ bool Exchanges::is_outside(const Partition& partition, NodeNumber to) const {
 
 bool Exchanges::admit_scan(const Partition& partition, NodeNumber to, const Pull& pull) {
   if (scans_.size() >= kScansMax || is_being_mended(node_, partition.id)) return false;
+  if (partition.data().is_half_merged() && !canary(Canary::half_merged_is_scanned)) return false;
   const auto told = told_unsettled_.find(partition.id);
   if (told == told_unsettled_.end() || !is_outside(partition, to)) return true;
   if (pull.lost_start != 0 && needs_other_regions(partition)) return true;
@@ -160,7 +161,6 @@ crdt::Difference Exchanges::difference(const Partition& partition, const Pull& p
 }
 
 Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumber from, const Pull& pull) {
-  if (!canary(Canary::half_merged_is_scanned)) partition.finish_merge();
   const crdt::Difference by = pull.had.empty() ? crdt::Difference{} : difference(partition, pull);
   auto scan = partition.data().begin_scan(by);
   Serving serving;
