@@ -424,7 +424,9 @@ class Replica:
 
     # --- hints and repair, lost memory, restored disks (rules 11, 15 to 17)
     def repair(self, dst):
-        self.send("REPAIR", dst, [(r, self.entry[d]) for d, r in self.recs.items() if d not in self.settled])
+        """Sends only synced records, since a coordinator takes them to be durable at their sender."""
+        synced = {e[1].dot: (e[1], e[2]) for e in self.disk[:self.synced] if e[0] == "rec"}
+        self.send("REPAIR", dst, [logged for d, logged in synced.items() if d not in self.settled])
 
     def on_repair(self, src, recs):
         if self.role == "active": self.has[src] |= {r.dot for r, e in recs if not r.cond}
