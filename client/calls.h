@@ -9,6 +9,7 @@
 // A call owns its bytes. Limits: keys 1 to 480 bytes, values 16 MiB, members and fields 64 KiB each, 32 MiB
 // and 2^18 arguments a call; beyond them it is rejected.
 
+#include <algorithm>
 #include <chrono>
 #include <cstdint>
 #include <optional>
@@ -21,6 +22,18 @@
 #include "region/request/request.h"
 
 namespace atolldb::client {
+
+// How many replicas take part in a call. docs/weak-quorums.md says what each setting gives and risks.
+struct Quorum {
+  uint8_t r = 0, w = 0;  // 0: the topology's
+  bool sloppy = false;   // other nodes may stand in for replicas that are away
+
+  void apply_to(region::Request& request) const {
+    request.r = r;
+    // A W beyond 127 stays too large for every region, and is refused.
+    request.w = static_cast<uint8_t>(std::min<int>(w, region::kSloppy - 1) + (sloppy ? region::kSloppy : 0));
+  }
+};
 
 template <typename T>
 struct Call {
@@ -43,6 +56,13 @@ struct Call {
 namespace atolldb::client::calls {
 
 using Fields = std::vector<std::pair<Bytes, Bytes>>;  // field, value
+
+// The same call with other quorums: client.run(calls::with({.w = 1}, calls::add("visits", 1))).
+template <typename T>
+Call<T> with(const Quorum& quorum, Call<T> call) {
+  quorum.apply_to(call.request);
+  return call;
+}
 
 // ---- strings
 Call<Got> get(BytesView key);

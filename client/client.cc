@@ -93,6 +93,20 @@ Result<std::unique_ptr<Client>> Client::open(const std::string& topology_file, c
   return open(*topology, options);
 }
 
+Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology, const Options& options,
+                                             const Quorum& quorum) {
+  auto client = open(topology, options);
+  if (client) (*client)->quorum_ = quorum;
+  return client;
+}
+
+Result<std::unique_ptr<Client>> Client::open(const std::string& topology_file, const Options& options,
+                                             const Quorum& quorum) {
+  const auto topology = topology::load(topology_file);
+  if (!topology) return topology.error();
+  return open(*topology, options, quorum);
+}
+
 bool Client::send(Request&& request, const Target& target, Callback callback) {
   return loop_->send(std::move(request), target, std::move(callback));
 }
@@ -127,6 +141,7 @@ bool Client::submit(Request&& request, Callback callback) {
 
 bool Client::submit_of_session(Request&& request, bool elsewhere, Callback callback) {
   if (request.deadline_ms == 0) request.deadline_ms = deadline_ms_;
+  if (request.r == 0 && request.w == 0) quorum_.apply_to(request);
   request.local = request.local || (local_ && region::is_read(request.op));
   if (request.key.database() == 0 && !region::has_trait(request.op, region::op_table::kNamesDatabase))
     request.key.move_to(database_);

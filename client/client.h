@@ -51,6 +51,11 @@ class Client final : public Caller {
   static Result<std::unique_ptr<Client>> open(const topology::Topology& topology, const Options& options);
   // The same with the topology in that file; Errc::invalid and Errc::io say what is wrong with it.
   static Result<std::unique_ptr<Client>> open(const std::string& topology_file, const Options& options);
+  // The same with quorums for all calls that name none of their own.
+  static Result<std::unique_ptr<Client>> open(const topology::Topology& topology, const Options& options,
+                                              const Quorum& quorum);
+  static Result<std::unique_ptr<Client>> open(const std::string& topology_file, const Options& options,
+                                              const Quorum& quorum);
   // What is under way is completed: rejected or unknown.
   ~Client() override;
 
@@ -80,6 +85,7 @@ class Client final : public Caller {
   bool local_;
   uint8_t database_;
   uint32_t deadline_ms_;
+  Quorum quorum_;
 };
 
 }  // namespace atolldb::client

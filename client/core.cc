@@ -33,6 +33,12 @@ uint32_t node_deadline_ms(Duration left) {
   return static_cast<uint32_t>(std::max<int64_t>(1, ms - std::min<int64_t>(kAnswerMarginMs, ms / 5)));
 }
 
+Routes::Ask whom_to_ask(const region::Request& request) {
+  if (request.local) return Routes::Ask::replicas;
+  const bool spreads = request.r == 1 && region::reads_key(request.op) && request.token.empty();
+  return spreads ? Routes::Ask::replicas_in_turn : Routes::Ask::all;
+}
+
 }  // namespace
 
 Core::Core(const CoreConfig& config, const topology::Topology& topology)
@@ -115,6 +121,8 @@ void Core::prepare(Instant now, Slot& slot, region::Request&& request, const Tar
   slot.target = target;
   slot.request = std::move(request);
   slot.request.id.reset();
+  // A program that was compiled for version 0.3 has padding in the place of these members.
+  slot.request.passes_holds = slot.request.needs_quorum = false;
   slot.last_code = Errc::unavailable;
   slot.region = target.node     ? topology_->find(*target.node)->region
                 : target.region ? *target.region
@@ -154,8 +162,7 @@ std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane)
   else if (slot.request.key.empty() || !has_region(*topology_, slot.region))
     order_ = topology_->region(slot.region).nodes;
   else
-    routes_.order(slot.region, slot.partition, slot.request.local ? Routes::Ask::replicas : Routes::Ask::all,
-                  order_);
+    routes_.order(slot.region, slot.partition, whom_to_ask(slot.request), order_);
   std::optional<uint32_t> second_best;
   for (const NodeNumber node : order_) {
     const uint32_t index = first_link_of(node) + lane;

@@ -33,8 +33,10 @@ const topology::Ring& Routes::ring(RegionId region) {
 
 void Routes::learn(RegionId region, PartitionId partition, const region::Response& response) {
   Known& known = known_[index(region, partition)];
-  if (response.epoch < known.epoch) return;
-  if (response.epoch > known.epoch)
+  const bool refuses_id = response.outcome == region::Outcome::rejected && response.code == Errc::behind &&
+                          !response.behind && response.epoch.number > 0;
+  if (response.epoch < known.epoch && !refuses_id) return;
+  if (response.epoch != known.epoch)
     known.stamp_ms = 0;  // another coordinator's stamp says nothing of this one's
   known.epoch = response.epoch;
   known.stamp_ms = std::max(known.stamp_ms, response.stamp_ms);
@@ -64,6 +66,8 @@ void Routes::order(RegionId region, PartitionId partition, Ask ask, std::vector<
   if (std::find(members.begin(), members.end(), coordinator) != members.end()) add(coordinator);
   for (const NodeNumber node : ring(region).replicas(partition)) add(node);
   if (ask == Ask::replicas) return;
+  if (ask == Ask::replicas_in_turn)
+    std::rotate(nodes.begin(), nodes.begin() + static_cast<ptrdiff_t>(++turn_ % nodes.size()), nodes.end());
   for (const NodeNumber node : members) add(node);
 }
 

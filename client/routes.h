@@ -27,7 +27,8 @@ class Routes {
     uint64_t stamp_ms = 0;     // under that epoch; 0: not known
   };
 
-  // Takes what a response of `region` says of the partition; older epochs say nothing new.
+  // Takes what a response of `region` says of the partition; older epochs say nothing new, unless the
+  // response refuses a request id: the newer epoch may be that of a lone replica which is gone.
   void learn(RegionId region, PartitionId partition, const region::Response& response);
   // A coordinator that does not answer is no hint any more.
   void forget_coordinator(NodeNumber node);
@@ -35,8 +36,9 @@ class Routes {
   const Known& known(RegionId region, PartitionId partition) const;
 
   // The nodes of the region in the order in which to ask: the coordinator, the other replicas by preference,
-  // then, with Ask::all, the rest, which forward.
-  enum class Ask : uint8_t { all, replicas };
+  // then, with Ask::all, the rest, which forward. Ask::replicas_in_turn is like Ask::all, but begins with
+  // another replica each time.
+  enum class Ask : uint8_t { all, replicas, replicas_in_turn };
   void order(RegionId region, PartitionId partition, Ask ask, std::vector<NodeNumber>& nodes);
 
   // A fresh name for an increment, under the epoch and stamp as its coordinator told them. The stamp is never
@@ -51,6 +53,7 @@ class Routes {
   const topology::Topology* topology_;
   std::vector<std::optional<topology::Ring>> rings_;  // built when first asked for
   std::vector<Known> known_;
+  uint32_t turn_ = 0;
 };
 
 }  // namespace atolldb::client

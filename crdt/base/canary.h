@@ -126,6 +126,20 @@ namespace atolldb {
   X(half_merged_is_kept, "a checkpoint begins between the steps of a large update")                   \
   X(half_merged_is_scanned, "an exchange begins between the steps of a large update")                 \
   X(changed_field_not_named, "a large map's clear misses a field that has become a counter")          \
+  X(behind_replica_answers, "a replica that knows that it is behind answers a read with R = 1")       \
+  X(read_repair_not_asked, "a read that finds its replica behind asks for nothing")                   \
+  X(ways_overtake, "a read with R = 1 overtakes its connection's write of the key")                   \
+  X(weak_reply_before_sync, "a write with W = 1 is acknowledged before its log is synced")            \
+  X(lone_write_enters_epoch, "a lone write is logged under its candidate's epoch")                    \
+  X(lone_without_promise, "a replica writes alone under its old coordinator's epoch")                 \
+  X(lone_id_of_any_epoch, "a lone replica counts an increment whose id names another epoch")          \
+  X(horizon_without_acks, "a horizon does not wait for a replica that may write alone")               \
+  X(increments_hinted, "a replica that leaves the ring hands off its increments")                     \
+  X(hint_without_predecessor, "a sloppy write is hinted although it follows what one disk has")       \
+  X(hint_acknowledged_before_sync, "a stand-in acknowledges a hint that its log has not synced")      \
+  X(hint_dropped_early, "a hint is dropped before its update is committed")                           \
+  X(weak_writes_left_behind, "a replica that leaves the ring erases its weak writes")                 \
+  X(filler_by_some, "an update is given up although a silent replica may have it")                    \
   X(promises_from_one_ring, "while two rings count, a takeover asks the new one alone")               \
   X(writes_in_one_ring, "while two rings count, a write is in one of them")                           \
   X(ring_begins_unlearned, "replicas that are to come count before they have anything")               \

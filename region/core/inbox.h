@@ -13,6 +13,7 @@
 #include "region/core/hot_survey.h"
 #include "region/core/moves.h"
 #include "region/core/repair/exchange.h"
+#include "region/core/repair/hints.h"
 #include "region/core/repair/memory.h"
 #include "region/core/replica/held_partitions.h"
 #include "region/core/routing/router.h"
@@ -34,7 +35,7 @@ class Inbox final : private MessageHandler {
 
   // `hurry`: something is to be done soon.
   Inbox(const NodeState& node, Work& work, HeldPartitions& partitions, Coordinators& coordinators,
-        Moves& moves, Exchanges& exchanges, Memory& memory, Router& router, Versions& versions,
+        Moves& moves, Exchanges& exchanges, Hints& hints, Memory& memory, Router& router, Versions& versions,
         Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups, HotSurvey& hot, Steward& steward,
         std::function<void()> hurry)
       : node_(node),
@@ -43,6 +44,7 @@ class Inbox final : private MessageHandler {
         coordinators_(coordinators),
         moves_(moves),
         exchanges_(exchanges),
+        hints_(hints),
         memory_(memory),
         router_(router),
         versions_(versions),
@@ -83,6 +85,10 @@ class Inbox final : private MessageHandler {
   void on(const PullGone& m) override;
   void on(const Forward& m) override;
   void on(const ForwardReply& m) override;
+  void on(const Hint& m) override { hints_.on_hint(from_, m); }
+  void on(const HintKept& m) override { coordinators_.weak_answers().on_hint_kept(from_, m); }
+  void on(const Handoff& m) override { hints_.on_handoff(from_, m); }
+  void on(const HandedOff& m) override { hints_.on_handed_off(from_, m); }
   void on(const Refuse& m) override;
   void on(const Relay& m) override;
   void on(const Handover& m) override;
@@ -130,6 +136,7 @@ class Inbox final : private MessageHandler {
   Coordinators& coordinators_;
   Moves& moves_;
   Exchanges& exchanges_;
+  Hints& hints_;
   Memory& memory_;
   Router& router_;
   Versions& versions_;

@@ -72,7 +72,7 @@ void Moves::look(uint64_t seconds) {
   }
   for (const auto& [node, ask] : asks) work_.out.send(node, ask);
   // Requests that it had forwarded would stay without an answer once the others forget this node.
-  if (!counts && !node_.leaving) drain_();
+  if (!counts && !node_.leaving && hints_.store().all().empty()) drain_();
 }
 
 // A ring without this node may have done again what only this node has. So it forgets that before it hears
@@ -95,6 +95,7 @@ bool Moves::leave(Partition& partition) {
   if (partition.has_nothing()) return true;
   if (!node_.store.has_reserve()) return false;
   coordinators_.depose(partition.id);
+  if (!hints_.keep_weak_writes(partition) || !node_.store.has_reserve()) return false;
   storage::Batch batch;
   exchanges_.drop_scans(partition.id);
   exchanges_.abandon(partition.id, batch);

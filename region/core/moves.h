@@ -9,6 +9,7 @@
 #include "region/core/election/coordinators.h"
 #include "region/core/formats/message.h"
 #include "region/core/repair/exchange.h"
+#include "region/core/repair/hints.h"
 #include "region/core/replica/held_partitions.h"
 #include "region/core/state/node_state.h"
 
@@ -18,7 +19,7 @@ class Moves {
  public:
   // `adopt`: NodeState::adopt(). `drain`: nobody needs this node any more.
   Moves(const NodeState& node, Work& work, Journal& journal, Peers& peers, HeldPartitions& partitions,
-        Coordinators& coordinators, Exchanges& exchanges,
+        Coordinators& coordinators, Exchanges& exchanges, Hints& hints,
         std::function<void(const topology::Revision&)> adopt, std::function<void()> drain)
       : node_(node),
         work_(work),
@@ -27,6 +28,7 @@ class Moves {
         partitions_(partitions),
         coordinators_(coordinators),
         exchanges_(exchanges),
+        hints_(hints),
         adopt_(std::move(adopt)),
         drain_(std::move(drain)) {}
 
@@ -52,6 +54,7 @@ class Moves {
   HeldPartitions& partitions_;
   Coordinators& coordinators_;
   Exchanges& exchanges_;
+  Hints& hints_;
   const std::function<void(const topology::Revision&)> adopt_;
   const std::function<void()> drain_;
   bool revised_ = false;

@@ -32,6 +32,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
           [this](PartitionId id) { coordinators_.count_own_log(id); },
           [this](NodeNumber node, uint32_t began) { return memory_.note_forgot(node, began); },
           [this](const Exchanges::Pulled& pulled) { exchanged(pulled); }),
+      hints_(state_, state_.work, state_.journal, coordinators_),
       memory_(state_, state_.own, state_.work, state_.journal, state_.peers, exchanges_,
               [this] {
                 std::vector<Partition*> all;
@@ -50,15 +51,15 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       disk_(state_, state_.own, state_.forms, state_.work, state_.journal, state_.held, state_.peers,
             partitions_, exchanges_, memory_),
       moves_(
-          state_, state_.work, state_.journal, state_.peers, partitions_, coordinators_, exchanges_,
+          state_, state_.work, state_.journal, state_.peers, partitions_, coordinators_, exchanges_, hints_,
           [this](const topology::Revision& next) { state_.adopt(next); }, [this] { dismiss(); }),
       scripts_(state_, state_.work, [this](PartitionId id) { return wake_coordinator(id); }),
       lookups_(state_, state_.work),
       hot_(state_, state_.work, partitions_, seed),
       steward_(state_, state_.work, partitions_, coordinators_,
                [this](const topology::Revision& next) { return moves_.adopt(next); }),
-      inbox_(state_, state_.work, partitions_, coordinators_, moves_, exchanges_, memory_, router_, versions_,
-             fitness_, upkeep_, lookups_, hot_, steward_, [this] { hurry(); }) {
+      inbox_(state_, state_.work, partitions_, coordinators_, moves_, exchanges_, hints_, memory_, router_,
+             versions_, fitness_, upkeep_, lookups_, hot_, steward_, [this] { hurry(); }) {
   partitions_.hold_own();
 }
 
@@ -229,6 +230,7 @@ void Node::handle_storage(Now now) {
   });
   for (const PartitionId id : touched)
     if (Coordinator* coordinator = wake_coordinator(id)) coordinator->serve();
+  coordinators_.weak_answers().serve();
   state_.work.out.open_gates(events.durable);
 }
 
@@ -263,6 +265,8 @@ void Node::handle_tick(Now now) {
   }
   for (Partition* partition : again) wake(*partition);
   router_.tick();
+  coordinators_.weak_answers().tick();
+  hints_.tick();
   lookups_.tick();
   hot_.tick();
   exchanges_.tick();

@@ -18,6 +18,7 @@
 #include "region/core/inbox.h"
 #include "region/core/moves.h"
 #include "region/core/repair/exchange.h"
+#include "region/core/repair/hints.h"
 #include "region/core/repair/memory.h"
 #include "region/core/repair/node_disk.h"
 #include "region/core/replica/held_partitions.h"
@@ -42,7 +43,9 @@ class Node {
   // Reads back what the disk knows. The store's recovery runs in here.
   Status recover(Now now) {
     state_.now = now;
-    return disk_.recover();
+    Status recovered = disk_.recover();
+    if (recovered) hints_.load();
+    return recovered;
   }
 
   using WanMessage = Inbox::WanMessage;
@@ -110,6 +113,7 @@ class Node {
   bool has_regained(const Partition& partition) const { return memory_.has_regained(partition); }
   Steward& steward() { return steward_; }
   Exchanges& exchanges() { return exchanges_; }
+  const HintStore& hints() const { return hints_.store(); }
   size_t in_work() const { return router_.in_work(); }
   // The latest frame came from a process beside which another one of that node is at work.
   bool runs_beside_another(NodeNumber from) const {
@@ -140,6 +144,7 @@ class Node {
   HeldPartitions partitions_;
   Coordinators coordinators_;
   Exchanges exchanges_;
+  Hints hints_;
   Memory memory_;
   Router router_;
   Upkeep upkeep_;

@@ -9,6 +9,7 @@
 #include "region/diagnosis/suspected.h"
 #include "region/diagnosis/unreached.h"
 #include "region/diagnosis/unserved.h"
+#include "region/diagnosis/weak_writes.h"
 
 namespace atolldb::diagnosis {
 namespace {
@@ -42,6 +43,8 @@ Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohman
 
   // One row for each diagnosis, in the order in which `atoll status` prints them.
   add(Severity::failure, find_lasting_differences(nodes), kCheckDisks);
+
+  add(Severity::warning, find_weak_writes(nodes));
 
   add(Severity::warning, find_cuts(nodes));
   add(Severity::warning, find_regions_away(nodes), kCheckLink);

@@ -8,6 +8,7 @@ diagnosis_lib = static_library('diagnosis',
   'suspected.cc',
   'unreached.cc',
   'unserved.cc',
+  'weak_writes.cc',
   include_directories: root_inc,
   override_options: command_options,
   dependencies: [json_dep, topology_dep])

@@ -13,7 +13,7 @@ namespace atolldb::http {
 namespace {
 
 constexpr int64_t kDeadlineMaxMs = 60'000;  // of HTTP: a waiting call holds a thread
-constexpr std::array<const char*, 6> kKeyParameters{"r",           "w",         "local",
+constexpr std::array<const char*, 7> kKeyParameters{"r",           "w",         "sloppy",  "local",
                                                     "deadline_ms", "on_behind", "database"};
 
 std::vector<BytesView> parts_of(BytesView pattern) {
@@ -95,10 +95,12 @@ Result<region::Request> common_of(const Path& path, const Target& target) {
   const auto database = number(target, "database", 0, kDatabases - 1, 0);
   if (!database) return database.error();
   out.key.move_to(static_cast<uint8_t>(*database));
-  const auto r = number(target, "r", 0, 255, 0), w = number(target, "w", 0, 255, 0);
+  const auto r = number(target, "r", 0, 255, 0), w = number(target, "w", 0, region::kSloppy - 1, 0);
   if (!r || !w) return r ? w.error() : r.error();
   const auto local = flag(target, "local");
   if (!local) return local.error();
+  const auto sloppy = flag(target, "sloppy");
+  if (!sloppy) return sloppy.error();
   const auto deadline = number(target, "deadline_ms", 1, kDeadlineMaxMs, 0);  // 0: the door's
   if (!deadline) return deadline.error();
   if (const auto choice = target.query.find("on_behind"); choice != target.query.end()) {
@@ -110,7 +112,7 @@ Result<region::Request> common_of(const Path& path, const Target& target) {
   }
   out.by_user = true;
   out.r = static_cast<uint8_t>(*r);
-  out.w = static_cast<uint8_t>(*w);
+  out.w = static_cast<uint8_t>(*w + (*sloppy ? region::kSloppy : 0));
   out.local = *local;
   out.deadline_ms = static_cast<uint32_t>(*deadline);
   return out;
@@ -181,6 +183,7 @@ Answer answer_of_data(const Path& path, const Path::Method& method, const Target
   if (!common->key.empty() && !door.may(reads ? region::Need::read : region::Need::write, common->key))
     return forbidden(door);
   if (auto known = check_parameters(method, target); !known) return invalid(known.error().message);
+  common->needs_quorum = !reads;
   if (!call.session) return method.handler({call, target, door, std::move(*common)});
   auto token = token_of(*call.session);
   if (!token) return failure(400, name_of(token.error().code), token.error().message);

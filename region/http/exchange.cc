@@ -53,6 +53,7 @@ int status_of(const Response& response) {
 Request Exchange::request(region::Op op) const {
   Request out = common;
   out.op = op;
+  out.needs_quorum = common.needs_quorum && region::is_read(op);  // The call writes what it reads.
   return out;
 }
 

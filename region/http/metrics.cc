@@ -261,6 +261,24 @@ void add_healing(Families& families, const json& status) {
                 {{"reason", healing.value("reason", "none")}}, healing.contains("reason") ? 1 : 0);
 }
 
+void add_weak(Families& families, const json& weak) {
+  families.gauge("atoll_weak_writes",
+                 "Writes that this node has acknowledged and that are not committed yet.",
+                 number(weak, "writes"));
+  families.gauge("atoll_weak_writes_oldest_seconds", "Age of the oldest of those writes.",
+                 number(weak, "writes_ms") / 1000);
+  families.counter("atoll_weak_writes_dropped_total",
+                   "Uncommitted updates that a replica could not hand off when it left the ring.",
+                   number(weak, "writes_dropped"));
+  families.gauge("atoll_hints", "Writes that this node keeps for replicas that are away.",
+                 number(weak, "hints"));
+  families.gauge("atoll_hints_bytes", "Size of those hints.", number(weak, "hint_bytes"));
+  families.gauge("atoll_hints_oldest_seconds", "Age of the oldest hint.", number(weak, "hints_ms") / 1000);
+  families.counter("atoll_read_repairs_total",
+                   "Reads with R = 1 that found this replica behind, and went to its coordinator.",
+                   number(weak, "reads_passed_on"));
+}
+
 void add_node(Families& families, const json& status) {
   const auto gauge = [&](const char* field, const char* name, const char* help) {
     families.gauge(name, help, number(status, field));
@@ -275,6 +293,7 @@ void add_node(Families& families, const json& status) {
         "Partitions for which this node is the coordinator (partition leader).");
   gauge("unserved", "atoll_partitions_unserved",
         "Partitions of this node that, as far as it knows, no coordinator serves.");
+  add_weak(families, status.value("weak", json::object()));
   gauge("partitions", "atoll_partitions", "Partitions of which this node holds a replica.");
   families.gauge("atoll_peers_other_topology",
                  "Other nodes whose topology file differs from this node's file.",

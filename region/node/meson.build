@@ -7,6 +7,7 @@ node_lib = static_library('node',
   'report.cc',
   'suspicions.cc',
   'wan_port.cc',
+  'weak_report.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [region_core_dep, region_progress_dep, wan_core_dep, json_dep])

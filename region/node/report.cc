@@ -10,6 +10,7 @@
 #include "crdt/types/strings/strings.h"
 #include "region/node/healing_report.h"
 #include "region/node/suspicions.h"
+#include "region/node/weak_report.h"
 #include "region/request/request_conflict.h"
 #include "topology/known_nodes.h"
 
@@ -273,6 +274,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"unserved_partitions", unserved_partitions},
       {"why_unserved", why_unserved},
       {"unsettled", unsettled},
+      {"weak", weak_json(node)},
       {"expired", state.work.counted.expired},
       {"expired_waiting", expired_waiting},
       {"baselines_waiting", state.held.old_baselines.size()},

@@ -106,6 +106,8 @@ inline constexpr uint32_t kNamesDatabase = 1U << 16;
 inline constexpr uint32_t kShowsSiblings = 1U << 24;
 // No user's limits apply, so that clients can always find the nodes, and monitoring goes on.
 inline constexpr uint32_t kFreeOfLimits = 1U << 28;
+// Without a condition, the write can be acknowledged with W = 1 or a sloppy quorum.
+inline constexpr uint32_t kMayBeWeak = 1U << 30;
 // The reply shows any keys of the partition, so it waits until all earlier updates of the partition commit.
 inline constexpr uint32_t kReadsPartition = 1U << 17;
 

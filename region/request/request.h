@@ -84,6 +84,11 @@ enum class OnBehind : uint8_t {
   refuse = 2,  // rejected so at once: for those who would rather ask another region
 };
 
+// Added to Request::w: other nodes may stand in for replicas that are away (docs/weak-quorums.md).
+inline constexpr uint8_t kSloppy = 0x80;
+
+// Programs that were compiled with earlier versions of this header pass requests to the shared library. So a
+// new member may only take the padding at the end, and the library has to overwrite it.
 struct Request {
   uint64_t correlation = 0;  // chosen by the client, repeated in the response
   Op op = Op::ping;
@@ -99,8 +104,6 @@ struct Request {
   uint8_t r = 0, w = 0;    // 0 = the topology's
   bool local = false;      // R=1 at exactly this node, stale and marked so
   bool forwarded = false;  // by a node of the region: not forwarded again
-  // The request is of a transaction that holds keys, and does not wait for holds (request_transaction.h).
-  bool passes_holds = false;
   uint32_t deadline_ms = kDeadlineDefaultMs;
   // Of a session: the answer says at which stamp it was given, so that it can be waited for elsewhere.
   bool session = false;
@@ -109,7 +112,16 @@ struct Request {
                 // session
   Seen seen;    // what the token says. Set by the door that has verified it, and never taken from clients
   bool by_user = false;  // came in at the Redis or HTTP port; never taken from clients, either
+  // The request is of a transaction that holds keys, and does not wait for holds (request_transaction.h).
+  bool passes_holds = false;
+  // The request is part of a command that reads and then writes, or of a transaction. It goes to the
+  // coordinator whatever its R and W are. This member is not encoded.
+  bool needs_quorum = false;
 };
+
+inline bool is_sloppy(const Request& request) { return (request.w & kSloppy) != 0; }
+// The W that the request names; 0: the topology's.
+inline uint32_t write_quorum(const Request& request) { return request.w & (kSloppy - 1U); }
 
 // The memory that it takes while it waits, for the bounds of those who keep some waiting.
 inline size_t bytes_of(const Request& request) {

@@ -174,11 +174,11 @@ void Connection::resume(std::vector<Asked>& asked) {
 }
 
 // A command about all keys sees what the commands before it did, whichever keys those were about. So does a
-// transaction.
+// transaction. Requests with other quorums take other ways, and could overtake each other.
 bool Connection::follows_all(const std::vector<BytesView>& words) const {
   if (session_.queued) return equals(words.front(), "exec");
   const Command* command = find_command(words.front());
-  return command != nullptr && looks_at_all_keys(*command);
+  return command != nullptr && (looks_at_all_keys(*command) || (command->flags & Command::kSetsQuorum) != 0);
 }
 
 // Replies go straight to the output where nothing is before them.
@@ -347,6 +347,7 @@ Connection::Slot Connection::slot_for_routine(const Command& command, const std:
       std::make_unique<Conversation>(std::vector<Bytes>(words.begin(), words.end()), session_.protocol,
                                      random_, *node_.statistics, std::move(hold));
   slot.conversation->who = who;
+  slot.conversation->writes = (command.flags & Command::kWrite) != 0;
   slot.conversation->watched = session_.queued ? nullptr : &session_.watched;
   slot.conversation->database = session_.database;
   slot.command = command.number;
@@ -377,6 +378,7 @@ void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vect
   for (Conversation::Asked& one : conversation.take_asked()) {
     if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
     prepare(one.request, conversation.names_databases);
+    one.request.needs_quorum |= conversation.writes && region::is_read(one.request.op);
     asked.push_back({slot, one.number, std::move(one.request), conversation.who});
   }
 }
@@ -385,6 +387,7 @@ void Connection::prepare(region::Request& request, bool names_database) const {
   if (!names_database) request.key.move_to(session_.database);
   request.r = session_.r;
   request.w = session_.w;
+  request.needs_quorum = execution_ || (!session_.watched.tokens.empty() && region::is_read(request.op));
   request.deadline_ms = std::max(request.deadline_ms, region::default_deadline_ms(request));
   request.session = true;
   request.by_user = true;

@@ -10,6 +10,7 @@
 #include "tests/sim/healing_runs.h"
 #include "tests/sim/planted.h"
 #include "tests/sim/run.h"
+#include "tests/sim/weak_runs.h"
 #include "tests/storage/lives.h"
 
 namespace atolldb::canaries {
@@ -207,6 +208,7 @@ std::string names(const sim::RunResult& result) {
 
 std::vector<std::string> checkers() {
   std::vector<std::string> out{"G13", "lives", "model", "planted", "failovers", "healing", "detours"};
+  out.emplace_back("weak");
   const sim::History history;
   sim::Probes probes;
   const sim::Facts facts(topology::Topology{}, {}, probes);
@@ -219,6 +221,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where == "model") {
     const auto wrong = crdt::random_history(seed);
     return wrong ? Catch{"model", wrong->substr(0, wrong->find('\n'))} : Catch{};
+  }
+  if (where.starts_with("weak: ")) {
+    const auto wrong = sim::run_weak(where, seed);
+    return wrong ? Catch{"weak", *wrong} : Catch{};
   }
   if (where.starts_with("planted: ")) {
     const auto wrong = sim::run_planted(where, seed);

@@ -9,6 +9,17 @@
 
 namespace atolldb::region {
 
+// Programs that were compiled for version 0.3 pass requests with this layout to the shared library.
+TEST_CASE("request: its members lie where version 0.3 has them", "[client]") {
+  const Request request;
+  const auto after_r = [&](const void* member) {
+    return static_cast<const char*>(member) - reinterpret_cast<const char*>(&request.r);
+  };
+  CHECK(after_r(&request.forwarded) == 3);
+  CHECK(after_r(&request.deadline_ms) == 4);
+  CHECK(after_r(&request + 1) == after_r(&request.by_user) + int{alignof(Request)});
+}
+
 bool operator==(const Request& a, const Request& b) {
   return a.correlation == b.correlation && a.op == b.op && a.key == b.key && a.value == b.value &&
          a.args == b.args && a.amount == b.amount && a.id == b.id && a.attempt == b.attempt && a.r == b.r &&

@@ -6,5 +6,6 @@ diagnosis_tests = executable('diagnosis_test',
   'suspected_test.cc',
   'unreached_test.cc',
   'unserved_test.cc',
+  'weak_writes_test.cc',
   dependencies: [catch_main_dep, dev_tools_dep, diagnosis_dep], override_options: batch_options)
 test('diagnosis', diagnosis_tests, suite: ['fast', 'tools'])

@@ -27,6 +27,7 @@ struct NodeParts {
       [this](PartitionId id) { coordinators.count_own_log(id); },
       [this](NodeNumber peer, uint32_t start) { return memory.note_forgot(peer, start); },
       [](const region::Exchanges::Pulled&) {}};
+  region::Hints hints{node, node.work, node.journal, coordinators};
   region::Memory memory{node, node.own, node.work, node.journal, node.peers, exchanges, [this] {
                           std::vector<region::Partition*> all;
                           for (const auto& [id, one] : held.all()) all.push_back(one.get());
@@ -50,14 +51,15 @@ struct NodeParts {
                       held,
                       coordinators,
                       exchanges,
+                      hints,
                       [this](const topology::Revision& next) { node.adopt(next); },
                       [this] { node.leaving = true; }};
   region::ScriptLookups lookups{node, node.work};
   region::HotSurvey hot{node, node.work, held, 1};
   region::Steward steward{node, node.work, held, coordinators,
                           [this](const topology::Revision& next) { return moves.adopt(next); }};
-  region::Inbox inbox{node,     node.work, held,   coordinators, moves, exchanges, memory, router,
-                      versions, fitness,   upkeep, lookups,      hot,   steward,   [] {}};
+  region::Inbox inbox{node,   node.work, held,    coordinators, moves,   exchanges, hints,   memory,
+                      router, versions,  fitness, upkeep,       lookups, hot,       steward, [] {}};
 };
 
 }  // namespace atolldb::testing

@@ -76,6 +76,8 @@ void Driver::begin(uint32_t index, const PlannedOperation& planned) {
   operation.elements = planned.elements;
   operation.amount = planned.amount;
   operation.local = planned.local;
+  operation.r = planned.r;
+  operation.w = planned.w;
   operation.condition = planned.condition;
   operation.lives_ms = planned.lives_ms;
   operation.session = planned.session;
@@ -85,6 +87,8 @@ void Driver::begin(uint32_t index, const PlannedOperation& planned) {
     if (planned.session && raw(one.region) != planned.region) operation.carries = true;
   operation.invoked = last_news_ = world_.now();
   history_.push_back(std::move(operation));
+  // A lone replica names its epoch only when it refuses an id.
+  if (planned.op == Op::add && history_.back().is_weak()) name_add(client, {});
   send(index);
 }
 
@@ -132,6 +136,8 @@ region::Request Driver::request_of(const Client& client, const Operation& operat
   if (runs_in_transaction(plan_, operation)) put_into_transaction(request);
   request.amount = operation.amount;
   request.local = operation.local;
+  request.r = operation.r;
+  request.w = operation.w;
   request.condition = operation.condition;
   if (operation.lives_ms > 0 && operation.op != Op::get && operation.op != Op::del)
     request.expiry = {region::Expiry::Kind::in, operation.lives_ms};
@@ -245,12 +251,16 @@ void Driver::answered_watch(uint32_t index, const region::Response* response) {
 void Driver::answered_route(uint32_t index, const region::Response* response) {
   Client& client = clients_[index];
   if (response == nullptr || response->outcome != Outcome::done) return again(index, Duration::millis(50));
+  name_add(client, *response);
+  send(index);
+}
+
+void Driver::name_add(Client& client, const region::Response& told) {
   Operation& operation = history_[static_cast<size_t>(client.current)];
   client.routed = true;
-  client.id = {RegionId{static_cast<uint16_t>(operation.region)}, response->epoch, response->stamp_ms,
+  client.id = {RegionId{static_cast<uint16_t>(operation.region)}, told.epoch, told.stamp_ms,
                uint64_t{operation.id} << 20 | operation.attempts};
   operation.request_id = region::RequestIds::encode(client.id);
-  send(index);
 }
 
 void Driver::answered_add(uint32_t index, const region::Response* response) {
@@ -267,6 +277,7 @@ void Driver::answered_add(uint32_t index, const region::Response* response) {
     // A session that is told how far the region is behind has waited for it already.
     if (!client.may_have_happened && (lasting || response->behind)) return end(index, response);
     if (!client.may_have_happened) client.routed = false;  // nothing happened: a new name
+    if (!client.may_have_happened && operation.is_weak()) name_add(client, *response);
     // What a retry is told of the type or the number says nothing of the attempt before it.
     if (client.may_have_happened && lasting) {
       region::Response open;
@@ -331,7 +342,8 @@ void Driver::claim(Operation& operation) {
   if (answers_how_many && operation.number == 0) return;  // nothing was there
   if (operation.condition_failed() || is_judged_apart(operation.key)) return;
   Facts& facts = world_.facts();
-  const auto index = update_of(operation, facts, world_.topology(), world_.least_w());
+  const uint32_t w = operation.is_weak() ? operation.weak_copies() : world_.least_w();
+  const auto index = update_of(operation, facts, world_.topology(), w);
   if (!index) return;
   Update& update = facts.updates()[*index];
   update.op = static_cast<int32_t>(&operation - history_.data());

@@ -52,6 +52,7 @@ class Driver {
   void answered_route(uint32_t client, const region::Response* response);
   void answered_conflicts(uint32_t client, const region::Response* response);
   void answered_watch(uint32_t client, const region::Response* response);
+  void name_add(Client& client, const region::Response& told);
   void answered_add(uint32_t client, const region::Response* response);
   void again(uint32_t client, Duration pause);
   void end(uint32_t client, const region::Response* response);

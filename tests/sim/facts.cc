@@ -183,6 +183,10 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
   const uint64_t digest =
       XXH3_64bits_withSeed(record.delta.data(), record.delta.size(), raw(record.partition));
   const uint32_t region = region_of_[machine];
+  if (const auto filler = by_filler_.find(digest); filler != by_filler_.end()) {
+    updates_[filler->second].kind = UpdateKind::superseded;
+    return filler->second;
+  }
   if (const auto outcome = by_outcome_.find(digest); outcome != by_outcome_.end()) {
     Update& update = updates_[outcome->second];
     if (fresh && update.entered[region] == Instant::never()) update.entered[region] = now;
@@ -270,6 +274,24 @@ void Facts::note_verdict(uint32_t machine, const region::DeltaRecord& record, ui
     decide(index, by_outcome_.contains(digest));
 }
 
+void Facts::note_hint(uint32_t machine, storage::LogPosition at, const region::HintRecord& hint) {
+  const BytesView delta = hint.entry.delta;
+  const Update* update = find(hint.of, crdt::decode_head(delta).value().dot);
+  ensure(update != nullptr, "a hint is of an update that somebody has logged");
+  if (hint.entry.epoch == region::kLoneEpoch)
+    machines_[machine].pending.push_back({at, hint.of, update->dot, {}, false, true});
+  else
+    by_filler_.emplace(XXH3_64bits_withSeed(delta.data(), delta.size(), raw(hint.of)), update->index);
+}
+
+bool Facts::has_lost(const Update& update, uint32_t copies) const {
+  const auto is_gone = [&](uint32_t machine) {
+    const auto at = gone_.find(machine);
+    return at != gone_.end() && at->second >= update.issued;
+  };
+  return is_gone(update.machine) && std::ranges::count_if(update.held, is_gone) >= int64_t{copies};
+}
+
 // Everybody must carry it out alike.
 void Facts::decide(uint32_t index, bool superseded) {
   Update& update = updates_[index];
@@ -299,6 +321,8 @@ void Facts::apply(Instant now, uint32_t machine, storage::LogPosition at, BytesV
     const auto last = m.superseded.find({verdict->partition, verdict->dot});
     const auto known = by_dot_.find({verdict->partition, verdict->dot});
     if (last != m.superseded.end() && known != by_dot_.end()) decide(known->second, last->second);
+  } else if (const auto* hint = std::get_if<region::HintRecord>(&*decoded)) {
+    note_hint(machine, at, *hint);
   } else if (const auto* promise = std::get_if<region::PromiseRecord>(&*decoded)) {
     if (fresh && promise->epoch.node == topology_.nodes[machine % topology_.nodes.size()].number)
       m.takeovers[promise->partition] = promise->epoch;
@@ -369,7 +393,7 @@ void Facts::durable(uint32_t machine, storage::LogPosition below) {
       synced.join(*pending.joined);
       continue;
     }
-    synced.insert(pending.dot);
+    if (!pending.hint) synced.insert(pending.dot);
     note_held(*find(pending.partition, pending.dot), machine);
   }
 }

@@ -28,7 +28,7 @@
 namespace atolldb::sim {
 
 // `journal`: it forgets records of lost values or gives a deadline, and touches no value. `superseded`: a
-// conditional write that turned out not to have happened.
+// conditional write that turned out not to have happened, or an update that a filler has replaced (rule 36).
 enum class UpdateKind : uint8_t { set, del, add, sadd, srem, journal, superseded };
 
 struct Update {
@@ -108,6 +108,9 @@ class Facts {
   // Another disk is under this machine, or none.
   void forget(uint32_t machine);
 
+  // The machine's disk is lost, or its node is removed from the cluster.
+  void note_gone(Instant now, uint32_t machine) { gone_[machine] = now; }
+
   // -- for the world and the checkers
   const Update* find(PartitionId partition, const Dot& dot) const;
   Update* find(PartitionId partition, const Dot& dot);
@@ -127,6 +130,8 @@ class Facts {
   bool ahead(uint32_t machine, PartitionId partition) const;
   // Machines of a region whose synced logs and checkpoints have it.
   uint32_t holders(const Update& update) const;
+  // Whether as many of its holders are gone since it was issued, its first holder among them.
+  bool has_lost(const Update& update, uint32_t copies) const;
   // Whether a later coordinator of the update's region has begun to work without it (rule 11).
   bool is_late(const Update& update) const;
   // A dot that came with two different deltas (G12).
@@ -148,6 +153,7 @@ class Facts {
     Dot dot;
     std::optional<crdt::DotSet> joined;  // by an exchange, instead of the dot
     bool cleared = false;                // the partition began again
+    bool hint = false;                   // the machine only keeps the update for others
   };
   struct Machine {
     std::vector<crdt::DotSet> had, synced;
@@ -169,6 +175,7 @@ class Facts {
   uint32_t note(Instant now, uint32_t machine, const region::DeltaRecord& record, bool fresh);
   void apply(Instant now, uint32_t machine, storage::LogPosition at, BytesView record, bool fresh);
   void note_held(Update& update, uint32_t machine);
+  void note_hint(uint32_t machine, storage::LogPosition at, const region::HintRecord& hint);
   void note_verdict(uint32_t machine, const region::DeltaRecord& record, uint32_t index);
   void decide(uint32_t index, bool superseded);
   void applied(Instant now, uint32_t machine, storage::LogPosition at, PartitionId partition, bool fresh);
@@ -180,6 +187,8 @@ class Facts {
   std::unordered_map<Name, uint32_t, NameHash> by_dot_;
   std::unordered_map<uint64_t, uint32_t> by_digest_;
   std::unordered_map<uint64_t, uint32_t> by_outcome_;  // of what is left of superseded ones
+  std::unordered_map<uint64_t, uint32_t> by_filler_;
+  std::map<uint32_t, Instant> gone_;  // by machine: the last time
   std::unordered_map<Bytes, std::vector<uint32_t>> by_key_;
   std::vector<std::vector<uint32_t>> of_partition_;  // in the order of issue
   std::vector<Machine> machines_;

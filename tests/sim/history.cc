@@ -65,6 +65,9 @@ std::string describe(const Operation& o) {
       o.op == region::Op::set || o.op == region::Op::add || o.op == region::Op::expire;
   if (o.lives_ms > 0 && gives_deadline) out += " for " + std::to_string(o.lives_ms) + " ms";
   for (const Bytes& element : o.elements) out += " " + shortened(element);
+  if (o.r != 0) out += " R=" + std::to_string(o.r);
+  if (o.w != 0)
+    out += " W=" + std::to_string(o.w % region::kSloppy) + (o.w >= region::kSloppy ? " sloppy" : "");
   out += (o.local ? " (one replica) -> " : " -> ") + answer(o);
   if (o.answered) out += " by node " + std::to_string(raw(o.by));
   return out;

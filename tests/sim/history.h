@@ -21,6 +21,7 @@ struct Operation {
   std::vector<Bytes> elements;  // of sadd, srem, sismember; the arguments of hset and of a script
   int64_t amount = 0;           // of an add
   bool local = false;           // asked of one replica alone, stale
+  uint8_t r = 0, w = 0;         // as in region::Request
   bool session = false;         // it carries its client's token
   uint32_t session_number = 0;  // a client begins anew where it was told too often that regions are behind
   bool carries = false;         // what the session has seen in other regions
@@ -56,6 +57,13 @@ struct Operation {
   // Nothing was set: the answer tells what was there.
   bool condition_failed() const { return condition != region::Condition::none && done() && number == 0; }
   bool open() const { return !done() && !rejected(); }  // unknown: it may take effect at any time, or never
+  // The disks that a write needs if it may be acknowledged before its commit; otherwise 0.
+  uint32_t weak_copies() const {
+    const bool is_weak = w == 1 || (w >= region::kSloppy && op != region::Op::add);
+    return is_weak && writes() && condition == region::Condition::none ? w % region::kSloppy : 0;
+  }
+  // Ordinary reads see a weak write at any later time, or never, like a write without an answer.
+  bool is_weak() const { return weak_copies() > 0; }
   bool writes() const {
     return op == region::Op::set || op == region::Op::del || op == region::Op::add ||
            op == region::Op::sadd || op == region::Op::srem || op == region::Op::restore;

@@ -50,6 +50,7 @@ sim_lib = static_library('sim',
   'script_load.cc',
   'transaction_load.cc',
   'shrink.cc',
+  'weak_runs.cc',
   'world.cc',
   'world_files.cc',
   'world_requests.cc',
@@ -76,7 +77,7 @@ atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
 sim_test = executable('sim_test', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'failovers_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'long_test.cc', 'scenario_test.cc',
-  'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
+  'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
   args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['check', 'fast', 'sim'])
@@ -89,6 +90,8 @@ test('simulator: healing, more seeds', sim_test, args: '[healing-seeds]', suite:
 test('simulator: backups', sim_test, args: only_file + '[#backup_test]~[many-backups]', suite: ['sim'], timeout: 120)
 test('simulator: backups, more seeds', sim_test, args: '[many-backups]', suite: ['long'], timeout: 900)
 test('simulator: seeds', sim_test, args: only_file + '[#seeds_test]', suite: ['sim'], timeout: 600, priority: 1)
+test('simulator: weak quorums', sim_test, args: only_file + '[#weak_quorums_test]~[weak-seeds]', suite: ['sim'], timeout: 120)
+test('simulator: weak quorums, more seeds', sim_test, args: '[weak-seeds]', suite: ['long'], timeout: 600)
 test('simulator: growth', sim_test, args: only_file + '[#scale_test]', suite: ['sim'], timeout: 300)
 test('simulator: six hours', yielding, args: yield_args + [sim_test, '[six-hours]'], suite: ['check', 'sim'], timeout: 900,
   priority: 85)

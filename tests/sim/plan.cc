@@ -1,6 +1,7 @@
 #include "tests/sim/plan.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "tests/sim/dated_load.h"
 #include "tests/sim/digits.h"
@@ -449,6 +450,18 @@ void draw_faults(const Scenario& scenario, Plan& plan, Prng& dice) {
   }
 }
 
+// A weak client carries no token, since a session keeps its quorums.
+void draw_weak_clients(const Scenario& scenario, Plan& plan) {
+  constexpr uint8_t kSloppyQuorum = 2 + region::kSloppy;
+  constexpr std::pair<uint8_t, uint8_t> kQuorums[] = {{1, 1}, {0, 1}, {1, kSloppyQuorum}, {0, kSloppyQuorum}};
+  for (PlannedOperation& op : plan.operations) {
+    Prng of_client(plan.seed * 1'009 + op.client);
+    if (!of_client.chance(scenario.weak_percent, 100)) continue;
+    std::tie(op.r, op.w) = kQuorums[of_client.below(std::size(kQuorums))];
+    op.session = false;
+  }
+}
+
 }  // namespace
 
 std::string name_of(FaultKind kind) {
@@ -472,6 +485,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   plan.clocks_off_s = scenario.clocks_off_s;
   plan.backup = scenario.backup;
   draw_operations(scenario, plan, operations);
+  if (scenario.weak_percent > 0) draw_weak_clients(scenario, plan);
   draw_deadlines(plan);
   draw_faults(scenario, plan, faults);
   return plan;

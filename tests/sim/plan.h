@@ -21,6 +21,7 @@ struct PlannedOperation {
   std::vector<Bytes> elements;
   int64_t amount = 0;
   bool local = false;
+  uint8_t r = 0, w = 0;  // as in region::Request
   bool session = false;  // it carries its client's token
   region::OnBehind on_behind{};
   region::Condition condition = region::Condition::none;  // of a set

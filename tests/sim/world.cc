@@ -229,6 +229,7 @@ void World::drain(uint32_t i) {
 
 void World::wipe(uint32_t i) {
   ensure(!running(i), "a disk goes with its process");
+  facts_.note_gone(now_, i);
   *machines_[i].disk = {};
   *machines_[i].facts = {};
   machines_[i].revision.reset();
@@ -247,6 +248,7 @@ World::Image World::image(uint32_t i) const {
 
 void World::restore(uint32_t i, const Image& image) {
   ensure(!running(i), "a disk is restored while nothing runs on it");
+  facts_.note_gone(now_, i);
   const uint64_t capacity =
       machines_[i].disk->capacity_bytes;  // what was the matter with the old one then, is over
   *machines_[i].disk = image.disk;

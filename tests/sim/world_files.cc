@@ -71,6 +71,7 @@ void World::take(const topology::Revision& next, uint64_t dice) {
 
 // Nobody needs it any more: it is stopped as people stop services.
 void World::retire(uint32_t i) {
+  facts_.note_gone(now_, i);
   if (!running(i) || draining(i)) return;
   drain(i);
   at(now_ + Duration::seconds(5), [this, i, generation = machines_[i].generation] {

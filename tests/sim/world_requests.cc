@@ -87,7 +87,7 @@ bool World::converged() {
     if (!running(i)) continue;
     const auto status = nlohmann::json::parse(ask(i, region::Op::status));
     if (status["unsettled"] != 0 || status["file_number"] != revision_->number || !status["moving"].empty() ||
-        !status["leaving_partitions"].empty())
+        !status["leaving_partitions"].empty() || status["weak"]["hints"] != 0)
       return false;
   }
   return equal() && has_arrived(false);

@@ -22,13 +22,19 @@ constexpr Duration kRecountEvery = Duration::millis(500);
 constexpr Duration kActiveWithin = Duration::seconds(3);
 constexpr size_t kPumpBytes = 512u << 10;
 constexpr size_t kAppendFixedBytes = 80;  // beside an entry's request id and delta
+
+Epoch epoch_for(const NodeState& node, const Partition& partition, uint32_t stage, bool alone) {
+  if (alone && canary(Canary::lone_without_promise)) return partition.highest();
+  return {std::max(partition.highest().number + 1, first_number_of(stage)), node.self, node.own.start};
+}
 }  // namespace
 
-Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition, uint32_t stage)
+Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition, uint32_t stage,
+                         WeakAnswers& weak_answers, bool alone)
     : node_(node),
       work_(work),
       partition_(partition),
-      epoch_{std::max(partition.highest().number + 1, first_number_of(stage)), node.self, node.own.start},
+      epoch_(epoch_for(node, partition, stage, alone)),
       began_(node.now.monotonic),
       quorum_(node, node.rings.members(partition.id, stage)),
       replies_(node, work, partition, epoch_),
@@ -43,8 +49,10 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
                                          })),
       progress_(node, work, partition, quorum_, epoch_),
       arrivals_(work.load.arriving_bytes),
-      horizons_(node, work, partition, quorum_, epoch_) {
-  partition_.promise(epoch_);
+      horizons_(node, work, partition, quorum_, epoch_),
+      weak_answers_(weak_answers),
+      has_lone_clients_(alone) {
+  if (epoch_ != partition_.promised()) partition_.promise(epoch_);
   for (Follower& follower : quorum_.followers())
     if (node_.peers.up(follower.node)) prepare(follower);
 }
@@ -345,8 +353,9 @@ void Coordinator::on_forgot(NodeNumber peer) {
 // -- streams: fresh writes take the same path as everything that a replica still lacks
 
 void Coordinator::send_entered(const Dot& dot, Fresh&& fresh) {
-  ensure(active_ && partition_.outbox().end() > 0, "updates enter through an active coordinator");
+  ensure(partition_.outbox().end() > 0, "an update that has entered is in the outbox");
   work_.effects.logged(node_.store.log_end(), partition_.id, dot);
+  if (!active_) return;  // A lone write leaves when the takeover has ended.
   fresh.sequence = partition_.outbox().end() - 1;
   for (Follower& follower : quorum_.followers())
     if (node_.peers.up(follower.node)) pump(follower, &fresh);
@@ -417,7 +426,13 @@ void Coordinator::ask_for_exchange(Follower& follower) {
 bool Coordinator::tick() {
   if (deposed()) return true;
   tick_followers();
+  tick_weak_writes();
   if (!active_) {
+    key_waits_.expire(Errc::timeout,
+                      "nothing was done: an earlier conditional write of the key waits for a quorum",
+                      node_.now.monotonic);
+    key_waits_.forget_released();
+    answers_.expire();
     try_activate();  // a promise may count since its node has a vote again
     return true;
   }

@@ -28,6 +28,7 @@
 #include "region/core/coordinator/quorum.h"
 #include "region/core/coordinator/session_waits.h"
 #include "region/core/coordinator/verdicts.h"
+#include "region/core/coordinator/weak_answers.h"
 #include "region/core/operations/replies.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
@@ -43,11 +44,19 @@ class TransactionDraft;
 
 inline constexpr size_t kUnsettledMax = 65'536;  // of a partition
 inline constexpr size_t kUnsettledOfNodeMax = 262'144;
+inline constexpr const char* kFollowsUncommitted =
+    "the sloppy write depends on an earlier write of the key that only one disk has; start the key's "
+    "replicas, or write with W = 1";
+
+// Whether this node may acknowledge writes of the partition before their commit (rule 35).
+bool may_keep_weak_writes(const NodeState& node, PartitionId partition, const Members& members);
 
 class Coordinator {
  public:
   // Promises an epoch of this stage (rings.h), above all that this replica knows, and asks the others to.
-  Coordinator(const NodeState& node, Work& work, Partition& partition, uint32_t stage);
+  // `alone`: it is not expected to win, and stands for the sake of weak writes.
+  Coordinator(const NodeState& node, Work& work, Partition& partition, uint32_t stage,
+              WeakAnswers& weak_answers, bool alone = false);
 
   const Epoch& epoch() const { return epoch_; }
   bool active() const { return active_; }
@@ -74,6 +83,13 @@ class Coordinator {
   bool takes_arrivals() const;
   // Whether the last call of enter() has found its key held or half merged, which soon ends.
   bool has_deferred_arrival() const { return deferred_arrival_; }
+
+  // -- weak writes (rules 35 and 36; coordinator_weak.cc)
+  // Whether execute() takes a request with ReplyTo::weak although this is only a candidate.
+  bool takes_lone_writes() const;
+  bool has_lone_clients() const { return has_lone_clients_ && takes_lone_writes(); }
+  // Takes in hints, and says what has become of them. Nothing: there is no reply.
+  std::optional<HandedOff> on_handoff(const Handoff& m);
 
   // -- from the other replicas
   void on_promise(NodeNumber from, const Promise& promise);
@@ -215,6 +231,23 @@ class Coordinator {
   bool decide_by_id(const Request& request, const ReplyTo& to, Instant deadline, Bytes& id_bytes);
   crdt::Hlc next_stamp();
 
+  // -- weak writes (coordinator_weak.cc)
+  enum class Acked : uint8_t { by_quorum, by_own_log, by_stand_ins };
+  bool lacks_quorum_for(const Request& request) const;
+  uint32_t weak_copies(const Request& request) const;
+  Acked acked_by(const Request& request) const;
+  bool is_closed() const;
+  bool execute_without_quorum(const Request& request, const ReplyTo& to, Instant deadline);
+  bool admit_weak_write(const Request& request, const ReplyTo& to, Acked acked);
+  bool may_hint(const crdt::Delta& delta) const;
+  WeakAnswers::Answer to_weak_answer(PendingAnswer&& answer) const;
+  bool answer_weak_write(const Request& request, PendingAnswer& answer);
+  bool answer_idle_weak_write(const Request& request, PendingAnswer& answer);
+  bool hand_to_stand_ins(PendingAnswer& answer);
+  void tick_weak_writes();
+  bool may_fill(const Entry& filler, const Dot& dot) const;
+  void take_hint(const Entry& hint);
+
   // -- scripts (coordinator_scripts.cc)
   struct Ran {
     KeyWaits::Waiter waiter;
@@ -259,6 +292,9 @@ class Coordinator {
   HandoverOffer handover_;
   Arrivals arrivals_;
   Horizons horizons_;
+  WeakAnswers& weak_answers_;
+  bool has_lone_clients_;
+  bool has_logged_drop_ = false;
   std::vector<uint64_t> sequences_;  // of pump(); kept for its capacity
   Instant recounted_{INT64_MIN / 2};
   bool deferred_arrival_ = false;

@@ -61,14 +61,14 @@ struct Coordinator::Handlers {
 };
 
 void Coordinator::execute(const Request& request, const ReplyTo& to, Instant deadline) {
-  ensure(active_, "requests come to coordinators that have taken over");
+  ensure(active_ || to.weak, "only weak writes come to a candidate");
   if (const OpInfo& info = info_of(request.op);
       info.effect == OpEffect::query && info.site == OpSite::coordinator)
     return Handlers{*this, request, to, deadline}.call();
   const uint32_t n = quorum_.members().n();
-  if (request.r > n || request.w > n)
+  if (request.r > n || write_quorum(request) > n)
     return replies_.reject(to, Errc::invalid,
-                           "r=" + std::to_string(request.r) + " w=" + std::to_string(request.w) +
+                           "r=" + std::to_string(request.r) + " w=" + std::to_string(write_quorum(request)) +
                                " was asked for, but a key has " + std::to_string(n) + " replicas");
   if (has_condition(request) && runs_on_draft(request.op))
     return replies_.send(to, rejected(takes_no_condition(request.op)));
@@ -81,6 +81,7 @@ void Coordinator::perform(const Request& request, const ReplyTo& to, Instant dea
   if (work_.out.refused_forwards().overtakes(to))  // what was ahead of it has been sent back since it came
     return replies_.reject(to, Errc::unavailable, kWouldOvertake);
   if (info_of(request.op).site == OpSite::coordinator) return Handlers{*this, request, to, deadline}.call();
+  if (to.weak && execute_without_quorum(request, to, deadline)) return;
   if (key_waits_.hold(request, to, deadline, is_stale(request))) return;
   if (!request.seen.empty() && partition_.data().dated()) raise_to_seen(request);
   if (!reads_key(request.op)) return write(request, to, deadline);
@@ -102,7 +103,7 @@ void Coordinator::raise_to_seen(const Request& request) {
 
 void Coordinator::serve() {
   answers_.serve();
-  if (!key_waits_.empty()) run_waiting();
+  if (!key_waits_.empty() && active_) run_waiting();
   if (active_) markers_->complete();
 }
 
@@ -174,6 +175,7 @@ void Coordinator::answer_read(const Request& request, const ReplyTo& to, Instant
     return replies_.send_unsettled(request, to, std::move(response));
   }
   PendingAnswer answer = answer_to(request, to, deadline, std::move(response));
+  if (to.weak && answer_idle_weak_write(request, answer)) return;
   answer.r = request.r;
   answer.confirm = quorum_.needs_confirming(answer.r) && !canary(Canary::read_without_confirming);
   wait_for_row(answer, partition_.unsettled_of(request.key));
@@ -257,11 +259,17 @@ void Coordinator::write(const Request& request, const ReplyTo& from, Instant dea
   if (from.unsure) (sure = from).unsure = false;
   const ReplyTo& to = from.unsure ? sure : from;
 
-  const Actor actor = canary(Canary::actor_kept) ? Actor{node_.self, 1, 1} : node_.actor();
+  const Acked acked = to.weak ? acked_by(request) : Acked::by_quorum;
+  if (acked != Acked::by_quorum && !admit_weak_write(request, to, acked)) return;
+  const bool is_hinted = acked == Acked::by_stand_ins, is_lone = acked != Acked::by_quorum && is_closed();
+
+  const Actor actor = canary(Canary::actor_kept) ? Actor{node_.self, 1, 1}
+                      : is_hinted                ? node_.hinting_actor()
+                                                 : node_.actor();
   const Dot dot{actor, partition_.last_of(actor) + 1};
   const crdt::Hlc stamp = next_stamp();
   partition_.data().set_time(stamp.wall_ms());
-  if (request_id.empty() && set_plain(request, to, deadline, dot, stamp)) return;
+  if (request_id.empty() && !is_hinted && !is_lone && set_plain(request, to, deadline, dot, stamp)) return;
   auto mutation = execute_write(node_, partition_, request, dot, stamp);
   if (node_.held.damaged.contains(partition_.id))
     return replies_.reject(to, Errc::unavailable, kBeingRepaired);
@@ -272,9 +280,10 @@ void Coordinator::write(const Request& request, const ReplyTo& from, Instant dea
     give_deadline(partition_.data(), request, stamp, *mutation);
   const auto bytes = encode_bounded(*mutation->delta);
   if (!bytes) return replies_.send(to, rejected(bytes.error()));
+  if (is_hinted && !may_hint(*mutation->delta)) return replies_.reject(to, Errc::busy, kFollowsUncommitted);
   if (!partition_.secure_space(bytes->size())) return replies_.reject(to, Errc::full, kNoSpaceForWrite);
 
-  Entry entry{stamp, request_id, *bytes};
+  Entry entry{stamp, request_id, *bytes, is_lone ? kLoneEpoch : Epoch{}};
   if (entry.verdict = verdict_of(request); entry.verdict != Verdict::none)
     entry.epoch = entry.judged = epoch_;
   PendingAnswer answer = answer_to(request, to, deadline, response_of(request, *mutation));
@@ -293,7 +302,8 @@ void Coordinator::wait_for_copies(const Request& request, PendingAnswer&& answer
   answer.write = true;
   answer.own = answer.dot = dot;
   answer.stamp = stamp;
-  if (request.w > quorum_.members().w()) answer.copies = request.w;
+  if (write_quorum(request) > quorum_.members().w()) answer.copies = write_quorum(request);
+  if (answer.to.weak && answer_weak_write(request, answer)) return;
   answers_.add(std::move(answer));
 }
 
@@ -376,6 +386,8 @@ bool Coordinator::enter(const Entry& entry) {
   Entry in = entry;
   in.stamp = next_stamp();
   in.epoch = in.verdict == Verdict::none ? Epoch{} : epoch_;
+  // This process may have written the hint before it erased its copy of the partition.
+  if (entry.epoch == kLoneEpoch && epoch_.made(delta->dot())) in.epoch = kLoneEpoch;
   if (entry.pending()) {
     if (partition_.pending(delta->dot()) != nullptr) return true;
     verdicts_.judge_late(in, *delta);
@@ -444,6 +456,11 @@ bool Coordinator::decide_by_id(const Request& request, const ReplyTo& to, Instan
       return answer(Outcome::unknown, Errc::unavailable,
                     "the increment was counted, and this replica is still fetching it: try again soon");
     PendingAnswer counted = answer_to(request, to, deadline, {});
+    if (to.weak && acked_by(request) == Acked::by_own_log) {
+      partition_.note_weak(*dot);
+      weak_answers_.add(to_weak_answer(std::move(counted)));
+      return true;
+    }
     counted.write = true;
     counted.bulk = !partition_.unsettled_bulk().empty();
     counted.own = *dot;
@@ -456,7 +473,7 @@ bool Coordinator::decide_by_id(const Request& request, const ReplyTo& to, Instan
   if (id.made_ms <= partition_.request_ids().forgotten_ms())
     return answer(first ? Outcome::rejected : Outcome::unknown, Errc::behind,
                   "the request id is older than the ids that this node retains");
-  if (id.epoch == epoch_) return false;
+  if (id.epoch == epoch_ || (!active_ && canary(Canary::lone_id_of_any_epoch))) return false;
   if (first)
     return answer(Outcome::rejected, Errc::behind,
                   "the partition has a new coordinator: make a new request id");

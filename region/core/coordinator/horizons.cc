@@ -6,10 +6,15 @@
 
 namespace atolldb::region {
 
-// With the promises of all replicas, nothing can come to light that an earlier coordinator has issued.
+namespace {
+bool asks_only_some() { return canary(Canary::horizon_by_some); }
+}  // namespace
+
+// With the promises of all replicas, nothing can come to light that an earlier coordinator has issued. Any
+// replica may go on to write alone (rule 35), so each of them must have acknowledged `seen`, too.
 std::optional<Horizon> Horizons::report(const crdt::DotSet& seen) {
-  if (!quorum_.has_all_promises() && !canary(Canary::horizon_by_some)) return std::nullopt;
-  if (!partition_.settled().covers(seen)) return std::nullopt;
+  if (!quorum_.has_all_promises() && !asks_only_some()) return std::nullopt;
+  if (!seen_by_all().covers(seen)) return std::nullopt;
   return Horizon{partition_.id, seen, partition_.data().clock(), confirm_revision()};
 }
 
@@ -30,12 +35,18 @@ uint64_t Horizons::confirm_revision() {
   return is_confirmed ? latest : 0;
 }
 
+crdt::DotSet Horizons::seen_by_all() const {
+  crdt::DotSet seen = partition_.settled();
+  if (!asks_only_some() && !canary(Canary::horizon_without_acks)) seen.intersect(quorum_.held_by_all());
+  return seen;
+}
+
 // A departed region cannot answer. The others answer for it once they all have the same updates of it.
 void Horizons::begin() {
   if (std::ranges::count(node_.revision.regions, topology::RegionStep::levelling,
                          &topology::RegionState::step) > 0)
     return;
-  const auto own = report(partition_.settled());
+  const auto own = report(seen_by_all());
   if (!own) return;
   round_ = std::make_unique<Round>(Round{*own, {}, node_.now.monotonic, node_.present});
   for (const RegionId region : node_.present)

@@ -43,6 +43,8 @@ class Horizons {
   };
 
   uint64_t confirm_revision();
+  // The settled updates that every replica has acknowledged.
+  crdt::DotSet seen_by_all() const;
   void begin();
   void finish();
 

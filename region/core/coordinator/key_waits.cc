@@ -37,17 +37,7 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   const bool free = !behind && !queued && !held_back && try_open();
   const bool paused = free && waits_for_replies(request, to);
   if (free && !paused && !runs_on_draft(request.op)) return false;
-  if (!has_room_for(request)) {
-    replies_.reject(
-        to, Errc::busy,
-        runs_script(request.op)
-            ? kTooManyScripts
-            : "too many requests wait for replicas to acknowledge earlier writes; try again soon");
-    return true;
-  }
-  work_.load.blocked_bytes += bytes_of(request);
-  ++work_.load.waiting;
-  if (runs_script(request.op)) work_.scripts.note_waiting(request);
+  if (!admit(request, to)) return true;
   Queue& queue = waiting_[request.key];
   const bool passes = request.passes_holds && is_held(request.key);
   queue.insert(passes ? std::ranges::find_if_not(queue, goes_first) : queue.end(), {request, to, deadline});
@@ -57,6 +47,65 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   else if (free)
     ask_for_turn(request);
   return true;
+}
+
+// Accounts for a request that is about to wait. False: it was refused.
+bool KeyWaits::admit(const Request& request, const ReplyTo& to) {
+  if (!has_room_for(request)) {
+    replies_.reject(
+        to, Errc::busy,
+        runs_script(request.op)
+            ? kTooManyScripts
+            : "too many requests wait for replicas to acknowledge earlier writes; try again soon");
+    return false;
+  }
+  work_.load.blocked_bytes += bytes_of(request);
+  ++work_.load.waiting;
+  if (runs_script(request.op)) work_.scripts.note_waiting(request);
+  return true;
+}
+
+// Whether something has begun on the request's key that no write may overtake.
+bool KeyWaits::is_key_busy(const Request& request) const {
+  return partition_.awaits_verdict(request.key) || is_in_transaction(request.key) || is_held(request.key) ||
+         partition_.awaits_merge(request);
+}
+
+bool KeyWaits::lets_weak_pass(const Request& request) const {
+  const auto at = waiting_.find(request.key);
+  const auto is_weak = [](const Waiter& waiter) { return waiter.to.weak; };
+  return !is_key_busy(request) && (at == waiting_.end() || std::ranges::none_of(at->second, is_weak));
+}
+
+void KeyWaits::hold_until_quorum(const Request& request, const ReplyTo& to, Instant deadline) {
+  if (!admit(request, to)) return;
+  waiting_[request.key].push_back({request, to, deadline});
+  held_back_.insert(request.key);
+}
+
+std::vector<KeyWaits::Waiter> KeyWaits::take_weak(const std::function<bool(const Request&)>& lacks_quorum) {
+  std::vector<Waiter> out;
+  for (auto at = waiting_.begin(); at != waiting_.end();) {
+    Queue& queue = at->second;
+    const auto stays = [&](const Waiter& waiter) { return !waiter.to.weak || !lacks_quorum(waiter.request); };
+    const auto first = std::ranges::find_if_not(queue, stays);
+    if (first == queue.end() || is_key_busy(first->request)) {
+      ++at;
+      continue;
+    }
+    const auto taken = std::stable_partition(first, queue.end(), stays);
+    for (auto one = taken; one != queue.end(); ++one) {
+      forget(*one);
+      out.push_back(std::move(*one));
+    }
+    queue.erase(taken, queue.end());
+    if (queue.empty())
+      held_back_.erase(at->first);
+    else
+      released_.push_back(at->first);
+    at = queue.empty() ? waiting_.erase(at) : std::next(at);
+  }
+  return out;
 }
 
 bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
@@ -102,7 +151,7 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
   if (runs_on_draft(request.op) && !is_faulty && has_own_unsettled(request.key)) return true;
   if (is_conditional(request) && !partition_.settled().covers(partition_.journalled(request.key)))
     return true;
-  return !quorum_.reaches(request.w) ||
+  return !quorum_.reaches(write_quorum(request)) ||
          (partition_.pending_bytes() >= kPendingBytesMax && is_conditional(request));
 }
 

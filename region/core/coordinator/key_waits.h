@@ -83,6 +83,16 @@ class KeyWaits {
   // A key whose first request is a transaction that can run now. It is in its turn from now on.
   std::optional<Key> take_due();
 
+  // -- weak writes that lack a quorum (rule 35); a candidate may call these, too
+  // Whether such a write may pass the key's waiting requests.
+  bool lets_weak_pass(const Request& request) const;
+  // Queues a write that may not pass.
+  void hold_until_quorum(const Request& request, const ReplyTo& to, Instant deadline);
+  // A candidate never calls run(). Its keys are all held back, and will be looked at anyway.
+  void forget_released() { released_.clear(); }
+  // Takes out the weak writes that may pass by now, in their order.
+  std::vector<Waiter> take_weak(const std::function<bool(const Request&)>& lacks_quorum);
+
   // -- in the turn of a key's scripts or transactions
   // The key's first request, if that is a script which need not wait any longer. Else nullptr.
   const Waiter* next_script(const Key& key);
@@ -112,6 +122,8 @@ class KeyWaits {
   bool has_own_unsettled(KeyView key) const;
   bool waits_for_replies(const Request& request, const ReplyTo& to) const;
   bool has_room_for(const Request& request) const;
+  bool admit(const Request& request, const ReplyTo& to);
+  bool is_key_busy(const Request& request) const;
   void ask_for_turn(const Request& first);
   void forget(const Waiter& waiter) const;
   void return_to_router(Waiter& waiter) const;

@@ -73,7 +73,8 @@ void PendingAnswers::serve() {
 }
 
 void PendingAnswers::shorten_deadlines() {
-  for (PendingAnswer& answer : answers_) answer.deadline = shortened(answer.deadline, node_.now.monotonic);
+  for (PendingAnswer& answer : answers_)
+    if (!answer.to.weak) answer.deadline = shortened(answer.deadline, node_.now.monotonic);
 }
 
 void PendingAnswers::expire() {

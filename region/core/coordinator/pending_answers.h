@@ -27,6 +27,9 @@ struct PendingAnswer {
   // The client asked for more than W copies of `dot`.
   uint32_t copies = 0;
   Dot dot;
+  // Of a sloppy write that may yet go to stand-ins: its W, and where the log has its update.
+  uint32_t sloppy_copies = 0;
+  storage::LogPosition logged_at;
   crdt::Hlc raised;  // it depends on a deadline that has passed: W logs have a stamp at that time or above
   // It needs other replicas to confirm the epoch, so that `r` answer for it at the least; and the round that
   // asks for them; 0: not asked yet.
@@ -53,6 +56,16 @@ class PendingAnswers {
   void add(PendingAnswer&& answer);
   // Answers what has become ripe.
   void serve();
+  // Forgets the answers that `takes` has moved away, which it says by returning true.
+  template <typename Takes>
+  void take_if(const Takes& takes) {
+    for (auto at = answers_.begin(); at != answers_.end();) {
+      const auto one = at++;
+      if (!takes(*one)) continue;
+      forget(*one);
+      answers_.erase(one);
+    }
+  }
   // Rejects late reads; late writes are unknown.
   void expire();
   // The partition is cut off (cut_off.h).

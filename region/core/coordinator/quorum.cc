@@ -70,6 +70,13 @@ bool Quorum::has_promises() const {
   return true;
 }
 
+bool Quorum::may_get_promises() const {
+  const Counts up = count(true, [this](const Follower& follower) { return node_.peers.up(follower.node); });
+  for (size_t i = 0; i < members_.rings().size(); ++i)
+    if (up[i] < promises_needed(members_.rings()[i])) return false;
+  return true;
+}
+
 bool Quorum::has_all_promises() const {
   return std::ranges::all_of(
       followers_, [](const Follower& follower) { return follower.rings == 0 || follower.promise_counts; });

@@ -72,6 +72,8 @@ class Quorum {
   // Whether so many have promised the epoch that every earlier coordinator lacks W acknowledgements.
   bool has_promises() const;
   bool has_all_promises() const;
+  // Whether enough replicas with a vote are up for has_promises().
+  bool may_get_promises() const;
 
   // -- acknowledgements
   bool has_copies(const Dot& dot, uint32_t copies) const;

@@ -39,8 +39,34 @@ void Coordinators::take_over(Partition& partition) {
     take_over(partition, node_.rings.stage_behind(partition.id, partition.highest()));
 }
 
-void Coordinators::take_over(Partition& partition, uint32_t stage) {
-  auto coordinator = std::make_shared<Coordinator>(node_, work_, partition, stage);
+// A lone candidate deposes the coordinator when it meets that node again, so a short silence is not enough.
+bool Coordinators::may_stand_alone(const Partition& partition) const {
+  constexpr Duration kMissedFor = Duration::millis(250);
+  const Members& members = partition.members();
+  if (node_.own.standing != Standing::vote || node_.own.joining || node_.leaving || !node_.store.has_room() ||
+      !may_coordinate(partition) || !may_keep_weak_writes(node_, partition.id, members) ||
+      fitness_.may_take_over(members))
+    return false;
+  const auto has_just_gone = [&](NodeNumber replica) {
+    const Peer* peer = node_.peers.find(replica);
+    return peer != nullptr && !peer->up && peer->heard_of() &&
+           node_.now.monotonic < peer->down_since + kMissedFor;
+  };
+  const Epoch& epoch = partition.highest();
+  return std::ranges::none_of(members.all(), has_just_gone) &&
+         (epoch.node == node_.self ||
+          (fitness_.first(members) == node_.self && !fitness_.holds(members, epoch)));
+}
+
+Coordinator* Coordinators::stand_alone(PartitionId id) {
+  Partition* partition = partitions_.wake(id);
+  if (partition == nullptr || !may_stand_alone(*partition)) return nullptr;
+  take_over(*partition, node_.rings.stage_behind(id, partition->highest()), true);
+  return wake(id);
+}
+
+void Coordinators::take_over(Partition& partition, uint32_t stage, bool alone) {
+  auto coordinator = std::make_shared<Coordinator>(node_, work_, partition, stage, weak_answers_, alone);
   running_[partition.id] = coordinator;
   partition.begin_coordination(*coordinator);
   count_own_log(partition.id);
@@ -75,7 +101,8 @@ bool Coordinators::tick(Partition& partition) {
     depose(partition.id);
   else if (at != running_.end()) {
     Coordinator& coordinator = *at->second;
-    if (!coordinator.active() && !fitness_.may_take_over(partition.members())) {
+    if (!coordinator.active() && !fitness_.may_take_over(partition.members()) &&
+        !coordinator.has_lone_clients()) {
       depose(partition.id);  // it would fence others when it hears them again
       return false;
     }

@@ -25,7 +25,10 @@ class Coordinators {
         work_(work),
         fitness_(fitness),
         partitions_(partitions),
-        on_returned_(std::move(on_returned)) {}
+        on_returned_(std::move(on_returned)),
+        weak_answers_(node, work) {}
+
+  WeakAnswers& weak_answers() { return weak_answers_; }
 
   // Changes nothing. Returns nullptr if no coordinator runs here, or if it is deposed.
   const Coordinator* peek(PartitionId id) const;
@@ -47,6 +50,10 @@ class Coordinators {
   // Whether this node would count under an epoch above this one.
   bool may_coordinate(const Partition& partition, const Epoch& above = {}) const;
   void take_over(Partition& partition);
+  // Makes this node a candidate that takes weak writes, if nobody can coordinate the partition and this is
+  // its first live replica (rule 35). Returns the candidate, or nullptr. Requires: wake() has returned
+  // nullptr.
+  Coordinator* stand_alone(PartitionId id);
   void depose(PartitionId id);
   void depose_all() {
     while (!running_.empty()) depose(running_.begin()->first);
@@ -68,7 +75,8 @@ class Coordinators {
   std::string waits_for(PartitionId id) const;
 
  private:
-  void take_over(Partition& partition, uint32_t stage);
+  void take_over(Partition& partition, uint32_t stage, bool alone = false);
+  bool may_stand_alone(const Partition& partition) const;
   bool preferred(const Partition& partition) const;
   std::optional<NodeNumber> heir(const Partition& partition) const;
   bool move_on(Partition& partition, Coordinator& coordinator);
@@ -78,6 +86,7 @@ class Coordinators {
   const Fitness& fitness_;
   HeldPartitions& partitions_;
   const std::function<void()> on_returned_;
+  WeakAnswers weak_answers_;
   std::map<PartitionId, std::shared_ptr<Coordinator>> running_;
   std::map<PartitionId, Instant> takeover_after_;
   std::set<PartitionId> moving_;  // coordinated here, and on the way to another ring

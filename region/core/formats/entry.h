@@ -8,6 +8,9 @@
 
 namespace atolldb::region {
 
+// Names no coordinator: its update has not seen what any epoch has entered, and promises nothing (rule 35).
+inline constexpr Epoch kLoneEpoch{1, {}, 0};
+
 // The stamp with which it entered its region, its request id where it has one, and its bytes. The views
 // borrow.
 struct Entry {

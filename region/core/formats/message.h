@@ -51,6 +51,10 @@ inline constexpr size_t kPeerFrameTargetBytes =
   X(17, refuse, Refuse)               \
   X(18, pull_gone, PullGone)          \
   X(19, relay, Relay)                 \
+  X(162, hint, Hint)                  \
+  X(163, hint_kept, HintKept)         \
+  X(164, handoff, Handoff)            \
+  X(165, handed_off, HandedOff)       \
   X(20, handover, Handover)           \
   X(21, send_again, SendAgain)        \
   X(22, progress_lost, ProgressLost)  \
@@ -256,10 +260,31 @@ struct Forward {
   BytesView request;         // one frame of request_codec.h with one request
   uint64_t refused = 0;      // the highest token of which the sender has heard that it was sent back
   bool nobody_else = false;  // the sender hears of no other replica of the partition
+  bool weak = false;         // the write does not need a quorum (rules 35 and 36)
 };
 struct ForwardReply {
   uint64_t token = 0;
   BytesView response;
+};
+struct Hint {  // rule 36: keep this update for the partition's replicas
+  PartitionId partition{};
+  BytesView delta;
+  uint32_t copies = 0;  // the W of its write
+};
+struct HintKept {
+  PartitionId partition{};
+  Dot dot;
+  bool kept = false;  // true: the hint is synced; false: the sender has no room for it
+};
+struct Handoff {  // from a node with hints to the partition's coordinator
+  PartitionId partition{};
+  std::vector<Entry> entries;  // hints that the coordinator lacks
+  crdt::DotSet dots;           // of all hints, unless the message has entries
+  uint32_t copies = 0;
+};
+struct HandedOff {
+  PartitionId partition{};
+  crdt::DotSet done, lacks;  // hints that are committed, and hints that the coordinator does not have
 };
 struct Raise {  // what enters this partition from now on has a stamp above this one (rule 18)
   PartitionId partition{};

@@ -107,8 +107,25 @@ void fields(Io& io, PullGone& m) {
 template <typename Io>
 void fields(Io& io, Forward& m) {
   io(m.token, m.request);
-  io.behind(m.refused != 0 || m.nobody_else, m.refused);
-  io.behind(m.nobody_else, m.nobody_else);
+  io.behind(m.refused != 0 || m.nobody_else || m.weak, m.refused);
+  io.behind(m.nobody_else || m.weak, m.nobody_else);
+  io.behind(m.weak, m.weak);
+}
+template <typename Io>
+void fields(Io& io, Hint& m) {
+  io(m.partition, m.delta, m.copies);
+}
+template <typename Io>
+void fields(Io& io, HintKept& m) {
+  io(m.partition, m.dot, m.kept);
+}
+template <typename Io>
+void fields(Io& io, Handoff& m) {
+  io(m.partition, m.entries, m.dots, m.copies);
+}
+template <typename Io>
+void fields(Io& io, HandedOff& m) {
+  io(m.partition, m.done, m.lacks);
 }
 template <typename Io>
 void fields(Io& io, ForwardReply& m) {

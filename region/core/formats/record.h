@@ -35,6 +35,8 @@ enum class RecordType : uint8_t {
   verdict_settled = 14,
   stamp = 15,
   difference_begin = 16,
+  hint = 17,
+  weak = 18,
 };
 
 struct StartRecord {  // a process began; nothing of it is older
@@ -112,6 +114,14 @@ struct StampRecord {  // what enters from now on has a higher one
 struct ResetRecord {  // a damaged row: the partition begins again with an empty clock
   PartitionId partition{};
 };
+struct HintRecord {  // rule 36; the node need not hold the partition
+  PartitionId of{};
+  Entry entry;
+  uint32_t copies = 0;
+};
+struct WeakRecord {  // the process with this start acknowledges writes before their commit (rule 35)
+  uint32_t start = 0;
+};
 
 void encode(const StartRecord& r, Bytes& out);
 void encode(const DeltaRecord& r, Bytes& out);
@@ -128,11 +138,13 @@ void encode(const PullAppliedRecord& r, Bytes& out);
 void encode(const RegainedRecord& r, Bytes& out);
 void encode(const ResetRecord& r, Bytes& out);
 void encode(const StampRecord& r, Bytes& out);
+void encode(const HintRecord& r, Bytes& out);
+void encode(const WeakRecord& r, Bytes& out);
 
 using Record =
     std::variant<StartRecord, DeltaRecord, PromiseRecord, KnownRecord, ForgotRecord, StandingRecord,
                  PullBeginRecord, PullChunkRecord, PullAbandonRecord, PullAppliedRecord, RegainedRecord,
-                 ResetRecord, VerdictRecord, StampRecord, DifferenceBeginRecord>;
+                 ResetRecord, VerdictRecord, StampRecord, DifferenceBeginRecord, HintRecord, WeakRecord>;
 
 template <typename R>
 Bytes to_bytes(const R& record) {

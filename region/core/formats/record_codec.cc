@@ -71,6 +71,14 @@ template <typename Io>
 void fields(Io& io, StampRecord& r) {
   io(r.partition, r.stamp);
 }
+template <typename Io>
+void fields(Io& io, HintRecord& r) {
+  io(r.of, r.entry, r.copies);
+}
+template <typename Io>
+void fields(Io& io, WeakRecord& r) {
+  io(r.start);
+}
 
 namespace {
 constexpr uint8_t number(RecordType t) { return static_cast<uint8_t>(t); }
@@ -104,6 +112,8 @@ void encode(const PullAppliedRecord& r, Bytes& out) {
 void encode(const RegainedRecord& r, Bytes& out) { encode_typed(number(RecordType::regained), r, out); }
 void encode(const ResetRecord& r, Bytes& out) { encode_typed(number(RecordType::reset), r, out); }
 void encode(const StampRecord& r, Bytes& out) { encode_typed(number(RecordType::stamp), r, out); }
+void encode(const HintRecord& r, Bytes& out) { encode_typed(number(RecordType::hint), r, out); }
+void encode(const WeakRecord& r, Bytes& out) { encode_typed(number(RecordType::weak), r, out); }
 
 Result<Record> decode_record(BytesView bytes) {
   crdt::Reader reader(bytes);
@@ -141,6 +151,10 @@ Result<Record> decode_record(BytesView bytes) {
       return decode_as<StampRecord>(reader, elements);
     case RecordType::difference_begin:
       return decode_as<DifferenceBeginRecord>(reader, elements);
+    case RecordType::hint:
+      return decode_as<HintRecord>(reader, elements);
+    case RecordType::weak:
+      return decode_as<WeakRecord>(reader, elements);
   }
   return {Errc::version,
           "the log holds a record of type " + std::to_string(type) + ", which this version does not know"};

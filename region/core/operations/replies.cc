@@ -9,10 +9,7 @@ uint64_t Replies::present_ms() const {
 }
 
 void Replies::send(const ReplyTo& to, Response&& response) const {
-  response.node = node_.self;
-  response.coordinator = node_.self;
-  response.epoch = epoch_;
-  response.stamp_ms = present_ms();
+  sign(response);
   work_.out.reply(to, std::move(response));
 }
 

@@ -29,6 +29,13 @@ class Replies {
       : node_(node), work_(work), partition_(partition), epoch_(epoch) {}
 
   void send(const ReplyTo& to, Response&& response) const;
+  // Fills in what send() says of the coordinator.
+  void sign(Response& response) const {
+    response.node = node_.self;
+    response.coordinator = node_.self;
+    response.epoch = epoch_;
+    response.stamp_ms = present_ms();
+  }
   void reject(const ReplyTo& to, Errc code, std::string message) const {
     send(to, rejected(code, std::move(message)));
   }

@@ -2,13 +2,15 @@
 
 #include <algorithm>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/encoding/fields.h"
+#include "region/core/repair/hint_store.h"
 
 namespace atolldb::region {
 
 namespace {
 constexpr uint8_t kNodeStateVersion = 1;
-constexpr const char *kNodeKey = "n", *kFormsKey = "f";
+constexpr const char *kNodeKey = "n", *kFormsKey = "f", *kWeakStartKey = "w";
 
 struct KnownPeer {
   NodeNumber node{};
@@ -169,6 +171,9 @@ Status NodeDisk::restore_meta() {
     if (auto restored = restore_node(value); !restored) return restored;
   if (journal_.store.get_meta(kFormsKey, value) == storage::Found::yes && value.size() == 1)
     forms_.agreed = forms_.logged = static_cast<uint8_t>(value[0]);
+  if (Bytes start; journal_.store.get_meta(kWeakStartKey, start) == storage::Found::yes &&
+                   start.size() == sizeof(uint64_t))
+    work_.weak_start = static_cast<uint32_t>(read_big_endian(start));
   if (node_.revision.number > 0) hold_kept();
   const std::vector<storage::Batch::Range> lost = node_.store.rows_damaged();
   for (auto& [id, partition] : partitions_.all()) {
@@ -297,6 +302,13 @@ Status NodeDisk::replay(storage::LogPosition, const DifferenceBeginRecord& r) { 
 Status NodeDisk::replay(storage::LogPosition, const PullChunkRecord& r) { return exchanges_.replay(r); }
 Status NodeDisk::replay(storage::LogPosition, const PullAppliedRecord& r) { return exchanges_.replay(r); }
 Status NodeDisk::replay(storage::LogPosition, const PullAbandonRecord& r) { return exchanges_.replay(r); }
+Status NodeDisk::replay(storage::LogPosition, const HintRecord& r) {
+  return HintStore::replay(journal_.store, r);
+}
+Status NodeDisk::replay(storage::LogPosition, const WeakRecord& r) {
+  work_.weak_start = r.start;
+  return ok();
+}
 
 bool NodeDisk::checkpoint() {
   if (checkpoint_runs_ || !node_.store.wants_checkpoint()) return false;
@@ -305,6 +317,11 @@ bool NodeDisk::checkpoint() {
   std::vector<storage::Batch::Change> meta;
   meta.push_back({kNodeKey, encode_node()});
   if (forms_.agreed > 0) meta.push_back({kFormsKey, Bytes(1, static_cast<char>(forms_.agreed))});
+  if (work_.weak_start > 0) {
+    Bytes start;
+    append_big_endian(start, uint64_t{work_.weak_start});
+    meta.push_back({kWeakStartKey, std::move(start)});
+  }
   for (auto& [id, partition] : partitions_.all())
     if (partition->dirty()) meta.push_back({partition_key(id), partition->encode_state()});
   const auto indexed = index_outboxes(meta);

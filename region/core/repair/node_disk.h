@@ -57,6 +57,8 @@ class NodeDisk {
   Status replay(storage::LogPosition at, const PullChunkRecord& r);
   Status replay(storage::LogPosition at, const PullAppliedRecord& r);
   Status replay(storage::LogPosition at, const PullAbandonRecord& r);
+  Status replay(storage::LogPosition at, const HintRecord& r);
+  Status replay(storage::LogPosition at, const WeakRecord& r);
   Status restore_meta();
   Status restore_node(BytesView value);
   Status check_placement(const topology::RegionPlacements& kept);

@@ -8,6 +8,7 @@ namespace {
 constexpr size_t kLateBytes = 512u << 10;   // of one message
 constexpr size_t kLateBytesMax = 4u << 20;  // for one Prepare
 constexpr size_t kLateEntries = 4096;       // of one message
+constexpr Duration kLackingPatience = Duration::millis(500);
 }  // namespace
 
 bool Acceptor::refuse_if_outdated(NodeNumber from, const Epoch& epoch) {
@@ -155,6 +156,11 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
   partition_.raise_entered_epoch(m.epoch);
   if (!partition_.pending().empty()) carry_out(from, m);
   partition_.settle(m.settled);
+  if (m.whole) lacking_.clear();
+  if (!lacking_.empty() || !partition_.data().clock().covers(m.settled)) {
+    lacking_.join(m.settled);
+    lacking_.subtract(partition_.data().clock());
+  }
   partition_.note_applied_by_quorum(m.applied);
   for (const auto& [region, stamp] : m.covered) partition_.cover(region, stamp);
   crdt::DotSet confirmed = m.confirmed;
@@ -189,6 +195,19 @@ void Acceptor::raise(NodeNumber from, const Raise& m) {
   if (partition_.promised() < m.epoch) partition_.promise(m.epoch);
   if (!partition_.log_stamp(m.stamp)) return;
   out_.send_when(store_.log_end(), from, Raised{partition_.id, m.epoch, m.stamp});
+}
+
+void Acceptor::ask_for_lacking(Instant now) {
+  lacking_.subtract(partition_.data().clock());
+  if (lacking_.contains(awaited_)) {
+    if (now - awaited_since_ < kLackingPatience || canary(Canary::read_repair_not_asked)) return;
+    missed_.out_of_order(partition_, {partition_.promised(), awaited_, true});
+  }
+  awaited_since_ = now;
+  lacking_.each([this](const Dot& first) {
+    awaited_ = first;
+    return false;
+  });
 }
 
 void Acceptor::look_for_unsettled() {

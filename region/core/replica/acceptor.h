@@ -42,6 +42,13 @@ class Acceptor {
   // Rule 18: promises the epoch, too.
   void raise(NodeNumber from, const Raise& m);
 
+  // -- read repair (rule 34)
+
+  // Whether the coordinator has reported settled updates that this replica lacks.
+  bool is_behind() const { return !lacking_.empty() && !partition_.data().clock().covers(lacking_); }
+  // Asks the coordinator to send them again, unless they are arriving.
+  void ask_for_lacking(Instant now);
+
   // -- without being asked
 
   // Tells the coordinator all that the log has: it may have counted on something else.
@@ -64,6 +71,9 @@ class Acceptor {
   MissedUpdates& missed_;
   const Standing& standing_;
   const std::set<PartitionId>& damaged_;  // partitions with a damaged row, which say nothing
+  crdt::DotSet lacking_;
+  Dot awaited_;  // the first of them, as a read has found it
+  Instant awaited_since_;
 };
 
 }  // namespace atolldb::region

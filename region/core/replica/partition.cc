@@ -70,8 +70,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const bool own = delta.dot().actor == node_.actor() && !is_held;
   if (!journal_.store.secure_space(bytes, own ? storage::IfNoSpace::refuse : storage::IfNoSpace::wait))
     return Merged::no_room;
-  const bool promises = epochs_.promise_at_least(record.epoch);
-  enter_epoch(record.epoch);
+  const bool promises = follow_epoch(record.epoch, delta.key);
   const bool fresh = !is_held && is_fresh(delta.dot(), record);
   raise_stamp(entry.stamp);
   if (!waits) {
@@ -178,6 +177,17 @@ void Partition::enter_epoch(const Epoch& epoch) {
   if (epoch > entered_epoch())
     for (const auto& [dot, unsettled] : unsettled()) conflicts_.expect(unsettled.of_key->key());
   epochs_.enter(epoch);
+}
+
+// The coordinator's next write of the key has not seen a lone write.
+bool Partition::follow_epoch(const Epoch& epoch, KeyView key) {
+  if (epoch == kLoneEpoch) {
+    conflicts_.expect(key);
+    return false;
+  }
+  const bool promises = epochs_.promise_at_least(epoch);
+  enter_epoch(epoch);
+  return promises;
 }
 
 // A conflict is counted where the partition is coordinated: once in each region.
@@ -368,7 +378,8 @@ void Partition::erase_all(storage::Batch& batch) {
 }
 
 void Partition::reset(storage::Batch& batch) {
-  last_forgotten_ = {node_.actor(), last_of(node_.actor())};
+  last_forgotten_ = {Dot{node_.actor(), last_of(node_.actor())},
+                     Dot{node_.hinting_actor(), last_of(node_.hinting_actor())}};
   batch.records.push_back(to_bytes(ResetRecord{id}));
   erase_all(batch);
 }

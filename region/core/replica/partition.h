@@ -5,6 +5,7 @@
 // fast path set_plain() or merge_plain() to the same result. Owned by Node.
 
 #include <algorithm>
+#include <array>
 #include <map>
 #include <memory>
 #include <optional>
@@ -112,7 +113,9 @@ class Partition {
                                  const std::optional<crdt::Digest>& before);
   // The highest counter of the actor that is known here, of writes that wait too.
   uint64_t last_of(const Actor& actor) const {
-    const uint64_t forgotten = last_forgotten_.actor == actor ? last_forgotten_.counter : 0;
+    uint64_t forgotten = 0;
+    for (const Dot& last : last_forgotten_)
+      if (last.actor == actor) forgotten = last.counter;
     return std::max({data_.clock().last_of(actor), conditional_.last_of(actor), forgotten});
   }
   // Takes the next step of the clears that are under way. False: it met a damaged row, and did nothing.
@@ -190,6 +193,17 @@ class Partition {
   void recount();
   ProgressOrder& progress_order() { return progress_order_; }
   UnsettledWatch& unsettled_watch() { return unsettled_watch_; }
+
+  // -- weak writes (partition_weak.cc)
+
+  // This node is about to acknowledge the update, although it is not settled.
+  void note_weak(const Dot& dot);
+  struct WeakWrites {
+    crdt::DotSet dots;
+    uint64_t oldest_ms = UINT64_MAX;  // wall time
+  };
+  // The unsettled updates of this node that it has acknowledged, or may have before a restart.
+  WeakWrites weak_writes() const;
 
   // -- conditional writes (conditional_writes.h)
 
@@ -359,6 +373,8 @@ class Partition {
   bool is_fresh(const Dot& dot, const DeltaRecord& record) const;
   // Updates enter under this epoch from now on.
   void enter_epoch(const Epoch& epoch);
+  // Notes what an update of `key` under this epoch implies. True: the promise has risen.
+  bool follow_epoch(const Epoch& epoch, KeyView key);
   void index_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);
   // Without the `encoded` delta, these two and take_effect() merge all rows at once.
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch);
@@ -391,7 +407,8 @@ class Partition {
   };
   mutable Known known_;
   uint32_t learns_in_ = 0;  // the stage, and one; 0: it never did
-  Dot last_forgotten_;      // of this process's own, when it left the partition: none is given twice
+  std::array<Dot, 2>
+      last_forgotten_;  // of this process's own, when it left the partition: none is given twice
   crdt::Replica data_;
   ConflictIndex conflicts_;
   Epochs epochs_;

@@ -76,8 +76,7 @@ storage::Outbox::Entry image_of(const Dot& dot, const DeltaRecord& record, stora
 Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   auto delta = crdt::decode_update(record.delta);
   if (!delta) return delta.error();
-  epochs_.promise_at_least(record.epoch);
-  enter_epoch(record.epoch);
+  follow_epoch(record.epoch, delta->key);
   const bool fresh = is_fresh(delta->dot(), record);
   note_logged_stamp(record.stamp);
   if (data_.clock().covers(delta->dots)) return ok();

@@ -45,7 +45,8 @@ class Settling {
   struct Unsettled {
     uint64_t number = 0;
     std::shared_ptr<KeyUnsettled> of_key;
-    crdt::Hlc stamp;  // with which it entered here
+    crdt::Hlc stamp;    // with which it entered here
+    bool weak = false;  // this process has acknowledged it (rules 35 and 36)
   };
 
   // `node_count`: the unsettled updates in all partitions of the node whose keys are known.
@@ -62,6 +63,9 @@ class Settling {
 
   // An update has entered; nothing changes where it is settled, or known, already.
   void enter(const Dot& dot, KeyView key, crdt::Hlc stamp);
+  void mark_weak(const Dot& dot) {
+    if (const auto at = unsettled_.find(dot); at != unsettled_.end()) at->second.weak = true;
+  }
   void settle(const Dot& dot);
   // Settles those of the updates that the clock has. False: all of them were settled.
   bool settle(const crdt::DotSet& dots, const crdt::DotSet& clock);

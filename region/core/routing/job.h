@@ -31,7 +31,8 @@ struct Job {
   // counted.
   bool named = false, renamed = false, unsure = false;
   uint32_t tries = 0;
-  Instant again;  // when the next attempt is due
+  uint32_t returns = 0;  // how often other nodes have sent it back
+  Instant again;         // when the next attempt is due
 };
 
 // The connection and the key of a request. Requests that have both in common are carried out in their order.

@@ -47,8 +47,8 @@ void ParkedRequests::retry(const Place& place) {
   }
 }
 
-void ParkedRequests::retry(PartitionId partition, const Place& place) {
-  while (retry_first({partition, NodeNumber{}}, place)) continue;
+void ParkedRequests::retry(PartitionId partition, bool weak, const Place& place) {
+  while (retry_first({partition, {NodeNumber{}, weak}}, place)) continue;
 }
 
 // False: the lane is empty or blocked.
@@ -76,7 +76,7 @@ bool ParkedRequests::retry_first(const Lane& lane, const Place& place) {
 std::vector<Job> ParkedRequests::take_if(PartitionId partition,
                                          const std::function<bool(const Job&)>& which) {
   std::vector<Job> out;
-  const auto of = lanes_.find({partition, NodeNumber{}});
+  const auto of = lanes_.find({partition, Source{}});
   if (of == lanes_.end()) return out;
   std::erase_if(of->second, [&](auto& parked) {
     if (!which(parked.second)) return false;
@@ -104,7 +104,7 @@ void ParkedRequests::reject_late(const Job& job, Placed why) const {
 void ParkedRequests::expire() {
   for (auto of = lanes_.begin(); of != lanes_.end();) {
     const Placed why = of->second.begin()->second.parked_for;  // all others wait for the first
-    if (why == Placed::nobody && is_cut_off(node_, of->first.first))
+    if (why == Placed::nobody && !of->first.second.weak && is_cut_off(node_, of->first.first))
       for (auto& [turn, job] : of->second) job.deadline = shortened(job.deadline, node_.now.monotonic);
     size_ -= std::erase_if(of->second, [&](const auto& parked) {
       const Job& job = parked.second;

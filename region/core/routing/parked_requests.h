@@ -1,7 +1,7 @@
 #pragma once
 // Requests that no coordinator can take now. They are tried again in the order in which they came. Requests
 // that came through different nodes, or that concern different partitions, have no order among themselves: a
-// lane that is blocked holds up no other one.
+// lane that is blocked holds up no other one. Weak writes have lanes of their own.
 
 #include <functional>
 #include <map>
@@ -28,15 +28,20 @@ class ParkedRequests {
   // Tries all lanes, the request that has waited longest first, until each lane is blocked or empty.
   void retry(const Place& place);
   // Tries the requests of this node's own clients for one partition.
-  void retry(PartitionId partition, const Place& place);
+  void retry(PartitionId partition, bool weak, const Place& place);
   // Takes out some of the requests of this node's own clients for a partition.
   std::vector<Job> take_if(PartitionId partition, const std::function<bool(const Job&)>& which);
   // Rejects those whose deadline has passed.
   void expire();
 
  private:
-  using Lane = std::pair<PartitionId, NodeNumber>;  // node: who forwarded them; 0: this node's clients
-  static Lane lane_of(const Job& job) { return {job.partition, job.to.via}; }
+  struct Source {
+    NodeNumber via{};  // who forwarded them; 0: this node's clients
+    bool weak = false;
+    friend auto operator<=>(const Source&, const Source&) = default;
+  };
+  using Lane = std::pair<PartitionId, Source>;
+  static Lane lane_of(const Job& job) { return {job.partition, {job.to.via, job.to.weak}}; }
 
   void set_reason(Job& job, Placed why) const;
   bool retry_first(const Lane& lane, const Place& place);

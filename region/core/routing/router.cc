@@ -6,7 +6,6 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
-#include "region/core/operations/reads.h"
 #include "region/core/state/cut_off.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_own_keys.h"
@@ -143,33 +142,24 @@ void Router::handle(const ReplyTo& to, Request&& request) {
   // Only the coordinator can tell what is missing here of all that a session has seen.
   if (job.request.local && !job.request.seen.empty() && job.request.on_behind != OnBehind::stale)
     job.request.local = false;
-  if (job.request.local) return answer_locally(job);
-  if (unsure_.holds_back(job)) return park_or_hold(std::move(job));
-  place_or_park(std::move(job));
+  if (job.request.local) return replica_reads_.answer_local(job);
+  if (has_weak_quorums(node_, job.request) && !job.request.forwarded) return choose_way(std::move(job));
+  start(std::move(job), Way::quorum, {});
 }
 
-void Router::answer_locally(const Job& job) {
-  Partition* partition = partitions_.wake(job.partition);
-  // C++ clients compute the ring from the file alone, and turn to the next replica after this error.
-  if (node_.revision.is_excluded(node_.self) && (partition == nullptr || !partition->is_member()))
-    return reject(node_, work_, job.to, Errc::unavailable, "this node is out of the ring; ask another node");
-  // A partition that has moved away stays here without its rows, and one that is to come has only some.
-  if (partition == nullptr || !partition->is_member())
-    return reject(node_, work_, job.to, Errc::refused, "this node holds no replica of the key");
-  if (!reads_key(job.request.op))
-    return reject(node_, work_, job.to, Errc::invalid, "only reads may ask for this node alone");
-  if (node_.own.standing != Standing::vote)  // it has no vote in R, and this would be R=1
-    return reject(node_, work_, job.to, Errc::unavailable,
-                  node_.own.standing == Standing::lost
-                      ? "this node is resyncing from its peers; retry on another node"
-                      : "this node is starting, and does not know yet whether its disk is current");
-  if (partition->may_show_part(job.request.key))
-    return reject(node_, work_, job.to, Errc::unavailable,
-                  "this node is merging the key from an anti-entropy sync; retry, or ask another node");
-  Response response = execute_read(node_, *partition, job.request);
-  response.stale = true;
-  response.node = node_.self;
-  work_.out.reply(job.to, std::move(response));
+void Router::choose_way(Job&& job) {
+  const Way way = way_of(node_, job.request);
+  job.to.weak = way == Way::weak_write;
+  if (!job.to.weak) job.request.w = static_cast<uint8_t>(write_quorum(job.request));
+  key_order_.release();
+  if (way == Way::one_replica && key_order_.empty() && replica_reads_.try_answer(job)) return;
+  key_order_.add(std::move(job), way);
+}
+
+void Router::start(Job&& job, Way way, NodeNumber served_by) {
+  if (way == Way::one_replica) return replica_reads_.begin(std::move(job), served_by);
+  if (unsure_.holds_back(job)) return park_or_hold(std::move(job));
+  place_or_park(std::move(job));
 }
 
 // -- on the way to the coordinator
@@ -218,6 +208,8 @@ Placed Router::place(Job& job) {
   }
   if (Coordinator* coordinator = coordinators_.wake(job.partition)) return place_here(job, *coordinator);
   partitions_.wake(job.partition);  // The next tick decides whether this node takes the partition over.
+  if (job.to.weak && (!job.request.forwarded || job.to.nobody_else))
+    if (Coordinator* candidate = coordinators_.stand_alone(job.partition)) return place_here(job, *candidate);
   if (job.request.forwarded) {
     reject(node_, work_, job.to, Errc::unavailable, "this node does not coordinate the key's partition",
            known_.likely(job.partition).value_or(NodeNumber{}));
@@ -234,7 +226,8 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
            "this node does not reach enough replicas of the key's partition");
     return Placed::yes;
   }
-  if (!coordinator.active() || coordinator.handing_over() || partitions_.peek(job.partition)->merging())
+  const bool serves = coordinator.active() || (job.to.weak && coordinator.takes_lone_writes());
+  if (!serves || coordinator.handing_over() || partitions_.peek(job.partition)->merging())
     return Placed::nobody;
   // Writers that are faster than checkpoints are slowed down. Those that meet a full disk are told.
   const auto wanted = removes(job.request) ? storage::Room::reserve : storage::Room::plenty;
@@ -245,7 +238,7 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   }
   if (job.unsure && !coordinator.can_tell(*job.request.id))
     return unsure_.give_up_if_hopeless(job) ? Placed::yes : Placed::nobody;
-  if (const auto window = windows_.find(job.partition);
+  if (const auto window = windows_.find(channel_of(job));
       window != windows_.end() && !job.request.forwarded && !window->second.try_turn(node_.now.monotonic))
     return Placed::nobody;
   if (job.unsure) unsure_.note_decided(job);  // if it is handed back, it is undecided anew
@@ -270,7 +263,7 @@ Placed Router::place_again(Job& job) {
 
 Placed Router::forward(Job& job, NodeNumber to) {
   ensure(to != node_.self && !job.request.forwarded, "a request is forwarded once, to another node");
-  ForwardWindow& window = windows_[job.partition];
+  ForwardWindow& window = windows_[channel_of(job)];
   if (!window.try_send(to, node_.now.monotonic)) return Placed::nobody;
   if (takes_request_id(job.request.op) && !job.request.id) {
     job.request.id = known_.make_id(job.partition, job.renamed);
@@ -285,14 +278,26 @@ Placed Router::forward(Job& job, NodeNumber to) {
   job.request.forwarded = false;
   const uint64_t token = ++next_token_;
   window.note_sent(to, token);
-  const auto is_up = [&](NodeNumber node) {
-    return node != to && (node == node_.self || node_.peers.up(node));
-  };
-  const bool nobody_else = std::ranges::none_of(node_.replicas(job.partition), is_up);
-  work_.out.send(to, Forward{token, bytes, window.refused(), nobody_else});
+  work_.out.send(to, Forward{token, bytes, window.refused(), has_nobody_else(job, to), job.to.weak});
   job.sent_to = to;
   forwarded_.emplace(token, std::move(job));
   return Placed::yes;
+}
+
+// Whether no other replica than `to` would serve the request. A replica takes a weak write without its quorum
+// only then, since the others may have a coordinator.
+bool Router::has_nobody_else(const Job& job, NodeNumber to) const {
+  const auto replicas = node_.replicas(job.partition);
+  const auto is_up = [&](NodeNumber node) {
+    return node != to && (node == node_.self || node_.peers.up(node));
+  };
+  if (!job.to.weak) return std::ranges::none_of(replicas, is_up);
+  const auto votes = [&](NodeNumber node) {
+    return is_up(node) &&
+           (node == node_.self ? node_.own.standing == Standing::vote : node_.peers.votes(node));
+  };
+  return job.returns >= replicas.size() ||
+         std::ranges::count_if(replicas, votes) < int64_t{node_.rings.target(job.partition).promises()};
 }
 
 void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forward) {
@@ -311,6 +316,7 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
   to.in_order = request.attempt <= 1;  // who asks again makes what comes behind wait by itself
   to.heard = forward.refused;
   to.nobody_else = forward.nobody_else;
+  to.weak = forward.weak && can_be_weak(request);
   if (work_.out.refused_forwards().overtakes(to)) {
     // The coordinator is named here, too: the sender believes what it has heard last.
     partitions_.wake(to.partition);
@@ -328,25 +334,28 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
 
 void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
   const auto at = forwarded_.find(reply.token);
-  if (at == forwarded_.end() || at->second.sent_to != from) return;
+  if (at == forwarded_.end()) return replica_reads_.on_reply(from, reply);
+  if (at->second.sent_to != from) return;
   auto responses = decode_responses(reply.response, kForwardedFrameBytesMax);
   if (!responses || responses->size() != 1) return;
   Job job = std::move(at->second);
   forwarded_.erase(at);
   const PartitionId partition = job.partition;
+  const Channel channel = channel_of(job);
   Response& response = responses->front();
-  ForwardWindow& window = windows_.at(partition);
+  ForwardWindow& window = windows_.at(channel);
   if (is_sent_back(response)) {
+    ++job.returns;
     const bool first = window.note_returned(reply.token);
     known_.note_named(partition, response.coordinator, first);
     partitions_.wake(partition);
     if (window.is_overtaken(job)) response = read_again();
   } else {
-    if (known_.note_served(partition, from)) partitions_.wake(partition);
+    if (!job.to.weak && known_.note_served(partition, from)) partitions_.wake(partition);
     if (response.outcome != Outcome::rejected) window.note_written(job);
   }
   heard(std::move(job), std::move(response));
-  note_answered(partition, reply.token);
+  note_answered(channel, reply.token);
   release_held();
 }
 
@@ -354,7 +363,8 @@ void Router::heard(Job&& job, Response&& response) {
   if (job.named && node_.now.monotonic < job.deadline && ask_again(job, response)) return;
   if (response.outcome == Outcome::rejected && response.code == Errc::unavailable &&
       node_.now.monotonic < job.deadline) {
-    if (is_cut_off(node_, job.partition)) job.deadline = shortened(job.deadline, node_.now.monotonic);
+    if (!job.to.weak && is_cut_off(node_, job.partition))
+      job.deadline = shortened(job.deadline, node_.now.monotonic);
     return park_or_hold(std::move(job));  // certainly nothing happened
   }
   if (job.unsure && response.outcome == Outcome::rejected && !tells_that_it_never_ran(response.code))
@@ -386,19 +396,20 @@ bool Router::ask_again(Job& job, const Response& response) {
   if (response.code != Errc::behind || response.behind || job.unsure) return false;
   job.request.id.reset();
   job.named = false;
-  if (!std::exchange(job.renamed, true)) windows_[job.partition].note_awaited(node_.now.monotonic);
+  if (!std::exchange(job.renamed, true)) windows_[channel_of(job)].note_awaited(node_.now.monotonic);
   park_or_hold(std::move(job));
   return true;
 }
 
-void Router::note_answered(PartitionId partition, uint64_t token) {
-  const ForwardWindow::Answered answered = windows_.at(partition).note_answered(token);
+void Router::note_answered(const Channel& channel, uint64_t token) {
+  const PartitionId partition = channel.first;
+  const ForwardWindow::Answered answered = windows_.at(channel).note_answered(token);
   reject_overtaken(partition, answered.written);
   if (!answered.may_go_on) return;
   take_returned();
   unsure_.retry(partition, [this](Job& job) { return place(job); });
   release_held();
-  parked_.retry(partition, [this](Job& job) { return place_again(job); });
+  parked_.retry(partition, channel.second, [this](Job& job) { return place_again(job); });
 }
 
 void Router::release_held() {
@@ -449,10 +460,10 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
     forwarded_.erase(one);
   }
   for (const auto& [token, job] : jobs)
-    windows_.at(job.partition).give_up();  // before any of them goes again
+    windows_.at(channel_of(job)).give_up();  // before any of them goes again
   for (auto& [token, job] : jobs) {
-    const PartitionId partition = job.partition;
-    ForwardWindow& window = windows_.at(partition);
+    const Channel channel = channel_of(job);
+    ForwardWindow& window = windows_.at(channel);
     window.note_written(job);
     if (window.is_overtaken(job)) {
       work_.out.reply(job.to, read_again());
@@ -468,7 +479,7 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
       response.node = node_.self;
       work_.out.reply(job.to, std::move(response));
     }
-    note_answered(partition, token);
+    note_answered(channel, token);
   }
 }
 
@@ -482,10 +493,14 @@ void Router::retry_parked() {
   unsure_.retry([this](Job& job) { return place(job); });
   release_held();
   parked_.retry([this](Job& job) { return place_again(job); });
+  replica_reads_.retry();
+  key_order_.release();
 }
 
 void Router::tick() {
   unsure_.expire();
+  replica_reads_.tick();
+  key_order_.expire();
   retry_parked();
   parked_.expire();
   expire_forwarded();
@@ -494,15 +509,15 @@ void Router::tick() {
 
 void Router::expire_forwarded() {
   const Instant now = node_.now.monotonic;
-  std::set<PartitionId> stuck;
-  for (const auto& [partition, window] : windows_)
-    if (window.is_stuck(now)) stuck.insert(partition);
+  std::set<Channel> stuck;
+  for (const auto& [channel, window] : windows_)
+    if (window.is_stuck(now)) stuck.insert(channel);
   if (!stuck.empty())
     give_up(
-        [&stuck](const Job& job) { return stuck.contains(job.partition); },
+        [&stuck](const Job& job) { return stuck.contains(channel_of(job)); },
         "the node that was to coordinate the key does not answer, and another one takes over; the write may "
         "have happened");
-  std::vector<std::pair<PartitionId, uint64_t>> answered;
+  std::vector<std::pair<Channel, uint64_t>> answered;
   for (auto at = forwarded_.begin(); at != forwarded_.end();) {
     // The coordinator answers at its own deadline; this one is for answers that were lost.
     if (now < at->second.deadline + Duration::millis(200)) {
@@ -515,13 +530,13 @@ void Router::expire_forwarded() {
     response.code = Errc::timeout;
     response.message = "the coordinator did not reply before the timeout";
     response.node = node_.self;
-    windows_.at(job.partition).note_written(job);
+    windows_.at(channel_of(job)).note_written(job);
     work_.out.reply(job.to, std::move(response));
     if (job.unsure) unsure_.note_decided(job);
-    answered.emplace_back(job.partition, at->first);
+    answered.emplace_back(channel_of(job), at->first);
     at = forwarded_.erase(at);
   }
-  for (const auto& [partition, token] : answered) note_answered(partition, token);
+  for (const auto& [channel, token] : answered) note_answered(channel, token);
 }
 
 }  // namespace atolldb::region

@@ -2,7 +2,7 @@
 // Routes client requests to the coordinator of their partition: here, or at one other node (one hop, never
 // two). A request that certainly had no effect may be tried again until its deadline; one that may have had
 // is unknown. An increment whose client has not named it is named here before it leaves (rule 14), and so can
-// be asked about again.
+// be asked about again. Requests that have asked for less than a quorum take other ways (ways.h).
 
 #include <functional>
 #include <map>
@@ -10,8 +10,10 @@
 #include "region/core/election/coordinators.h"
 #include "region/core/replica/held_partitions.h"
 #include "region/core/routing/forward_window.h"
+#include "region/core/routing/key_order.h"
 #include "region/core/routing/known_coordinators.h"
 #include "region/core/routing/parked_requests.h"
+#include "region/core/routing/replica_reads.h"
 #include "region/core/routing/seen_tokens.h"
 #include "region/core/routing/unsure_increments.h"
 #include "region/core/state/node_state.h"
@@ -31,7 +33,11 @@ class Router {
         known_(node, work, [&partitions](PartitionId id) { return partitions.peek(id); }),
         parked_(node, work),
         unsure_(node, work),
-        next_token_(work.prng.next() >> 1) {}
+        next_token_(work.prng.next() >> 1),
+        replica_reads_(node, work, partitions, next_token_),
+        key_order_(node, work, [this](Job&& job, Way way, NodeNumber served_by) {
+          start(std::move(job), way, served_by);
+        }) {}
 
   // A keyed request of a client, or one that another node forwarded.
   void handle(const ReplyTo& to, Request&& request);
@@ -49,16 +55,21 @@ class Router {
   void tick();
   // Whether parked requests wait only for the next turn of the loop, or for large answers that have left.
   bool may_go_on() const {
-    return items_retried_ >= kItemsOfTurnMax ||
-           (reads_wait_ && !work_.answers.are_many(node_.now.monotonic, work_.out.bytes()));
+    return items_retried_ >= kItemsOfTurnMax || key_order_.may_release() ||
+           ((reads_wait_ || replica_reads_.waits_for_replies()) &&
+            !work_.answers.are_many(node_.now.monotonic, work_.out.bytes()));
   }
 
-  size_t in_work() const { return parked_.size() + forwarded_.size() + unsure_.size() + work_.load.waiting; }
+  size_t in_work() const {
+    return parked_.size() + forwarded_.size() + unsure_.size() + replica_reads_.size() +
+           key_order_.waiting() + work_.load.waiting;
+  }
 
  private:
   bool refuse_if_unacceptable(const ReplyTo& to, const Request& request) const;
   bool answer_without_ttls(const ReplyTo& to, Request& request) const;
-  void answer_locally(const Job& job);
+  void choose_way(Job&& job);
+  void start(Job&& job, Way way, NodeNumber served_by);
 
   // -- on the way to the coordinator
   void place_or_park(Job&& job);
@@ -67,12 +78,16 @@ class Router {
   Placed place_here(Job& job, Coordinator& coordinator);
   Placed place_again(Job& job);
   Placed forward(Job& job, NodeNumber to);
+  bool has_nobody_else(const Job& job, NodeNumber to) const;
   void release_held();
 
   // -- answers of other nodes
+  // A partition, and whether its weak writes are meant: these may go to another node than its other requests.
+  using Channel = std::pair<PartitionId, bool>;
+  static Channel channel_of(const Job& job) { return {job.partition, job.to.weak}; }
   void heard(Job&& job, Response&& response);
   bool ask_again(Job& job, const Response& response);
-  void note_answered(PartitionId partition, uint64_t token);
+  void note_answered(const Channel& channel, uint64_t token);
   void reject_overtaken(PartitionId partition, const std::map<ConnectionKey, uint64_t>& written);
   Response read_again() const;
   // Stops waiting for answers to the requests for which `which` holds.
@@ -86,13 +101,15 @@ class Router {
   KnownCoordinators known_;
   ParkedRequests parked_;
   UnsureIncrements unsure_;
-  std::map<PartitionId, ForwardWindow> windows_;
+  std::map<Channel, ForwardWindow> windows_;
   std::map<uint64_t, Job> forwarded_;      // by token
   std::map<NodeNumber, SeenTokens> seen_;  // of each node that forwards
   bool reads_wait_ = false;                // for large answers
   size_t items_retried_ = 0;               // members and fields, since retry_parked() began
   uint64_t turns_ = 0;
   uint64_t next_token_;  // begins anywhere: an answer to an earlier process of this node finds nothing
+  ReplicaReads replica_reads_;
+  KeyOrder key_order_;
 };
 
 }  // namespace atolldb::region

@@ -189,6 +189,9 @@ struct NodeState {
     return step == topology::RegionStep::serving || step == topology::RegionStep::giving_notice;
   }
   Actor actor() const { return {self, own.start, own.random}; }
+  // Makes the sloppy writes that go to stand-ins. If this disk is lost, they leave no gap behind its other
+  // writes.
+  Actor hinting_actor() const { return {self, own.start, own.random ^ 2U}; }
   // What this node tells others of itself.
   Configuration configuration() const {
     Configuration mine = configurations.own();

@@ -52,6 +52,7 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
   response.correlation = to.correlation;
   if (to.unsure && response.outcome == Outcome::rejected) response.outcome = Outcome::unknown;
   if (to.token == 0) {
+    if (to.reports_answer) answered_.emplace_back(to.turn, response.node);
     reply_bytes_ += response.value.size();
     for (const Bytes& value : response.values) reply_bytes_ += value.size();
     replies_.push_back({to.client, std::move(response)});

@@ -49,6 +49,10 @@ class Outgoing {
 
   void reply(const ReplyTo& to, Response&& response);
   const RefusedForwards& refused_forwards() const { return refused_forwards_; }
+  // The turns of the answered requests with ReplyTo::reports_answer, and the nodes that have served them.
+  using Answered = std::vector<std::pair<uint64_t, NodeNumber>>;
+  bool any_answered() const { return !answered_.empty(); }
+  Answered take_answered() { return std::exchange(answered_, {}); }
 
   // This node's votes do not count any more: what was about to be said is not.
   void drop_votes() {
@@ -103,6 +107,7 @@ class Outgoing {
   std::vector<Reply> replies_;
   size_t reply_bytes_ = 0, full_frame_bytes_ = 0;
   RefusedForwards refused_forwards_;
+  Answered answered_;
 };
 
 }  // namespace atolldb::region

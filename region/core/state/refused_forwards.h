@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
-#include <utility>
+#include <tuple>
 
 #include "region/core/state/reply_to.h"
 #include "region/request/request.h"
@@ -25,13 +25,13 @@ class RefusedForwards {
  public:
   // Was sent back, and will come again.
   void note(const ReplyTo& to) {
-    Latest& latest = latest_[{to.via, to.partition}];
+    Latest& latest = latest_[{to.via, to.partition, to.weak}];
     latest = {to.process, latest.process == to.process ? std::max(latest.token, to.token) : to.token};
   }
   // Its sender had not heard yet of the last one that was sent back.
   bool overtakes(const ReplyTo& to) const {
     if (!to.in_order) return false;
-    const auto at = latest_.find({to.via, to.partition});
+    const auto at = latest_.find({to.via, to.partition, to.weak});
     return at != latest_.end() && at->second.process == to.process && to.heard < at->second.token;
   }
 
@@ -40,7 +40,7 @@ class RefusedForwards {
     uint32_t process = 0;  // the random part of the one that sent it: tokens count in their process
     uint64_t token = 0;
   };
-  std::map<std::pair<NodeNumber, PartitionId>, Latest> latest_;
+  std::map<std::tuple<NodeNumber, PartitionId, bool>, Latest> latest_;  // Weak writes have their own order.
 };
 
 }  // namespace atolldb::region

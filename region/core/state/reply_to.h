@@ -16,6 +16,8 @@ struct ReplyTo {
   // Of an increment that this node has named: an earlier attempt may have been counted, and what is said of
   // this one says nothing of that.
   bool unsure = false;
+  bool weak = false;            // The request is a write that does not need a quorum (routing/ways.h).
+  bool reports_answer = false;  // Later requests of its connection may wait for the answer (key_order.h).
   // With token != 0, it was forwarded:
   NodeNumber via{};
   uint64_t token = 0;

@@ -36,16 +36,18 @@ struct Work {
   };
   // Since the process began, for status and metrics.
   struct Counted {
-    uint64_t expired = 0;            // keys that this node has removed, wholly or in part
-    uint64_t superseded = 0;         // conditional writes whose condition no longer held
-    uint64_t slowed = 0;             // writes that waited for room in the memtables
-    uint64_t conflicts_dropped = 0;  // the oldest records of full conflict journals
-    ConflictCounts conflicts;        // in partitions that this node coordinated then
-    uint64_t leaves_mended = 0;      // leaves of the hash tree that lacked rows
-    uint64_t differences = 0;        // lasting differences from other replicas (comparisons.h)
-    uint64_t rows_checked = 0;       // by the scrub (scrub.h)
-    uint64_t partitions_lost = 0;    // partitions that began again after a damaged row
-    uint64_t bytes_taught = 0;       // of rows, to replicas that were to come
+    uint64_t expired = 0;              // keys that this node has removed, wholly or in part
+    uint64_t superseded = 0;           // conditional writes whose condition no longer held
+    uint64_t slowed = 0;               // writes that waited for room in the memtables
+    uint64_t reads_passed_on = 0;      // reads with R = 1 that found this replica behind its coordinator
+    uint64_t weak_writes_dropped = 0;  // of replicas that left the ring and could not hand them off
+    uint64_t conflicts_dropped = 0;    // the oldest records of full conflict journals
+    ConflictCounts conflicts;          // in partitions that this node coordinated then
+    uint64_t leaves_mended = 0;        // leaves of the hash tree that lacked rows
+    uint64_t differences = 0;          // lasting differences from other replicas (comparisons.h)
+    uint64_t rows_checked = 0;         // by the scrub (scrub.h)
+    uint64_t partitions_lost = 0;      // partitions that began again after a damaged row
+    uint64_t bytes_taught = 0;         // of rows, to replicas that were to come
   };
 
   Outgoing out;     // to other nodes and to clients
@@ -59,6 +61,7 @@ struct Work {
   LargeUpdates large_updates;             // that this node holds
   std::weak_ptr<const void> large_draft;  // The one transaction whose draft may grow although it is large.
   SessionStamps sessions;
+  uint32_t weak_start = 0;  // the latest start of this node that has acknowledged a weak write
   crdt::HybridClock hlc;
   Prng prng;
   std::optional<std::string> fatal;  // the node must stop

@@ -55,18 +55,24 @@ void set_over(Call& call) {
 
 void quorum(Call& call) {
   if (call.words.size() == 1) {
-    call.reply.array(2);
+    const bool is_sloppy = (call.session.w & region::kSloppy) != 0;
+    const uint32_t named = call.session.w % region::kSloppy;
+    call.reply.array(is_sloppy ? 3 : 2);
     call.reply.integer(call.session.r == 0 ? call.node.r : call.session.r);
-    call.reply.integer(call.session.w == 0 ? call.node.w : call.session.w);
+    call.reply.integer(named == 0 ? call.node.w : named);
+    if (is_sloppy) call.reply.bulk(BytesView("sloppy"));
     return;
   }
-  if (call.words.size() != 3) return call.reply.error(wrong_arity(*find_command("atoll.quorum")));
+  const bool sloppy = call.words.size() == 4;
+  if (call.words.size() != 3 && !sloppy) return call.reply.error(wrong_arity(*find_command("atoll.quorum")));
+  if (sloppy && !equals(call.words[3], "sloppy"))
+    return call.reply.error("ERR found an unknown argument after r and w, expected SLOPPY");
   const auto r = parse_number(call.words[1]), w = parse_number(call.words[2]);
-  const auto n = static_cast<int64_t>(call.node.n);
+  const auto n = std::min<int64_t>(call.node.n, region::kSloppy - 1);
   if (!r || !w || *r < 0 || *w < 0 || *r > n || *w > n)
     return call.reply.error("ERR r and w are numbers from 0 (the topology's) to " + std::to_string(n));
   call.session.r = static_cast<uint8_t>(*r);
-  call.session.w = static_cast<uint8_t>(*w);
+  call.session.w = static_cast<uint8_t>(*w + (sloppy ? region::kSloppy : 0));
   call.reply.ok();
 }
 
@@ -118,8 +124,8 @@ constexpr Command kAtollCommands[] = {
      conflicts},
     {"atoll.context", 2, Command::kReadOnly, 1, 1, 1, "atoll",
      "Returns the context that identifies a key's siblings.", context, nullptr},
-    {"atoll.quorum", -1, Command::kConnection, 0, 0, 0, "atoll",
-     "Sets this connection's read and write quorums: r w.", quorum, nullptr},
+    {"atoll.quorum", -1, Command::kConnection | Command::kSetsQuorum, 0, 0, 0, "atoll",
+     "Sets this connection's read and write quorums: r w [SLOPPY].", quorum, nullptr},
     {"atoll.set", -4, Command::kWrite, 1, 1, 1, "atoll",
      "Overwrites the siblings that a context identifies: key value context [field].", set_over, nullptr},
     {"atoll.siblings", -2, Command::kReadOnly, 1, 1, 1, "atoll",

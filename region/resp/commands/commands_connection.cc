@@ -128,7 +128,7 @@ constexpr Command kConnectionCommands[] = {
     {"ping", -1, kFlags, 0, 0, 0, "connection", "Answers PONG.", ping, nullptr},
     {"quit", -1, kFlags | Command::kAtOnce | Command::kAnybody, 0, 0, 0, "connection",
      "Closes the connection.", quit, nullptr},
-    {"reset", 1, kFlags | Command::kAtOnce | Command::kAnybody, 0, 0, 0, "connection",
+    {"reset", 1, kFlags | Command::kAtOnce | Command::kAnybody | Command::kSetsQuorum, 0, 0, 0, "connection",
      "Puts the connection into the state of a new one.", reset, nullptr},
     {"select", 2, kFlags, 0, 0, 0, "connection", "Switches to another database, 0 to 15.", select, nullptr},
 };

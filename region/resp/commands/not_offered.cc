@@ -38,7 +38,7 @@ constexpr NotOffered kNotOffered[] = {
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
     {"module debug lolwut ", "these commands are specific to redis-server"},
     {"wait ",
-     "every acknowledged write is already on W replicas; use ATOLL.QUORUM for a larger quorum, or a session "
+     "every acknowledged write is already on W disks; use ATOLL.QUORUM for a larger quorum, or a session "
      "to read the write in another region"},
     {"bgrewriteaof bgsave save lastsave shutdown sync psync replconf replicaof slaveof role failover ",
      "persistence, replication and failover are automatic; atoll status shows their state"},

@@ -58,12 +58,13 @@ struct Command {
     kOneStep = 16,  // a routine that asks once: the commands behind it need not wait
     kDangerous = 32,
     kConnection = 64,
-    kAtOnce = 128,       // inside a transaction, too
-    kCountedKeys = 256,  // the first word says how many keys follow
-    kStores = 512,       // writes its first key, and only reads the others
-    kAllKeys = 1024,     // for those only who may touch every key
-    kAnybody = 2048,     // before a connection has signed in, too
-    kScript = 4096,      // the second word says how many keys follow
+    kAtOnce = 128,           // inside a transaction, too
+    kCountedKeys = 256,      // the first word says how many keys follow
+    kStores = 512,           // writes its first key, and only reads the others
+    kAllKeys = 1024,         // for those only who may touch every key
+    kAnybody = 2048,         // before a connection has signed in, too
+    kScript = 4096,          // the second word says how many keys follow
+    kSetsQuorum = 1U << 15,  // the commands before it have to be answered first
     kRead = kReadOnly | kFast,
     kFastWrite = kWrite | kFast,
   };

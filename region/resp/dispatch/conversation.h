@@ -89,6 +89,7 @@ class Conversation {
   bool asks_again = false;            // despite Command::kOneStep: the commands behind it have to wait
   bool is_scripts_reply = false;      // whatever it says, the command was carried out
   region::Who who;                    // who gave the command, or the node itself where that asks for them
+  bool writes = false;                // the command may write what it has read
   WatchedKeys* watched = nullptr;     // of the connection; nullptr between MULTI and EXEC
   uint8_t database = 0;               // of the connection
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)

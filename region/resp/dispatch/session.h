@@ -37,7 +37,7 @@ struct Session {
   region::Who shown;        // as whom its certificate did
   bool is_default = false;  // it has given a command as the user `default`, without signing in
   region::Seat seat;        // among the connections of its user
-  uint8_t r = 0, w = 0;     // 0: the topology's
+  uint8_t r = 0, w = 0;     // 0: the topology's; w may have region::kSloppy added
   uint8_t database = 0;
   bool closing = false;                 // once what is written has left
   std::unique_ptr<Transaction> queued;  // behind MULTI

@@ -1,5 +1,6 @@
 // G1: an acknowledged write is in the synced log of W replicas of its region when it is answered, and every
-// replica has it in the end.
+// replica has it in the end. A weak write is on as many disks as it has asked for, and is lost only with
+// them.
 
 #include "tests/sim/checkers/checker.h"
 
@@ -18,12 +19,18 @@ Verdict check_durable(const Evidence& e) {
       continue;
     }
     const Update& update = e.facts.updates()[static_cast<size_t>(o.update)];
-    if (o.holders < e.w)
+    const uint32_t w = o.is_weak() ? o.weak_copies() : e.w;
+    if (o.holders < w)
       verdict.fail("acknowledged with " + std::to_string(o.holders) + " synced logs, W is " +
-                       std::to_string(e.w) + ": " + describe(o) + ", dot " + to_string(update.dot),
+                       std::to_string(w) + ": " + describe(o) + ", dot " + to_string(update.dot),
                    {o.key});
     const auto safe = e.safe_until.find(update.region);
-    const bool may_be_lost = e.exposed(update) && (safe == e.safe_until.end() || o.returned >= safe->second);
+    const bool may_be_lost =
+        (e.exposed(update) && (safe == e.safe_until.end() || o.returned >= safe->second)) ||
+        (o.is_weak() && e.facts.has_lost(update, w));
+    if (update.kind == UpdateKind::superseded && !update.conditional &&
+        !(o.is_weak() && o.op == region::Op::add))
+      verdict.fail("acknowledged, and replaced by a filler: " + describe(o), {o.key});
     if (e.converged && !e.had[raw(update.partition)].contains(update.dot) && !may_be_lost)
       verdict.fail("acknowledged, and gone in the end: " + describe(o) + ", dot " + to_string(update.dot),
                    {o.key});

@@ -49,7 +49,7 @@ Verdict check_exactly_once(const Evidence& e) {
     ++verdict.judged;
     if (o.update < 0) continue;
     const Update& update = e.facts.updates()[static_cast<size_t>(o.update)];
-    if (o.done() && judge.amount(update) != o.amount)
+    if (o.done() && update.kind == UpdateKind::add && judge.amount(update) != o.amount)
       verdict.fail("an increment of " + std::to_string(o.amount) + " was logged as another: " + describe(o),
                    {o.key});
   }

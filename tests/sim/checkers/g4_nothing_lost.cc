@@ -93,7 +93,8 @@ Verdict check_nothing_lost(const Evidence& e) {
     if (o.op == region::Op::sadd) ++verdict.judged;
     if (o.op != region::Op::set && o.op != region::Op::restore) continue;
     const Update& set = e.facts.updates()[static_cast<size_t>(o.update)];
-    if (set.kind != UpdateKind::set || e.exposed(set)) continue;  // a sum was brought back
+    if (set.kind != UpdateKind::set || e.exposed(set)) continue;                // a sum was brought back
+    if (o.is_weak() && !e.had[raw(set.partition)].contains(set.dot)) continue;  // G1 judges its loss
     ++verdict.judged;
     const HeldKey& held = e.held.at(o.key);
     if (!contains(held.siblings, set.dot) && !overwritten_seen(e, judge, set, held))

@@ -66,7 +66,8 @@ Verdict check_causality(const Evidence& e) {
     if (update.kind == UpdateKind::set) by_value.emplace(std::pair(update.key, update.value), &update);
   Answered answered;
   for (const Operation& o : e.history)
-    if (o.op == region::Op::set && o.done() && o.update >= 0) answered[{o.region, o.key}].push_back(&o);
+    if (o.op == region::Op::set && o.done() && o.update >= 0 && !o.is_weak())
+      answered[{o.region, o.key}].push_back(&o);
   for (auto& [place, sets] : answered)
     std::sort(sets.begin(), sets.end(),
               [](const Operation* a, const Operation* b) { return a->returned < b->returned; });

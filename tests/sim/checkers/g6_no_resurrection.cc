@@ -41,7 +41,7 @@ void check_held(const Evidence& e, const Judge& judge, const Bytes& key, const H
 
 bool removes(const Operation& o) {
   return (o.op == region::Op::del || o.op == region::Op::srem || o.op == region::Op::set) && o.done() &&
-         o.update >= 0;
+         o.update >= 0 && !o.is_weak();
 }
 
 class Reads {

@@ -103,7 +103,8 @@ class Counter {
     }
     for (const uint32_t index : e_.facts.of_key(key_)) {
       const Update& u = e_.facts.updates()[index];
-      if (u.kind == UpdateKind::add && u.region == region_ && u.op < 0)
+      const bool is_open = u.op < 0 || e_.history[static_cast<size_t>(u.op)].is_weak();
+      if (u.kind == UpdateKind::add && u.region == region_ && is_open)
         calls.push_back({Call{u.issued, Instant::never(), false, {}, {}}, nullptr});
     }
     std::stable_sort(calls.begin(), calls.end(),
@@ -149,7 +150,7 @@ Verdict check_counters(const Evidence& e) {
     at->second = at->second && fits;
   }
   for (const Operation& o : e.history) {
-    if (!o.done() || o.local || o.stale || !is_counter[o.key]) continue;
+    if (!o.done() || o.local || o.stale || o.is_weak() || !is_counter[o.key]) continue;
     if (e.facts.of_key(o.key).empty() ||
         e.facts.updates()[e.facts.of_key(o.key).front()].kind != UpdateKind::add)
       continue;

@@ -2,7 +2,8 @@
 // takes effect once, at any time after it began, or never; like an answered write, it then supersedes all
 // that stands before it. Two kinds of update merge instead, which removes only what they had seen: those of
 // other regions, and late writes (Facts::is_late()). A set with a condition takes effect only where that
-// holds, answered or not; where it was superseded, it never does.
+// holds, answered or not; where it was superseded, it never does. A weak write counts as one without
+// an answer.
 //
 // Registers and the elements of sets are judged in every cluster. Counters that are also set and deleted are
 // judged where there is one region: elsewhere a delete may arrive in parts, with the totals of other regions.
@@ -193,7 +194,7 @@ class History7 {
 
 bool takes_part(const Operation& o) {
   const bool found_nothing = o.op == Op::restore && o.number == 0;
-  return o.done() && !o.local && !o.stale && !found_nothing;
+  return o.done() && !o.local && !o.stale && !found_nothing && !o.is_weak();
 }
 
 // A key whose operations are all of these.

@@ -29,7 +29,7 @@ SessionName session_of(const Operation& o) {
 bool was_gone(const Evidence& e, const Update& shown, const Operation& absent) {
   if (shown.op < 0) return false;
   const Operation& set = e.history[static_cast<size_t>(shown.op)];
-  return set.done() && set.region == absent.region && set.returned <= absent.invoked;
+  return set.done() && !set.is_weak() && set.region == absent.region && set.returned <= absent.invoked;
 }
 
 // A delete, made before the answer came, explains that nothing is shown.
@@ -56,7 +56,7 @@ Verdict check_sessions(const Evidence& e) {
     if (o.op == Op::restore) unclear[o.key] = true;  // two updates have the same value
   std::map<SessionName, Session> sessions;
   for (const Operation& o : e.history) {  // a client's operations are in the order of time
-    if (!o.done() || o.local || o.stale || unclear[o.key]) continue;
+    if (!o.done() || o.local || o.stale || o.is_weak() || unclear[o.key]) continue;
     Session& session = sessions[session_of(o)];
     if (o.op == Op::set || o.op == Op::del) {
       if (o.update < 0) continue;

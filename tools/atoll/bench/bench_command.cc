@@ -56,6 +56,7 @@ Result<std::vector<LoadConfig>> configs_of(const BenchArgs& args, const topology
   for (const std::string& region : regions) {
     LoadConfig config;
     config.client = options_for(args.whom);
+    config.quorum = args.whom.quorum;
     config.client.region = region;
     config.client.wait_for_nodes = true;
     config.client.connections_per_node = args.setting.connections;
@@ -222,6 +223,8 @@ void register_bench(CLI::App& app, Globals& globals) {
       "--region", args->regions, "Load these regions at the same time, or all (default: the nearest region)");
   command.add_option("--node", args->whom.node, "Load this node only")->excludes(regions);
   command.add_flag("--local", args->whom.local, "Read from one replica without a quorum");
+  add_read_quorum(command, args->whom.quorum);
+  add_write_quorum(command, args->whom.quorum);
   command.add_option("--deadline", args->whom.deadline_ms, "The request timeout in milliseconds")
       ->check(CLI::Range(uint32_t{1}, region::kDeadlineMaxMs))
       ->capture_default_str();

@@ -113,6 +113,7 @@ void Load::stop() {
 bool Load::launch(Request&& request, Flight* flight) {
   request.deadline_ms = config_.client.deadline_ms;
   request.local = config_.client.local;
+  config_.quorum.apply_to(request);
   return client_->send(std::move(request),
                        [this, flight](Response&& response) { land(flight, std::move(response)); });
 }

@@ -24,6 +24,7 @@ namespace atolldb::tools {
 
 struct LoadConfig {
   client::Options client;
+  client::Quorum quorum;
   WorkloadConfig workload;
   uint32_t in_flight = 64;  // of all connections together; closed loop
   double rate = 0;          // requests a second; above 0: open loop

@@ -52,9 +52,26 @@ void add_whom_options(CLI::App& command, Whom& whom, bool reads) {
           },
           "What a session does if the region lags behind it: wait, try another region, or accept stale data")
       ->type_name("wait|elsewhere|stale");
-  if (reads)
-    command.add_flag("--local", whom.local,
-                     "Read from one replica without a quorum; the result may be stale");
+  if (!reads) return add_write_quorum(command, whom.quorum);
+  command.add_flag("--local", whom.local, "Read from one replica without a quorum; the result may be stale");
+  add_read_quorum(command, whom.quorum);
+}
+
+void add_read_quorum(CLI::App& command, client::Quorum& quorum) {
+  command
+      .add_option("--read-quorum", quorum.r,
+                  "R, the replicas that take part in a read (default: the topology's); with 1 any replica "
+                  "answers, and the result may be stale")
+      ->check(CLI::Range(1, region::kSloppy - 1));
+}
+
+void add_write_quorum(CLI::App& command, client::Quorum& quorum) {
+  command
+      .add_option("--write-quorum", quorum.w,
+                  "W, the disks that have a write before it is acknowledged (default: the topology's); with "
+                  "1 the write is lost if that disk is")
+      ->check(CLI::Range(1, region::kSloppy - 1));
+  command.add_flag("--sloppy", quorum.sloppy, "Let other nodes stand in for replicas that are away");
 }
 
 void add_database_filter(CLI::App& command, std::optional<uint8_t>& database) {

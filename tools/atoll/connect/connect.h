@@ -26,6 +26,7 @@ struct Whom {
   std::string node;
   bool any_region = false;
   bool local = false;
+  client::Quorum quorum;
   uint8_t database = 0;
   uint32_t deadline_ms = region::kDeadlineDefaultMs;
   std::string session_file;  // holds a session's token; empty: no session
@@ -33,8 +34,11 @@ struct Whom {
 };
 // --database, of commands that look at the keys of all databases without it.
 void add_database_filter(CLI::App& command, std::optional<uint8_t>& database);
-// --region, --node, --any-region, --deadline, --session, --when-behind; with `reads` also --local.
+// --region, --node, --any-region, --deadline, --session, --when-behind; with `reads` also --local and
+// --read-quorum, and without it --write-quorum and --sloppy.
 void add_whom_options(CLI::App& command, Whom& whom, bool reads);
+void add_read_quorum(CLI::App& command, client::Quorum& quorum);
+void add_write_quorum(CLI::App& command, client::Quorum& quorum);
 // What the shell is set to where the command line says nothing.
 void fill_from_shell(const CLI::App& command, const ShellState& shell, Whom& whom);
 // "wait", "elsewhere" or "stale".

@@ -57,8 +57,9 @@ Bytes without_lines(Bytes text) {
 // A connected client, or the exit status after the error was told.
 std::shared_ptr<Client> connect(const std::string& command, const Globals& globals, const Whom& whom,
                                 int& status) {
-  const ShellState::Key key{topology_path(globals), key_file(), whom.region,   whom.node,
-                            whom.any_region,        whom.local, whom.database, whom.deadline_ms};
+  const ShellState::Key key{topology_path(globals), key_file(),    whom.region,       whom.node,
+                            whom.any_region,        whom.local,    whom.database,     whom.deadline_ms,
+                            whom.quorum.r,          whom.quorum.w, whom.quorum.sloppy};
   if (globals.shell != nullptr)
     if (const auto open = globals.shell->clients.find(key); open != globals.shell->clients.end())
       return open->second;
@@ -67,7 +68,7 @@ std::shared_ptr<Client> connect(const std::string& command, const Globals& globa
     status = report(command, topology.error());
     return nullptr;
   }
-  auto opened = Client::open(*topology, options_for(whom));
+  auto opened = Client::open(*topology, options_for(whom), whom.quorum);
   if (!opened) {
     status = report(command, opened.error());
     return nullptr;

@@ -1,0 +1,205 @@
+// A coordinator or a candidate takes writes with W = 1 or a sloppy quorum, and takes in the hints that other
+// nodes hand off: rules 35 and 36.
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "region/core/coordinator/coordinator.h"
+#include "region/core/replica/predecessors.h"
+
+namespace atolldb::region {
+
+namespace {
+// A sloppy write whose replicas have not acknowledged it by then goes to stand-ins, too.
+constexpr Duration kReplicasPatience = Duration::millis(500);
+}  // namespace
+
+// -- who takes weak writes
+
+// A replica that is leaving would have to hand its weak writes off, and it cannot hand off increments.
+bool may_keep_weak_writes(const NodeState& node, PartitionId partition, const Members& members) {
+  const auto counts = [&](const RingMembers& ring) { return ring.counts(node.self); };
+  return node.may_write(kFormsSelfHealing) && node.step == topology::RegionStep::serving &&
+         node.rings.target(partition).has(node.self) && std::ranges::all_of(members.rings(), counts);
+}
+
+// An election that can succeed is over in a moment, so writes wait for it.
+bool Coordinator::takes_lone_writes() const {
+  return may_keep_weak_writes(node_, partition_.id, quorum_.members()) &&
+         (has_lone_clients_ || is_late() || !quorum_.may_get_promises());
+}
+
+bool Coordinator::lacks_quorum_for(const Request& request) const {
+  return !active_ || !quorum_.reaches(write_quorum(request));
+}
+
+uint32_t Coordinator::weak_copies(const Request& request) const {
+  if (!is_sloppy(request)) return 1;
+  return write_quorum(request) != 0 ? write_quorum(request) : quorum_.members().w();
+}
+
+// Requires: the request has taken the way of weak writes.
+Coordinator::Acked Coordinator::acked_by(const Request& request) const {
+  if (!may_keep_weak_writes(node_, partition_.id, quorum_.members())) return Acked::by_quorum;
+  if (weak_copies(request) == 1) return Acked::by_own_log;
+  return lacks_quorum_for(request) ? Acked::by_stand_ins : Acked::by_quorum;
+}
+
+// An update under this epoch would prove that the epoch has entered (rule 12).
+bool Coordinator::is_closed() const {
+  return (!active_ || !verdicts_.all_held()) && !canary(Canary::lone_write_enters_epoch);
+}
+
+// -- requests
+
+// Ordinary writes of the key wait for the quorum, and a weak write passes them. False: the request takes the
+// ordinary path.
+bool Coordinator::execute_without_quorum(const Request& request, const ReplyTo& to, Instant deadline) {
+  if (!lacks_quorum_for(request) || acked_by(request) == Acked::by_quorum) return false;
+  has_lone_clients_ = true;
+  // Request ids are judged by the partition's timestamp, which is old if the partition has been idle.
+  if (!active_) partition_.raise_stamp(next_stamp());
+  if (work_.out.refused_forwards().overtakes(to))
+    replies_.reject(to, Errc::unavailable, kWouldOvertake);
+  else if (key_waits_.lets_weak_pass(request))
+    write(request, to, deadline);
+  else
+    key_waits_.hold_until_quorum(request, to, deadline);
+  return true;
+}
+
+// Weak writes leave half of the room for uncommitted updates to ordinary writes and to repairs. False: the
+// client has been told.
+bool Coordinator::admit_weak_write(const Request& request, const ReplyTo& to, Acked acked) {
+  const char* why = nullptr;
+  if (partition_.unsettled().size() >= kUnsettledMax / 2 || work_.load.unsettled >= kUnsettledOfNodeMax / 2)
+    why = "too many writes wait for the replicas that lack them; start those replicas, or try again soon";
+  else if (acked == Acked::by_stand_ins)
+    why = weak_answers_.why_no_hints(partition_.id, weak_copies(request));
+  if (why != nullptr) replies_.reject(to, Errc::busy, why);
+  return why == nullptr;
+}
+
+// A hint is merged only after the updates that it has to follow, so these must outlast this disk, too.
+bool Coordinator::may_hint(const crdt::Delta& delta) const {
+  const auto may_be_lost = [this](const Dot& dot) {
+    return !partition_.settled().contains(dot) && !weak_answers_.is_hinted(partition_.id, dot);
+  };
+  return may_enter_any_time(delta) &&
+         (!any_predecessor(delta, may_be_lost) || canary(Canary::hint_without_predecessor));
+}
+
+// Answers a weak write that has changed nothing. False: the answer has to wait like a read.
+bool Coordinator::answer_idle_weak_write(const Request& request, PendingAnswer& answer) {
+  const Acked acked = acked_by(request);
+  if (acked == Acked::by_quorum) return false;
+  const auto of_key = acked == Acked::by_stand_ins ? partition_.unsettled_of(request.key) : nullptr;
+  const auto may_be_lost = [&](const auto& update) {
+    return update.second.of_key == of_key && !weak_answers_.is_hinted(partition_.id, update.first);
+  };
+  if (of_key != nullptr && std::ranges::any_of(partition_.unsettled(), may_be_lost))
+    replies_.reject(answer.to, Errc::busy, kFollowsUncommitted);
+  else
+    weak_answers_.add(to_weak_answer(std::move(answer)));
+  return true;
+}
+
+// A candidate names neither itself nor its epoch, because ordinary requests should not come to it.
+WeakAnswers::Answer Coordinator::to_weak_answer(PendingAnswer&& answer) const {
+  if (answer.session && answer.response.outcome == Outcome::done)
+    replies_.note_session(answer.response, answer.stamp == crdt::Hlc{} ? partition_.stamp() : answer.stamp);
+  answer.response.node = node_.self;
+  if (active_) replies_.sign(answer.response);
+  return {std::move(answer.to), std::move(answer.response), answer.deadline};
+}
+
+// `answer.dot` is the newest entry of the outbox. False: the answer has to wait for a commit.
+bool Coordinator::answer_weak_write(const Request& request, PendingAnswer& answer) {
+  const Acked acked = acked_by(request);
+  if (acked == Acked::by_own_log) {
+    partition_.note_weak(answer.dot);
+    weak_answers_.add(to_weak_answer(std::move(answer)));
+    return true;
+  }
+  if (!is_sloppy(request)) return false;
+  answer.sloppy_copies = weak_copies(request);
+  answer.logged_at = partition_.outbox().at(partition_.outbox().end() - 1).at;
+  return acked == Acked::by_stand_ins && hand_to_stand_ins(answer);
+}
+
+// False: the write cannot be hinted, and `answer` is left to wait for a commit.
+bool Coordinator::hand_to_stand_ins(PendingAnswer& answer) {
+  const uint32_t copies = std::exchange(answer.sloppy_copies, 0);
+  const auto logged = partition_.read(answer.logged_at);
+  if (!logged) return false;
+  const auto delta = crdt::decode_update(logged->record.delta);
+  if (!delta || !may_hint(*delta)) return false;
+  const Dot dot = answer.dot;
+  partition_.note_weak(dot);
+  weak_answers_.add_hinted(to_weak_answer(std::move(answer)), partition_.id, dot, Bytes(logged->record.delta),
+                           copies);
+  return true;
+}
+
+// Takes up the weak writes that began while the quorum seemed to be there.
+void Coordinator::tick_weak_writes() {
+  if ((answers_.empty() && key_waits_.empty()) || partition_.merging() || !node_.store.has_reserve() ||
+      !may_keep_weak_writes(node_, partition_.id, quorum_.members()))
+    return;
+  answers_.take_if([this](PendingAnswer& answer) {
+    return answer.sloppy_copies > 1 && node_.now.monotonic - answer.since >= kReplicasPatience &&
+           weak_answers_.why_no_hints(partition_.id, answer.sloppy_copies) == nullptr &&
+           hand_to_stand_ins(answer);
+  });
+  if (active_ && quorum_.reaches(quorum_.members().n())) return;
+  const size_t returned = work_.effects.given_back();
+  for (KeyWaits::Waiter& waiter :
+       key_waits_.take_weak([this](const Request& request) { return lacks_quorum_for(request); })) {
+    if (work_.effects.given_back() == returned)
+      execute(waiter.request, waiter.to, waiter.deadline);
+    else  // An earlier write has found no room, and comes again.
+      work_.effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
+  }
+}
+
+// -- hints
+
+// A filler stands for an update that its replica has dropped. If any replica had the update itself, two
+// different updates would share a dot. Each replica has reported what it has with its promise.
+bool Coordinator::may_fill(const Entry& filler, const Dot& dot) const {
+  return epoch_ >= filler.epoch && partition_.pending(dot) == nullptr &&
+         (quorum_.has_all_promises() || canary(Canary::filler_by_some));
+}
+
+void Coordinator::take_hint(const Entry& hint) {
+  const auto head = crdt::decode_head(hint.delta);
+  if (!head || partition_.data().clock().contains(head->dot)) return;
+  const bool is_filler = hint.epoch != kLoneEpoch;
+  if (is_filler && !may_fill(hint, head->dot)) return;
+  if (!enter(Entry{{}, {}, hint.delta, kLoneEpoch}) || !is_filler) return;
+  ++work_.counted.weak_writes_dropped;
+  if (std::exchange(has_logged_drop_, true)) return;
+  node_.note(LogLevel::error,
+             "a replica has left the ring with uncommitted updates that cannot be handed off; increments "
+             "that it acknowledged with W = 1 are lost partition=" +
+                 std::to_string(raw(partition_.id)) + " peer=" + node_.name_of(head->dot.actor.node));
+}
+
+std::optional<HandedOff> Coordinator::on_handoff(const Handoff& m) {
+  if (!active_ || deposed() || !quorum_.reaches()) return std::nullopt;
+  for (const Entry& hint : m.entries) take_hint(hint);
+  if (m.dots.empty()) return std::nullopt;
+  HandedOff out{partition_.id, m.dots, crdt::minus(m.dots, partition_.data().clock())};
+  out.done.intersect(canary(Canary::hint_dropped_early) ? partition_.data().clock() : partition_.settled());
+  if (m.copies <= quorum_.members().w()) return out;
+  crdt::DotSet copied;
+  out.done.each([&](const Dot& dot) {
+    if (quorum_.has_copies(dot, m.copies)) copied.insert(dot);
+    return true;
+  });
+  out.done = std::move(copied);
+  return out;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,77 @@
+#pragma once
+// The replies to writes that do not wait for a commit (docs/internals/replication.md, rules 35 and 36). Each
+// reply waits until this node's log is synced. The reply to a sloppy write also waits until enough stand-ins
+// keep a hint of the write. The writes stay valid whatever becomes of their coordinator, so their replies
+// belong to the node. Owned by Coordinators.
+
+#include <deque>
+#include <map>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "crdt/deltas/delta.h"
+#include "region/core/state/node_state.h"
+#include "topology/ring.h"
+
+namespace atolldb::region {
+
+// Whether the update may enter its partition at any later time. An increment may not: its client's retry may
+// have been counted meanwhile, and its running total may bring back a deleted sum.
+bool may_enter_any_time(const crdt::Delta& delta);
+
+class WeakAnswers {
+ public:
+  struct Answer {
+    ReplyTo to;
+    Response response;
+    Instant deadline;
+    storage::LogPosition after = {};  // The reply leaves when the log is synced up to here.
+  };
+
+  WeakAnswers(const NodeState& node, Work& work) : node_(node), work_(work) {}
+
+  // Replies when the log is synced as far as it reaches now.
+  void add(Answer&& answer);
+  // Sends the update to stand-ins, and replies when `copies` disks have it, including this node's disk.
+  void add_hinted(Answer&& answer, PartitionId partition, const Dot& dot, Bytes&& delta, uint32_t copies);
+
+  // Returns why a sloppy write cannot begin now, or nullptr.
+  const char* why_no_hints(PartitionId partition, uint32_t copies);
+  // Whether stand-ins have acknowledged a hint of this update.
+  bool is_hinted(PartitionId partition, const Dot& dot) const;
+
+  void on_hint_kept(NodeNumber from, const HintKept& m);
+  // Sends the replies whose writes are synced.
+  void serve();
+  // Asks further stand-ins, and replies *unknown* where the deadline has passed.
+  void tick();
+
+ private:
+  struct Hinted {
+    Answer answer;
+    Bytes delta;
+    uint32_t copies = 0;
+    std::vector<NodeNumber> asked = {}, keeping = {};
+    Instant asked_at = {};
+  };
+  using Name = std::pair<PartitionId, Dot>;
+  using AllHinted = std::map<Name, Hinted>;
+
+  std::vector<NodeNumber> find_stand_ins(PartitionId partition);
+  void ask(const Name& name, Hinted& hinted);
+  Answer take(AllHinted::iterator at);
+  void give_up(const Answer& answer, const char* why);
+
+  const NodeState& node_;
+  Work& work_;
+  std::deque<Answer> syncing_;  // in the order of the log
+  AllHinted hinted_;
+  size_t hinted_bytes_ = 0;
+  std::map<PartitionId, crdt::DotSet> kept_;   // this process's updates that stand-ins have acknowledged
+  std::map<NodeNumber, Instant> full_until_;   // stand-ins that have refused a hint
+  std::optional<topology::Ring> longer_ring_;  // The ring's lists, continued beyond the replicas.
+  uint64_t ring_version_ = 0;
+};
+
+}  // namespace atolldb::region

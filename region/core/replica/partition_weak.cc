@@ -1,0 +1,36 @@
+// The writes of a partition that this node has acknowledged before their commit (rules 35 and 36).
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/causality/restrict.h"
+#include "region/core/replica/partition.h"
+
+namespace atolldb::region {
+
+// Single writes are marked in memory only. The log says which process has last acknowledged any.
+void Partition::note_weak(const Dot& dot) {
+  settling_.mark_weak(dot);
+  if (work_.weak_start == node_.own.start || !node_.store.has_reserve()) return;
+  work_.weak_start = node_.own.start;
+  storage::Batch batch;
+  batch.records.push_back(to_bytes(WeakRecord{node_.own.start}));
+  journal_.commit_from_reserve(std::move(batch));
+}
+
+Partition::WeakWrites Partition::weak_writes() const {
+  WeakWrites out;
+  if (work_.weak_start == 0) return out;
+  const auto is_of_earlier_process = [this](const Actor& actor) {
+    return actor.node == node_.self && actor.start != node_.own.start && actor.start <= work_.weak_start;
+  };
+  for (const auto& [dot, update] : unsettled()) {
+    if (dot.actor.node != node_.self || (!update.weak && !is_of_earlier_process(dot.actor))) continue;
+    out.dots.insert(dot);
+    out.oldest_ms = std::min(out.oldest_ms, update.stamp.wall_ms());
+  }
+  out.dots.join(crdt::restrict_to(unsettled_bulk(), is_of_earlier_process));
+  return out;
+}
+
+}  // namespace atolldb::region

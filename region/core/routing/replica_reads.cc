@@ -1,0 +1,180 @@
+#include "region/core/routing/replica_reads.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "region/core/operations/reads.h"
+#include "region/core/operations/replies.h"
+#include "region/core/state/cut_off.h"
+#include "region/request/large_replies.h"
+#include "region/request/request_codec.h"
+
+namespace atolldb::region {
+
+namespace {
+// A replica that has not replied by then may be frozen. The time doubles, since a large value takes longer.
+constexpr Duration kReplicaPatience = Duration::millis(250);
+constexpr uint32_t kPatienceDoublingsMax = 4;
+
+bool may_succeed_elsewhere(const Response& response) {
+  return response.outcome == Outcome::rejected &&
+         (response.code == Errc::unavailable || response.code == Errc::refused ||
+          response.code == Errc::busy);
+}
+}  // namespace
+
+// -- this node's replica
+
+std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partition* partition,
+                                                                  const Request& request) const {
+  // A partition that has moved away stays here without its rows, and one that is to come has only some.
+  if (partition == nullptr || !partition->is_member()) {
+    // C++ clients compute the ring from the file alone, and turn to the next replica after this error.
+    if (node_.revision.is_excluded(node_.self))
+      return Refusal{Errc::unavailable, "this node is out of the ring; ask another node"};
+    return Refusal{Errc::refused, "this node holds no replica of the key"};
+  }
+  if (!reads_key(request.op)) return Refusal{Errc::invalid, "only reads may ask for this node alone"};
+  if (node_.own.standing == Standing::lost)
+    return Refusal{Errc::unavailable, "this node is resyncing from its peers; retry on another node"};
+  if (node_.own.standing != Standing::vote)
+    return Refusal{Errc::unavailable,
+                   "this node is starting, and does not know yet whether its disk is current"};
+  if (partition->may_show_part(request.key))
+    return Refusal{Errc::unavailable,
+                   "this node is merging the key from an anti-entropy sync; retry, or ask another node"};
+  return std::nullopt;
+}
+
+// Returns the live coordinator if this replica knows that the coordinator has newer data. A conditional write
+// that still waits here may have been acknowledged.
+std::optional<NodeNumber> ReplicaReads::better_source(const Partition& partition, KeyView key) const {
+  const bool is_behind = partitions_.acceptor(partition.id).is_behind() || partition.awaits_verdict(key);
+  if (!is_behind || !partition.follows_another() || !node_.peers.up(partition.promised().node) ||
+      canary(Canary::behind_replica_answers))
+    return std::nullopt;
+  return partition.promised().node;
+}
+
+// Returns nothing if the read has been answered.
+std::optional<ReplicaReads::Refusal> ReplicaReads::read_here(const Job& job, bool insists) {
+  Partition* partition = partitions_.wake(job.partition);
+  if (auto refusal = why_unreadable(partition, job.request)) return refusal;
+  if (const auto coordinator = insists ? std::nullopt : better_source(*partition, job.request.key)) {
+    partitions_.acceptor(job.partition).ask_for_lacking(node_.now.monotonic);
+    return Refusal{Errc::unavailable, "this replica is behind its coordinator", *coordinator};
+  }
+  Response response = execute_read(node_, *partition, job.request);
+  if (node_.held.damaged.contains(job.partition)) return Refusal{Errc::unavailable, kBeingRepaired};
+  const bool is_pinned = job.request.local && !job.request.forwarded;
+  if (job.request.session && !is_pinned && response.outcome == Outcome::done)
+    Replies(node_, work_, *partition, Epoch{}).note_session(response, partition->stamp());
+  response.stale = true;
+  response.node = node_.self;
+  work_.out.reply(job.to, std::move(response));
+  return std::nullopt;
+}
+
+void ReplicaReads::answer_local(const Job& job) {
+  if (job.request.forwarded && has_many_replies(job))
+    return reject(node_, work_, job.to, Errc::busy, kTooManyLargeReplies);
+  const auto refusal = read_here(job, !job.request.forwarded || job.to.nobody_else);
+  if (!refusal) return;
+  if (raw(refusal->coordinator) != 0) ++work_.counted.reads_passed_on;
+  reject(node_, work_, job.to, refusal->code, refusal->why, refusal->coordinator);
+}
+
+// -- the search for a replica
+
+// This node comes first if it is among them.
+std::vector<NodeNumber> ReplicaReads::sources(PartitionId partition) const {
+  std::vector<NodeNumber> out;
+  for (const NodeNumber replica : node_.replicas(partition)) {
+    const Peer* peer = node_.peers.find(replica);
+    if (replica == node_.self)
+      out.insert(out.begin(), replica);
+    else if (peer != nullptr && peer->up && peer->vote && !peer->leaving)
+      out.push_back(replica);
+  }
+  return out;
+}
+
+void ReplicaReads::begin(Job&& job, NodeNumber first) {
+  if (!admit_waiting(node_, work_, job)) return;
+  const bool is_replica = std::ranges::count(node_.replicas(job.partition), node_.self) > 0;
+  ask({std::move(job), is_replica ? 0 : work_.prng.below(UINT32_MAX)}, first);
+}
+
+void ReplicaReads::ask(Read&& read, NodeNumber preferred) {
+  Job& job = read.job;
+  if (node_.now.monotonic >= job.deadline) {
+    forget_waiting(work_, job);
+    return reject(node_, work_, job.to, Errc::unavailable,
+                  "no replica of the key can be read in this region");
+  }
+  const std::vector<NodeNumber> all = sources(job.partition);
+  if (all.empty() && is_cut_off(node_, job.partition))
+    job.deadline = shortened(job.deadline, node_.now.monotonic);
+  while (!all.empty() && read.asked++ <= all.size()) {
+    const bool is_preferred = std::ranges::count(all, preferred) > 0;
+    const NodeNumber to = is_preferred ? preferred : all[read.next % all.size()];
+    if (to == node_.self && has_many_replies(job)) {
+      waits_for_replies_ = true;
+      break;
+    }
+    if (!is_preferred) ++read.next;
+    const bool insists = job.tries++ > 0 || is_preferred;
+    if (to != node_.self) return send(std::move(read), to, insists);
+    const auto refusal = read_here(job, insists);
+    if (!refusal) return forget_waiting(work_, job);
+    preferred = refusal->coordinator;
+    if (raw(preferred) != 0) ++work_.counted.reads_passed_on;
+  }
+  read.asked = 0;
+  paused_.push_back(std::move(read));
+}
+
+void ReplicaReads::send(Read&& read, NodeNumber to, bool insists) {
+  Job& job = read.job;
+  job.request.local = job.request.forwarded = true;
+  job.request.attempt = 2;  // A repeated request takes no part in the order of forwarded requests.
+  const Request* const one[] = {&job.request};
+  const Bytes bytes = encode_requests(one);
+  work_.out.send(to, Forward{++last_token_, bytes, 0, insists});
+  job.sent_to = to;
+  job.again =
+      node_.now.monotonic + kReplicaPatience * (int64_t{1} << std::min(job.tries - 1, kPatienceDoublingsMax));
+  sent_.emplace(last_token_, std::move(read));
+}
+
+void ReplicaReads::on_reply(NodeNumber from, const ForwardReply& reply) {
+  const auto at = sent_.find(reply.token);
+  if (at == sent_.end() || at->second.job.sent_to != from) return;
+  auto responses = decode_responses(reply.response, kForwardedFrameBytesMax);
+  if (!responses || responses->size() != 1) return;
+  Read read = std::move(sent_.extract(at).mapped());
+  Response& response = responses->front();
+  if (may_succeed_elsewhere(response)) return ask(std::move(read), response.coordinator);
+  forget_waiting(work_, read.job);
+  work_.out.reply(read.job.to, std::move(response));
+}
+
+void ReplicaReads::retry() {
+  waits_for_replies_ = false;
+  for (Read& read : std::exchange(paused_, {})) ask(std::move(read), {});
+}
+
+void ReplicaReads::tick() {
+  std::vector<Read> unanswered;
+  for (auto at = sent_.begin(); at != sent_.end();) {
+    const Job& job = at->second.job;
+    if (node_.now.monotonic < std::min(job.again, job.deadline) && node_.peers.up(job.sent_to))
+      ++at;
+    else
+      unanswered.push_back(std::move(sent_.extract(at++).mapped()));
+  }
+  for (Read& read : unanswered) ask(std::move(read), {});
+}
+
+}  // namespace atolldb::region

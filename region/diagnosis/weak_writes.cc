@@ -1,0 +1,45 @@
+#include "region/diagnosis/weak_writes.h"
+
+#include <cstdint>
+
+#include "crdt/base/human_bytes.h"
+
+namespace atolldb::diagnosis {
+namespace {
+
+// A healthy partition commits a weak write within milliseconds.
+constexpr uint64_t kWeakWriteWaitsMs = 1'000;
+
+std::string counted_with_age(uint64_t count, const char* noun, uint64_t oldest_ms) {
+  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s") + " (the oldest for " +
+         std::to_string(oldest_ms / 1000) + " s)";
+}
+
+}  // namespace
+
+std::vector<std::string> find_weak_writes(const std::vector<nlohmann::ordered_json>& nodes) {
+  std::vector<std::string> lines;
+  for (const auto& node : nodes) {
+    const std::string name = node.value("node", "");
+    const auto weak = node.value("weak", nlohmann::ordered_json::object());
+    const auto figure = [&weak](const char* field) { return weak.value(field, uint64_t{0}); };
+    if (figure("writes") > 0 && (figure("writes_ms") >= kWeakWriteWaitsMs || node.value("unserved", 0) > 0))
+      lines.push_back(name + " holds " +
+                      counted_with_age(figure("writes"), "weak write", figure("writes_ms")) +
+                      " that no quorum has yet: start the missing replicas, and keep the disk of " + name +
+                      " until then");
+    if (figure("hints") > 0)
+      lines.push_back(name + " keeps " + counted_with_age(figure("hints"), "hint", figure("hints_ms")) +
+                      " in " + human_bytes(weak.value("hint_bytes", 0.0)) + " of " +
+                      human_bytes(weak.value("hint_bytes_max", 0.0)) +
+                      ": the hints are handed off when the missing replicas run again");
+    if (figure("writes_dropped") > 0)
+      lines.push_back(name + " has dropped " + std::to_string(figure("writes_dropped")) +
+                      " uncommitted updates of a replica that left the ring while it was unreachable: "
+                      "increments with W = 1 may be lost, and the log of " +
+                      name + " names their partitions");
+  }
+  return lines;
+}
+
+}  // namespace atolldb::diagnosis

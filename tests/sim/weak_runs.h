@@ -1,0 +1,19 @@
+#pragma once
+// Scripted runs for reads of one replica, lone writes and hints (rules 34 to 36 of
+// docs/internals/replication.md). Each run arranges the one situation in which a rule matters. Tests and the
+// hunts for canaries share them.
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+namespace atolldb::sim {
+
+// The names of all such runs.
+std::vector<std::string> weak_runs();
+// Returns what went wrong, or nothing. The seed chooses the network's timing.
+std::optional<std::string> run_weak(std::string_view name, uint64_t seed);
+
+}  // namespace atolldb::sim
