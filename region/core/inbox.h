@@ -6,6 +6,7 @@
 #include <utility>
 #include <vector>
 
+#include "region/core/cluster_reports.h"
 #include "region/core/election/coordinators.h"
 #include "region/core/election/fitness.h"
 #include "region/core/formats/message.h"
@@ -34,12 +35,13 @@ class Inbox final : private MessageHandler {
   };
 
   // `hurry`: something is to be done soon.
-  Inbox(const NodeState& node, Work& work, HeldPartitions& partitions, Coordinators& coordinators,
-        Moves& moves, Exchanges& exchanges, Hints& hints, Memory& memory, Router& router, Versions& versions,
-        Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups, HotSurvey& hot, Steward& steward,
-        std::function<void()> hurry)
+  Inbox(const NodeState& node, Work& work, ClusterReports& reports, HeldPartitions& partitions,
+        Coordinators& coordinators, Moves& moves, Exchanges& exchanges, Hints& hints, Memory& memory,
+        Router& router, Versions& versions, Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups,
+        HotSurvey& hot, Steward& steward, std::function<void()> hurry)
       : node_(node),
         work_(work),
+        reports_(reports),
         partitions_(partitions),
         coordinators_(coordinators),
         moves_(moves),
@@ -107,6 +109,8 @@ class Inbox final : private MessageHandler {
   void on(const Survey& m) override { steward_.on(from_, m); }
   void on(const AskFileVote& m) override { steward_.on(from_, m); }
   void on(const FileVoted& m) override { steward_.on(from_, m); }
+  void on(const AskReport& m) override { reports_.on_asked(from_, m); }
+  void on(const Report& m) override { reports_.on_report(from_, process_, m); }
   void on(const Compare& m) override;
   void on(const Delivered& m) override { compare(m); }
   void on(const AskLeafVote& m) override { compare(m); }
@@ -132,6 +136,7 @@ class Inbox final : private MessageHandler {
 
   const NodeState& node_;
   Work& work_;
+  ClusterReports& reports_;
   HeldPartitions& partitions_;
   Coordinators& coordinators_;
   Moves& moves_;

@@ -58,8 +58,8 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       hot_(state_, state_.work, partitions_, seed),
       steward_(state_, state_.work, partitions_, coordinators_,
                [this](const topology::Revision& next) { return moves_.adopt(next); }),
-      inbox_(state_, state_.work, partitions_, coordinators_, moves_, exchanges_, hints_, memory_, router_,
-             versions_, fitness_, upkeep_, lookups_, hot_, steward_, [this] { hurry(); }) {
+      inbox_(state_, state_.work, reports_, partitions_, coordinators_, moves_, exchanges_, hints_, memory_,
+             router_, versions_, fitness_, upkeep_, lookups_, hot_, steward_, [this] { hurry(); }) {
   partitions_.hold_own();
 }
 
@@ -183,6 +183,12 @@ void Node::check_news() {
 
 // The handlers of the operations whose site is `node` (region/request/operations.def).
 struct Node::Handlers {
+  void report_cluster(const ReplyTo& to, const Request& /*request*/) const {
+    self.reports_.answer_cluster(to);
+  }
+  void inspect_replicas(const ReplyTo& to, const Request& request) const {
+    self.reports_.begin_inspection(to, request.key);
+  }
   void run_script_alone(const ReplyTo& to, Request&& request) const {
     self.scripts_.add_alone(to, std::move(request));
   }
@@ -270,6 +276,7 @@ void Node::handle_tick(Now now) {
   lookups_.tick();
   hot_.tick();
   exchanges_.tick();
+  reports_.tick();
   upkeep_.tick();
   checkpoint();
   partitions_.missed().ask_where_there_is_room();

@@ -8,6 +8,7 @@
 #include <memory>
 #include <vector>
 
+#include "region/core/cluster_reports.h"
 #include "region/core/election/coordinators.h"
 #include "region/core/election/disk_watch.h"
 #include "region/core/election/fitness.h"
@@ -141,6 +142,7 @@ class Node {
   SignsOfLife signs_;
   Versions versions_;
   DiskWatch disk_watch_;
+  ClusterReports reports_{state_, state_.work};
   HeldPartitions partitions_;
   Coordinators coordinators_;
   Exchanges exchanges_;

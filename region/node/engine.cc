@@ -7,6 +7,7 @@
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/node/console_report.h"
 #include "region/node/departures.h"
 #include "region/node/detour_port.h"
 #include "region/node/health.h"
@@ -51,6 +52,12 @@ class Engine::Impl {
     node.host().refuse_older = config.refuse_older;
     node.host().certificate_fault = config.certificate_fault;
     node.host().regions_apart = config.regions_apart;
+    node.host().status_report = [this, traffic = config.traffic] {
+      region::Response status;
+      answer_status({}, status);
+      return console_report(status.value, traffic(), node.state().now.monotonic.ns / 1'000'000);
+    };
+    node.host().key_report = [this](KeyView key) { return console_inspect_json(node, key); };
     node.host().interpreter = config.interpreter;
     node.host().scripts = config.scripts;
     node.host().gives_notice = config.gives_notice;

@@ -93,6 +93,8 @@ struct EngineConfig {
   // A node that is not needed any more serves on until end_notice(); otherwise it drains at once.
   bool gives_notice = false;
   std::string token_key = {};  // the fingerprint of the token secret; empty: there is none
+  // Returns the counters of the requests that the node has served, as a JSON object or an empty string.
+  std::function<std::string()> traffic = [] { return std::string(); };
   // Only the simulator turns this off. The node then skips the messages of detours, like version 0.3.
   bool detours = true;
   // Only the simulator turns this on. The node then detects failures and waits for replicas like version 0.3.

@@ -1,4 +1,5 @@
 node_lib = static_library('node',
+  'console_report.cc',
   'detour_port.cc',
   'engine.cc',
   'healing_report.cc',

@@ -8,6 +8,7 @@
 #include "crdt/encoding/digest.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
+#include "region/core/operations/reads.h"
 #include "region/node/healing_report.h"
 #include "region/node/suspicions.h"
 #include "region/node/weak_report.h"
@@ -19,21 +20,32 @@ namespace atolldb::node {
 using nlohmann::json;
 
 namespace {
-constexpr size_t kInspectElementsMax = 1000;
 constexpr size_t kExpiredCountedMax = 10'000;
 constexpr size_t kUnservedMax = 16;
 constexpr Duration kSaysItsVersionWithin = Duration::seconds(5);  // versions before that message never do
 
-void put_bytes(json& object, const std::string& name, BytesView bytes) {
+// How much of a key an inspection shows. `item_bytes` limits members, fields and their values.
+struct InspectLimits {
+  size_t items = 0, value_bytes = 0, item_bytes = 0;
+};
+constexpr InspectLimits kWholeValues{1000, SIZE_MAX, SIZE_MAX}, kShortValues{100, 4096, 512};
+
+// Bytes that are shortened get the size and a hash of the whole, so that replicas can still be compared.
+void put_bytes(json& object, const std::string& name, BytesView bytes, size_t bytes_max) {
+  if (bytes.size() > bytes_max) {
+    object[name + "_bytes"] = bytes.size();
+    object[name + "_hash"] = crdt::to_hex(crdt::hash_of(name, bytes));
+    bytes = utf8_beginning(bytes, bytes_max);
+  }
   if (is_utf8(bytes))
     object[name] = std::string(bytes);
   else
     object[name + "_base64"] = base64(bytes);
 }
 
-json sibling_json(const crdt::Sibling& sibling) {
+json sibling_json(const crdt::Sibling& sibling, size_t bytes_max) {
   json out{{"dot", to_string(sibling.dot)}, {"hlc", sibling.hlc.value}, {"wall_ms", sibling.hlc.wall_ms()}};
-  put_bytes(out, "value", sibling.value);
+  put_bytes(out, "value", sibling.value, bytes_max);
   if (sibling.until_ms != crdt::kNever) out["expires_ms"] = sibling.until_ms;
   return out;
 }
@@ -46,10 +58,10 @@ json total_json(const crdt::RunningTotal& total) {
           {"baseline", total.baseline}};
 }
 
-json field_json(const crdt::InspectedField& field) {
+json field_json(const crdt::InspectedField& field, size_t bytes_max) {
   json out{{"siblings", json::array()}, {"totals", json::array()}};
-  put_bytes(out, "field", field.name);
-  for (const auto& sibling : field.siblings) out["siblings"].push_back(sibling_json(sibling));
+  put_bytes(out, "field", field.name, bytes_max);
+  for (const auto& sibling : field.siblings) out["siblings"].push_back(sibling_json(sibling, bytes_max));
   for (const auto& total : field.totals) out["totals"].push_back(total_json(total));
   return out;
 }
@@ -352,7 +364,8 @@ std::string digest_json(region::Node& node) {
       .dump();
 }
 
-std::string inspect_json(region::Node& node, KeyView key) {
+namespace {
+std::string inspection_json(region::Node& node, KeyView key, const InspectLimits& limits) {
   const region::NodeState& state = node.state();
   const PartitionId id = state.topology.placement.place(key).partition;
   json out{{"node", state.name_of(state.self)}, {"partition", raw(id)}};
@@ -360,38 +373,39 @@ std::string inspect_json(region::Node& node, KeyView key) {
   out["replica"] = partition != nullptr && partition->is_member();
   if (!out["replica"].get<bool>()) return out.dump();
   if (partition->data().dated()) partition->tell_time();
-  const crdt::Inspection found = partition->data().inspect(key, kInspectElementsMax);
+  const crdt::Inspection found = partition->data().inspect(key, limits.items);
   out["type"] = crdt::name_of(found.type);
   if (found.type == crdt::Type::string) {
     if (auto shown = crdt::strings::read(partition->data(), key))
-      put_bytes(out, "value", shown->value);
+      put_bytes(out, "value", shown->value, limits.value_bytes);
     else
       out["error"] = shown.error().message;
   }
   out["siblings"] = json::array();
-  for (const auto& sibling : found.siblings) out["siblings"].push_back(sibling_json(sibling));
+  for (const auto& sibling : found.siblings)
+    out["siblings"].push_back(sibling_json(sibling, limits.value_bytes));
   out["totals"] = json::array();
   for (const auto& total : found.totals) out["totals"].push_back(total_json(total));
   out["elements"] = json::array();
   for (const auto& [element, dots] : found.elements) {
     json item;
-    put_bytes(item, "element", element);
+    put_bytes(item, "element", element, limits.item_bytes);
     for (const Dot& dot : dots) item["dots"].push_back(to_string(dot));
     out["elements"].push_back(item);
   }
   out["element_count"] = found.element_count;
   out["fields"] = json::array();
   for (const auto& field : found.fields) {
-    json item = field_json(field);
+    json item = field_json(field, limits.item_bytes);
     if (const auto shown = crdt::maps::get(partition->data(), key, field.name); shown && *shown)
-      put_bytes(item, "value", **shown);
+      put_bytes(item, "value", **shown, limits.item_bytes);
     out["fields"].push_back(std::move(item));
   }
   out["field_count"] = found.field_count;
   out["journal"] = json::array();
   for (const auto& lost : found.journal) {
-    json item = sibling_json(lost);
-    if (lost.field) put_bytes(item, "field", *lost.field);
+    json item = sibling_json(lost, limits.value_bytes);
+    if (lost.field) put_bytes(item, "field", *lost.field, limits.item_bytes);
     out["journal"].push_back(item);
   }
   out["timers"] = json::array();
@@ -408,6 +422,15 @@ std::string inspect_json(region::Node& node, KeyView key) {
   out["epoch"] = to_string(partition->highest());
   out["coordinator"] = partition->highest().number > 0 ? state.name_of(partition->highest().node) : "";
   return out.dump();
+}
+}  // namespace
+
+std::string inspect_json(region::Node& node, KeyView key) { return inspection_json(node, key, kWholeValues); }
+
+std::string console_inspect_json(region::Node& node, KeyView key) {
+  const std::string report = inspection_json(node, key, kShortValues);
+  // The inspection itself may have met a damaged row.
+  return node.state().held.damaged.empty() ? report : json{{"refused", region::kBeingRepaired}}.dump();
 }
 
 }  // namespace atolldb::node

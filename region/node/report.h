@@ -19,5 +19,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                         const Cuts& cuts);
 std::string digest_json(region::Node& node);
 std::string inspect_json(region::Node& node, KeyView key);
+// The same with long values and collections shortened, so that the report can be sent between regions.
+std::string console_inspect_json(region::Node& node, KeyView key);
 
 }  // namespace atolldb::node

@@ -58,8 +58,9 @@ struct NodeParts {
   region::HotSurvey hot{node, node.work, held, 1};
   region::Steward steward{node, node.work, held, coordinators,
                           [this](const topology::Revision& next) { return moves.adopt(next); }};
-  region::Inbox inbox{node,   node.work, held,    coordinators, moves,   exchanges, hints,   memory,
-                      router, versions,  fitness, upkeep,       lookups, hot,       steward, [] {}};
+  region::ClusterReports reports{node, node.work};
+  region::Inbox inbox{node,   node.work, reports, held,   coordinators, moves, exchanges, hints, memory,
+                      router, versions,  fitness, upkeep, lookups,      hot,   steward,   [] {}};
 };
 
 }  // namespace atolldb::testing

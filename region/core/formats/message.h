@@ -13,6 +13,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
+#include "crdt/base/key.h"
 #include "crdt/base/result.h"
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
@@ -69,6 +70,8 @@ inline constexpr size_t kPeerFrameTargetBytes =
   X(31, horizon, Horizon)             \
   X(128, revised, Revised)            \
   X(129, compare, Compare)            \
+  X(173, ask_report, AskReport)       \
+  X(174, report, Report)              \
   X(130, ask_scripts, AskScripts)     \
   X(131, scripts, Scripts)            \
   X(156, ask_survey, AskSurvey)       \
@@ -339,6 +342,16 @@ struct AskFileVote {
 };
 struct FileVoted {
   BytesView vote;
+};
+// Asks any node of the cluster for a report, for the console (cluster_reports.h).
+struct AskReport {
+  uint64_t token = 0;
+  bool of_key = false;  // The report is to describe `key`, and not the node.
+  Key key;
+};
+struct Report {
+  uint64_t token = 0;
+  BytesView json;
 };
 // Of replicas with the same clock (comparisons.h).
 struct PartitionSum {

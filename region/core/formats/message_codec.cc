@@ -203,6 +203,15 @@ void fields(Io& io, FileVoted& m) {
   io(m.vote);
 }
 template <typename Io>
+void fields(Io& io, AskReport& m) {
+  io(m.token);
+  io.behind(m.of_key, m.of_key, m.key);
+}
+template <typename Io>
+void fields(Io& io, Report& m) {
+  io(m.token, m.json);
+}
+template <typename Io>
 void fields(Io& io, PartitionSum& s) {
   io(s.partition, s.clock, s.digest);
   io.behind(s.leads, s.leads);

@@ -87,6 +87,9 @@ struct Host {
   std::function<std::string()> certificate_fault = [] { return std::string(); };
   // Names the regions that run as a separate cluster since one side gave the other up.
   std::function<std::vector<std::string>()> regions_apart = [] { return std::vector<std::string>(); };
+  // These write the JSON that ClusterReports passes on: the node's status, and what it holds of a key.
+  std::function<Bytes()> status_report = [] { return Bytes("{}"); };
+  std::function<Bytes(KeyView)> key_report = [](KeyView) { return Bytes("{}"); };
   std::shared_ptr<Interpreter> interpreter;  // nullptr: scripts are refused
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   // The process warns its clients when the node is not needed any more, and begins the drain by itself.

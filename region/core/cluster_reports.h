@@ -1,0 +1,76 @@
+#pragma once
+// Collects what the other nodes of the cluster say about themselves or about one key, for the console. Owned
+// by Node. The reports are JSON that the host writes and that this class does not read.
+//
+// - A request for the cluster's state is answered at once, from the reports that are there. It needs no
+//   quorum and waits for no peer, because a console is opened when something is broken.
+// - Only such a request makes the node ask its peers, and each peer at most once in kRefreshEvery. The number
+//   of open consoles therefore does not change the traffic, and without a console nothing is sent.
+// - A report is shown only while it is recent and the process that wrote it is up.
+
+#include <map>
+#include <optional>
+#include <set>
+
+#include "region/core/formats/message.h"
+#include "region/core/state/node_state.h"
+#include "region/request/node_report.h"
+
+namespace atolldb::region {
+
+class ClusterReports {
+ public:
+  static constexpr Duration kRefreshEvery = Duration::seconds(2);
+  // A question without an answer is repeated less often, so that questions do not pile up on a slow link.
+  static constexpr Duration kRepeatAfter = Duration::seconds(6);
+  static constexpr Duration kKeptFor = Duration::seconds(15);
+  static constexpr Duration kInspectionPatience = Duration::seconds(1);
+  static constexpr size_t kInspectionsMax = 64;
+
+  ClusterReports(const NodeState& node, Work& work) : node_(node), work_(work) {}
+
+  // Answers Op::cluster, and asks the peers whose reports are due.
+  void answer_cluster(const ReplyTo& to);
+  // Begins Op::inspect_all. It is answered when all replicas have reported, or after kInspectionPatience.
+  void begin_inspection(const ReplyTo& to, const Key& key);
+  void on_asked(NodeNumber from, const AskReport& asked);
+  // `process` is the random number of the sender's process.
+  void on_report(NodeNumber from, uint32_t process, const Report& report);
+  void tick();
+
+ private:
+  // The questions to one peer about its status, and its latest answer.
+  struct Source {
+    uint64_t token = 0;  // of the question that is open, or 0
+    Instant asked{INT64_MIN / 2};
+    Instant owed_since;  // when the first of the unanswered questions was sent
+    Bytes json;
+    uint32_t process = 0;  // that wrote `json`
+    Instant written;       // The report was written after this time, at which it was asked for.
+    Instant received;
+  };
+  struct Inspection {
+    ReplyTo to;
+    Instant until;
+    std::map<NodeNumber, NodeReport> replicas;
+    std::set<NodeNumber> awaited;
+  };
+  using Inspections = std::map<uint64_t, Inspection>;  // by token
+
+  uint64_t next_token();
+  // Says why a peer's report is missing. The state is `awaited` if the peer can be asked.
+  NodeReport without_report(NodeNumber number) const;
+  NodeReport own_report(Bytes&& json) const;
+  void ask_if_due(NodeNumber number, Source& source);
+  void reply(const ReplyTo& to, const std::map<NodeNumber, NodeReport>& reports);
+  void finish(Inspections::iterator inspection);
+
+  const NodeState& node_;
+  Work& work_;
+  std::map<NodeNumber, Source> sources_;
+  Instant last_request_{INT64_MIN / 2};
+  Inspections inspections_;
+  uint32_t tokens_ = 0;
+};
+
+}  // namespace atolldb::region
