@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/diagnosis/access_remarks.h"
+#include "region/diagnosis/changes.h"
 #include "region/diagnosis/differing.h"
 #include "region/diagnosis/healing.h"
 #include "region/diagnosis/remarks.h"
@@ -20,6 +21,8 @@ constexpr const char* kCheckDisks =
     "The nodes repair this by themselves if all replicas run. Check the disks and the RAM of these machines.";
 constexpr const char* kCheckLink =
     "Check the route and the firewall rules between the machines. Replication catches up by itself.";
+constexpr const char* kWatchLag =
+    "If the lag keeps growing, check that both regions have a quorum, and the bandwidth of their link.";
 
 }  // namespace
 
@@ -49,6 +52,7 @@ Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohman
   add(Severity::warning, find_cuts(nodes));
   add(Severity::warning, find_regions_away(nodes), kCheckLink);
   add(Severity::warning, find_detours(nodes), kCheckLink);
+  add(Severity::warning, find_lagging(nodes), kWatchLag);
 
   add(Severity::warning, find_suspected(nodes),
       "If the suspected node runs, check the network between the nodes, and the load of its machine.");
@@ -62,6 +66,7 @@ Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohman
   add(Severity::warning, find_healing(topology, nodes));
   add(Severity::note, find_orders(nodes));
   add(Severity::warning, changes);
+  add(Severity::warning, find_regions_apart(nodes));
   add(Severity::warning, find_access_remarks(nodes));
   add(Severity::note, find_missing_users(nodes));
   return out;

@@ -8,9 +8,9 @@
 
 namespace atolldb::diagnosis {
 
-using Json = nlohmann::ordered_json;
-
 namespace {
+
+using Json = nlohmann::ordered_json;
 
 // Nodes that start, and links that are healed, take less; the nodes' logs say nothing before.
 constexpr int64_t kLastsMs = 10'000;
@@ -63,6 +63,23 @@ std::vector<std::string> find_regions_away(const std::vector<Json>& nodes) {
   for (const auto& [name, names] : listeners)
     lines.push_back("region " + name + " is away: nothing of it arrives in " + names +
                     ", so its nodes are down or its links have failed");
+  return lines;
+}
+
+std::vector<std::string> find_lagging(const std::vector<Json>& nodes) {
+  std::map<RegionPair, int64_t> behind_ms;  // by the region that lags, and the region that it lags behind
+  for (const Json& node : nodes) {
+    const Json regions = node.value("regions", Json::object());
+    for (const auto& [name, region] : regions.items()) {
+      int64_t& most = behind_ms[{node.value("region", ""), name}];
+      if (region.value("connected", false)) most = std::max(most, region.value("behind_ms", int64_t{0}));
+    }
+  }
+  std::vector<std::string> lines;
+  for (const auto& [pair, ms] : behind_ms)
+    if (ms >= kLastsMs)
+      lines.push_back(pair.first + " is " + std::to_string(ms / 1000) + " s behind " + pair.second +
+                      ", so its reads return older data");
   return lines;
 }
 

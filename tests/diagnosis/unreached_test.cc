@@ -46,6 +46,15 @@ TEST_CASE("unreached: a node has just started, nothing is said of it yet", "[dia
   CHECK(lines(10'000) == 1);
 }
 
+TEST_CASE("links: a region is far behind, told unless its link is down", "[diagnosis]") {
+  const auto node = [](bool connected, int ms) {
+    return Json{{"region", "eu"}, {"regions", {{"us", {{"connected", connected}, {"behind_ms", ms}}}}}};
+  };
+  CHECK(find_lagging({node(true, 9'999), node(false, 90'000)}).empty());
+  CHECK(find_lagging({node(true, 42'000), node(true, 0)}) ==
+        std::vector<std::string>{"eu is 42 s behind us, so its reads return older data"});
+}
+
 TEST_CASE("links: a cut and a region that nobody hears, each is named once", "[diagnosis]") {
   const auto node = [](const char* home, const char* other, bool connected, bool cut) {
     return Json{{"region", home}, {"regions", {{other, {{"connected", connected}, {"cut", cut}}}}}};

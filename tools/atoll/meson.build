@@ -80,9 +80,9 @@ dev_tools_lib = static_library('dev_tools',
   'topology/topology_regions.cc',
   include_directories: root_inc,
   override_options: command_options,
-  dependencies: [access_rules_dep, client_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
+  dependencies: [access_rules_dep, client_dep, diagnosis_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc,
-  dependencies: [access_rules_dep, client_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
+  dependencies: [access_rules_dep, client_dep, diagnosis_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
 # The files of backups and imports, which need no cluster.
 backup_format_lib = static_library('backup_format',
   'backup/format/backup_file.cc',

@@ -1,8 +1,9 @@
 #include "tools/atoll/status/topology_remarks.h"
 
 #include <algorithm>
-#include <set>
+#include <utility>
 
+#include "region/diagnosis/changes.h"
 #include "tools/atoll/topology/topology_agreement.h"
 #include "tools/atoll/topology/topology_regions.h"
 
@@ -40,29 +41,12 @@ std::string remark_on_moves(const TopologyNews& news) {
          (arrivals.waits().empty() ? "" : ". It waits: " + arrivals.waits());
 }
 
-std::vector<std::string> remarks_on_split(const Statuses& statuses) {
-  std::set<std::string> regions;
-  for (const auto& [node, status] : statuses)
-    for (const auto& name : status.value("regions_apart", nlohmann::ordered_json::array()))
-      regions.insert(name.get<std::string>());
-  std::vector<std::string> lines;
-  lines.reserve(regions.size());
-  for (const std::string& name : regions)
-    lines.push_back("region " + name +
-                    " was given up, but runs as a separate cluster and may still accept writes: see "
-                    "docs/regions.md#two-regions-gave-each-other-up");
-  return lines;
-}
-
 }  // namespace
 
 std::vector<std::string> remarks_on(const TopologyNews& news) {
   std::vector<std::string> lines;
   if (news.now.moves()) lines.push_back(remark_on_moves(news));
-  for (const topology::RegionState& state : news.now.regions)
-    if (state.step != topology::RegionStep::gone)
-      lines.push_back(describe_step(news.now, state.region) +
-                      "; `atoll topology apply --resume` completes the change");
+  for (std::string& line : diagnosis::find_region_changes(news.now)) lines.push_back(std::move(line));
   if (news.is_half_begun)
     lines.push_back(
         number_of(news.now.number + 1) +
@@ -84,9 +68,9 @@ std::vector<std::string> find_topology_remarks(const Topology& known,
   std::vector<NodeNumber> answering;
   for (const auto& [node, status] : statuses) answering.push_back(node);
   if (answering.empty()) return {};
-  const std::vector<std::string> apart = remarks_on_split(statuses);
   const auto now = ask_revision(known, answering);
-  if (!now) return now.error().code == Errc::refused ? std::vector{now.error().message} : apart;
+  if (!now)
+    return now.error().code == Errc::refused ? std::vector{now.error().message} : std::vector<std::string>();
   const bool is_outdated =
       now->number == 0 ? !fits : known.file_hash() != without_empty_places(now->target()).file_hash();
   const auto begun = find_begun(*now, answering);
@@ -99,7 +83,6 @@ std::vector<std::string> find_topology_remarks(const Topology& known,
     news.arrivals.note(*now, statuses);
   }
   std::vector<std::string> lines = remarks_on(news);
-  lines.insert(lines.end(), apart.begin(), apart.end());
   for (const topology::RegionState& state : now->regions) {
     const std::string& name = now->file.region(state.region).name;
     const bool is_listed = known.find_region(name) != nullptr && now->file.find_region(name) == nullptr;

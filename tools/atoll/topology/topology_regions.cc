@@ -6,6 +6,7 @@
 #include <functional>
 
 #include "region/core/formats/forms.h"
+#include "region/diagnosis/changes.h"
 #include "topology/places.h"
 
 namespace atolldb::tools {
@@ -162,21 +163,8 @@ region::RegionReports ask_reports(const Revision& now) {
 }
 
 std::string describe_step(const Revision& now, RegionId region) {
+  if (now.step_of(region) != RegionStep::gone) return diagnosis::describe_progress(now, region);
   const std::string name = "region " + now.file.region(region).name;
-  switch (now.step_of(region)) {
-    case RegionStep::serving:
-      return name + " serves clients";
-    case RegionStep::arriving:
-      return name + " is being added: it fetches the data, and refuses clients until it has caught up";
-    case RegionStep::giving_notice:
-      return name + " is being removed: its nodes report that they are not ready, and still serve";
-    case RegionStep::closed:
-      return name + " is being removed: it refuses clients, and sends its last writes to the other regions";
-    case RegionStep::levelling:
-      return name + " has left the cluster, and the other regions pass its last writes on to each other";
-    case RegionStep::gone:
-      break;
-  }
   const topology::RegionState& state = *now.state_of(region);
   if (state.given_up) return describe_loss(now.file.region(region).name, state.safe_ms);
   return name + " was removed, and the other regions have all its writes";

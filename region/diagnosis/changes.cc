@@ -1,0 +1,57 @@
+#include "region/diagnosis/changes.h"
+
+#include <set>
+
+namespace atolldb::diagnosis {
+
+std::string describe_progress(const topology::Revision& now, RegionId region) {
+  using topology::RegionStep;
+  const std::string name = "region " + now.file.region(region).name;
+  switch (now.step_of(region)) {
+    case RegionStep::serving:
+      return name + " serves clients";
+    case RegionStep::arriving:
+      return name + " is being added: it fetches the data, and refuses clients until it has caught up";
+    case RegionStep::giving_notice:
+      return name + " is being removed: its nodes report that they are not ready, and still serve";
+    case RegionStep::closed:
+      return name + " is being removed: it refuses clients, and sends its last writes to the other regions";
+    case RegionStep::levelling:
+    case RegionStep::gone:
+      break;
+  }
+  return name + " has left the cluster, and the other regions pass its last writes on to each other";
+}
+
+std::vector<std::string> find_region_changes(const topology::Revision& now) {
+  std::vector<std::string> lines;
+  for (const topology::RegionState& state : now.regions)
+    if (state.step != topology::RegionStep::gone)
+      lines.push_back(describe_progress(now, state.region) +
+                      "; `atoll topology apply --resume` completes the change");
+  return lines;
+}
+
+std::vector<std::string> find_regions_apart(const std::vector<nlohmann::ordered_json>& nodes) {
+  std::set<std::string> lines;
+  for (const auto& node : nodes)
+    for (const auto& name : node.value("regions_apart", nlohmann::ordered_json::array()))
+      lines.insert("region " + name.get<std::string>() +
+                   " was given up, but runs as a separate cluster and may still accept writes: see "
+                   "docs/regions.md#two-regions-gave-each-other-up");
+  return {lines.begin(), lines.end()};
+}
+
+std::vector<std::string> find_changes(const topology::Revision& now,
+                                      const std::vector<nlohmann::ordered_json>& nodes) {
+  std::vector<std::string> lines = find_region_changes(now);
+  if (!now.moves() || now.moves_automatically()) return lines;  // A steward reports its own changes.
+  size_t moving = 0;
+  for (const auto& node : nodes) moving += node.value("moving", nlohmann::ordered_json::array()).size();
+  lines.push_back("partitions are on their way to where topology file number " + std::to_string(now.number) +
+                  " has them (the nodes report " + std::to_string(moving) +
+                  " that still move); `atoll topology apply --resume` follows them and ends the change");
+  return lines;
+}
+
+}  // namespace atolldb::diagnosis
