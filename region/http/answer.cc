@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "region/http/call.h"
+#include "region/http/console.h"
 #include "region/http/exchange.h"
 #include "region/http/names.h"
 #include "region/request/request_own_keys.h"
@@ -37,7 +38,7 @@ bool matches(const Path& path, const Target& target) {
 
 const Path* find_path(const Target& target) {
   for (const auto& paths :
-       {value_paths(), expiry_paths(), collection_paths(), conflict_paths(), node_paths()})
+       {value_paths(), expiry_paths(), collection_paths(), conflict_paths(), browsing_paths(), node_paths()})
     for (const Path& path : paths)
       if (matches(path, target)) return &path;
   return nullptr;
@@ -195,6 +196,8 @@ Answer answer_of_data(const Path& path, const Path::Method& method, const Target
 
 Answer answer(const Call& call, const Door& door) {
   if (asks_for_server(call)) return no_content();
+  // The page's addresses are relative, so it must not be served below a slash.
+  if (call.target == "/console/" && door.has_console) return {308, {}, {}, {{"Location", "../console"}}};
   const auto target = parse_target(call.target);
   if (!target) return invalid(target.error().message);
   const Path* path = find_path(*target);

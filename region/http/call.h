@@ -27,6 +27,7 @@ struct Call {
   std::optional<std::string> authorization;
   std::optional<std::string> context, session, if_match, if_none_match, expires_in;
   Bytes body;
+  bool by_script = false;  // It has X-Requested-With, so its page asks for passwords itself.
   bool http_1_0 = false;   // the version; otherwise 1.1
   bool keep_alive = true;  // the client may send another call on this connection
 };
@@ -52,6 +53,11 @@ struct Door {
   std::function<region::Response()> state = {};
   // Runs a function that has the node's listed conflicts to itself. Without it nothing is remembered.
   std::function<void(const std::function<void(ListedConflicts&)>&)> with_listed = {};
+  // Returns a recent answer to /v1/cluster, or else the answer that its argument makes.
+  std::function<Answer(const std::function<Answer()>&)> share_cluster = {};
+  const region::User* user = nullptr;  // who calls; nullptr if that is nobody, or if the node has no users
+  bool has_users = false;
+  bool has_console = true;
 };
 
 // Never throws for what came from outside.

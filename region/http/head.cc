@@ -128,6 +128,7 @@ std::optional<Answer> parse_head(BytesView text, Head& head) {
   call.origin = header(fields, "Origin");
   call.fetch_site = header(fields, "Sec-Fetch-Site");
   call.authorization = header(fields, "Authorization");
+  call.by_script = fields.count("X-Requested-With") > 0;
   call.context = header(fields, "Atoll-Context");
   call.session = header(fields, "Atoll-Session");
   call.expires_in = header(fields, "Atoll-Expires-In");
@@ -148,8 +149,13 @@ Bytes answer_bytes(const Answer& answer, const Call& call, bool close, uint64_t 
     out.append(name).append(": ").append(value).append("\r\n");
   };
   add("Date", date_of(wall_ms));
-  add("Cache-Control", "no-store");  // the next read may find another value
-  for (const auto& [name, value] : answer.headers) add(name, value);
+  add("Cache-Control", "no-store");          // the next read may find another value
+  add("X-Content-Type-Options", "nosniff");  // A browser must not run a value as a page or a script.
+  for (const auto& [name, value] : answer.headers) {
+    // A browser would answer the challenge Basic with a prompt of its own.
+    const bool would_prompt = call.by_script && name == "WWW-Authenticate";
+    add(name, would_prompt ? BytesView("Form realm=\"atoll\"") : BytesView(value));
+  }
   if (!answer.type.empty()) add("Content-Type", answer.type);
   if (close || call.http_1_0) add("Connection", close ? "close" : "keep-alive");
   if (answer.status != 204) add("Content-Length", std::to_string(answer.body.size()));

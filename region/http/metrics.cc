@@ -4,6 +4,7 @@
 #include <prometheus/text_serializer.h>
 
 #include <limits>
+#include <map>
 #include <nlohmann/json.hpp>
 #include <utility>
 #include <vector>
@@ -92,6 +93,15 @@ void add_latencies(Families& families, const Counts& counts) {
     }
 }
 
+// Prometheus sees no increase in the first sample of a series, so the first error would go unnoticed unless
+// its series exists from the start.
+bool starts_at_zero(region::Outcome outcome, size_t code) {
+  const auto error = static_cast<Errc>(code);
+  if (outcome == region::Outcome::done) return code == 0;
+  if (outcome == region::Outcome::rejected) return code != 0;
+  return error == Errc::timeout || error == Errc::unavailable;
+}
+
 void add_outcomes(Families& families, const Counts& counts) {
   MetricFamily& family = families.add(MetricType::Counter, "atoll_requests_total",
                                       "Completed requests, by client port (door), outcome and error code.");
@@ -99,8 +109,7 @@ void add_outcomes(Families& families, const Counts& counts) {
     for (size_t outcome = 0; outcome < kOutcomes; ++outcome)
       for (size_t code = 0; code < kCodes; ++code) {
         const uint64_t count = counts.outcomes[door][outcome][code];
-        const bool always = outcome == 0 && code == 0;
-        if (count == 0 && !always) continue;
+        if (count == 0 && !starts_at_zero(static_cast<region::Outcome>(outcome), code)) continue;
         Families::set(family,
                       {{"door", kDoorNames[door]},
                        {"outcome", name_of(static_cast<region::Outcome>(outcome))},
@@ -349,16 +358,6 @@ void add_node(Families& families, const json& status) {
                    number(status, "slowed"));
   gauge("conflicts_open", "atoll_conflicts_open",
         "Keys and fields with unresolved siblings, in partitions that this node coordinates.");
-  const auto conflicts = status.find("conflicts");
-  MetricFamily& met = families.add(MetricType::Counter, "atoll_conflicts_total",
-                                   "Conflicts that arose in partitions that this node coordinated.");
-  if (conflicts != status.end())
-    for (const json& one : *conflicts)
-      Families::set(met,
-                    {{"state", one.value("state", "")},
-                     {"type", one.value("type", "")},
-                     {"regions", one.value("regions", "")}},
-                    number(one, "count"));
   families.counter("atoll_conflicts_dropped_total",
                    "Records dropped from the conflict journal because a key's journal was full.",
                    number(status, "conflicts_dropped"));
@@ -385,6 +384,34 @@ void add_node(Families& families, const json& status) {
   families.counter("atoll_superseded_writes_total",
                    "Unacknowledged conditional writes that reappeared after a failover and were discarded.",
                    number(status, "superseded"));
+}
+
+// The series of the usual conflicts between this region and each region start at zero.
+void add_conflicts(Families& families, const Figures& figures, const json& status) {
+  std::map<std::array<std::string, 3>, double> counts;  // by state, type and regions
+  const std::string home = status.value("region", "");
+  bool is_before_home = true;
+  for (const std::string& other : figures.regions) {
+    is_before_home = is_before_home && other != home;
+    const std::string pair = other == home ? home : is_before_home ? other + " " + home : home + " " + other;
+    for (const char* state : {"open", "lost"})
+      for (const char* type : {"string", "field"}) counts[{state, type, pair}] = 0;
+  }
+  for (const json& one : status.value("conflicts", json::array()))
+    counts[{one.value("state", ""), one.value("type", ""), one.value("regions", "")}] += number(one, "count");
+  MetricFamily& family = families.add(MetricType::Counter, "atoll_conflicts_total",
+                                      "Conflicts that arose in partitions that this node coordinated.");
+  for (const auto& [labels, count] : counts)
+    Families::set(family, {{"state", labels[0]}, {"type", labels[1]}, {"regions", labels[2]}}, count);
+}
+
+void add_info(Families& families, const Figures& figures, const json& status) {
+  Families::set(families.add(MetricType::Gauge, "atoll_node_info", "Always 1. The labels describe the node."),
+                {{"node", status.value("node", "")},
+                 {"region", status.value("region", "")},
+                 {"zone", figures.zone},
+                 {"version", status.value("version", "")}},
+                1);
 }
 
 void add_process(Families& families, const Figures& figures) {
@@ -414,6 +441,8 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   json status = json::parse(status_text, nullptr, false);
   if (!status.is_object()) status = json::object();
   Families families;
+  add_info(families, figures, status);
+  add_conflicts(families, figures, status);
   add_latencies(families, figures.counts);
   add_outcomes(families, figures.counts);
   add_doors(families, figures);
@@ -428,6 +457,27 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_node(families, status);
   add_process(families, figures);
   return families.text();
+}
+
+// Requests about the node and listings of keys are left out, because the console makes those itself.
+std::string traffic_json(const Counts& counts) {
+  std::array<uint64_t, kLatencyBounds.size() + 1> buckets{};
+  uint64_t requests = 0, errors = 0;
+  for (size_t door = 0; door < kDoors; ++door) {
+    for (size_t op = 0; op < kOps; ++op) {
+      const region::OpInfo& info = region::kOperations[op];
+      const bool is_on_key = info.effect == region::OpEffect::read || info.effect == region::OpEffect::write;
+      if (!is_on_key || (info.traits & region::op_table::kListsKeys) != 0) continue;
+      for (size_t i = 0; i < buckets.size(); ++i) buckets[i] += counts.latencies[door][op].counts[i];
+    }
+    for (const auto outcome : {region::Outcome::rejected, region::Outcome::unknown})
+      for (const uint64_t count : counts.outcomes[door][static_cast<size_t>(outcome)]) errors += count;
+  }
+  for (const uint64_t count : buckets) requests += count;
+  json bounds_ms = json::array();
+  for (const double seconds : kLatencyBounds) bounds_ms.push_back(seconds * 1000);
+  const json latency{{"bounds_ms", bounds_ms}, {"counts", buckets}};
+  return json{{"requests", requests}, {"errors", errors}, {"latency", latency}}.dump();
 }
 
 }  // namespace atolldb::http

@@ -21,6 +21,8 @@ struct DoorFigures {
 // What is not in the node's status.
 struct Figures {
   Counts counts;
+  std::string zone;
+  std::vector<std::string> regions;  // the names of all regions, in the order of their ids
   std::array<DoorFigures, kDoors> doors;
   std::vector<region::UserFigures> users;  // those who have limits
   uint64_t resident_bytes = 0;
@@ -31,5 +33,8 @@ struct Figures {
 
 // `status`: what the node answers to Op::status.
 std::string metrics_text(const Figures& figures, BytesView status);
+
+// Returns the field `traffic` of the node's report to a console (docs/internals/formats/reports.md).
+std::string traffic_json(const Counts& counts);
 
 }  // namespace atolldb::http

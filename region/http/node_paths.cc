@@ -2,8 +2,9 @@
 
 #include <nlohmann/json.hpp>
 
+#include "region/http/console.h"
+#include "region/http/embedded.h"
 #include "region/http/exchange.h"
-#include "region/http/openapi.h"
 
 namespace atolldb::http {
 namespace {
@@ -78,17 +79,19 @@ Answer metrics(const Exchange& exchange) {
   return out;
 }
 
+constexpr Path::Method kConsole[] = {{"GET", get_console, {}, false, false, region::Need::nothing}};
+constexpr Path::Method kMe[] = {{"GET", get_me, {}, false, false, region::Need::nothing}};
+constexpr Path::Method kCluster[] = {{"GET", get_cluster, {}, false, false, region::Need::status}};
 constexpr Path::Method kHealthz[] = {{"GET", healthz, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kReadyz[] = {{"GET", readyz, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kStatus[] = {{"GET", status, {}, false, false, region::Need::status}};
 constexpr Path::Method kHotKeys[] = {{"GET", hot_keys, {}}};
 constexpr Path::Method kOpenApiMethods[] = {{"GET", openapi, {}, false, false, region::Need::nothing}};
 constexpr Path::Method kMetrics[] = {{"GET", metrics, {}, false, false, region::Need::status}};
-constexpr Path kNodePaths[] = {{"/healthz", kHealthz},
-                               {"/readyz", kReadyz},
-                               {"/v1/status", kStatus},
-                               {"/v1/hot", kHotKeys},
-                               {"/v1/openapi.json", kOpenApiMethods},
+constexpr Path kNodePaths[] = {{"/healthz", kHealthz}, {"/console", kConsole},
+                               {"/v1/me", kMe},        {"/v1/cluster", kCluster},
+                               {"/readyz", kReadyz},   {"/v1/status", kStatus},
+                               {"/v1/hot", kHotKeys},  {"/v1/openapi.json", kOpenApiMethods},
                                {"/metrics", kMetrics}};
 
 }  // namespace

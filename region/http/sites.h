@@ -18,6 +18,7 @@ struct Sites {
   std::optional<std::vector<std::string>> hosts;
   // Other sites whose pages may write, and read what is answered: "https://app.example.com".
   std::vector<std::string> origins;
+  bool has_console = true;  // whether the node serves its own page
 
   // Why the call is refused. Nothing: it is not.
   std::optional<Answer> refuse(const Call& call) const;

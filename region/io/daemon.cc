@@ -82,6 +82,7 @@ struct Daemon {
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   std::unique_ptr<RespServer> resp;
   std::unique_ptr<HttpServer> http;
+  http::Meter meter;
   std::unique_ptr<node::Engine> engine;
 };
 
@@ -325,24 +326,6 @@ DoorLimits limit_doors(EventLog& log, const Daemon& daemon) {
   return limits;
 }
 
-// At a loopback address only programs of this machine call, and they name the topology's hosts: a browser
-// that names another one has been told by a page that the node is that page's site. Elsewhere any name may be
-// a load balancer's or the network's own, unless the settings name some.
-http::Sites sites_of(const Daemon& daemon) {
-  const Settings::Http& set = daemon.settings.http;
-  http::Sites sites;
-  sites.origins = set.origins;
-  const auto is_loopback = [](const topology::Address& at) {
-    return at.host.starts_with("127.") || at.host == "::1" || at.host == "localhost";
-  };
-  const bool local =
-      std::ranges::all_of(listen_addresses(daemon.settings.listen.http, daemon.self->http), is_loopback);
-  if (set.hosts.empty() ? !local : std::ranges::count(set.hosts, "*") > 0) return sites;
-  sites.hosts = set.hosts;
-  for (const topology::Node& node : daemon.topology.nodes) sites.hosts->push_back(node.http.host);
-  return sites;
-}
-
 void begin_inquiry(const DaemonOptions& options, Daemon& daemon) {
   daemon.context.reset(zmq_ctx_new());
   ensure(daemon.context != nullptr, "a ZeroMQ context can be made");
@@ -394,9 +377,9 @@ Refusal open_ports(const DaemonOptions& options, EventLog& log, Daemon& daemon) 
   if (!resp) return {{ExitCode::address, resp.error().message}};
   daemon.resp = std::move(*resp);
   if (daemon.tls) daemon.resp->encrypt(*daemon.tls);
-  auto http =
-      HttpServer::open(listen_addresses(listen.http, daemon.self->http), daemon.self->name, limits.http, log,
-                       daemon.revision, sites_of(daemon), daemon.access->latest(), daemon.tls.get());
+  auto http = HttpServer::open(
+      listen_addresses(listen.http, daemon.self->http), daemon.self->name, limits.http, log, daemon.revision,
+      sites_of(daemon.settings, daemon.topology, *daemon.self), daemon.access->latest(), daemon.tls.get());
   if (!http) return {{ExitCode::address, http.error().message}};
   daemon.http = std::move(*http);
   return std::nullopt;
@@ -423,6 +406,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   };
   if (daemon.tls) config.certificate_fault = [&tls = *daemon.tls] { return tls.fault(); };
   config.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
+  config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };
   config.disk_space = [&room = *daemon.disk_room] { return room.space(); };
   daemon.engine = std::make_unique<node::Engine>(config, daemon.kept.revision, *daemon.store, log);
   const Status started = daemon.engine->start(system_now());
@@ -538,9 +522,23 @@ Stop run(const DaemonOptions& options, Signals& signals, StderrLog& log, std::at
   }
   started = true;
   ServiceNews service(*daemon.engine, Duration::seconds(options.notice_s));
-  EventLoop loop({*daemon.self, daemon.topology, *daemon.engine, *daemon.store, *daemon.transport,
-                  *daemon.ring, *daemon.clients, daemon.keyed_clients.get(), *daemon.resp, *daemon.http,
-                  *daemon.inquiry, *daemon.access, *daemon.tokens, signals, service, log,
+  EventLoop loop({*daemon.self,
+                  daemon.topology,
+                  *daemon.engine,
+                  *daemon.store,
+                  *daemon.transport,
+                  *daemon.ring,
+                  *daemon.clients,
+                  daemon.keyed_clients.get(),
+                  *daemon.resp,
+                  *daemon.http,
+                  daemon.meter,
+                  *daemon.inquiry,
+                  *daemon.access,
+                  *daemon.tokens,
+                  signals,
+                  service,
+                  log,
                   Duration::seconds(options.notice_s),
                   options.log_file.empty() ? std::function<void()>() : [&log] { log.reopen(); },
                   [&](const topology::Revision& revision) { adopt(log, daemon, revision); }});

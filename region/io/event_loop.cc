@@ -348,7 +348,9 @@ void EventLoop::carry_out_much(Now now) {
 void EventLoop::answer(node::ClientReply&& reply, Instant now) {
   Response& response = reply.response;
   gate_.answered(reply.to, response);
-  const auto count = [&](http::DoorKind door) { meter_.answered(door, response.correlation, response, now); };
+  const auto count = [&](http::DoorKind door) {
+    parts_.meter.answered(door, response.correlation, response, now);
+  };
   if (RespServer::is_own(reply.to)) {  // it keeps stamps, and makes a token when one is asked for
     count(http::DoorKind::resp);
     return parts_.resp.reply(reply.to, std::move(response));
@@ -421,7 +423,7 @@ void EventLoop::drain_engine(Now now) {
 
 http::Figures EventLoop::figures() const {
   http::Figures out;
-  out.counts = meter_.counts();
+  out.counts = parts_.meter.counts();
   const resp::NodeFigures node = parts_.resp.figures();
   const ClientStats clients = parts_.clients.stats();
   const auto door = [&](http::DoorKind kind) -> http::DoorFigures& {

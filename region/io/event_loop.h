@@ -51,6 +51,7 @@ class EventLoop {
     ClientServer* keyed_clients;  // nullptr: the node has no users
     RespServer& resp;
     HttpServer& http;
+    http::Meter& meter;
     FileInquiry& inquiry;
     AccessFile& access;
     const TokenKey& tokens;
@@ -137,7 +138,6 @@ class EventLoop {
   std::vector<bool Ready::*> watched_;                     // what each of the set's descriptors stands for
   Ready ready_{true, true, true, true, true, true, true};  // at first: descriptors tell of changes only
   Instant deadline_{INT64_MIN}, next_look_{INT64_MIN};
-  http::Meter meter_;
   std::optional<std::string> fatal_;
   bool finishing_ = false;  // the ports begin nothing, and the engine still serves what they have begun
   std::optional<Instant> drain_until_;

@@ -6,6 +6,7 @@
 #include <map>
 #include <set>
 
+#include "region/http/console.h"
 #include "region/http/exchange.h"
 #include "region/io/ports/gate.h"
 #include "region/node/engine.h"
@@ -216,9 +217,10 @@ Does what(Op op) {
       {Op::digest, Does::ask_node},  {Op::scan, Does::all},         {Op::dump, Does::all},
       {Op::cut, Does::operate},      {Op::heal, Does::operate},     {Op::file, Does::operate},
       {Op::script_alone, Does::ask}, {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any},
-      {Op::hot, Does::ask}};
+      {Op::hot, Does::ask},          {Op::cluster, Does::ask_node}};
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
-  const bool only_looks = op == Op::inspect || op == Op::route || op == Op::transaction_replies;
+  const bool only_looks =
+      op == Op::inspect || op == Op::inspect_all || op == Op::route || op == Op::transaction_replies;
   return reads_key(op) || only_looks ? Does::read : Does::write;
 }
 
@@ -248,19 +250,19 @@ TEST_CASE("access: every operation of C++ clients and of the atoll command", "[a
 }
 
 Does what(const http::Path& path, const http::Path::Method& method) {
-  static const std::map<std::string, Does> kOfNode{{"/healthz", Does::greet},
-                                                   {"/readyz", Does::greet},
-                                                   {"/v1/openapi.json", Does::greet},
-                                                   {"/v1/status", Does::ask_node},
-                                                   {"/metrics", Does::ask_node}};
+  static const std::map<std::string, Does> kOfNode{
+      {"/healthz", Does::greet},       {"/console", Does::greet},   {"/v1/me", Does::greet},
+      {"/v1/cluster", Does::ask_node}, {"/readyz", Does::greet},    {"/v1/openapi.json", Does::greet},
+      {"/v1/status", Does::ask_node},  {"/metrics", Does::ask_node}};
   if (const auto found = kOfNode.find(path.pattern); found != kOfNode.end()) return found->second;
+  if (path.pattern == std::string("/v1/inspect")) return Does::read;
   if (std::string(path.pattern).find("{key}") == std::string::npos) return Does::ask;
   return method.name == std::string("GET") ? Does::read : Does::write;
 }
 
 TEST_CASE("access: every HTTP path and method", "[access]") {
   for (const auto& paths : {http::value_paths(), http::expiry_paths(), http::collection_paths(),
-                            http::conflict_paths(), http::node_paths()})
+                            http::conflict_paths(), http::browsing_paths(), http::node_paths()})
     for (const http::Path& path : paths)
       for (const http::Path::Method& method : path.methods)
         for (const std::string& name : kUsers)
@@ -271,6 +273,7 @@ TEST_CASE("access: every HTTP path and method", "[access]") {
               const size_t end = target.find('}', at) + 1;
               target.replace(at, end - at, target.substr(at, end - at) == "{key}" ? key : "1");
             }
+            if (target == "/v1/inspect") target += std::string("?key=") + key;
             const Bytes before = site.held();
             const http::Answer answer = site.call(name, method.name, target);
             INFO(method.name << " " << target << " by " << name << ": " << answer.status << " "

@@ -22,6 +22,9 @@ class GuideTest(PageTest):
     def test_dev_cluster(self):
         self.run_page("docs/guide/dev-cluster.md")
 
+    def test_console(self):
+        self.run_page("docs/guide/console.md", commands_min=8)
+
     def test_sessions(self):
         self.run_page("docs/guide/sessions.md")
 

@@ -10,7 +10,7 @@ import sys
 SKIPPED_EXIT_STATUS = 77  # what Meson counts as skipped
 
 CODE = (".h", ".cc")
-TEXT = CODE + (".def", ".py", ".sh", ".md", ".toml", ".build", ".txt", ".yml", ".json")
+TEXT = CODE + (".def", ".py", ".sh", ".md", ".toml", ".build", ".txt", ".yml", ".json", ".js", ".ts", ".css", ".html")
 SHELL = re.compile(rb"#!.*\b(ba)?sh\n")
 # Version 0.1.0. Linters whose findings in older files nobody has mended read newer ones only.
 RELEASED = "dce5d5ea185da2337243e6b5185595f1c7c9e800"

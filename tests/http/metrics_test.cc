@@ -51,6 +51,19 @@ TEST_CASE("metrics: a door that cannot tell its connections since the start, has
   CHECK(text.find(R"(atoll_connections_opened_total{door="client"})") == std::string::npos);
 }
 
+TEST_CASE("metrics: a new node, names itself and has its errors and conflicts at zero") {
+  Figures figures;
+  figures.zone = "a";
+  figures.regions = {"us", "eu", "ap"};
+  const std::string text = metrics_text(figures, R"({"node":"eu-1","region":"eu","version":"0.4.0",
+      "conflicts":[{"state":"open","type":"string","regions":"eu ap","count":2}]})");
+  CHECK(line_of(text, R"(atoll_node_info{node="eu-1",region="eu",zone="a",version="0.4.0"})") == "1");
+  CHECK(line_of(text, R"(atoll_requests_total{door="resp",outcome="rejected",code="full"})") == "0");
+  CHECK(line_of(text, R"(atoll_requests_total{door="http",outcome="unknown",code="timeout"})") == "0");
+  CHECK(line_of(text, R"(atoll_conflicts_total{state="open",type="string",regions="us eu"})") == "0");
+  CHECK(line_of(text, R"(atoll_conflicts_total{state="open",type="string",regions="eu ap"})") == "2");
+}
+
 TEST_CASE("metrics: convergence times and detours, are given for each pair of regions") {
   const std::string text = metrics_text({}, R"({"region":"eu","relayed_bytes":900,"regions":{
       "ap":{"via":[]},

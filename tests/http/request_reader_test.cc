@@ -203,7 +203,8 @@ TEST_CASE("http answers: as they are sent") {
   answer.headers = {{"Atoll-Stale", "true"}};
   Call call;
   constexpr uint64_t kWallMs = 784'111'777'999;  // the example of RFC 9110, 5.6.7
-  const Bytes common = "Date: Sun, 06 Nov 1994 08:49:37 GMT\r\nCache-Control: no-store\r\n";
+  const Bytes common =
+      "Date: Sun, 06 Nov 1994 08:49:37 GMT\r\nCache-Control: no-store\r\nX-Content-Type-Options: nosniff\r\n";
   const Bytes head = "HTTP/1.1 200 OK\r\n" + common + "Atoll-Stale: true\r\nContent-Type: text/plain\r\n";
   CHECK(answer_bytes(answer, call, false, kWallMs) == head + "Content-Length: 2\r\n\r\nok");
   CHECK(answer_bytes(answer, call, true, kWallMs) ==

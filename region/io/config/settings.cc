@@ -54,9 +54,9 @@ bool is_origin(const std::string& text) {
 Settings::Http read_http(const Section& section) {
   constexpr std::string_view kHosts = "host names without a port, or \"*\" for any";
   constexpr std::string_view kOrigins = "sites like \"https://app.example.com\", without a slash at the end";
-  section.allow({"idle_s", "hosts", "origins"});
+  section.allow({"idle_s", "hosts", "origins", "console"});
   Settings::Http http{section.number("idle_s", {1, 86'400}), section.texts("hosts", kHosts),
-                      section.texts("origins", kOrigins)};
+                      section.texts("origins", kOrigins), section.flag("console").value_or(true)};
   if (!std::ranges::all_of(http.hosts, is_host_name)) section.fail_value("hosts", kHosts);
   if (!std::ranges::all_of(http.origins, is_origin)) section.fail_value("origins", kOrigins);
   return http;
@@ -143,6 +143,25 @@ ListenAddresses listen_addresses(const std::vector<std::string>& set, const topo
   ListenAddresses out;
   for (const std::string& host : set) out.push_back({host, usual.port});
   return out;
+}
+
+// At a loopback address only programs of this machine call, and they name the topology's hosts: a browser
+// that names another one has been told by a page that the node is that page's site. Elsewhere any name may be
+// a load balancer's or the network's own, unless the settings name some.
+http::Sites sites_of(const Settings& settings, const topology::Topology& cluster,
+                     const topology::Node& self) {
+  const Settings::Http& set = settings.http;
+  http::Sites sites;
+  sites.origins = set.origins;
+  sites.has_console = set.console;
+  const auto is_loopback = [](const topology::Address& at) {
+    return at.host.starts_with("127.") || at.host == "::1" || at.host == "localhost";
+  };
+  const bool local = std::ranges::all_of(listen_addresses(settings.listen.http, self.http), is_loopback);
+  if (set.hosts.empty() ? !local : std::ranges::count(set.hosts, "*") > 0) return sites;
+  sites.hosts = set.hosts;
+  for (const topology::Node& node : cluster.nodes) sites.hosts->push_back(node.http.host);
+  return sites;
 }
 
 }  // namespace atolldb::region

@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "region/http/sites.h"
 #include "region/io/security/certificate.h"
 #include "region/request/request_script.h"
 #include "topology/topology.h"
@@ -29,9 +30,10 @@ struct Settings {
   } listen;
   struct Http {
     std::optional<uint64_t> idle_s;
-    // Names of the node that clients may use, "*" for any; none: see sites_of() in daemon.cc.
+    // Names of the node that clients may use, "*" for any; none: see sites_of().
     std::vector<std::string> hosts;
     std::vector<std::string> origins;  // other sites whose pages may write
+    bool console = true;
   } http;
   std::string access_file;  // of users; empty: everybody may do everything
   // Of the ports for Redis and HTTP clients; empty: they take no encrypted connections.
@@ -50,5 +52,8 @@ Result<Settings> read_settings(const std::string& path);
 
 // The topology's address, or the port of it at the addresses that are set.
 ListenAddresses listen_addresses(const std::vector<std::string>& set, const topology::Address& usual);
+
+// Which web pages may call the HTTP port of the node `self`.
+http::Sites sites_of(const Settings& settings, const topology::Topology& cluster, const topology::Node& self);
 
 }  // namespace atolldb::region

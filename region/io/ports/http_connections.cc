@@ -27,7 +27,8 @@ constexpr Duration kLinger = Duration::seconds(2);
 constexpr Duration kRestAfter = Duration::seconds(1);
 constexpr Duration kFlush = Duration::millis(500);  // at the end
 
-constexpr BytesView kNodeTargets[] = {"/healthz", "/readyz", "/metrics", "/v1/status"};
+constexpr BytesView kNodeTargets[] = {"/healthz",    "/readyz", "/metrics", "/v1/status",
+                                      "/v1/cluster", "/v1/me",  "/console"};
 
 }  // namespace
 

@@ -229,12 +229,16 @@ Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
 }
 
 std::string HttpServer::metrics() {
+  const auto revision = latest_revision();
   const auto figures = std::make_unique<http::Figures>();
   Request request;
   request.op = Op::status;
   const Response response = ask(std::move(request), kNodeItself, figures.get());
   if (response.outcome != Outcome::done) return {};
   figures->users = access()->figures_of_limited();
+  if (const topology::Node* self = revision->file.find(node_)) figures->zone = self->zone;
+  for (const RegionId id : topology::present_regions(revision->file))
+    figures->regions.push_back(revision->file.region(id).name);
   return http::metrics_text(*figures, response.value);
 }
 
@@ -334,26 +338,31 @@ http::Answer HttpServer::answer(Connection& connection) {
   const auto note_default = [&] {
     if (!access->is_open() && caller.who == Who{}) note_unknown(connection);
   };
-  const http::Door door{[&](Request&& request) {
-                          note_default();
-                          return ask(std::move(request), caller.who, nullptr);
-                        },
-                        [&] {
-                          note_default();
-                          return metrics();
-                        },
-                        [this](RegionId id) { return latest_revision()->file.region(id).name; },
-                        [this](NodeNumber node) { return latest_revision()->region_name_of(node); },
-                        [&](Need need, KeyView key) { return access->may(caller.who, need, key); },
-                        [this] {
-                          Request request;
-                          request.op = Op::status;
-                          return ask(std::move(request), kNodeItself, nullptr);
-                        },
-                        [this](const std::function<void(http::ListedConflicts&)>& use) {
-                          const std::lock_guard lock(listed_mutex_);
-                          use(listed_);
-                        }};
+  const http::Door door{
+      [&](Request&& request) {
+        note_default();
+        return ask(std::move(request), caller.who, nullptr);
+      },
+      [&] {
+        note_default();
+        return metrics();
+      },
+      [this](RegionId id) { return latest_revision()->file.region(id).name; },
+      [this](NodeNumber node) { return latest_revision()->region_name_of(node); },
+      [&](Need need, KeyView key) { return access->may(caller.who, need, key); },
+      [this] {
+        Request request;
+        request.op = Op::status;
+        return ask(std::move(request), kNodeItself, nullptr);
+      },
+      [this](const std::function<void(http::ListedConflicts&)>& use) {
+        const std::lock_guard lock(listed_mutex_);
+        use(listed_);
+      },
+      [this](const std::function<http::Answer()>& make) { return cluster_answer_.get(make); },
+      access->user_of(caller.who),
+      !access->is_open(),
+      sites_.has_console};
   http::Answer answer = http::answer(connection.call, door);
   const size_t size = answer.body.size();
   if (output_bytes_.fetch_add(size) + size > limits_.output_bytes_all_max && size > kSmallAnswer) {

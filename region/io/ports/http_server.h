@@ -27,6 +27,7 @@
 #include "region/io/net/handshakes.h"
 #include "region/io/net/listener.h"
 #include "region/io/ports/client_server.h"
+#include "region/io/ports/shared_answer.h"
 #include "topology/revision.h"
 #include "wan/io/log_limit.h"
 
@@ -153,6 +154,7 @@ class HttpServer {
   wan::LogLimit wrong_log_, unknown_log_{Duration::seconds(60)};  // guarded by mutex_
   Instant now_, flush_until_, accept_again_;
 
+  SharedAnswer cluster_answer_;
   std::mutex listed_mutex_;
   http::ListedConflicts listed_;  // guarded by listed_mutex_
 

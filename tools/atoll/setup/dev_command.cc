@@ -134,6 +134,8 @@ std::string next_steps(const DevCluster& cluster) {
             "\n  HTTP:  curl --cacert " + paths.certificate() + " -u " + user + ":" + password +
             " https://localhost:" + std::to_string(first.http.port) + "/v1/kv/greeting\n";
   }
+  const std::string host = cluster.spec().secure ? "https://localhost:" : "http://127.0.0.1:";
+  text += "  console: " + host + std::to_string(cluster.topology().nodes.front().http.port) + "/console\n";
   return text + "  next: atoll status -t " + cluster.paths().topology();
 }
 

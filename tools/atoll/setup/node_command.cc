@@ -77,6 +77,7 @@ void print_ports(const InitOptions& options, const topology::Node& node) {
   Table table({{"FOR"}, {"ADDRESS"}, {"TRY"}});
   table.add({"Redis clients", node.resp.text(), redis + " set greeting hello"});
   table.add({"HTTP clients", node.http.text(), "curl http://" + node.http.text() + "/v1/kv/greeting"});
+  table.add({"web console", node.http.text(), "http://" + node.http.text() + "/console"});
   table.add({"atoll, C++ clients", node.client.text(),
              "atoll status" + (options.topology == kTopology ? "" : " -t " + options.topology)});
   table.add({"other nodes", node.peer.text() + ", " + std::to_string(node.ring.port)});

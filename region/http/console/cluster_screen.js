@@ -1,0 +1,231 @@
+// The first screen: what is wrong and what to do, then the map, the links and the graphs.
+
+const POLL_MS = 1000,
+  HIDDEN_POLL_MS = 10000,
+  POLL_TIMEOUT_MS = 4000;
+const FINDINGS_SHOWN = 6;
+/** @type {Level[]} */
+const LEVELS = ["failure", "warning", "note", "ok"];
+
+/** @type {Loaded<Cluster>} */
+const clusterState = new Loaded();
+let clusterHeardAt = 0,
+  pollTimer = 0,
+  showsAllFindings = false;
+
+async function pollCluster() {
+  clearTimeout(pollTimer);
+  if (!session.me || !session.me.status) return;
+  await clusterState.load(async () => {
+    const cluster = await call("v1/cluster", {}, { timeout: POLL_TIMEOUT_MS });
+    clusterHeardAt = Date.now();
+    addSample(cluster);
+    return cluster;
+  });
+  clearTimeout(pollTimer);
+  pollTimer = setTimeout(pollCluster, document.hidden ? HIDDEN_POLL_MS : POLL_MS);
+}
+
+/**
+ * Offers one node of each region, for a user whose node has failed.
+ * @param {Cluster} cluster
+ */
+function otherConsoles(cluster) {
+  const others = cluster.regions.flatMap(({ name }) =>
+    nodesOf(cluster, name)
+      .filter((node) => node.node !== cluster.node && node.report)
+      .slice(0, 1),
+  );
+  return (
+    others.length > 0 &&
+    h(
+      "p",
+      null,
+      "Try the console of ",
+      others.map((node, index) => [
+        index ? ", " : "",
+        h("a", { href: `${location.protocol}//${node.http}/console` }, node.node),
+      ]),
+      ".",
+    )
+  );
+}
+
+/**
+ * Shows the cluster, and says so when the data is old.
+ * @param {(cluster: Cluster) => Child} view @returns {Child}
+ */
+function withCluster(view) {
+  const { data, error } = clusterState;
+  if (!data)
+    return h(
+      "div.card",
+      null,
+      error
+        ? errorView("The cluster's state could not be read", error, pollCluster)
+        : stateView("busy", "Loading the cluster"),
+    );
+  return [
+    error &&
+      h(
+        "div",
+        { role: "alert" },
+        notice(
+          "failure",
+          h("strong", null, `No news from ${data.node}`),
+          h(
+            "p",
+            null,
+            `${error.message} This is the state of ${timeText(clusterHeardAt).slice(11, 19)} UTC. The console keeps trying.`,
+          ),
+          otherConsoles(data),
+        ),
+      ),
+    h(error ? "div.stack.stale" : "div.stack", null, view(data)),
+  ];
+}
+
+/** @param {Finding} finding @param {number} index @param {Finding[]} all */
+function findingView(finding, index, all) {
+  const next = all[index + 1];
+  const details = finding.details.map((detail) => h("p.small", null, withCode(detail)));
+  // A finding may begin with the name of a node or a region, which keeps its case.
+  const text = /^(the|these|everybody|partitions|region|topology|all|some) /.test(finding.text)
+    ? capital(finding.text)
+    : finding.text;
+  return h(
+    "li",
+    null,
+    h(`span.${finding.severity}`, { role: "img", "aria-label": finding.severity }, icon(finding.severity)),
+    h(
+      "div",
+      null,
+      h("p.finding", null, withCode(text)),
+      details.length > 2
+        ? h("details.small", null, h("summary", null, plural(details.length, "detail")), details)
+        : details,
+      finding.advice && !(next && next.advice === finding.advice) && h("p.small.muted", null, withCode(finding.advice)),
+    ),
+  );
+}
+
+/** @param {Cluster} cluster @param {Link[]} links @returns {[Level, string]} */
+function verdictOf(cluster, links) {
+  const problems = cluster.findings.filter((finding) => finding.severity !== "note");
+  if (problems.length) {
+    const fails = problems.some((finding) => finding.severity === "failure");
+    return [
+      fails ? "failure" : "warning",
+      `${plural(problems.length, "problem")} need${problems.length > 1 ? "" : "s"} attention`,
+    ];
+  }
+  const unwell = cluster.nodes.filter((node) => ["warning", "failure"].includes(healthOf(cluster, node)[0]));
+  if (unwell.length) return ["warning", `Not fully in service: ${namesText(unwell.map((node) => node.node))}`];
+  if (links.some((link) => link.level === "warning" || link.level === "failure"))
+    return ["warning", "Replication between regions is behind"];
+  if (!cluster.complete) return ["note", "Waiting for the nodes' reports"];
+  return ["ok", cluster.nodes.every((node) => node.report) ? "The cluster is healthy" : "No problems reported"];
+}
+
+/** @param {Cluster} cluster @param {Link[]} links */
+function findingsView(cluster, links) {
+  const [level, verdict] = verdictOf(cluster, links);
+  const all = [...cluster.findings].sort((a, b) => LEVELS.indexOf(a.severity) - LEVELS.indexOf(b.severity));
+  const toggle = () => {
+    showsAllFindings = !showsAllFindings;
+    render();
+  };
+  return h(
+    "section.card.verdict",
+    null,
+    h(
+      `header.${level}`,
+      null,
+      icon(level),
+      h("h2", { "aria-live": "polite" }, verdict),
+      h(
+        "p.aside",
+        null,
+        [
+          `${countUp(cluster.nodes)} of ${plural(cluster.nodes.length, "node")} up`,
+          plural(cluster.regions.length, "region"),
+          plural(cluster.partitions, "partition"),
+        ].join(" \u00b7 "),
+      ),
+    ),
+    all.length > 0 && h("ul", null, all.slice(0, showsAllFindings ? all.length : FINDINGS_SHOWN).map(findingView)),
+    all.length > FINDINGS_SHOWN &&
+      h("footer", null, button(showsAllFindings ? "Show fewer" : `Show all ${all.length}`, toggle, "quiet")),
+  );
+}
+
+/** @param {Cluster} cluster @param {Link} link @returns {Child[]} */
+function linkCells(cluster, { a, b, level, state, lag, waiting }) {
+  const p99 = p99Of(
+    [
+      [a, b],
+      [b, a],
+    ].flatMap(([from, to]) => convergencePairs(nodesOf(cluster, from), (name) => name === to)),
+  );
+  return [
+    `${a} ${DASH} ${b}`,
+    levelView(level, capital(state)),
+    lag === null ? DASH : durationText(lag),
+    lag === null ? DASH : countText(waiting),
+    p99 === null || !isFinite(p99) ? DASH : durationText(p99),
+  ];
+}
+
+/** @param {Cluster} cluster @param {Link[]} links */
+function linksView(cluster, links) {
+  if (!links.length)
+    return stateView("note", "This cluster has one region", "Links and their lag appear when you add a second region.");
+  const sorted = [...links].sort((a, b) => LEVELS.indexOf(a.level) - LEVELS.indexOf(b.level));
+  return [
+    h(
+      "div.links",
+      { tabindex: links.length > 8 && 0 },
+      table(
+        ["Link", "State", "#Lag", "#Waiting", "#p99"],
+        sorted.map((link) => linkCells(cluster, link)),
+      ),
+    ),
+    h(
+      "footer.small.muted",
+      null,
+      h("p", null, "Lag: how far one region's data is behind the other's"),
+      h("p", null, "Waiting: updates that the other region has yet to confirm"),
+      h("p", null, "p99: the time in which 99% of recent writes were confirmed"),
+    ),
+  ];
+}
+
+/** @type {ConsoleScreen} */
+const clusterScreen = {
+  title: "Cluster",
+  allowed: (me) => me.status,
+  view: () =>
+    withCluster((cluster) => {
+      const links = linksOf(cluster);
+      const legend = [
+        ["ok", "healthy"],
+        ["warning", "degraded"],
+        ["failure", "failing"],
+        ["note", "no report"],
+      ];
+      return [
+        findingsView(cluster, links),
+        h(
+          "div.overview",
+          null,
+          card(
+            "Regions",
+            legend.map(([level, text]) => h(`span.legend.${level}`, null, text)),
+            mapView(cluster, links),
+          ),
+          card("Links between regions", null, linksView(cluster, links)),
+        ),
+        chartsView(cluster),
+      ];
+    }),
+};

@@ -1,0 +1,82 @@
+// Sums up the reports for the map and the tables. What is wrong, and what to do, comes from the node's findings.
+
+const LAG_WARNING_MS = 10000;
+/** @type {Record<string, string>} */
+const STANDINGS = { joining: "Joining", unsure: "Confirming its disk", lost: "Resyncing" };
+
+/** @param {Cluster} cluster @param {string} region */
+const nodesOf = (cluster, region) => cluster.nodes.filter((node) => node.region === region);
+/** @param {ClusterNode[]} nodes */
+const reportsOf = (nodes) => nodes.flatMap((node) => (node.report ? [node.report] : []));
+/** @param {Cluster} cluster */
+const ownReport = (cluster) => reportsOf(cluster.nodes.filter((node) => node.node === cluster.node))[0];
+/** @param {ClusterNode[]} nodes */
+const countUp = (nodes) => nodes.filter((node) => node.state !== "unheard").length;
+/**
+ * Says how a node was taken out of the ring, if it was.
+ * @param {Cluster} cluster @param {ClusterNode} node
+ */
+const whyOut = (cluster, node) => (ownReport(cluster).nodes_out || {})[node.node];
+
+/** @param {Cluster} cluster @param {ClusterNode} node @returns {[Level, string]} */
+function healthOf(cluster, node) {
+  const report = node.report;
+  if (node.state === "unheard") return ["failure", "Not heard"];
+  if (!report) return ["note", node.state === "too_old" ? "Up, too old to report" : "Up, no report yet"];
+  if (report.disk_full) return ["failure", "Disk full"];
+  if (report.leaving) return ["warning", "Leaving"];
+  if (report.standing !== "vote") return ["warning", STANDINGS[report.standing] || report.standing];
+  if (report.region_step === "arriving") return ["warning", "Fetching data"];
+  if (whyOut(cluster, node)) return ["warning", "Out of the ring"];
+  if (report.unserved) return ["failure", "Not serving"];
+  if (report.disk_low) return ["warning", "Disk almost full"];
+  return report.ready ? ["ok", "Healthy"] : ["warning", "Not ready"];
+}
+
+/**
+ * Joins what the nodes at both ends say about the link.
+ * @param {Cluster} cluster @param {string} a @param {string} b @returns {Link}
+ */
+function linkBetween(cluster, a, b) {
+  const ends = [
+    [a, b],
+    [b, a],
+  ].map(([from, to]) => reportsOf(nodesOf(cluster, from)).flatMap((report) => report.regions[to] || []));
+  const views = ends.flat();
+  const via = [...new Set(views.flatMap((view) => view.via || []))];
+  const lag = views.length ? Math.max(...views.map((view) => view.behind_ms)) : null;
+  /** @type {(level: Level, state: string) => Link} */
+  const link = (level, state) => ({
+    a,
+    b,
+    level,
+    state,
+    via,
+    lag,
+    waiting: sum(views.map((view) => view.lag_entries)),
+  });
+  if (lag === null) return link("note", "unknown");
+  if (via.length) return link("warning", "via " + via.join(", "));
+  if (views.some((view) => view.cut)) return link("failure", "cut");
+  if (ends.some((end) => end.length && !end.some((view) => view.connected))) return link("failure", "down");
+  return lag >= LAG_WARNING_MS ? link("warning", "lagging") : link("ok", "direct");
+}
+
+/** @param {Cluster} cluster */
+function linksOf(cluster) {
+  const names = cluster.regions.map((region) => region.name);
+  return names.flatMap((a, index) => names.slice(index + 1).map((b) => linkBetween(cluster, a, b)));
+}
+
+/**
+ * Every region counts the same conflicts, so their counts must not be added.
+ * @param {Cluster} cluster
+ */
+function openConflicts(cluster) {
+  return Math.max(
+    0,
+    ...cluster.regions.map((region) =>
+      sum(reportsOf(nodesOf(cluster, region.name)).map((report) => report.conflicts_open)),
+    ),
+  );
+}

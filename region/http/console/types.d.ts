@@ -1,0 +1,150 @@
+// The answers of the node (docs/openapi.json), and the types that the console's scripts share. Only the type
+// checker reads this file. The fields that some nodes do not send are optional.
+
+type Bytes = string | { base64: string };
+type Level = "ok" | "note" | "warning" | "failure";
+type Child = Node | string | null | false | undefined | Child[];
+type Props = Record<string, string | number | boolean | null | undefined | ((event: any) => void)>;
+
+type Pattern = { prefix?: Bytes; key?: Bytes };
+type Me = { user: string | null; has_users: boolean; status: boolean; read: Pattern[]; write: Pattern[] };
+
+type Histogram = { bounds_ms: number[]; counts: number[] };
+type RegionView = {
+  connected: boolean;
+  cut: boolean;
+  via?: string[];
+  lag_entries: number;
+  behind_ms: number;
+  convergence?: Histogram;
+};
+type Suspicion = { peer: string; reason: string; phi: number; for_ms: number };
+type NodeReport = {
+  start: number;
+  clock_ms: number;
+  standing: string;
+  ready: boolean;
+  leaving: boolean;
+  region_step: string;
+  epochs_held: number;
+  partitions: number;
+  unserved: number;
+  unsettled: number;
+  peers_silent: number;
+  moving: number[];
+  leaving_partitions: number[];
+  conflicts_open: number;
+  outbox_entries: number;
+  outbox_bytes: number;
+  memtable_bytes: number;
+  log_bytes: number;
+  map_bytes: number;
+  disk_bytes: number;
+  disk_free_bytes: number;
+  disk_low: boolean;
+  disk_full: boolean;
+  clock_ahead_ms: number;
+  regions: Record<string, RegionView>;
+  traffic?: { requests: number; errors: number; latency: Histogram };
+  awaits_restart?: boolean;
+  weak?: { writes: number; writes_ms: number; hints: number };
+  suspicions?: Suspicion[];
+  nodes_out?: Record<string, string>;
+  nodes_held?: Record<string, number>;
+};
+type ClusterNode = {
+  node: string;
+  region: string;
+  zone: string;
+  http: string;
+  version: string;
+  state: "reported" | "awaited" | "too_old" | "unheard";
+  why: string;
+  age_ms: number | null;
+  report: NodeReport | null;
+};
+type Finding = { severity: Level; text: string; details: string[]; advice: string };
+type Cluster = {
+  cluster: string;
+  node: string;
+  partitions: number;
+  complete: boolean;
+  findings: Finding[];
+  regions: { name: string; n: number; r: number; w: number }[];
+  nodes: ClusterNode[];
+};
+
+type KeyPage = { keys: { key: Bytes; type: string }[]; cursor: string | null; searched: number };
+type HotKeys = {
+  region: string;
+  window_seconds: number;
+  missing: { node: string }[];
+  keys: {
+    key: Bytes;
+    database: number;
+    coordinator: string | null;
+    reads_per_second: number;
+    writes_per_second: number;
+  }[];
+};
+type Written = { dot: string; node: string | null; region: string };
+type Sibling = Written & { value: Bytes; value_bytes?: number; wall_ms: number; expires_ms?: number; field?: Bytes };
+type Total = Written & { sum: string; baseline: string };
+type Replica = { node: string; region: string; committed: boolean; coordinates: boolean };
+type KeyVersion = {
+  type: string;
+  value?: Bytes;
+  value_bytes?: number;
+  error?: string;
+  expires_ms?: number;
+  siblings: Sibling[];
+  totals: Total[];
+  elements: { element: Bytes; element_bytes?: number }[];
+  element_count: number;
+  fields: { field: Bytes; field_bytes?: number; value?: Bytes; value_bytes?: number; siblings: Sibling[] }[];
+  field_count: number;
+  journal: Sibling[];
+  replicas: Replica[];
+};
+type Inspection = {
+  database: number;
+  partition: number;
+  equal: boolean;
+  all_items: boolean;
+  versions: KeyVersion[];
+  missing: { node: string; why: string }[];
+};
+type Conflict = {
+  id: string;
+  database: number;
+  key: Bytes;
+  field: Bytes | null;
+  state: "open" | "lost";
+  type: string;
+  context?: string;
+  value: Bytes;
+  value_bytes: number;
+  region: string;
+  time_ms: number | null;
+  shown: Bytes;
+  shown_bytes: number;
+  shown_region: string | null;
+  shown_time_ms: number | null;
+};
+type ConflictPage = { conflicts: Conflict[]; cursor: string | null; complete: boolean };
+
+type Link = { a: string; b: string; level: Level; state: string; via: string[]; lag: number | null; waiting: number };
+type Sample = {
+  at: number;
+  requests: number | null;
+  errors: number | null;
+  p99: number | null;
+  convergence: number | null;
+};
+type ConsoleScreen = {
+  title: string;
+  allowed(me: Me): boolean;
+  // Follows the parameters of the address. `anew` says that what the screen has loaded may be out of date.
+  enter?(params: URLSearchParams, anew: boolean): void;
+  view(params: URLSearchParams): Child;
+};

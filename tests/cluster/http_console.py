@@ -1,0 +1,55 @@
+"""The paths that the console reads. A part of http_test.py, which has the cluster."""
+
+import base64
+import hashlib
+import re
+import urllib.parse
+
+from cluster import wait_until
+from resp_client import Client
+
+
+class ConsolePaths:
+    def test_the_console_is_one_page_whose_policy_admits_its_script_alone(self):
+        page = self.eu.get("/console")
+        policy = page.headers["Content-Security-Policy"]
+        for tag in (b"script", b"style"):
+            (text,) = re.findall(b"<%s>(.*?)</%s>" % (tag, tag), page.body, re.S)
+            digest = base64.b64encode(hashlib.sha256(text).digest()).decode()
+            self.assertIn("{}-src 'sha256-{}';".format(tag.decode(), digest), policy)
+        self.assertIn("frame-ancestors 'none'", policy)
+        self.assertEqual(self.eu.get("/v1/kv/absent").headers["X-Content-Type-Options"], "nosniff")
+        me = self.eu.get("/v1/me").json()
+        self.assertEqual((me["user"], me["status"], me["write"]), (None, True, [{"prefix": ""}]))
+
+    def test_the_cluster_has_the_reports_of_all_nodes(self):
+        wait_until("all nodes report",
+                   lambda: all(node["report"] for node in self.us.get("/v1/cluster").json()["nodes"]))
+        said = self.us.get("/v1/cluster").json()
+        self.assertEqual([node["node"] for node in said["nodes"]], self.cluster.names())
+        self.assertEqual((said["node"], said["findings"][-1]["severity"]), ("us-1", "note"))
+
+    def test_keys_are_listed_in_pages(self):
+        names = ["listed:{}".format(number) for number in range(30)]
+        with Client(self.cluster.port("eu-1")) as client:
+            client.call("SELECT", 9)
+            self.assertEqual(client.call("MSET", "other", 1, *(word for name in names for word in (name, 1))), "OK")
+        found, pages, cursor = [], 0, ""
+        while cursor is not None:
+            page = self.eu.insist("GET", "/v1/keys?database=9&prefix=listed:&limit=7" + cursor).json()
+            found, pages = found + [key["key"] for key in page["keys"]], pages + 1
+            cursor = page["cursor"] and "&cursor=" + urllib.parse.quote(page["cursor"], safe="")
+        self.assertCountEqual(found, names)
+        self.assertEqual((pages > 2, page["searched"]), (True, 1))
+        self.assert_error(self.eu.get("/v1/keys?cursor=AAAA"), 400, "invalid", "cursor")
+
+    def test_a_key_is_inspected_on_all_replicas(self):
+        self.eu.insist("PUT", "/v1/map/inspected/%FF", b"v" * 1000)
+        wait_until("all replicas agree", lambda: self.us.get("/v1/inspect?key=inspected").json()["equal"])
+        (version,) = self.us.get("/v1/inspect?key=inspected").json()["versions"]
+        (field,) = version["fields"]
+        self.assertEqual((field["field"], field["value_bytes"], field["siblings"][0]["region"]),
+                         ({"base64": "/w=="}, 1000, "eu"))
+        self.assert_error(self.eu.get("/v1/inspect"), 400, "invalid", "no key")
+        self.assert_error(self.eu.get("/v1/inspect?key=atoll:topology:1"), 403, "refused")
+        self.assert_error(self.eu.get("/v1/inspect?key=" + "k" * 481), 413, "too_large")
