@@ -290,11 +290,11 @@ void Node::handle_tick(Now now) {
 // Takes one step of a large update. When the update is whole, what has waited for its key goes on.
 void Node::merge_on() {
   next_merge_ = state_.now.monotonic + kMergeEvery;
-  const PartitionId id = *state_.held.half_merged.begin();
+  const PartitionId id = state_.held.half_merged.front();
   Partition& partition = *wake(id);
   partition.merge_on();
   if (partition.data().is_half_merged()) return;
-  state_.held.half_merged.erase(id);
+  std::erase(state_.held.half_merged, id);
   checkpoint();
   partitions_.missed().ask_again(id);
   if (Coordinator* coordinator = wake_coordinator(id)) coordinator->on_merged();

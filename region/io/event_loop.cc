@@ -302,6 +302,7 @@ void EventLoop::refuse(node::ClientId&& client, uint64_t correlation, const Erro
 void EventLoop::carry_out(Now now) {
   tell_unsent();
   node::Output output = parts_.engine.take_output();
+  if (output.heartbeat_changed) keepalive_.set_heartbeat(parts_.engine.heartbeat());
   if (output.revision) parts_.adopt(*output.revision);
   if (output.revision && output.revision->has_left(parts_.node.number)) leave(now);
   if (parts_.engine.cut_regions() != cut_) {

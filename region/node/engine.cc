@@ -28,6 +28,12 @@ constexpr size_t kMuchOutput = 4u << 20;
 constexpr Duration kKeysEvery = Duration::seconds(1);
 constexpr const char* kHasLeft =
     "this node has left the cluster: use another one, and the topology file that the others have";
+
+// The parts of a node's state that its heartbeats declare, and that an older heartbeat must not take back.
+auto declared_state(const region::NodeState& state) {
+  return std::tuple(state.own.start, state.own.standing, state.own.joining, state.leaving, state.unneeded,
+                    state.full, state.revision.number);
+}
 }  // namespace
 
 class Engine::Impl {
@@ -315,6 +321,7 @@ class Engine::Impl {
   wan::Streams streams;
   wan::Reach reach;
   std::set<NodeNumber> renewed;  // peers to which another connection is being opened
+  decltype(declared_state(node.state())) declared;
   Cuts cuts;
   DetourPort detour_port;
   wan::Detours detours;
@@ -430,6 +437,8 @@ Output Engine::take_output() {
   const region::NodeState& state = impl_->node.state();
   out.unneeded = state.unneeded || state.revision.is_leaving(state.region);
   out.starts_again = state.work.starts_again;
+  const auto declared = declared_state(state);
+  out.heartbeat_changed = std::exchange(impl_->declared, declared) != declared;
   out.renewals = impl_->reach.take_renewals();
   out.next_deadline = std::min(impl_->node.next_deadline(), impl_->streams.next_deadline());
   out.fatal = impl_->node.work().fatal;

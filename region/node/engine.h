@@ -56,6 +56,7 @@ struct Output {
   // The cluster gives this node's region another id than the file that the engine was made with. The engine
   // has to be made again, from the revision that EngineConfig::keep_file has taken.
   bool starts_again = false;
+  bool heartbeat_changed = false;    // A function that heartbeat() has returned would contradict `frames`.
   std::vector<NodeNumber> renewals;  // the connections to these peers carry nothing: replace them
   Instant next_deadline = Instant::never();
   std::optional<std::string> fatal;  // the node must stop: say this and exit with an error

@@ -1,6 +1,8 @@
 // A partition merges a large update in steps (rule 31 of docs/internals/replication.md). The update is logged
 // and acknowledged like any other. Only the items of its key follow later, and nobody sees them meanwhile.
 
+#include <algorithm>
+
 #include "crdt/base/canary.h"
 #include "region/core/replica/partition.h"
 
@@ -23,7 +25,7 @@ void Partition::merge_rows(const crdt::Delta& delta, BytesView encoded, bool fre
   const auto index = [&](const crdt::Delta& merged) { index_merged(merged, fresh, batch); };
   if (delta.rows() > node_.clears.merged_at_once_max && !encoded.empty() &&
       held_.half_merged.size() < kHalfMergedMax && data_.may_merge_in_steps(delta.key)) {
-    held_.half_merged.insert(id);
+    if (std::ranges::count(held_.half_merged, id) == 0) held_.half_merged.push_back(id);
     half_merged_is_fresh_ = fresh;
     return data_.begin_steps(delta, encoded, index);
   }

@@ -108,8 +108,9 @@ struct HeldRows {
 
   // With a damaged row, and not reset yet: reads are refused (docs/internals/hazards.md, 30 and 38).
   std::set<PartitionId> damaged;
-  // Partitions that merge a large update in steps, or have just ended that (partition_steps.cc).
-  std::set<PartitionId> half_merged;
+  // Partitions that merge a large update in steps, or have just ended that (partition_steps.cc). The
+  // oldest update comes first, so that later updates cannot starve it.
+  std::vector<PartitionId> half_merged;
   DeadlineIndex deadlines;
   OldBaselines old_baselines;
   StoreRows rows;
