@@ -134,14 +134,14 @@ TEST_CASE(
   REQUIRE(world.set(world.node(0, 0), "k", "v").outcome == Outcome::done);
   require_converged(world);
   const NodeNumber slow = world.node(0, 0);
-  bool others_fetch = false;
+  bool one_fetches = false;
   world.loses = [&](NodeNumber from, NodeNumber to, BytesView frame) {
     const bool is_far = world.topology().find(from)->region == testing::kUs;
-    return is_far && has(frame, MessageType::chunk) && (to == slow || !others_fetch);
+    return is_far && has(frame, MessageType::chunk) && !(one_fetches && to == world.node(0, 1));
   };
   for (const uint32_t i : {0, 1, 2}) replace_disk(world, world.node(0, i));
   world.run_for(Duration::seconds(20));
-  others_fetch = true;
+  one_fetches = true;
   REQUIRE(world.run_until([&] { return has_vote(world, slow); }, Duration::seconds(60)));
   CHECK(world.rows_stored(slow) > 0);
 }
