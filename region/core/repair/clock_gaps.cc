@@ -49,8 +49,10 @@ void ClockGaps::forget(PartitionId partition, NodeNumber peer) {
   held_.lacking.erase({partition, peer});
 }
 
-// Updates enter a region through its coordinator, and reach the other replicas from there.
+// Updates enter a region through its coordinator, and reach the other replicas from there. A coordinator that
+// is cut off from its replicas may have a successor, which has acknowledged the updates.
 bool ClockGaps::may_fetch(const Partition& partition, NodeNumber from) const {
+  if (leads(partition) && partition.coordinator()->may_be_passed_over()) return false;
   return node_.own.standing == Standing::vote && partition.is_member() && node_.peers.up(from) &&
          (leads(partition) || partition.highest().node == from);
 }
