@@ -178,6 +178,17 @@ void node_returns_briefly(uint64_t seed) {
   ward.await_in(4);
 }
 
+void node_crashes_in_a_loop(uint64_t seed) {
+  Ward ward(seed, {.partitions = 8, .out_after_s = 40});
+  for (int round = 0; round < 8 && !ward.is_out(4); ++round) {
+    ward.world.kill(4, true);
+    ward.pass(10);
+    ward.world.start(4);
+    ward.pass(2);
+  }
+  expect(ward.is_out(4), "a node that crashes again and again stays in the ring");
+}
+
 void returning_node_dies(uint64_t seed) {
   Ward ward(seed, {.out_after_s = 10});
   ward.write_all("first");
@@ -298,6 +309,7 @@ const std::map<std::string, HealingRun, std::less<>>& all_healing_runs() {
       {"healing: hold", node_is_held},
       {"healing: by hand", node_is_out_by_hand},
       {"healing: brief return", node_returns_briefly},
+      {"healing: crash loop", node_crashes_in_a_loop},
       {"healing: undo", returning_node_dies},
       {"healing: zone", zone_fails},
       {"healing: small disk", disk_is_small},

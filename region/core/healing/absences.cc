@@ -22,7 +22,7 @@ size_t Absences::heard() const {
       std::ranges::count_if(node_.home().nodes, [this](NodeNumber node) { return is_there(node); }));
 }
 
-void Absences::tick() {
+void Absences::tick(Duration steady) {
   const Instant now = node_.now.monotonic;
   const Duration step = std::min(kStepMax, now - std::exchange(looked_, now).value_or(now));
   const bool hears_most = is_most(heard());
@@ -30,10 +30,18 @@ void Absences::tick() {
   const bool counts = hears_most || canary(Canary::minority_counts_silence);
   const std::map<NodeNumber, Duration> before = std::exchange(missed_, {});
   for (const NodeNumber node : node_.home().nodes) {
-    if (is_there(node)) continue;
     const auto known = before.find(node);
-    missed_[node] = known == before.end() ? Duration{} : known->second + (counts ? step : Duration{});
+    if (!is_there(node))
+      missed_[node] = known == before.end() ? Duration{} : known->second + (counts ? step : Duration{});
+    else if (known != before.end() && now - node_.peers.find(node)->up_since < steady)
+      missed_.insert(*known);
   }
+}
+
+std::map<NodeNumber, Duration> Absences::missed() const {
+  std::map<NodeNumber, Duration> absent = missed_;
+  std::erase_if(absent, [this](const auto& one) { return is_there(one.first); });
+  return absent;
 }
 
 std::vector<NodeNumber> Absences::missed_for(Duration least) const {

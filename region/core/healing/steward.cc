@@ -17,8 +17,10 @@ constexpr Duration kSurveyLasts = Duration::millis(3'500);
 constexpr uint32_t kRoundsBeforeActing = 3;
 // Nodes notice a failure at slightly different times, and a short split is not worth a warning.
 constexpr Duration kDisputedAfter = Duration::seconds(5);
-constexpr int64_t kBackAfterShare = 10;  // A node comes in after a tenth of `out_after_s`.
 constexpr uint64_t kProposeAgainMs = 3'000;
+
+// A node that has been up for this long counts as being back.
+Duration steady_after(Duration out_after) { return Duration{out_after.ns / 10}; }
 
 uint64_t token_of(Instant time) { return static_cast<uint64_t>(time.ns); }
 }  // namespace
@@ -56,7 +58,7 @@ Survey Steward::survey(uint64_t asked) const {
   out.votes = votes();
   if (out_after_ > Duration{}) {
     out.overdue = absences_.missed_for(out_after_);
-    out.back = absences_.back_for(Duration{out_after_.ns / kBackAfterShare});
+    out.back = absences_.back_for(steady_after(out_after_));
   }
   for (const auto& [id, partition] : partitions_.all()) {
     out.partitions += partition->is_member() ? 1 : 0;
@@ -73,7 +75,9 @@ Survey Steward::survey(uint64_t asked) const {
 
 void Steward::on(NodeNumber from, const AskSurvey& m) {
   if (node_.own.joining || node_.region_of(from) != node_.region) return;
-  if (from < node_.self && node_.peers.up(from)) lower_asked_ = node_.now.monotonic;
+  // A steward whose disk does not take the present revision can achieve nothing, so it holds nobody back.
+  if (from < node_.self && node_.peers.up(from) && node_.peers.find(from)->revision >= node_.revision.number)
+    lower_asked_ = node_.now.monotonic;
   work_.out.send(from, survey(m.asked));
 }
 
@@ -266,7 +270,7 @@ void Steward::tick() {
   }
   note_revision();
   if (out_after_ == Duration{} || node_.own.joining) return;
-  absences_.tick();
+  absences_.tick(steady_after(out_after_));
   tell(act());
 }
 
