@@ -9,6 +9,11 @@ namespace atolldb::region {
 namespace {
 // This bound keeps the arithmetic from overflowing under an absurdly low limit.
 constexpr Duration kDebtMax = Duration::seconds(24 * 3600);
+
+int64_t nanoseconds_for(uint64_t amount, uint64_t rate) {
+  return static_cast<int64_t>(
+      std::min(static_cast<Uint128>(amount) * 1'000'000'000 / rate, static_cast<Uint128>(kDebtMax.ns)));
+}
 }  // namespace
 
 void Allowance::set_limits(const UserLimits& limits) {
@@ -23,8 +28,7 @@ Instant Allowance::pay(Limit limit, Instant now, uint64_t amount) {
   used_[limit] += amount;
   const uint64_t rate = limits_[limit];
   if (rate == 0) return now;
-  const auto cost = static_cast<int64_t>(
-      std::min(static_cast<Uint128>(amount) * 1'000'000'000 / rate, static_cast<Uint128>(kDebtMax.ns)));
+  const int64_t cost = nanoseconds_for(amount, rate);
   std::atomic<int64_t>& paid_until = paid_until_ns_[limit];
   for (int64_t before = paid_until;;) {
     const int64_t from = std::max(before, (now - kBurst).ns);
@@ -37,6 +41,23 @@ Instant Allowance::reserve(Instant now, uint64_t bytes) {
   const Instant begins = std::max({now, by_requests, by_bytes});
   if (begins > now) ++limited_[by_bytes > by_requests ? Limit::bytes : Limit::requests];
   return begins;
+}
+
+void Allowance::pay_back(Limit limit, Instant now, uint64_t amount) {
+  const uint64_t rate = limits_[limit];
+  if (rate == 0) return;
+  std::atomic<int64_t>& paid_until = paid_until_ns_[limit];
+  for (int64_t before = paid_until; before > (now - kBurst).ns;)
+    if (paid_until.compare_exchange_weak(before, before - nanoseconds_for(amount, rate))) return;
+}
+
+void Allowance::refund(Instant now, uint64_t bytes) {
+  pay_back(Limit::requests, now, 1);
+  pay_back(Limit::bytes, now, bytes);
+}
+
+bool Allowance::is_in_debt(Instant now) const {
+  return paid_until_ns_[Limit::requests] > now.ns || paid_until_ns_[Limit::bytes] > now.ns;
 }
 
 // Two threads may both find the last token. Both pay, so the average rate holds.

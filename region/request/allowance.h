@@ -70,6 +70,10 @@ class Allowance {
 
   // Pays for a request in advance, and returns when it may begin. Waiting requests so begin in their order.
   Instant reserve(Instant now, uint64_t bytes);
+  // Takes back the payment for a reserved request that will never begin. The figures still count it.
+  void refund(Instant now, uint64_t bytes);
+  // Whether a request would have to wait now.
+  bool is_in_debt(Instant now) const;
   // Pays for a request only if it may begin now.
   std::optional<Refusal> try_begin(Instant now, uint64_t bytes);
   // Pays for what a request causes after it has begun, such as its reply.
@@ -83,6 +87,7 @@ class Allowance {
   friend class Seat;
 
   Instant pay(Limit limit, Instant now, uint64_t amount);
+  void pay_back(Limit limit, Instant now, uint64_t amount);
 
   const std::string user_;
   std::atomic<bool> has_limits_{false};

@@ -148,7 +148,7 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
 // AUTH is free, so the limits of the user `default` keep nobody from authenticating as another user.
 bool Connection::admit(const std::vector<BytesView>& words) {
   const auto& allowance = node_.access->allowance_of(session_.who);
-  if (std::exchange(has_paid_, false) || !allowance) return true;
+  if (std::exchange(paid_bytes_, std::nullopt) || !allowance) return true;
   if (allowance->has_limits())
     if (const Command* command = find_command(words.front()); command && is_for_anybody(*command, words))
       return true;
@@ -164,7 +164,7 @@ bool Connection::admit(const std::vector<BytesView>& words) {
   const Instant now = node_.statistics->now(), begins = allowance->reserve(now, parser_.size() + advance);
   if (begins <= now) return true;
   slowed_until_ = std::max(begins, now + kSlowedAtLeast);
-  has_paid_ = true;
+  paid_bytes_ = parser_.size();
   return false;
 }
 
@@ -542,6 +542,10 @@ void Connection::end(BytesView why) {
 }
 
 void Connection::stop() {
+  if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && paid_bytes_)
+    limits->refund(node_.statistics->now(), *paid_bytes_);
+  paid_bytes_.reset();
+  slowed_until_.reset();
   session_.closing = true;
   Bytes().swap(input_);
   read_ = 0;

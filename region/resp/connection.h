@@ -185,8 +185,8 @@ class Connection {
   uint32_t wrong_slot_ = 0;
   bool awaits_all_ = false;  // the next command begins when those in work are answered
   std::optional<Instant> slowed_until_;
-  bool has_paid_ = false;     // The user's allowance has been charged for the next command.
-  size_t prepaid_bytes_ = 0;  // It has also been charged for this much of the coming replies.
+  std::optional<size_t> paid_bytes_;  // The user's allowance has been charged for the next command.
+  size_t prepaid_bytes_ = 0;          // It has also been charged for this much of the coming replies.
   uint64_t commands_ = 0;
 };
 

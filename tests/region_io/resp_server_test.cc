@@ -46,11 +46,24 @@ struct Rig {
     return false;
   }
 
+  // Limits the user `default`, as whom all clients act.
+  std::shared_ptr<Allowance> limit_bytes(uint64_t rate) {
+    User user;
+    user.name = kDefaultUser;
+    user.secrets = {kNoSecret};
+    user.allowance = std::make_shared<Allowance>(user.name);
+    user.limits[Limit::bytes] = rate;
+    user.allowance->set_limits(user.limits);
+    server->set_access(std::make_shared<Access>(std::vector{user}, true, "", numbers));
+    return user.allowance;
+  }
+
   Instant now() const { return system_now().monotonic + later; }
 
   Duration later{};  // as the server sees it
   const uint16_t port = wan::free_port();
   wan::CapturingLog log;
+  SecretNumbers numbers;
   std::unique_ptr<RespServer> server;
   std::vector<ClientServer::Accepted> requests;
   size_t turn_max = SIZE_MAX;
@@ -225,6 +238,35 @@ TEST_CASE("RESP port: a client is gone before its replies, all commands that it 
     for (; answered < rig.requests.size(); ++answered) rig.server->reply(rig.requests[answered].client, {});
     return answered == kCommands && rig.server->figures().clients == 0 && !rig.server->is_finishing();
   }));
+}
+
+TEST_CASE("RESP port: a slowed client gives up, its commands are dropped and cost nothing", "[region]") {
+  const bool resets = GENERATE(false, true);
+  RespLimits limits;
+  limits.connection.input_bytes_max = GENERATE(10u, 1'000u);  // The lower bound pauses the socket.
+  Rig rig(limits);
+  const auto allowance = rig.limit_bytes(1);
+  allowance->charge(rig.now(), 0, 10'000);
+  std::optional<Client> client(rig);
+  client->send("*2\r\n$4\r\nECHO\r\n$500\r\n" + std::string(500, 'x') + "\r\n");
+  REQUIRE(rig.eventually([&] { return allowance->figures().limited[Limit::bytes] == 1; }));
+  const Instant paid = rig.now() + Duration::seconds(10'300);
+  CHECK(allowance->is_in_debt(paid));
+  if (resets) {
+    const linger at_once{1, 0};
+    setsockopt(client->fd, SOL_SOCKET, SO_LINGER, &at_once, sizeof at_once);
+    client.reset();
+  } else {
+    client->end();
+  }
+  REQUIRE(rig.eventually([&] {
+    rig.later = rig.later + Duration::millis(1);
+    return allowance->figures().connections == 0;
+  }));
+  CHECK(rig.server->figures().commands == 0);
+  CHECK_FALSE(allowance->is_in_debt(paid));
+  if (resets) return;
+  CHECK(rig.eventually([&] { return client->got().starts_with("-ERR the client closed the connection"); }));
 }
 
 TEST_CASE("RESP port: the node stops during a transaction, it is finished and no other one begins",

@@ -1,5 +1,6 @@
 // How the connections of Redis clients end. A client that is gone hears no replies, but the commands that it
-// has sent whole are carried out, as in Redis, and a transaction that has begun is finished.
+// has sent whole are carried out, as in Redis, and a transaction that has begun is finished. The
+// exception is a command that waits for its user's limits: it is dropped with the commands behind it.
 
 #include <sys/socket.h>
 
@@ -15,6 +16,8 @@ namespace {
 constexpr Duration kTlsRestsAfter = Duration::seconds(1);
 // A stopping node waits for transactions, and so for this long for a client that holds one up by not reading.
 constexpr Duration kUnreadWhileStopping = Duration::seconds(2);
+// A client that has closed its sending side may be waiting for replies, or it may have timed out and gone.
+constexpr Duration kSlowedAfterEndMax = Duration::seconds(2);
 
 std::string seconds_of(Duration duration) { return std::to_string(duration.as_millis() / 1000); }
 }  // namespace
@@ -73,6 +76,7 @@ void RespServer::close(Peer& peer) {
     peer.connection.end_input();
     if (!node_.access->knows(peer.connection.session().who)) peer.connection.stop();
   }
+  note_slowed(peer);
   if (!peer.connection.finished()) return queue(peer);
   input_bytes_ -= peer.input_bytes;
   output_bytes_ -= peer.output_bytes;
@@ -89,6 +93,12 @@ void RespServer::look_after(Peer& peer) {
     peer.connection.stop();
     return took(peer);
   }
+  if (const auto& until = peer.connection.slowed_until();
+      until && *until - now_ > kSlowedAfterEndMax && peer.sends_no_more())
+    return end(
+        peer,
+        "the client closed the connection while its user was over a rate limit: the remaining commands "
+        "were not carried out; keep the connection open until all replies have arrived");
   const bool holds_up_stop = draining_ && peer.connection.is_half_done() && peer.unwritten > 0;
   if (holds_up_stop && now_ - peer.wrote > kUnreadWhileStopping) return close(peer);
   if (peer.left) {

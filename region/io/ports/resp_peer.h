@@ -1,6 +1,7 @@
 #pragma once
 // One connection of the port for Redis clients; only the files of RespServer include this.
 
+#include <poll.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
@@ -31,6 +32,11 @@ struct RespServer::Peer {
     int size = 0;
     return ioctl(fd, FIONREAD, &size) == 0 ? static_cast<size_t>(size) : 0;
   }
+  // A paused socket is not read, so only the system knows whether its client has closed it.
+  bool sends_no_more() const {
+    pollfd state{fd, POLLRDHUP, 0};
+    return has_ended || (paused && ::poll(&state, 1, 0) > 0);
+  }
 
   int fd;  // -1: the socket is closed, and the connection finishes its work
   // What comes next begins here: most of what comes at once, and little where a connection idles.
@@ -55,7 +61,7 @@ struct RespServer::Peer {
   bool is_deaf = false;            // writing has failed, and replies are dropped
   std::optional<Instant> left;     // all that there will be is written
   bool waiting_to_write = false, queued = false, paused = false, ready = false;
-  bool slowed = false;  // It is listed in RespServer::slowed_.
+  std::optional<Slowed::iterator> slowed;  // its entry in RespServer::slowed_
 };
 
 }  // namespace atolldb::region

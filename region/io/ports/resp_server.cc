@@ -264,8 +264,7 @@ void RespServer::took(Peer& peer) {
   }
   asked_.clear();
   if (!peer.asked.empty() && !std::exchange(peer.ready, true)) ready_.push_back(peer.name);
-  if (const auto& until = peer.connection.slowed_until(); until && !std::exchange(peer.slowed, true))
-    slowed_.emplace(*until, peer.name);
+  if (peer.slowed || peer.connection.slowed_until()) note_slowed(peer);
   commands_ += peer.connection.commands() - peer.commands;
   peer.commands = peer.connection.commands();
   input_bytes_ += peer.connection.input_bytes() - peer.input_bytes;

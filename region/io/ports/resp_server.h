@@ -8,7 +8,7 @@
 // are ended after a while.
 //
 // Whatever ends a connection, the answers before it arrive, as far as the client takes them, and the commands
-// that have arrived whole are carried out (resp_endings.cc).
+// that have arrived whole are carried out, unless they wait for their user's limits (resp_endings.cc).
 //
 // The loop sends the answers itself: a thread of its own for them saved the loop a fifth of its time, but on
 // two cores that it shared with the clients there were a tenth fewer requests a second. It reads from a
@@ -102,6 +102,7 @@ class RespServer {
     uint32_t number, generation;
     bool operator==(const Name&) const = default;
   };
+  using Slowed = std::multimap<Instant, Name>;
 
   RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, const RespLimits& limits, EventLog& log);
   void accept();
@@ -110,6 +111,7 @@ class RespServer {
   bool make_room();
   std::string why_unwelcome(const Peer& peer) const;
   bool is_welcome(const Peer& peer);
+  void note_slowed(Peer& peer);
   void resume_slowed(Instant until);
   void note_unknown(const resp::Session& session);
   void note_refused(const resp::Session& session, const char* command);
@@ -164,7 +166,7 @@ class RespServer {
   size_t passed_ = 0;                           // of ready_, since the last flush()
   std::vector<uint32_t> to_write_, writing_;    // numbers
   std::vector<Name> paused_;
-  std::multimap<Instant, Name> slowed_;        // by the time at which their user's limits let them go on
+  Slowed slowed_;                              // by the time at which their user's limits let them go on
   size_t input_bytes_ = 0, output_bytes_ = 0;  // that wait, of all connections
   std::optional<Name> favoured_;               // reads on although there is too much input
   Instant favoured_since_{INT64_MIN / 2};

@@ -19,6 +19,15 @@ void RespServer::set_access(std::shared_ptr<const Access> access) {
   resume_slowed(Instant::never());  // Their limits may have been raised.
 }
 
+// The waiting commands of a client that is gone are dropped. Such connections would otherwise pile up, and
+// their writes would replace newer values much later.
+void RespServer::note_slowed(Peer& peer) {
+  const std::optional<Instant>& until = peer.connection.slowed_until();
+  if (until && peer.is_deaf) peer.connection.stop();
+  if (until && !peer.slowed) peer.slowed = slowed_.emplace(*until, peer.name);
+  if (!until && peer.slowed) slowed_.erase(*std::exchange(peer.slowed, std::nullopt));
+}
+
 // A connection that has to wait again is listed again, and is not resumed twice by one call.
 void RespServer::resume_slowed(Instant until) {
   set_now(now_);
@@ -28,7 +37,7 @@ void RespServer::resume_slowed(Instant until) {
   for (const Name& name : due) {
     Peer* peer = find(name);
     if (peer == nullptr) continue;
-    peer->slowed = false;
+    peer->slowed.reset();
     peer->heard = now_;  // The wait was not the client's silence.
     peer->connection.resume(asked_);
     took(*peer);
