@@ -269,6 +269,25 @@ TEST_CASE("RESP port: a slowed client gives up, its commands are dropped and cos
   CHECK(rig.eventually([&] { return client->got().starts_with("-ERR the client closed the connection"); }));
 }
 
+TEST_CASE("RESP port: a user is over its limit, its large command stays within the input bound", "[region]") {
+  RespLimits limits;
+  limits.input_bytes_all_max = 256u << 10;
+  Rig rig(limits);
+  const auto allowance = rig.limit_bytes(1);
+  allowance->charge(rig.now(), 0, 10'000);
+  Client client(rig);
+  std::string command = "*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2000000\r\n" + std::string(2'000'000, 'x') + "\r\n";
+  int turns = 0;
+  REQUIRE(rig.eventually([&] {
+    client.send_some(command);
+    rig.later = rig.later + Duration::millis(10);
+    return ++turns == 200;
+  }));
+  CHECK(allowance->figures().bytes == 10'000);  // The command has not been read to its end.
+  allowance->set_limits({});
+  CHECK(rig.eventually([&] { return client.send_some(command) && rig.requests.size() == 1; }));
+}
+
 TEST_CASE("RESP port: the node stops during a transaction, it is finished and no other one begins",
           "[region]") {
   Rig rig;

@@ -246,9 +246,12 @@ void RespServer::take(Peer& peer, BytesView bytes) {
 bool RespServer::may_read(const Peer& peer) const {
   if (peer.connection.closing()) return true;  // and throws it away
   if (!peer.connection.takes_input()) return false;
-  if (favoured_ == peer.name || peer.input_bytes <= limits_.input_bytes_small) return true;
-  // Whole commands that wait leave half of the room to those whose end is still to come.
-  return input_bytes_ <= limits_.input_bytes_all_max / (peer.connection.is_half_sent() ? 1 : 2);
+  if (peer.input_bytes <= limits_.input_bytes_small || input_bytes_ <= limits_.input_bytes_all_max / 2)
+    return true;
+  // The other half of the room is for commands that begin, and so free their input, once their end has come.
+  if (is_in_debt(peer)) return false;
+  return favoured_ == peer.name ||
+         (peer.connection.is_half_sent() && input_bytes_ <= limits_.input_bytes_all_max);
 }
 
 // What the connection has made of what it was given.
@@ -438,7 +441,8 @@ void RespServer::go_on(Peer& peer, ssize_t result) {
 void RespServer::favour() {
   const auto waits = [&](const Name& name) {
     const Peer* peer = find(name);
-    return peer != nullptr && peer->connection.takes_input() && peer->input_bytes > limits_.input_bytes_small;
+    return peer != nullptr && peer->connection.takes_input() &&
+           peer->input_bytes > limits_.input_bytes_small && !is_in_debt(*peer);
   };
   if (input_bytes_ <= limits_.input_bytes_all_max) return favoured_.reset();
   if (now_ - favoured_since_ < (favoured_ && waits(*favoured_) ? kFavoured : kFavourAgain)) return;

@@ -111,6 +111,7 @@ class RespServer {
   bool make_room();
   std::string why_unwelcome(const Peer& peer) const;
   bool is_welcome(const Peer& peer);
+  bool is_in_debt(const Peer& peer) const;
   void note_slowed(Peer& peer);
   void resume_slowed(Instant until);
   void note_unknown(const resp::Session& session);

@@ -19,6 +19,12 @@ void RespServer::set_access(std::shared_ptr<const Access> access) {
   resume_slowed(Instant::never());  // Their limits may have been raised.
 }
 
+// Whether the connection's next command would have to wait for its user's limits.
+bool RespServer::is_in_debt(const Peer& peer) const {
+  const auto& allowance = node_.access->allowance_of(peer.connection.session().who);
+  return allowance && allowance->is_in_debt(now_);
+}
+
 // The waiting commands of a client that is gone are dropped. Such connections would otherwise pile up, and
 // their writes would replace newer values much later.
 void RespServer::note_slowed(Peer& peer) {
