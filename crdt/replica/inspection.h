@@ -42,7 +42,13 @@ struct Overwritten : Sibling {
   std::optional<Bytes> field;  // the item that held the value, if it was not the key's own
 };
 
+// How much of the stored items of a collection an inspection reads.
+struct InspectionBudget {
+  size_t rows = SIZE_MAX, bytes = SIZE_MAX;
+};
+
 struct Inspection {
+  bool is_partial = false;  // The budget ran out, so the counts cover only the items that were read.
   Type type = Type::none;
   std::vector<Sibling> siblings;  // of the key's value; the winner comes first
   std::vector<RunningTotal> totals;

@@ -81,7 +81,7 @@ class Replica {
   // tell. Requires: the key's rows before this one have been asked about.
   std::optional<Type> type_by(const RowKeyParts& row, BytesView bytes);
   // Lists at most `items_max` items of each collection.
-  Inspection inspect(KeyView key, size_t items_max);
+  Inspection inspect(KeyView key, size_t items_max, const InspectionBudget& budget = {});
 
   // -- conflicts (conflict.h). They are named by their place: string_row() for all behind the value of the
   // key, an item's row, or journal_place().

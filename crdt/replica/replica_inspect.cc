@@ -15,12 +15,23 @@ void inspect_record(const Row& row, Inspection& out) {
 
 }  // namespace
 
-Inspection Replica::inspect(KeyView key, size_t items_max) {
+Inspection Replica::inspect(KeyView key, size_t items_max, const InspectionBudget& budget) {
   Inspection out;
   if (!check_key(key)) return out;
   const At at = locate(key);
+  size_t item_rows = 0, item_bytes = 0;
+  bool stopped_in_set = false;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowName name = name_in(row_key);
+    if (is_item(name.tag)) {
+      if (item_rows >= budget.rows || item_bytes >= budget.bytes) {
+        out.is_partial = true;
+        stopped_in_set = name.tag == RowTag::element;
+        return false;
+      }
+      ++item_rows;
+      item_bytes += bytes.size();
+    }
     Row row = decode_stored(name, bytes);
     strip_cleared(at.prefix, name, row);
     out.context.join(row.context);
@@ -34,6 +45,11 @@ Inspection Replica::inspect(KeyView key, size_t items_max) {
     return true;
   };
   rows_.walk(at.prefix, key_end(at.prefix), std::cref(visit));
+  if (stopped_in_set) {  // The journal and the fields of a map are stored behind the elements.
+    item_rows = item_bytes = 0;
+    rows_.walk(tag_end(at.prefix, RowTag::element), key_end(at.prefix), std::cref(visit));
+  }
+  if (out.is_partial && out.type == Type::none) out.type = type(key);
   return out;
 }
 

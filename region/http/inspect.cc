@@ -54,7 +54,8 @@ std::string why_not_inspected(const Gathered& cluster, const Gathered::Node& nod
 }
 
 bool lists_all_items(const OrderedJson& content) {
-  return content.value("elements", OrderedJson::array()).size() >=
+  return !content.contains("more_items") &&
+         content.value("elements", OrderedJson::array()).size() >=
              content.value("element_count", size_t{0}) &&
          content.value("fields", OrderedJson::array()).size() >= content.value("field_count", size_t{0});
 }

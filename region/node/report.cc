@@ -27,8 +27,13 @@ constexpr Duration kSaysItsVersionWithin = Duration::seconds(5);  // versions be
 // How much of a key an inspection shows. `item_bytes` limits members, fields and their values.
 struct InspectLimits {
   size_t items = 0, value_bytes = 0, item_bytes = 0;
+  // Replicas differ in the rows of removed items that they keep. They still report the same count, because
+  // this bound is well below the rows of the budget.
+  uint64_t counted = UINT64_MAX;
+  crdt::InspectionBudget budget = {};
 };
-constexpr InspectLimits kWholeValues{1000, SIZE_MAX, SIZE_MAX}, kShortValues{100, 4096, 512};
+constexpr InspectLimits kWholeValues{1000, SIZE_MAX, SIZE_MAX};
+constexpr InspectLimits kShortValues{100, 4096, 512, 1000, {2000, 16u << 20}};
 
 // Bytes that are shortened get the size and a hash of the whole, so that replicas can still be compared.
 void put_bytes(json& object, const std::string& name, BytesView bytes, size_t bytes_max) {
@@ -373,7 +378,7 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   out["replica"] = partition != nullptr && partition->is_member();
   if (!out["replica"].get<bool>()) return out.dump();
   if (partition->data().dated()) partition->tell_time();
-  const crdt::Inspection found = partition->data().inspect(key, limits.items);
+  const crdt::Inspection found = partition->data().inspect(key, limits.items, limits.budget);
   out["type"] = crdt::name_of(found.type);
   if (found.type == crdt::Type::string) {
     if (auto shown = crdt::strings::read(partition->data(), key))
@@ -393,7 +398,7 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
     for (const Dot& dot : dots) item["dots"].push_back(to_string(dot));
     out["elements"].push_back(item);
   }
-  out["element_count"] = found.element_count;
+  out["element_count"] = std::min(found.element_count, limits.counted);
   out["fields"] = json::array();
   for (const auto& field : found.fields) {
     json item = field_json(field, limits.item_bytes);
@@ -401,7 +406,9 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
       put_bytes(item, "value", **shown, limits.item_bytes);
     out["fields"].push_back(std::move(item));
   }
-  out["field_count"] = found.field_count;
+  out["field_count"] = std::min(found.field_count, limits.counted);
+  if (found.is_partial || std::max(found.element_count, found.field_count) > limits.counted)
+    out["more_items"] = true;
   out["journal"] = json::array();
   for (const auto& lost : found.journal) {
     json item = sibling_json(lost, limits.value_bytes);

@@ -119,6 +119,18 @@ TEST_CASE("map: hidden siblings of a field overwritten, in the journal with the 
   REQUIRE(all.journal[0].value == "a");  // b's had the later stamp's dot and was shown
 }
 
+TEST_CASE("map: inspected behind a set with a budget, each collection is read only in part", "[crdt]") {
+  Site a(1), b(2);
+  a.hset("k", {{"f", "1"}, {"g", "2"}, {"h", "3"}});
+  CHECK_FALSE(a.replica.inspect("k", 1, {.rows = 3}).is_partial);
+  CHECK(a.replica.inspect("k", 1, {.bytes = 1}).field_count == 1);
+  a.take(b.sadd("k", {"x", "y", "z"}));
+  const Inspection part = a.replica.inspect("k", 1, {.rows = 2});
+  CHECK(part.is_partial);
+  CHECK(part.element_count == 2);
+  CHECK(part.field_count == 2);
+}
+
 TEST_CASE("map: other types and numbers, refused as Redis does", "[crdt]") {
   Site a(1);
   a.set("s", "x");

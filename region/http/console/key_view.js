@@ -48,14 +48,15 @@ const itemName = (name, size, what) => [
   nameView(name, what),
   !!size && h("span.muted", null, `\u2026 (${sizeText(size)})`),
 ];
-/** @param {number} shown @param {number} count @param {string} noun */
-const itemsTitle = (shown, count, noun) => h("h4", null, (shown < count ? `${shown} of ` : "") + plural(count, noun));
+/** @param {number} shown @param {number} count @param {string} noun @param {boolean | undefined} more */
+const itemsTitle = (shown, count, noun, more) =>
+  h("h4", null, (more ? `${shown} of at least ` : shown < count ? `${shown} of ` : "") + plural(count, noun));
 
 /** @param {KeyVersion} version @returns {Child} */
-function itemsView({ elements, element_count, fields, field_count }) {
+function itemsView({ elements, element_count, fields, field_count, more_items }) {
   return [
     element_count > 0 && [
-      itemsTitle(elements.length, element_count, "member"),
+      itemsTitle(elements.length, element_count, "member", more_items),
       h(
         "ul.members",
         null,
@@ -63,7 +64,7 @@ function itemsView({ elements, element_count, fields, field_count }) {
       ),
     ],
     field_count > 0 && [
-      itemsTitle(fields.length, field_count, "field"),
+      itemsTitle(fields.length, field_count, "field", more_items),
       h(
         "div.fields",
         null,
@@ -144,7 +145,7 @@ function agreementView({ versions, missing, all_items }) {
     );
   if (!versions.length) return notice("failure", "No replica has answered.");
   const count = versions[0].replicas.length,
-    scope = all_items ? "" : " in the items that are listed, and in the number of items";
+    scope = all_items ? "" : " in the items that are listed, and in the count that is shown";
   if (count === 1) return null;
   return notice(
     "ok",

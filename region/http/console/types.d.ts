@@ -103,6 +103,7 @@ type KeyVersion = {
   element_count: number;
   fields: { field: Bytes; field_bytes?: number; value?: Bytes; value_bytes?: number; siblings: Sibling[] }[];
   field_count: number;
+  more_items?: boolean;
   journal: Sibling[];
   replicas: Replica[];
 };
