@@ -151,6 +151,7 @@ void Router::choose_way(Job&& job) {
   const Way way = way_of(node_, job.request);
   job.to.weak = way == Way::weak_write;
   if (!job.to.weak) job.request.w = static_cast<uint8_t>(write_quorum(job.request));
+  if (job.request.needs_quorum && job.request.r == 1) job.request.r = 0;
   key_order_.release();
   if (way == Way::one_replica && key_order_.empty() && replica_reads_.try_answer(job)) return;
   key_order_.add(std::move(job), way);
