@@ -378,7 +378,8 @@ void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vect
   for (Conversation::Asked& one : conversation.take_asked()) {
     if (limits != nullptr && one.number > 0) limits->charge(node_.statistics->now(), 1, 0);
     prepare(one.request, conversation.names_databases);
-    one.request.needs_quorum |= conversation.writes && region::is_read(one.request.op);
+    conversation.has_read |= region::is_read(one.request.op);
+    one.request.needs_quorum |= conversation.writes && conversation.has_read;
     asked.push_back({slot, one.number, std::move(one.request), conversation.who});
   }
 }

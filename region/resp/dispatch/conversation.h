@@ -89,6 +89,7 @@ class Conversation {
   bool asks_again = false;            // despite Command::kOneStep: the commands behind it have to wait
   bool is_scripts_reply = false;      // whatever it says, the command was carried out
   region::Who who;                    // who gave the command, or the node itself where that asks for them
+  bool has_read = false;              // it has asked for a read
   bool writes = false;                // the command may write what it has read
   WatchedKeys* watched = nullptr;     // of the connection; nullptr between MULTI and EXEC
   uint8_t database = 0;               // of the connection
