@@ -44,6 +44,9 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partitio
   if (partition->may_show_part(request.key))
     return Refusal{Errc::unavailable,
                    "this node is merging the key from an anti-entropy sync; retry, or ask another node"};
+  // The read would finish the merge in one event. Only a client that has asked for this very node gets that.
+  if (partition->awaits_merge(request) && (!request.local || request.forwarded))
+    return Refusal{Errc::unavailable, "this node is merging a large update of the key"};
   return std::nullopt;
 }
 
