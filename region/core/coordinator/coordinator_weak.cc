@@ -137,6 +137,8 @@ bool Coordinator::hand_to_stand_ins(PendingAnswer& answer) {
   if (!delta || !may_hint(*delta)) return false;
   const Dot dot = answer.dot;
   partition_.note_weak(dot);
+  // The hinting actor's dots form one interval. Those of the ordinary actor would pile up.
+  if (dot.actor != node_.hinting_actor()) weak_answers_.forget_settled(partition_.id, partition_.settled());
   weak_answers_.add_hinted(to_weak_answer(std::move(answer)), partition_.id, dot, Bytes(logged->record.delta),
                            copies);
   return true;

@@ -119,7 +119,7 @@ void WeakAnswers::on_hint_kept(NodeNumber from, const HintKept& m) {
   }
   hinted.keeping.push_back(from);
   if (hinted.keeping.size() + 1 < hinted.copies) return;
-  if (m.dot.actor == node_.hinting_actor()) kept_[m.partition].insert(m.dot);
+  kept_[m.partition].insert(m.dot);
   add(take(at));
 }
 
