@@ -184,7 +184,7 @@ void Coordinator::take_hint(const Entry& hint) {
   if (std::exchange(has_logged_drop_, true)) return;
   node_.note(LogLevel::error,
              "a replica has left the ring with uncommitted updates that cannot be handed off; increments "
-             "that it acknowledged with W = 1 are lost partition=" +
+             "and other writes that it acknowledged with W = 1 may be lost partition=" +
                  std::to_string(raw(partition_.id)) + " peer=" + node_.name_of(head->dot.actor.node));
 }
 
