@@ -42,6 +42,14 @@ Status Moves::adopt(const topology::Revision& revision) {
   adopt_(revision);
   revised_ = true;
   if (has_left) {
+    uint64_t kept = 0;
+    for (const auto& [id, partition] : partitions_.all()) kept += partition->weak_writes().dots.size();
+    for (const auto& [id, held] : hints_.store().all()) kept += held.hints.size();
+    if (kept > 0)
+      node_.note(LogLevel::error,
+                 "this node was removed before it could hand off its weak writes and hints; they may be lost "
+                 "count=" +
+                     std::to_string(kept));
     if (!node_.leaving) drain_();
     return ok();
   }

@@ -42,12 +42,19 @@ void Arrivals::note(const topology::Revision& now, const Statuses& statuses) {
   all_ = present_regions(now.file).size() * now.file.placement.partitions;
   note_unmoved(now);
   waits_.clear();
+  awaits_handoff_ = false;
   for (const topology::Node& node : now.with_leaving().nodes) {
     const auto status = statuses.find(node.number);
     const std::string why = status == statuses.end() ? kSilent : reason_of(status->second);
     const bool is_waited_for = std::ranges::count(now.dead, node.number) == 0 && !now.is_out(node.number);
     if (!why.empty() && is_waited_for) waits_ += (waits_.empty() ? "" : ", ") + node.name + " " + why;
     if (status == statuses.end()) continue;
+    const Json weak = status->second.value("weak", Json::object());
+    if (now.file.find(node.number) == nullptr && weak.value("writes", 0) + weak.value("hints", 0) > 0) {
+      awaits_handoff_ = true;
+      waits_ += (waits_.empty() ? "" : ", ") + node.name +
+                " has to hand off weak writes (connect it to its region, or stop it to give them up)";
+    }
     const uint64_t file = status->second.value("file_number", uint64_t{0});
     newest_file_ = std::max(newest_file_, file);
     bytes_sent_[node.number] = status->second.value("bytes_moved", uint64_t{0});

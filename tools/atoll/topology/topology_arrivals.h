@@ -19,7 +19,7 @@ class Arrivals {
   void note(const topology::Revision& now, const Statuses& statuses);
 
   size_t arrived() const { return arrived_.size(); }
-  bool complete() const { return all_ > 0 && arrived_.size() == all_; }
+  bool complete() const { return all_ > 0 && arrived_.size() == all_ && !awaits_handoff_; }
   size_t all() const { return all_; }
   uint64_t bytes_sent() const;
   // Nodes without which partitions cannot arrive, each with its reason: "eu-4 has no room on its disk (12 MiB
@@ -37,6 +37,7 @@ class Arrivals {
   std::set<std::pair<uint32_t, uint64_t>> arrived_;  // by region
   std::map<NodeNumber, uint64_t> bytes_sent_;
   size_t all_ = 0;
+  bool awaits_handoff_ = false;  // a node that is to leave still has weak writes or hints
   std::string waits_;
   uint64_t newest_file_ = 0;
 };
