@@ -6,6 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
+#include "region/core/operations/reads.h"
 #include "region/core/state/cut_off.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_own_keys.h"
