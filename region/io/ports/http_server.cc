@@ -23,7 +23,8 @@
 namespace atolldb::region {
 namespace {
 
-constexpr size_t kSmallAnswer = 64u << 10;  // told whatever waits already
+constexpr size_t kSmallAnswer = 64u << 10;       // told whatever waits already
+constexpr size_t kSmallNodeAnswer = 256u << 10;  // Monitoring must work while slow clients fill the buffer.
 constexpr Duration kLateBy = Duration::seconds(1);
 constexpr Duration kGrace =
     Duration::seconds(1);  // the node answers at the deadline; this is for what is late
@@ -365,7 +366,8 @@ http::Answer HttpServer::answer(Connection& connection) {
       sites_.has_console};
   http::Answer answer = http::answer(connection.call, door);
   const size_t size = answer.body.size();
-  if (output_bytes_.fetch_add(size) + size > limits_.output_bytes_all_max && size > kSmallAnswer) {
+  const size_t small = is_free ? kSmallNodeAnswer : kSmallAnswer;
+  if (output_bytes_.fetch_add(size) + size > limits_.output_bytes_all_max && size > small) {
     output_bytes_ -= size;
     ++refused_;
     return unread();
