@@ -21,7 +21,8 @@ inline uint64_t siphash24(const SipKey& key, BytesView data) {
   static_assert(std::endian::native == std::endian::little, "words are read as they lie in memory");
   uint64_t v0 = key.k0 ^ 0x736f6d6570736575ULL, v1 = key.k1 ^ 0x646f72616e646f6dULL;
   uint64_t v2 = key.k0 ^ 0x6c7967656e657261ULL, v3 = key.k1 ^ 0x7465646279746573ULL;
-  const auto round = [&] {
+  // In a large translation unit, GCC would call the round, and keep the state in memory.
+  const auto round = [&]() __attribute__((always_inline)) {
     v0 += v1;
     v1 = std::rotl(v1, 13);
     v1 ^= v0;
