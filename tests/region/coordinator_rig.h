@@ -40,6 +40,13 @@ struct CoordinatorRig : OpenStore {
     header.vote = vote;
     node.peers.hear(node.now, from, header);
   }
+  // The node runs for ten seconds and hears nobody. One leap of the clock would count as its own pause.
+  void hear_nobody() {
+    for (int step = 0; step < 100; ++step) {
+      node.now.monotonic = node.now.monotonic + Duration::millis(100);
+      node.peers.expire(node.now);
+    }
+  }
   void acknowledge(NodeNumber from, const Dot& update) {
     crdt::DotSet dots;
     dots.insert(update);

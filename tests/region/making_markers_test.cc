@@ -179,9 +179,8 @@ TEST_CASE("markers: no answer for 300 ms, those that owe one are asked again", "
 
 TEST_CASE("markers: a replica is away, it is not asked", "[region]") {
   MarkersRig at;
-  at.node.now.monotonic = at.node.now.monotonic + Duration::seconds(10);
+  at.hear_nobody();
   at.hear(at.second, true);
-  at.node.peers.expire(at.node.now);
   REQUIRE(at.markers->want(stamp_at(100), false));
   const auto asked = at.sent<Raise>();
   REQUIRE(asked.size() == 1);

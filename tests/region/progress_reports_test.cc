@@ -159,9 +159,8 @@ TEST_CASE("progress reports: more of another region is covered, replicas hear up
 TEST_CASE("progress reports: a replica is away, it is told everything when it is back", "[region]") {
   ReportsRig at;
   at.quorum.find(at.third)->progress_whole = true;
-  at.node.now.monotonic = at.node.now.monotonic + Duration::seconds(10);
+  at.hear_nobody();
   at.hear(at.second, true);
-  at.node.peers.expire(at.node.now);
   CHECK(at.tell().empty());
   at.hear(at.third, true);
   CHECK(at.tell().size() == 1);

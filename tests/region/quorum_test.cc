@@ -76,8 +76,7 @@ TEST_CASE("quorum: whom to ask, first who has answered last, and nobody who is a
   CHECK(at.quorum.confirmers(0, true) == std::vector{at.third, at.second});
   at.hear(at.third, false);
   CHECK(at.quorum.confirmers(3, false) == std::vector{at.second});
-  at.node.now.monotonic = at.node.now.monotonic + Duration::seconds(10);
-  at.node.peers.expire(at.node.now);
+  at.hear_nobody();
   CHECK(at.quorum.confirmers(3, false).empty());
 }
 
@@ -89,8 +88,7 @@ TEST_CASE("quorum: replicas that are there, counted with a vote only", "[region]
   CHECK(at.quorum.reaches(2));
   CHECK_FALSE(at.quorum.reaches(3));
   CHECK_FALSE(at.quorum.may_be_passed_over());
-  at.node.now.monotonic = at.node.now.monotonic + Duration::seconds(10);
-  at.node.peers.expire(at.node.now);
+  at.hear_nobody();
   CHECK(at.quorum.may_be_passed_over());
   CHECK_FALSE(at.quorum.reaches(2));
 }

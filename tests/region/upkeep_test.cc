@@ -24,6 +24,8 @@ struct Kept : CoordinatorRig {
     const crdt::Hlc stamp{own().stamp().value + 1};
     const Bytes bytes = crdt::encode(delta);
     REQUIRE(own().merge(epoch, {stamp, request_id, bytes}, delta) == region::Merged::merged);
+    own().finish_merge();
+    node.held.half_merged.clear();
   }
   // A large set is deleted: its rows go in steps.
   void begin_clear() {

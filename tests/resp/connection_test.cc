@@ -484,7 +484,9 @@ TEST_CASE("RESP connection: goes on with a token, its requests say what it has s
   CHECK(f.output() == SessionFixture::bulk(f.token({{RegionId{0}, 7}, {RegionId{1}, 10}})));
   f.send({"ATOLL.TOKEN", "FAIL"});
   f.send({"GET", "a"});
-  CHECK(f.next().request.on_behind == region::OnBehind::refuse);
+  const auto refusing = f.next();
+  CHECK(refusing.request.on_behind == region::OnBehind::refuse);
+  f.answer_at(refusing, 10);
   f.send({"RESET"});
   f.send({"GET", "a"});
   CHECK(f.next().request.seen.empty());
