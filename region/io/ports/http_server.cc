@@ -367,11 +367,14 @@ http::Answer HttpServer::answer(Connection& connection) {
   http::Answer answer = http::answer(connection.call, door);
   const size_t size = answer.body.size();
   const size_t small = is_free ? kSmallNodeAnswer : kSmallAnswer;
-  if (output_bytes_.fetch_add(size) + size > limits_.output_bytes_all_max && size > small) {
-    output_bytes_ -= size;
-    ++refused_;
-    return unread();
-  }
+  // An answer that is refused is never counted, or small answers would be refused with it.
+  size_t held = output_bytes_;
+  do {
+    if (size > small && held + size > limits_.output_bytes_all_max) {
+      ++refused_;
+      return unread();
+    }
+  } while (!output_bytes_.compare_exchange_weak(held, held + size));
   if (Allowance* limits = connection.seat.limits(); limits != nullptr && !is_free)
     limits->charge(system_now().monotonic, 0, size);
   connection.output_bytes = size;
