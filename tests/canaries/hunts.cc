@@ -26,7 +26,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::read_without_confirming, "epochs", 1, 150},     // hazard 19
       {Canary::confirmed_before_the_read, "epochs", 1, 150},
       {Canary::read_before_settled, "restarts", 63, 600},  // hazard 45
-      {Canary::sum_before_settled, "sums", 347, 1000},
+      {Canary::sum_before_settled, "sums", 385, 1000},
       {Canary::deposed_is_rejected, "epochs", 1, 150},       // hazard 20
       {Canary::adds_in_any_order, "retries", 140, 600},      // hazard 51
       {Canary::request_id_not_kept, "everything", 1, 20},    // hazard 8
@@ -105,7 +105,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::baseline_dropped_early, "old_totals", 1, 100},
       {Canary::baselines_stay, "prolonged", 1, 40},
       {Canary::horizon_by_some, "deposed_totals", 1, 1000},
-      {Canary::horizon_not_awaited, "old_totals", 1, 100},
+      {Canary::horizon_not_awaited, "old_totals", 53, 153},
       {Canary::dead_connection_kept, "everything", 14, 100},  // hazard 93
       {Canary::slow_link_is_silent, "slow_links", 1, 10},
       {Canary::detour_without_answer, "detour: old end", 1, 1},
@@ -173,9 +173,9 @@ const std::vector<Hunt>& hunts() {
       {Canary::newcomers_vote, "moves", 75, 1000},
       {Canary::learners_get_all, "learners", 233, 10'000},  // hazard 98
       {Canary::steps_ignored, "gone", 1, 100},
-      {Canary::late_dots_stay, "differences", 1, 400},  // hazard 102
+      {Canary::late_dots_stay, "differences", 56, 400},  // hazard 102
       {Canary::plain_set_on_another_clock, "everything", 123, 400},
-      {Canary::script_on_unsettled_rows, "hasty_scripts", 1, 300},
+      {Canary::script_on_unsettled_rows, "hasty_scripts", 34, 300},
       {Canary::script_without_verdict, "hasty_scripts", 1, 40},
       {Canary::watch_misses_plain_set, "transactions", 1, 20},
       {Canary::watch_misses_arrivals, "transactions", 1, 20},
@@ -200,7 +200,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::gone_actors_stay, "given_up", 96, 200},
       {Canary::unsent_writes_are_safe, "unsent", 1, 40},
       {Canary::any_rows_win, "planted: replica's rows", 1, 3},
-      {Canary::late_by_present_clock, "differences", 1, 400},
+      {Canary::late_by_present_clock, "differences", 56, 400},
   };
   return kHunts;
 }
