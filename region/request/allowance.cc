@@ -8,7 +8,7 @@ namespace atolldb::region {
 
 namespace {
 // This bound keeps the arithmetic from overflowing under an absurdly low limit.
-constexpr Duration kDebtMax = Duration::seconds(24 * 3600);
+constexpr Duration kDebtMax = Duration::seconds(86'400);
 
 int64_t nanoseconds_for(uint64_t amount, uint64_t rate) {
   return static_cast<int64_t>(

@@ -49,8 +49,8 @@ TEST_CASE("cluster reports: ten consoles, the peers are asked as often as for on
     return questions.count;
   };
   const size_t for_one = questions_with(1), for_ten = questions_with(10);
-  CHECK(for_one >= 4 * 8);
-  CHECK(std::max(for_one, for_ten) <= 5 * 8);
+  CHECK(for_one >= size_t{4} * 8);
+  CHECK(std::max(for_one, for_ten) <= size_t{5} * 8);
   questions.count = 0;
   world.run_for(Duration::seconds(30));
   CHECK(questions.count == 0);

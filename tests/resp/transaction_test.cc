@@ -348,6 +348,7 @@ TEST_CASE("RESP transaction: a command would split a key's commands, nothing is 
 TEST_CASE("RESP transaction: many commands on all keys pass many groups, refused at once (G9)",
           "[resp][G9]") {
   std::vector<std::vector<Bytes>> commands;
+  commands.reserve(1'200);
   for (int i = 0; i < 1'200; ++i)
     commands.push_back(i / 400 == 1 ? std::vector<Bytes>{"DBSIZE"}
                                     : std::vector<Bytes>{"INCR", std::to_string(i % 400)});

@@ -38,6 +38,7 @@ class ParkedRequests {
   struct Source {
     NodeNumber via{};  // who forwarded them; 0: this node's clients
     bool weak = false;
+    // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the generated comparison with 0.
     friend auto operator<=>(const Source&, const Source&) = default;
   };
   using Lane = std::pair<PartitionId, Source>;
