@@ -118,7 +118,8 @@ TEST_CASE(
       {"alone", {27, 7625}},                                  // hazard 74
       {"short_logs", {5, 30, 61, 97, 129}},                   // hazard 75, hazard 76
       {"restored", {390, 5123, 5305}},                        // hazard 94
-      {"healing", {1033}},  // A coordinator that was replaced without knowing it reports no gap.
+      {"healing", {1033}},     // A coordinator that was replaced without knowing it reports no gap.
+      {"regions", {9103113}},  // A delete arrives before the earlier delete that it has merged.
       {"resets", {1, 2, 3}},
       {"scripts", {50, 3004149}},
       {"lost_regions", {12, 140, 162, 930160}},  // hazard 22, hazard 77, a full disk

@@ -117,6 +117,8 @@ class History7 {
   const Update& update(uint32_t index) const { return e_.facts.updates()[index]; }
 
   bool saw(const Update& by, const Update& other) const {
+    // A delete also removes the elements that an earlier delete, which it has merged, had seen.
+    if (element() && by.kind == UpdateKind::del && by.saw(crdt::string_row(), other.dot)) return true;
     return by.saw(other.kind == UpdateKind::add ? crdt::total_row(other.dot.actor) : row_, other.dot);
   }
 
