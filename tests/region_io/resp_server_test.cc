@@ -285,7 +285,7 @@ TEST_CASE("RESP port: a user is over its limit, its large command stays within t
   }));
   CHECK(allowance->figures().bytes == 10'000);  // The command has not been read to its end.
   allowance->set_limits({});
-  CHECK(rig.eventually([&] { return client.send_some(command) && rig.requests.size() == 1; }));
+  CHECK(rig.eventually([&] { return client.send_some(command) && rig.server->figures().commands == 1; }));
 }
 
 TEST_CASE("RESP port: the node stops during a transaction, it is finished and no other one begins",
