@@ -38,6 +38,8 @@ std::vector<Instant> first_accepted(const Evidence& e) {
 
 // What a client was told that no quorum has to do with.
 bool answered_for_good(const Operation& o) {
+  // A node that is out holds no replica, so it rightly refuses a read of its own replica.
+  if (o.local && o.rejected() && o.why.starts_with("this node is out of the ring")) return true;
   return o.done() || (o.rejected() &&
                       (o.code == Errc::wrong_type || o.code == Errc::invalid || o.code == Errc::overflow ||
                        o.code == Errc::refused || o.code == Errc::full || o.code == Errc::busy));
