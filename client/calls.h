@@ -57,7 +57,7 @@ namespace atolldb::client::calls {
 
 using Fields = std::vector<std::pair<Bytes, Bytes>>;  // field, value
 
-// The same call with other quorums: client.run(calls::with({.w = 1}, calls::add("visits", 1))).
+// Gives a call other quorums: client.run(calls::with({.w = 1}, calls::add("visits", 1))).
 template <typename T>
 Call<T> with(const Quorum& quorum, Call<T> call) {
   quorum.apply_to(call.request);

@@ -51,7 +51,7 @@ class Client final : public Caller {
   static Result<std::unique_ptr<Client>> open(const topology::Topology& topology, const Options& options);
   // The same with the topology in that file; Errc::invalid and Errc::io say what is wrong with it.
   static Result<std::unique_ptr<Client>> open(const std::string& topology_file, const Options& options);
-  // The same with quorums for all calls that name none of their own.
+  // This overload also sets the quorums of all calls that name none of their own.
   static Result<std::unique_ptr<Client>> open(const topology::Topology& topology, const Options& options,
                                               const Quorum& quorum);
   static Result<std::unique_ptr<Client>> open(const std::string& topology_file, const Options& options,

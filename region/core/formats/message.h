@@ -440,7 +440,7 @@ Result<FrameHeader> decode_header(BytesView& frame);
 // Hands over every message of what is left of a frame, in order; those before a broken one have been handled
 // when Errc::corrupt comes back. Types that this version does not know are skipped.
 Status dispatch(BytesView messages, MessageHandler& handler);
-// The same for the first messages, until they have `bytes` together. They are removed from `messages`.
+// Dispatches the first messages, until they have `bytes` together, and removes them from `messages`.
 Status dispatch_some(BytesView& messages, size_t bytes, MessageHandler& handler);
 
 }  // namespace atolldb::region

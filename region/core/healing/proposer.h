@@ -15,7 +15,7 @@ namespace atolldb::region {
 
 class Proposer {
  public:
-  // What has ended the last attempt for the next number.
+  // The reason why the last attempt for the next number ended.
   enum class Trouble : uint8_t {
     none,       // There was no such attempt, or another proposer had a higher ballot.
     no_answer,  // Too few nodes have voted.

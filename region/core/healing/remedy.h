@@ -14,7 +14,7 @@
 
 namespace atolldb::region {
 
-// What a steward knows of its region.
+// The facts about its region from which a steward decides.
 struct Findings {
   struct Disk {
     std::optional<uint64_t> free_bytes;  // empty if the node does not know
