@@ -4,10 +4,10 @@
 #include <array>
 #include <nlohmann/json.hpp>
 
-#include "region/http/call.h"
-#include "region/http/console.h"
-#include "region/http/exchange.h"
-#include "region/http/names.h"
+#include "region/http/paths/console.h"
+#include "region/http/protocol/call.h"
+#include "region/http/protocol/exchange.h"
+#include "region/http/protocol/names.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::http {

@@ -12,7 +12,7 @@ from pathlib import Path
 PIECE = 4096  # The compiler joins the pieces of a literal.
 DELIMITER = "file"
 # Clang warns of literals that are longer than every C++ compiler has to take.
-SOURCE = """#include "region/http/embedded.h"
+SOURCE = """#include "region/http/paths/embedded.h"
 
 #pragma GCC diagnostic ignored "-Woverlength-strings"
 

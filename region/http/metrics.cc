@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "region/http/names.h"
+#include "region/http/protocol/names.h"
 
 namespace atolldb::http {
 namespace {

@@ -6,8 +6,8 @@
 #include <map>
 #include <set>
 
-#include "region/http/console.h"
-#include "region/http/exchange.h"
+#include "region/http/paths/console.h"
+#include "region/http/protocol/exchange.h"
 #include "region/io/ports/gate.h"
 #include "region/node/engine.h"
 #include "region/resp/connection.h"

@@ -4,9 +4,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "region/http/call.h"
-#include "region/http/encoding.h"
-#include "region/http/request_reader.h"
+#include "region/http/protocol/call.h"
+#include "region/http/protocol/encoding.h"
+#include "region/http/protocol/request_reader.h"
 #include "tests/fuzz/answers.h"
 
 using namespace atolldb;

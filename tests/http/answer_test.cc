@@ -4,8 +4,8 @@
 
 #include "crdt/base/base64.h"
 #include "crdt/deltas/context_codec.h"
-#include "region/http/call.h"
-#include "region/http/encoding.h"
+#include "region/http/protocol/call.h"
+#include "region/http/protocol/encoding.h"
 #include "region/request/request_conflict.h"
 
 namespace atolldb::http {

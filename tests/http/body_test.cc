@@ -1,4 +1,4 @@
-#include "region/http/body.h"
+#include "region/http/protocol/body.h"
 
 #include <catch2/catch.hpp>
 

@@ -1,10 +1,10 @@
-#include "region/http/encoding.h"
+#include "region/http/protocol/encoding.h"
 
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
-#include "region/http/target.h"
+#include "region/http/protocol/target.h"
 
 namespace atolldb::http {
 namespace {

@@ -1,4 +1,4 @@
-#include "region/http/request_reader.h"
+#include "region/http/protocol/request_reader.h"
 
 #include <catch2/catch.hpp>
 

@@ -1,4 +1,4 @@
-#include "region/http/sites.h"
+#include "region/http/protocol/sites.h"
 
 #include <catch2/catch.hpp>
 #include <map>

@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
-#include "region/http/sites.h"
+#include "region/http/protocol/sites.h"
 #include "region/io/security/certificate.h"
 #include "region/request/request_script.h"
 #include "topology/topology.h"

@@ -6,7 +6,7 @@
 #include <cerrno>
 
 #include "crdt/base/time.h"
-#include "region/http/request_reader.h"
+#include "region/http/protocol/request_reader.h"
 #include "region/io/ports/http_server.h"
 #include "region/io/security/tls_stream.h"
 

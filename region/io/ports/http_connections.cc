@@ -9,7 +9,7 @@
 #include <string>
 #include <utility>
 
-#include "region/http/exchange.h"
+#include "region/http/protocol/exchange.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
 #include "region/io/ports/http_connection.h"

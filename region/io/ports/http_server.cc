@@ -14,7 +14,7 @@
 #include "crdt/base/base64.h"
 #include "crdt/base/edited_line.h"
 #include "crdt/base/errc_name.h"
-#include "region/http/exchange.h"
+#include "region/http/protocol/exchange.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
 #include "region/io/ports/http_connection.h"

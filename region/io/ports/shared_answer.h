@@ -5,7 +5,7 @@
 #include <functional>
 #include <mutex>
 
-#include "region/http/call.h"
+#include "region/http/protocol/call.h"
 #include "region/io/os/clock.h"
 
 namespace atolldb::region {

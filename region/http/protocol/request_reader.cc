@@ -1,9 +1,9 @@
-#include "region/http/request_reader.h"
+#include "region/http/protocol/request_reader.h"
 
 #include <algorithm>
 #include <string>
 
-#include "region/http/exchange.h"
+#include "region/http/protocol/exchange.h"
 
 namespace atolldb::http {
 namespace {

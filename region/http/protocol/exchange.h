@@ -7,8 +7,8 @@
 #include <string>
 
 #include "crdt/base/result.h"
-#include "region/http/call.h"
-#include "region/http/target.h"
+#include "region/http/protocol/call.h"
+#include "region/http/protocol/target.h"
 
 namespace atolldb::http {
 

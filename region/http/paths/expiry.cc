@@ -4,7 +4,7 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
-#include "region/http/exchange.h"
+#include "region/http/protocol/exchange.h"
 
 namespace atolldb::http {
 namespace {

@@ -1,9 +1,9 @@
-#include "region/http/exchange.h"
+#include "region/http/protocol/exchange.h"
 
 #include <charconv>
 #include <nlohmann/json.hpp>
 
-#include "region/http/names.h"
+#include "region/http/protocol/names.h"
 
 namespace atolldb::http {
 

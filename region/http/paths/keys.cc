@@ -6,8 +6,8 @@
 
 #include "crdt/base/base64.h"
 #include "crdt/base/big_endian.h"
-#include "region/http/console.h"
-#include "region/http/encoding.h"
+#include "region/http/paths/console.h"
+#include "region/http/protocol/encoding.h"
 
 namespace atolldb::http {
 namespace {

@@ -1,7 +1,7 @@
 #pragma once
 // The web console (docs/console.md), and the paths that it reads besides those of conflicts and hot keys.
 
-#include "region/http/exchange.h"
+#include "region/http/protocol/exchange.h"
 
 namespace atolldb::http {
 

@@ -1,8 +1,8 @@
-#include "region/http/gathered.h"
+#include "region/http/paths/gathered.h"
 
 #include <utility>
 
-#include "region/http/exchange.h"
+#include "region/http/protocol/exchange.h"
 #include "region/request/request_revision.h"
 
 namespace atolldb::http {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "region/http/call.h"
+#include "region/http/protocol/call.h"
 
 namespace atolldb::http {
 

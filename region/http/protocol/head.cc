@@ -1,4 +1,4 @@
-#include "region/http/head.h"
+#include "region/http/protocol/head.h"
 
 #include <algorithm>
 #include <cstdio>
@@ -11,7 +11,7 @@
 #include <string>
 #include <utility>
 
-#include "region/http/exchange.h"
+#include "region/http/protocol/exchange.h"
 
 namespace atolldb::http {
 namespace {

@@ -4,8 +4,8 @@
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
-#include "region/http/encoding.h"
-#include "region/http/exchange.h"
+#include "region/http/protocol/encoding.h"
+#include "region/http/protocol/exchange.h"
 
 namespace atolldb::http {
 namespace {

@@ -1,4 +1,4 @@
-#include "region/http/body.h"
+#include "region/http/protocol/body.h"
 
 #include <algorithm>
 #include <charconv>

@@ -7,8 +7,8 @@
 
 #include "crdt/base/base64.h"
 #include "crdt/base/errc_name.h"
-#include "region/http/encoding.h"
-#include "region/http/exchange.h"
+#include "region/http/protocol/encoding.h"
+#include "region/http/protocol/exchange.h"
 
 namespace atolldb::http {
 namespace {

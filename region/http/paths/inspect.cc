@@ -5,9 +5,9 @@
 #include <charconv>
 
 #include "region/diagnosis/key_content.h"
-#include "region/http/console.h"
-#include "region/http/encoding.h"
-#include "region/http/gathered.h"
+#include "region/http/paths/console.h"
+#include "region/http/paths/gathered.h"
+#include "region/http/protocol/encoding.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::http {

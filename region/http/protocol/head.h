@@ -7,7 +7,7 @@
 #include <optional>
 
 #include "crdt/base/bytes.h"
-#include "region/http/call.h"
+#include "region/http/protocol/call.h"
 
 namespace atolldb::http {
 

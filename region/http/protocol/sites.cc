@@ -1,8 +1,8 @@
-#include "region/http/sites.h"
+#include "region/http/protocol/sites.h"
 
 #include <algorithm>
 
-#include "region/http/exchange.h"
+#include "region/http/protocol/exchange.h"
 
 namespace atolldb::http {
 namespace {

@@ -1,13 +1,13 @@
 // GET /console and GET /v1/me. Both are public: the page holds no data, and it has to learn whether to ask
 // for a password.
 
-#include "region/http/console.h"
+#include "region/http/paths/console.h"
 
 #include <array>
 #include <nlohmann/json.hpp>
 
-#include "region/http/embedded.h"
-#include "region/http/encoding.h"
+#include "region/http/paths/embedded.h"
+#include "region/http/protocol/encoding.h"
 
 namespace atolldb::http {
 namespace {

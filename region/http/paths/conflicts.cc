@@ -5,9 +5,9 @@
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
-#include "region/http/encoding.h"
-#include "region/http/exchange.h"
-#include "region/http/listed_conflicts.h"
+#include "region/http/paths/listed_conflicts.h"
+#include "region/http/protocol/encoding.h"
+#include "region/http/protocol/exchange.h"
 #include "region/request/request_resolve.h"
 
 namespace atolldb::http {

@@ -1,8 +1,8 @@
-#include "region/http/target.h"
+#include "region/http/protocol/target.h"
 
 #include <optional>
 
-#include "region/http/encoding.h"
+#include "region/http/protocol/encoding.h"
 
 namespace atolldb::http {
 namespace {

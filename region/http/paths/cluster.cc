@@ -7,8 +7,8 @@
 #include "region/diagnosis/changes.h"
 #include "region/diagnosis/diagnosis.h"
 #include "region/diagnosis/suspected.h"
-#include "region/http/console.h"
-#include "region/http/gathered.h"
+#include "region/http/paths/console.h"
+#include "region/http/paths/gathered.h"
 
 namespace atolldb::http {
 namespace {

@@ -2,8 +2,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "region/http/encoding.h"
-#include "region/http/exchange.h"
+#include "region/http/protocol/encoding.h"
+#include "region/http/protocol/exchange.h"
 #include "region/request/hot_report.h"
 
 namespace atolldb::http {

@@ -5,8 +5,8 @@
 #include <optional>
 #include <utility>
 
-#include "region/http/body.h"
-#include "region/http/head.h"
+#include "region/http/protocol/body.h"
+#include "region/http/protocol/head.h"
 
 namespace atolldb::http {
 

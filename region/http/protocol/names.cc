@@ -1,4 +1,4 @@
-#include "region/http/names.h"
+#include "region/http/protocol/names.h"
 
 namespace atolldb::http {
 

@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "region/http/call.h"
+#include "region/http/protocol/call.h"
 #include "region/request/node_report.h"
 #include "topology/revision.h"
 

@@ -1,4 +1,4 @@
-#include "region/http/encoding.h"
+#include "region/http/protocol/encoding.h"
 
 #include <array>
 #include <nlohmann/json.hpp>

@@ -2,9 +2,9 @@
 
 #include <nlohmann/json.hpp>
 
-#include "region/http/console.h"
-#include "region/http/embedded.h"
-#include "region/http/exchange.h"
+#include "region/http/paths/console.h"
+#include "region/http/paths/embedded.h"
+#include "region/http/protocol/exchange.h"
 
 namespace atolldb::http {
 namespace {
