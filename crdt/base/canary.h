@@ -57,6 +57,9 @@ namespace atolldb {
   X(digest_left, "a row that goes stays in the digest")                                               \
   X(siblings_left, "a set supersedes the value that is shown, and no other sibling")                  \
   X(context_of_the_future, "what a client's context names counts as seen, held or not")               \
+  X(index_keeps_old_score, "a member whose score changes keeps its place in the index")               \
+  X(index_shows_removed, "ranges show members that have expired or were cleared")                     \
+  X(decimal_baseline_ignored, "decimal increments that were removed count again")                     \
   X(field_keeps_totals, "a field that is set does not say which adds it has seen")                    \
   X(promise_asked_once, "a candidate asks once for each promise")                                     \
   X(fenced_goes_on, "a coordinator does not hear that it is deposed")                                 \

@@ -25,7 +25,8 @@ struct PieceValue {
   friend bool operator==(const PieceValue&, const PieceValue&) = default;
 };
 
-// A string, one member of a set, or one field of a map.
+// A string, one member of a set, or one field of a map. A member of a sorted set is like a field whose values
+// are the texts of scores (crdt/base/score.h).
 struct PieceItem {
   Bytes name;  // of the member or field; empty for a string
   // First what GET or HGET returns, then the losing siblings in descending order. Empty for a member.
@@ -38,7 +39,7 @@ struct PieceItem {
 // A string, or up to kPieceItemsMax members or fields of a collection.
 struct Piece {
   // On the wire: never renumber.
-  enum class Kind : uint8_t { string = 1, set = 2, map = 3 };
+  enum class Kind : uint8_t { string = 1, set = 2, map = 3, zset = 4 };
   // On the wire: never renumber. Only pieces that are `shown` can be put back.
   enum class State : uint8_t {
     shown = 0,

@@ -33,6 +33,7 @@ void Draft::begin() {
   data_->pull_ = replica_.pull_;
   data_->dated_ = replica_.dated_;
   data_->counts_.lay_over(replica_);
+  data_->sort_indexes_.lay_over(replica_.sort_indexes_);
   data_->set_time(replica_.time());
   const Bytes& prefix = stored_.prefix();
   const auto& waiting = replica_.waiting_.rows();
@@ -46,6 +47,13 @@ void Draft::begin() {
 
 // -- rows
 
+// A node of an index is no row. It costs as much as looking for an absent row, and more if it is large.
+bool Draft::count(BytesView row_key, BytesView row, bool written) const {
+  if (!is_index_node(row_key)) return meter_(row, written);
+  for (size_t large = row.size() / (4 * SortTree::kNodeBytes); large > 0; --large) meter_({}, false);
+  return meter_({}, false);
+}
+
 bool Draft::get(BytesView row_key, Bytes& row) {
   const auto at = rows_.find(row_key);
   bool found = false;
@@ -55,22 +63,24 @@ bool Draft::get(BytesView row_key, Bytes& row) {
     row = *value;
     found = true;
   }
-  meter_(found ? BytesView(row) : BytesView(), false);
+  count(row_key, found ? BytesView(row) : BytesView(), false);
   return found;
 }
 
 void Draft::put(BytesView row_key, Bytes&& row, bool) {
-  meter_(row, true);
+  count(row_key, row, true);
   rows_[Bytes(row_key)].value = std::move(row);
 }
 
 void Draft::erase(BytesView row_key) {
-  meter_({}, true);
+  count(row_key, {}, true);
   rows_[Bytes(row_key)].value.reset();
 }
 
 void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) {
-  const auto metered = [&](BytesView key, BytesView row) { return meter_(row, false) && visit(key, row); };
+  const auto metered = [&](BytesView key, BytesView row) {
+    return count(key, row, false) && visit(key, row);
+  };
   walk_changed(rows_, from, to, metered, [&](const auto& stored) { replica_.rows_.walk(from, to, stored); });
 }
 

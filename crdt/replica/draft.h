@@ -56,6 +56,7 @@ class Draft final : private Rows {
   void walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) override;
   std::optional<SinceClear> since_clear(BytesView prefix, const Actor& actor) override;
 
+  bool count(BytesView row_key, BytesView row, bool written) const;
   void begin();
   bool is_own(const Dot& dot) const { return dot.actor == dot_.actor && dot.counter >= dot_.counter; }
   std::optional<Baseline> before_own_adds(const RowName& name) const;

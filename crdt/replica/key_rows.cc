@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/canary.h"
 #include "crdt/replica/replica_impl.h"
 
 namespace atolldb::crdt {
@@ -65,6 +66,20 @@ uint64_t KeyRows::count_items(RowTag tag) const {
   walk_items(tag, {}, std::cref(visit));
   return count;
 }
+
+// The count is kept apart from the index, so comparing the two reveals rows or nodes that were lost.
+std::optional<KeyRows::SortIndex> KeyRows::sort_index(RowTag tag) const {
+  SortTree tree = SortIndexes::tree_of(replica_.rows_, prefix_, tag);
+  if (canary(Canary::index_shows_removed)) return SortIndex{tree, tree.size().value_or(0)};
+  if (replica_.sweep_of(prefix_) != nullptr) return std::nullopt;
+  const std::optional<uint64_t> count = replica_.counts_.count(replica_, prefix_, tag);
+  if (!count) return std::nullopt;
+  if (tree.size() == count) return SortIndex{std::move(tree), *count};
+  note_broken_index();
+  return std::nullopt;
+}
+
+void KeyRows::note_broken_index() const { replica_.sort_indexes_.note_broken(prefix_); }
 
 Status check_position(Type type, BytesView after) {
   if (after.empty() || after.size() == sizeof(RowId)) return ok();

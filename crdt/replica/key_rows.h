@@ -10,6 +10,7 @@
 #include "crdt/deltas/delta.h"
 #include "crdt/rows/lifetimes.h"
 #include "crdt/rows/rows.h"
+#include "crdt/rows/sort_tree.h"
 
 namespace atolldb::crdt {
 
@@ -35,6 +36,16 @@ class KeyRows {
   bool has_items(RowTag tag) const;
   // Takes constant time, unless some items have expired (item_counts.h).
   uint64_t count_items(RowTag tag) const;
+
+  struct SortIndex {
+    SortTree tree;
+    uint64_t size = 0;
+  };
+  // Returns the index of a sorted collection, if it holds exactly the items that count. It does not while
+  // some items have expired or a clear in steps runs, or if it is broken. Callers must not change the tree.
+  std::optional<SortIndex> sort_index(RowTag tag) const;
+  // Makes the next write of the key rebuild the index.
+  void note_broken_index() const;
 
   // -- Rows as they are stored
 

@@ -206,6 +206,7 @@ void Replica::reset() {
   time_.prefix.clear();
   counts_ = {};
   named_ = {};
+  sort_indexes_ = {};
   steps_.reset();
   sweeps_.clear();
   live_names_ = 0;

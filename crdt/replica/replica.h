@@ -35,6 +35,7 @@
 #include "crdt/replica/named_items.h"
 #include "crdt/rows/lifetimes.h"
 #include "crdt/rows/rows.h"
+#include "crdt/rows/sort_indexes.h"
 #include "crdt/rows/sweeps.h"
 #include "crdt/rows/waiting_rows.h"
 
@@ -343,6 +344,8 @@ class Replica {
   // -- rows and digests (replica_leaves.cc)
   void tell_checks(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
                    const std::optional<Digest>& after);
+  Bytes leaf_end(uint32_t leaf) const;
+  void derive_again(uint32_t leaf);
   void walk_leaf(uint32_t leaf, const std::function<bool(BytesView, BytesView)>& visit) const;
 
   // -- clears in steps (replica_sweep.cc)
@@ -399,6 +402,7 @@ class Replica {
   mutable Time time_;
   mutable ItemCounts counts_;
   NamedItems named_;
+  mutable SortIndexes sort_indexes_;
 
   struct Steps {
     Delta delta;  // Its parts are those of the latest step.

@@ -68,11 +68,18 @@ Replica::Checked Replica::check(size_t rows_max, size_t bytes_max) {
   return out;
 }
 
+Bytes Replica::leaf_end(uint32_t leaf) const {
+  return leaf + 1 < kTreeLeaves ? leaf_begin(placement_, partition_, leaf + 1) : partition_end(partition_);
+}
+
 void Replica::walk_leaf(uint32_t leaf, const std::function<bool(BytesView, BytesView)>& visit) const {
-  const Bytes from = leaf_begin(placement_, partition_, leaf);
-  const Bytes to =
-      leaf + 1 < kTreeLeaves ? leaf_begin(placement_, partition_, leaf + 1) : partition_end(partition_);
-  rows_.walk(from, to, visit);
+  rows_.walk(leaf_begin(placement_, partition_, leaf), leaf_end(leaf), visit);
+}
+
+// Rows of the leaf have changed without store().
+void Replica::derive_again(uint32_t leaf) {
+  count_idle(leaf);
+  SortIndexes::rebuild(rows_, leaf_begin(placement_, partition_, leaf), leaf_end(leaf));
 }
 
 std::optional<Replica::LeafRows> Replica::leaf_rows(uint32_t leaf, size_t bytes_max) const {
@@ -173,7 +180,7 @@ bool Replica::mend(uint32_t leaf, const DotSet& clock, bool whole,
     rows_.put(one.key, encode(one.row, one.name), false);
   }
   if (with_own) {
-    count_idle(leaf);
+    derive_again(leaf);
     return true;
   }
   for (const auto& [key, digest] : own) {
@@ -184,7 +191,7 @@ bool Replica::mend(uint32_t leaf, const DotSet& clock, bool whole,
   }
   root_ -= leaves_[leaf];
   root_ += leaves_[leaf] = theirs_alone;
-  count_idle(leaf);
+  derive_again(leaf);
   return true;
 }
 
@@ -218,7 +225,7 @@ void Replica::recount(uint32_t leaf) {
   walk_leaf(leaf, std::cref(add));
   root_ -= leaves_[leaf];
   root_ += leaves_[leaf] = sum;
-  count_idle(leaf);
+  derive_again(leaf);
 }
 
 }  // namespace atolldb::crdt

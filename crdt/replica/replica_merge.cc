@@ -291,6 +291,7 @@ void Replica::store(const At& at, HeldRow& held) {
     counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
   if (is_item_with_value(held.name.tag) && !(held.present && canary(Canary::changed_field_not_named)))
     named_.note_change(held.row_key, row, held.present);
+  if (is_sorted_item(held.name.tag)) sort_indexes_.note_change(rows_, held.row_key, row, held.present);
   account_idle(at.leaf, held.row_key, held.old_baselines, old_baselines(row));
   note_item(at.prefix, held.name, held.present, row);
   if (row.empty()) {

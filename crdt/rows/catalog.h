@@ -16,11 +16,12 @@ enum class RowTag : uint8_t {
   element = 4,  // one element of a set; id: XXH3-128 of the element, big-endian
   journal = 5,  // a value that was overwritten unseen; id: its dot packed, or see journal_row()
   field = 6,    // one field of a map: siblings and totals; id: XXH3-128 of the field's name, big-endian
+  scored = 7,   // one member of a sorted set, stored like a field whose values are scores
 };
 
 // The type of a key, as clients see it. A counter is a string. If concurrent updates have given a key several
 // types, a plain read returns the first one in this order.
-enum class Type : uint8_t { none = 0, string = 1, set = 2, map = 3 };
+enum class Type : uint8_t { none = 0, string = 1, set = 2, map = 3, zset = 4 };
 
 // What a conflict holds. On the wire: never renumber.
 enum class Hidden : uint8_t {
@@ -29,6 +30,7 @@ enum class Hidden : uint8_t {
   element = 3,  // of a set
   set = 4,      // a whole set behind a value of another type, which stands
   map = 5,      // likewise
+  zset = 6,     // likewise
 };
 
 // A type that stores each of its items in a row of its own.
@@ -40,12 +42,15 @@ struct Collection {
   // True if each item has a value of its own. Such an item can be in conflict, and can hold totals, which a
   // clear must name row by row.
   bool has_values;
+  // True if each replica keeps an index that orders the items by RowType::sort_key() (sort_indexes.h).
+  bool is_sorted = false;
 };
 
 // Sorted by tag, which is also the order of Type.
 inline constexpr std::array kCollections{
     Collection{Type::set, RowTag::element, Hidden::set, "set", false},
     Collection{Type::map, RowTag::field, Hidden::map, "map", true},
+    Collection{Type::zset, RowTag::scored, Hidden::zset, "zset", true, true},
 };
 
 inline constexpr RowTag kLastRowTag = kCollections.back().tag;
@@ -70,6 +75,12 @@ constexpr const Collection* find_collection(Value Collection::*member, Value val
 constexpr bool is_item_with_value(RowTag tag) {
   const Collection* collection = find_collection(&Collection::tag, tag);
   return collection != nullptr && collection->has_values;
+}
+
+// Whether such rows are items that an index orders.
+constexpr bool is_sorted_item(RowTag tag) {
+  const Collection* collection = find_collection(&Collection::tag, tag);
+  return collection != nullptr && collection->is_sorted;
 }
 
 // Whether the conflict is a whole collection that stands behind another type.

@@ -95,10 +95,19 @@ PartitionId partition_of(BytesView row_key) {
   return PartitionId{static_cast<uint16_t>(read_big_endian(row_key.substr(0, 2)))};
 }
 
+// No row's database and length begin with 0xff.
 Bytes partition_end(PartitionId partition) {
-  // The end of the last partition: no row's database and length begin with 0xff.
-  if (raw(partition) == UINT16_MAX) return Bytes(kBeforeKey, '\xff');
-  return partition_begin(PartitionId{static_cast<uint16_t>(raw(partition) + 1)});
+  return partition_begin(partition).append(kBeforeKey - 2, '\xff');
+}
+
+Bytes indexes_end(PartitionId partition) { return partition_end(partition) + '\1'; }
+
+Bytes index_place(BytesView place) {
+  return (partition_end(partition_of(place)) + '\0').append(place.substr(2, sizeof(uint64_t)));
+}
+
+bool is_index_node(BytesView store_key) {
+  return store_key.size() > kBeforeKey && store_key[kBeforeKey - 2] == '\xff';
 }
 
 // The lowest hash that Placement::leaf_of() puts there.

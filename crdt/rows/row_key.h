@@ -74,6 +74,12 @@ Bytes row_key(BytesView prefix, const RowName& name);
 // All rows of a partition: partition_begin <= row key < partition_end.
 Bytes partition_begin(PartitionId partition);
 Bytes partition_end(PartitionId partition);
+// The nodes of the partition's indexes (sort_indexes.h) lie behind its rows: partition_end <= key <
+// indexes_end. They are ordered by the hash of their key, like the rows.
+Bytes indexes_end(PartitionId partition);
+// Where the indexes begin of the keys whose hash is that in a key's prefix, or in the beginning of a leaf.
+Bytes index_place(BytesView place);
+bool is_index_node(BytesView store_key);
 // Reads the partition from a row key, or from its beginning.
 PartitionId partition_of(BytesView row_key);
 

@@ -42,6 +42,10 @@ class RowType {
   // Returns false if the encoded row certainly has no baseline that has outlived its total (rule 13).
   virtual bool may_hold_old_baselines(BytesView /*row*/) const { return false; }
 
+  // Of a sorted collection: a string that no other item of the key has, and that compares as the items are
+  // ordered. Requires: the row has a live dot.
+  virtual Bytes sort_key(const Row& /*row*/) const { return {}; }
+
   // -- Parts of deltas: the fields between the tag and the deadlines (crdt/deltas/delta_codec.h).
 
   virtual void write_part(Writer& writer, const Part& part) const = 0;

@@ -54,4 +54,14 @@ class Rows {
   virtual void note_clear(BytesView /*prefix*/, const Delta&) {}
 };
 
+// Erases the rows `from` <= key < `to`, one by one.
+inline void erase_rows(Rows& rows, BytesView from, BytesView to) {
+  std::vector<Bytes> keys;
+  rows.walk(from, to, [&](BytesView key, BytesView) {
+    keys.emplace_back(key);
+    return true;
+  });
+  for (const Bytes& key : keys) rows.erase(key);
+}
+
 }  // namespace atolldb::crdt

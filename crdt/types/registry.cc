@@ -6,6 +6,7 @@
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
+#include "crdt/types/zsets/zsets.h"
 
 namespace atolldb::crdt {
 
@@ -23,6 +24,8 @@ const RowType& row_type(RowTag tag) {
       return sets::kType;
     case RowTag::field:
       return maps::kType;
+    case RowTag::scored:
+      return zsets::kType;
   }
   ensure_failed("is_row_tag(tag)", "tags are checked when they are read", __FILE__, __LINE__);
 }
@@ -47,6 +50,8 @@ const PieceType& piece_type(Type type) {
       return sets::kPieces;
     case Type::map:
       return maps::kPieces;
+    case Type::zset:
+      return zsets::kPieces;
     case Type::none:
       break;
   }

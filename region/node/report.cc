@@ -400,9 +400,10 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   }
   out["element_count"] = std::min(found.element_count, limits.counted);
   out["fields"] = json::array();
+  const auto field_tag = found.type == crdt::Type::zset ? crdt::RowTag::scored : crdt::RowTag::field;
   for (const auto& field : found.fields) {
     json item = field_json(field, limits.item_bytes);
-    if (const auto shown = crdt::maps::get(partition->data(), key, field.name); shown && *shown)
+    if (const auto shown = crdt::maps::get(partition->data(), key, field.name, field_tag); shown && *shown)
       put_bytes(item, "value", **shown, limits.item_bytes);
     out["fields"].push_back(std::move(item));
   }

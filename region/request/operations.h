@@ -111,6 +111,9 @@ inline constexpr uint32_t kMayBeWeak = 1U << 30;
 // The reply shows any keys of the partition, so it waits until all earlier updates of the partition commit.
 inline constexpr uint32_t kReadsPartition = 1U << 17;
 
+inline constexpr const char* kSortedSets = "sorted sets can be used";
+inline constexpr const char* kDecimals = "decimal increments can be used";
+inline constexpr const char* kRangeArgs = "a range consists of its kind and two bounds; found {} arguments";
 inline constexpr const char* kTransactions = "transactions run as one update, and keys can be watched,";
 
 }  // namespace op_table

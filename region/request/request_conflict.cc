@@ -5,6 +5,7 @@
 #include <string>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/base/decimal.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/digest.h"
 
@@ -79,6 +80,10 @@ Result<ConflictEntry> decode_conflict(BytesView bytes) {
 }
 
 Bytes with_added(const Bytes& value, const std::optional<Bytes>& added) {
+  if (is_decimal_text(added)) {
+    const std::optional<Decimal> base = Decimal::parse(value), sum = Decimal::parse(added.value_or(Bytes()));
+    return base && sum ? (*base + *sum).text() : value;
+  }
   const auto number = [](const Bytes& text) -> std::optional<int64_t> {
     int64_t out = 0;
     std::from_chars(text.data(), text.data() + text.size(), out);

@@ -68,6 +68,10 @@ inline constexpr int kIdHashBits = 25;
 // Over what was shown beside it; see Op::restore. `told`: whoever asks has been told what that is. Otherwise
 // the journal gets it, whatever it is.
 Request restore(const ConflictEntry& conflict, bool told);
+// The sum of increments has a point if one of them was decimal. It then counts on top of any decimal number.
+inline bool is_decimal_text(const std::optional<Bytes>& added) {
+  return added && added->find('.') != Bytes::npos;
+}
 // The text that a read of a string shows: its value, or the sum where something was added to it.
 Bytes with_added(const Bytes& value, const std::optional<Bytes>& added);
 

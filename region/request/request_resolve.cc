@@ -20,8 +20,9 @@ bool has_name(const crdt::NamedContext& context, const Named& name) {
 }  // namespace
 
 // Increments count only on top of a number.
-Kept kept_by_shown(const Bytes& winner) {
-  const bool is_number = with_added(winner, "1") != winner || with_added(winner, "-1") != winner;
+Kept kept_by_shown(const Bytes& winner, const std::optional<Bytes>& added) {
+  const Bytes one = is_decimal_text(added) ? "1.0" : "1";
+  const bool is_number = with_added(winner, one) != winner || with_added(winner, "-1") != winner;
   return is_number ? Kept::sibling_and_increments : Kept::sibling;
 }
 

@@ -12,12 +12,15 @@ namespace atolldb::region {
 inline constexpr int64_t kJournalLaterValues = 1;
 // The user may have read the conflict in another region, so the winning value counts as a later value too.
 inline constexpr int64_t kJournalWinner = 2;
+// For Op::set_context: the field is a member of a sorted set, even if the key has been deleted meanwhile.
+inline constexpr int64_t kOfSortedSet = 4;
 
 // How much of what a read shows now is part of the resolution's value.
 enum class Kept : uint8_t { nothing, sibling, sibling_and_increments };
 
-// What a resolution keeps if it writes the shown value again. `winner` is the shown sibling, or "0".
-Kept kept_by_shown(const Bytes& winner);
+// What a resolution keeps if it writes the shown value again. `winner` is the shown sibling, or "0", and
+// `added` is the sum of the increments.
+Kept kept_by_shown(const Bytes& winner, const std::optional<Bytes>& added = std::nullopt);
 
 struct Resolution {
   Bytes context;              // for Op::set_context

@@ -31,7 +31,7 @@ bool is_for_scripts(const Command& command) {
 
 // A negative count asks for so many members at random, each as often as it comes.
 size_t repetitions(const Command& command, const std::vector<BytesView>& words) {
-  if (!is_one_of(command, {"srandmember", "hrandfield"}) || words.size() < 3) return 0;
+  if (!is_one_of(command, {"srandmember", "hrandfield", "zrandmember"}) || words.size() < 3) return 0;
   return static_cast<size_t>(
       -std::clamp<int64_t>(resp::parse_number(words[2]).value_or(0), -resp::kRepeatedMax, 0));
 }
@@ -44,7 +44,7 @@ uint64_t own_steps(const Command& command, const std::vector<BytesView>& words) 
 // How often the command may pass over what its requests answer: for each letter of a pattern, or each
 // repetition.
 size_t passes_of(const Command& command, const std::vector<BytesView>& words) {
-  if (!is_one_of(command, {"sscan", "hscan"})) return 1 + repetitions(command, words);
+  if (!is_one_of(command, {"sscan", "hscan", "zscan"})) return 1 + repetitions(command, words);
   size_t letters = 1;
   for (size_t i = 3; i < words.size(); ++i) letters += words[i].size();
   return letters;

@@ -5,6 +5,7 @@
 #include <cmath>
 
 #include "crdt/base/ensure.h"
+#include "crdt/base/score.h"
 #include "region/script/commands.h"
 #include "region/script/libraries.h"
 
@@ -184,6 +185,11 @@ void push_reply(lua_State* lua, BytesView& bytes) {
   if (kind == '+' || kind == '-') return push_tagged(lua, kind == '+' ? "ok" : "err", line);
   if (kind == '_') return lua_pushnil(lua);
   if (kind == '#') return lua_pushboolean(lua, line == "t" ? 1 : 0);
+  if (kind == ',') {
+    lua_createtable(lua, 0, 1);
+    lua_pushnumber(lua, parse_score(line).value_or(0));
+    return lua_setfield(lua, -2, "double");
+  }
   int64_t number = 0;
   std::from_chars(line.data(), line.data() + line.size(), number);
   if (kind == ':') return lua_pushnumber(lua, static_cast<double>(number));

@@ -73,6 +73,13 @@ test('cluster upgrade from 0.3.0', python,
   is_parallel: false,
   timeout: 1800)
 
+test('cluster sorted sets', python, args: [files('zsets_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+# One of these cases builds the last release, as the upgrade test does.
+test('cluster sorted sets, full size', python, args: [files('zsets_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_CLUSTER_LONG': '1', 'ATOLL_RELEASE_DIR': meson.project_build_root()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+
 detour_environment = {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()}
 test('cluster detour', python, args: [files('detour_test.py'), 'Detour'], env: detour_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)

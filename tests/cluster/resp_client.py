@@ -54,6 +54,8 @@ class Client:
             return Error(rest.decode(errors="replace"))
         if kind == b":":
             return int(rest)
+        if kind == b",":
+            return ("double", rest)
         if kind == b"_":
             return None
         if kind == b"#":

@@ -110,7 +110,7 @@ TEST_CASE("RESP transaction: what cannot be queued makes EXEC do nothing, as in 
   Transactions at;
   const std::vector<Bytes> fault =
       GENERATE(std::vector<Bytes>{"NONSENSE"}, std::vector<Bytes>{"GET"},
-               std::vector<Bytes>{"DEL", "b", Bytes(500, 'k')}, std::vector<Bytes>{"ZADD", "z", "1", "m"});
+               std::vector<Bytes>{"DEL", "b", Bytes(500, 'k')}, std::vector<Bytes>{"PFADD", "z", "m"});
   at.queue({{"SET", "a", "1"}, fault, {"SET", "b", "1"}});
   at.send({"EXEC"});
   CHECK(at.asked.empty());

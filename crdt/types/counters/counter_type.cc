@@ -140,7 +140,8 @@ class CounterType final : public DataType {
     for (const Live& l : row.live) {
       if (!canary(Canary::set_leaves_totals))
         part.baseline = later(part.baseline, Baseline{l.dot.counter, l.sum});
-      if (!register_of(key.string()).shows(l)) journal.push_back(journal_part(dot, record_of(l, row.live)));
+      if (!register_of(key.string()).shows(l) && !register_of(key).shows(l))
+        journal.push_back(journal_part(dot, record_of(l, row.live)));
     }
     return part;
   }
@@ -164,7 +165,7 @@ class CounterType final : public DataType {
   Result<Mutation> write_back(Replica& replica, const WriteBack& request) const override {
     if (!request.conflict.lost)
       return uncover_sum(KeyState(replica, request.key, KeyState::to_read), request);
-    return write_back_sum(replica, request, RowId{}, [&](int64_t amount) {
+    return write_back_sum(replica, request, RowId{}, [&](const Amount& amount) {
       return add(replica, request.key, amount, request.dot, request.hlc);
     });
   }

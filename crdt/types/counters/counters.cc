@@ -2,7 +2,6 @@
 
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/replica.h"
-#include "crdt/types/registers/register.h"
 
 namespace atolldb::crdt {
 
@@ -11,15 +10,10 @@ RowName total_row(const Actor& actor) { return {RowTag::total, padded_id(pack(ac
 namespace counters {
 
 // An increment needs no context. It carries the baseline that this replica holds of its total (rule 4).
-Result<Mutation> add(Replica& replica, KeyView name, int64_t amount, const Dot& dot, Hlc) {
+Result<Mutation> add(Replica& replica, KeyView name, const Amount& amount, const Dot& dot, Hlc) {
   if (Status checked = check_key(name); !checked) return checked.error();
   KeyState key(replica, name, KeyState::to_write);
   if (key.is_other_than(Type::string)) return wrong_type();
-  const Register shown = register_of(key);
-  if (!shown.number) return {Errc::invalid, "value is not an integer or out of range"};
-  const Int128 sum = *shown.number + shown.sum + amount;
-  if (!fits_64_bits(sum)) return overflow();
-
   Part part;
   part.name = total_row(dot.actor);
   const Live* previous = nullptr;
@@ -29,12 +23,14 @@ Result<Mutation> add(Replica& replica, KeyView name, int64_t amount, const Dot& 
     if (!total.row.live.empty()) previous = &total.row.live.front();
   }
   if (previous != nullptr) part.after_add = previous->dot.counter;
-  part.live.push_back(next_total(previous, dot, amount));
+  Result<Incremented> next = increment(register_of(key), previous, dot, amount, false);
+  if (!next) return next.error();
+  part.live.push_back(std::move(next->total));
   Delta delta = key.begin_delta(dot);
   delta.after_add = part.after_add;
   delta.parts.push_back(std::move(part));
   replica.remember(std::move(key));
-  return Mutation{std::move(delta), 0, to_decimal(sum)};
+  return Mutation{std::move(delta), 0, std::move(next->value)};
 }
 
 }  // namespace counters

@@ -3,7 +3,7 @@
 // that deletes and overwrites have observed of that total. Clients see a counter as a string: strings::read()
 // adds the totals to the key's winning value.
 
-#include "crdt/replica/data_type.h"
+#include "crdt/types/registers/register.h"
 
 namespace atolldb::crdt {
 
@@ -15,7 +15,7 @@ extern const DataType& kType;
 
 // Returns the update under the fresh `dot`, and the new sum. Errc::too_large, Errc::wrong_type,
 // Errc::overflow, and Errc::invalid if the key's value is no number.
-Result<Mutation> add(Replica& replica, KeyView name, int64_t amount, const Dot& dot, Hlc hlc);
+Result<Mutation> add(Replica& replica, KeyView name, const Amount& amount, const Dot& dot, Hlc hlc);
 
 }  // namespace counters
 

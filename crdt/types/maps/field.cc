@@ -5,9 +5,13 @@
 
 namespace atolldb::crdt::maps {
 
-JournalRecord field_record(const Live& l, const std::vector<Live>& live, const Bytes& field) {
+Status check_fields(const std::vector<BytesView>& names, RowTag tag) {
+  return check_items(tag == RowTag::field ? "a field's name" : "a member", names);
+}
+
+JournalRecord field_record(RowTag tag, const Live& l, const std::vector<Live>& live, const Bytes& field) {
   JournalRecord out = record_of(l, live);
-  out.row = RowTag::field;
+  out.row = tag;
   out.field = field;
   return out;
 }
@@ -21,7 +25,7 @@ Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool
   for (const Live& l : row.live) {
     if (l.is_total()) join_baseline(part.baselines, l.dot.actor, {l.dot.counter, l.sum});
     if (!map_shown || !shown.shows(l))
-      journal.push_back(journal_part(dot, field_record(l, row.live, row.subject)));
+      journal.push_back(journal_part(dot, field_record(name.tag, l, row.live, row.subject)));
   }
   return part;
 }

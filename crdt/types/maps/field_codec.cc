@@ -108,7 +108,7 @@ void write_field(Writer& writer, const Row& row) {
 
 void read_field(Reader& reader, const RowName& name, Row& row) {
   row.live = read_dots(reader, row.subject, &row.baselines);
-  if (!row.live.empty() && field_row(row.subject) != name) reader.fail(kForeignSubject);
+  if (!row.live.empty() && field_row(row.subject, name.tag) != name) reader.fail(kForeignSubject);
 }
 
 void write_idle_baselines(Writer& writer, const Row& row) {

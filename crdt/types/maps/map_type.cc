@@ -1,4 +1,5 @@
-// What the common code asks of maps (crdt/replica/data_type.h).
+#include "crdt/types/maps/map_type.h"
+
 #include <algorithm>
 #include <map>
 
@@ -37,22 +38,25 @@ const Bytes& field_of(const Conflict& conflict) {
   return *conflict.field;
 }
 
+RowName row_of(const Conflict& conflict) { return field_row(field_of(conflict), conflict.row); }
+
 // Returns the journal records of the field's winning value, unless the caller of `request` has seen it.
 std::vector<Part> journal_unseen(const Row& row, const WriteBack& request) {
   std::vector<Part> out;
   const Register shown = register_of(row);
   if (has_seen_winner(request, shown)) return out;
   for (const Live& l : row.live)
-    if (shown.shows(l)) out.push_back(journal_part(request.dot, field_record(l, row.live, row.subject)));
+    if (shown.shows(l))
+      out.push_back(journal_part(request.dot, field_record(request.conflict.row, l, row.live, row.subject)));
   return out;
 }
 
 Result<Mutation> write_back_value(Replica& replica, const WriteBack& request) {
   const Conflict& conflict = request.conflict;
   const KeyRows key(replica, request.key);
-  std::vector<Part> unseen = journal_unseen(key.get(field_row(field_of(conflict))).value_or(Row{}), request);
-  Result<Mutation> out =
-      set(replica, request.key, {{field_of(conflict), conflict.value}}, request.dot, request.hlc);
+  std::vector<Part> unseen = journal_unseen(key.get(row_of(conflict)).value_or(Row{}), request);
+  Result<Mutation> out = set(replica, request.key, {{field_of(conflict), conflict.value}}, request.dot,
+                             request.hlc, conflict.row);
   if (!out) return out;
   finish_write_back(key, request, std::move(unseen), *out);
   // A field of an existing map expires with the map.
@@ -63,7 +67,7 @@ Result<Mutation> write_back_value(Replica& replica, const WriteBack& request) {
 // Removes the text that hides the field's sum. The sum is not written again: an update that overwrites it
 // concurrently would journal it, and it could then count twice.
 Result<Mutation> uncover_sum(const KeyState& key, const WriteBack& request) {
-  const RowName name = field_row(field_of(request.conflict));
+  const RowName name = row_of(request.conflict);
   const std::optional<Row> row = key.get(name);
   if (!row) return conflict_gone();
   Delta delta = key.begin_delta(request.dot);
@@ -73,149 +77,148 @@ Result<Mutation> uncover_sum(const KeyState& key, const WriteBack& request) {
   const Register shown = register_of(*row);
   for (const Live& l : row->live)
     if (!l.is_total() && !shown.shows(l))
-      delta.parts.push_back(journal_part(request.dot, field_record(l, row->live, row->subject)));
+      delta.parts.push_back(journal_part(request.dot, field_record(name.tag, l, row->live, row->subject)));
   sort_parts(delta.parts);
   return Mutation{std::move(delta), 1, {}};
 }
 
-class MapType final : public CollectionType {
+class HashType final : public MapType {
  public:
-  constexpr MapType() : CollectionType({.part_fields = 7, .record_fields = 6}) {}
-
-  // -- Encoding
-
-  void write_live(Writer& writer, const Row& row) const override { write_field(writer, row); }
-  void read_live(Reader& reader, const RowName& name, Row& row) const override {
-    read_field(reader, name, row);
-  }
-
-  void write_baselines(Writer& writer, const Row& row) const override { write_idle_baselines(writer, row); }
-  void read_baselines(Reader& reader, Row& row) const override { read_idle_baselines(reader, row); }
-
-  bool is_plain(BytesView row) const override { return is_plain_field(row); }
-  bool may_hold_old_baselines(BytesView row) const override { return !is_plain_field(row); }
-
-  void write_part(Writer& writer, const Part& part) const override {
-    write_hashed_id(writer, part);
-    write_context(writer, part);
-    write_field_part(writer, part);
-  }
-  void read_part(Reader& reader, size_t contexts, Part& part) const override {
-    const bool has_id = read_hashed_id(reader, part);
-    read_context(reader, contexts, part);
-    read_field_part(reader, part);
-    finish_hashed_id(reader, has_id, part);
-  }
-
-  void write_record(Writer& writer, const JournalRecord& record) const override {
-    writer.bin(record.field ? BytesView(*record.field) : BytesView());
-    writer.uint(static_cast<uint64_t>(record.type));
-    write_register_record(writer, record);
-  }
-  void read_record(Reader& reader, JournalRecord& record) const override {
-    record.field = reader.bin(kElementBytesMax);
-    record.type = RowTag{static_cast<uint8_t>(reader.uint(UINT8_MAX))};
-    read_register_record(reader, record);
-  }
-
-  // -- Merging
-
-  bool merge(const Part& part, Row& row) const override {
-    const bool raised = join_baselines(row.baselines, part.baselines);
-    return join_totals(row.live, row.baselines) || raised;
-  }
-
-  // The coalesced part follows each actor's latest earlier increment that is not one of its own.
-  void coalesce(const Part& first, const Part& second, const DotSet& dots, Part& out) const override {
-    out.baselines = first.baselines;
-    join_baselines(out.baselines, second.baselines);
-    join_totals(out.live, out.baselines);
-    std::map<Actor, uint64_t> latest;
-    for (const Part* part : {&first, &second})
-      for (const Dot& dot : part->after)
-        if (!dots.contains(dot)) latest[dot.actor] = std::max(latest[dot.actor], dot.counter);
-    for (const auto& [actor, counter] : latest) out.after.push_back({actor, counter});
-  }
-
-  // -- Writing
-
-  Part remove_row(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
-                  std::vector<Part>& journal) const override {
-    return remove_field(key, name, row, key.type() == Type::map, dot, journal);
-  }
-
-  bool share_dot(const DraftWrites& writes, Part& part, std::vector<Part>&) const override {
-    return fold_total(writes, part.live, part.live, writes.sharing == DotSharing::within_rows);
-  }
-
-  void journal_superseded(const Part& part, std::vector<Part>& journal) const override {
-    for (const Live& l : part.live)
-      if (!l.standing) journal.push_back(journal_part(l.dot, field_record(l, part.live, part.subject)));
-  }
-
-  // -- Reading
-
-  uint64_t deadline(const Row& item) const override {
-    const Register shown = register_of(item);
-    uint64_t latest = 0;
-    for (const Live& l : item.live)
-      if (shown.shows(l)) latest = std::max(latest, l.until_ms);
-    return latest;
-  }
-
-  void inspect(Row&& row, size_t items_max, Inspection& out) const override {
-    ++out.field_count;
-    if (out.fields.size() >= items_max) return;
-    InspectedField& field = out.fields.emplace_back();
-    field.name = std::move(row.subject);
-    for (Live& l : row.live) {
-      if (l.is_total())
-        field.totals.push_back(inspected(l, baseline_of(row.baselines, l.dot.actor)));
-      else
-        field.siblings.push_back({l.dot, l.hlc, std::move(l.value)});
-    }
-    sort_winner_first(field.siblings);
-  }
-
-  // -- Conflicts
-
-  bool in_conflict(const Row& item) const override { return register_of(item).hidden() > 0; }
-
-  std::vector<Conflict> list_conflicts(const Row& item) const override {
-    std::vector<Conflict> out;
-    const Register shown = register_of(item);
-    for (const Live& l : item.live)
-      if (!shown.shows(l)) add_open_conflict(shown, field_record(l, item.live, item.subject), out);
-    return out;
-  }
-
-  bool is_loss(const JournalRecord& record, const std::vector<Live>& live) const override {
-    return is_register_loss(record, live);
-  }
-
-  void describe_lost(JournalRecord&& record, Conflict& conflict) const override {
-    describe_register_loss(std::move(record), conflict);
-  }
-
-  void describe_shown(const KeyState& key, Conflict& conflict) const override {
-    if (const std::optional<Row> row = key.get(field_row(field_of(conflict))))
-      describe_winner(register_of(*row), conflict);
-  }
-
-  Result<Mutation> write_back(Replica& replica, const WriteBack& request) const override {
-    if (request.conflict.what == Hidden::value) return write_back_value(replica, request);
-    if (!request.conflict.lost)
-      return uncover_sum(KeyState(replica, request.key, KeyState::to_read), request);
-    const Bytes& field = field_of(request.conflict);
-    return write_back_sum(replica, request, field_row(field).id, [&](int64_t amount) {
-      return add(replica, request.key, field, amount, request.dot, request.hlc);
-    });
-  }
+  constexpr HashType() : MapType(RowTag::field) {}
 };
 
-constexpr MapType kInstance;
+constexpr HashType kInstance;
 
 }  // namespace
+
+Status MapType::check_field_value(BytesView value) const { return check_value(value); }
+
+// -- Encoding
+
+void MapType::write_live(Writer& writer, const Row& row) const { write_field(writer, row); }
+void MapType::read_live(Reader& reader, const RowName& name, Row& row) const {
+  read_field(reader, name, row);
+}
+
+void MapType::write_baselines(Writer& writer, const Row& row) const { write_idle_baselines(writer, row); }
+void MapType::read_baselines(Reader& reader, Row& row) const { read_idle_baselines(reader, row); }
+
+bool MapType::is_plain(BytesView row) const { return is_plain_field(row); }
+
+void MapType::write_part(Writer& writer, const Part& part) const {
+  write_hashed_id(writer, part);
+  write_context(writer, part);
+  write_field_part(writer, part);
+}
+void MapType::read_part(Reader& reader, size_t contexts, Part& part) const {
+  const bool has_id = read_hashed_id(reader, part);
+  read_context(reader, contexts, part);
+  read_field_part(reader, part);
+  finish_hashed_id(reader, has_id, part);
+}
+
+void MapType::write_record(Writer& writer, const JournalRecord& record) const {
+  writer.bin(record.field ? BytesView(*record.field) : BytesView());
+  writer.uint(static_cast<uint64_t>(record.type));
+  write_register_record(writer, record);
+}
+void MapType::read_record(Reader& reader, JournalRecord& record) const {
+  record.field = reader.bin(kElementBytesMax);
+  record.type = RowTag{static_cast<uint8_t>(reader.uint(UINT8_MAX))};
+  read_register_record(reader, record);
+}
+
+// -- Merging
+
+bool MapType::merge(const Part& part, Row& row) const {
+  const bool raised = join_baselines(row.baselines, part.baselines);
+  return join_totals(row.live, row.baselines) || raised;
+}
+
+// The coalesced part follows each actor's latest earlier increment that is not one of its own.
+void MapType::coalesce(const Part& first, const Part& second, const DotSet& dots, Part& out) const {
+  out.baselines = first.baselines;
+  join_baselines(out.baselines, second.baselines);
+  join_totals(out.live, out.baselines);
+  std::map<Actor, uint64_t> latest;
+  for (const Part* part : {&first, &second})
+    for (const Dot& dot : part->after)
+      if (!dots.contains(dot)) latest[dot.actor] = std::max(latest[dot.actor], dot.counter);
+  for (const auto& [actor, counter] : latest) out.after.push_back({actor, counter});
+}
+
+// -- Writing
+
+Part MapType::remove_row(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
+                         std::vector<Part>& journal) const {
+  return remove_field(key, name, row, key.type() == type_of(tag_), dot, journal);
+}
+
+bool MapType::share_dot(const DraftWrites& writes, Part& part, std::vector<Part>&) const {
+  return fold_total(writes, part.live, part.live, writes.sharing == DotSharing::within_rows);
+}
+
+void MapType::journal_superseded(const Part& part, std::vector<Part>& journal) const {
+  for (const Live& l : part.live)
+    if (!l.standing) journal.push_back(journal_part(l.dot, field_record(tag_, l, part.live, part.subject)));
+}
+
+// -- Reading
+
+uint64_t MapType::deadline(const Row& item) const {
+  const Register shown = register_of(item);
+  uint64_t latest = 0;
+  for (const Live& l : item.live)
+    if (shown.shows(l)) latest = std::max(latest, l.until_ms);
+  return latest;
+}
+
+void MapType::inspect(Row&& row, size_t items_max, Inspection& out) const {
+  ++out.field_count;
+  if (out.fields.size() >= items_max) return;
+  InspectedField& field = out.fields.emplace_back();
+  field.name = std::move(row.subject);
+  for (Live& l : row.live) {
+    if (l.is_total())
+      field.totals.push_back(inspected(l, baseline_of(row.baselines, l.dot.actor)));
+    else
+      field.siblings.push_back({l.dot, l.hlc, std::move(l.value)});
+  }
+  sort_winner_first(field.siblings);
+}
+
+// -- Conflicts
+
+bool MapType::in_conflict(const Row& item) const { return register_of(item).hidden() > 0; }
+
+std::vector<Conflict> MapType::list_conflicts(const Row& item) const {
+  std::vector<Conflict> out;
+  const Register shown = register_of(item);
+  for (const Live& l : item.live)
+    if (!shown.shows(l)) add_open_conflict(shown, field_record(tag_, l, item.live, item.subject), out);
+  return out;
+}
+
+bool MapType::is_loss(const JournalRecord& record, const std::vector<Live>& live) const {
+  return is_register_loss(record, live);
+}
+
+void MapType::describe_lost(JournalRecord&& record, Conflict& conflict) const {
+  describe_register_loss(std::move(record), conflict);
+}
+
+void MapType::describe_shown(const KeyState& key, Conflict& conflict) const {
+  if (const std::optional<Row> row = key.get(row_of(conflict))) describe_winner(register_of(*row), conflict);
+}
+
+Result<Mutation> MapType::write_back(Replica& replica, const WriteBack& request) const {
+  if (request.conflict.what == Hidden::value) return write_back_value(replica, request);
+  if (!request.conflict.lost) return uncover_sum(KeyState(replica, request.key, KeyState::to_read), request);
+  const Bytes& field = field_of(request.conflict);
+  return write_back_sum(replica, request, field_row(field).id, [&](const Amount& amount) {
+    return add(replica, request.key, field, amount, request.dot, request.hlc, tag_);
+  });
+}
 
 constinit const CollectionType& kType = kInstance;
 

@@ -6,10 +6,11 @@
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/maps/field.h"
+#include "crdt/types/maps/map_type.h"
 
 namespace atolldb::crdt {
 
-RowName field_row(BytesView field) { return {RowTag::field, hashed_id(field)}; }
+RowName field_row(BytesView field, RowTag tag) { return {tag, hashed_id(field)}; }
 
 namespace maps {
 
@@ -30,44 +31,55 @@ std::vector<NamedField> in_row_order(std::vector<NamedField> named) {
   return named;
 }
 
-Status check_fields(const std::vector<BytesView>& names) { return check_items("a field's name", names); }
+// Checks the fields, and returns them in row order.
+Result<std::vector<NamedField>> named_fields(const std::vector<FieldValue>& values, RowTag tag) {
+  std::vector<NamedField> named;
+  named.reserve(values.size());
+  for (const auto& [field, value] : values) {
+    if (Status checked = check_fields({field}, tag); !checked) return checked.error();
+    if (Status checked = map_type(tag).check_field_value(value); !checked) return checked.error();
+    named.push_back({field_row(field, tag), field, value});
+  }
+  return in_row_order(std::move(named));
+}
 
 }  // namespace
 
 // -- Reading
 
-Result<std::optional<Bytes>> get(Replica& replica, KeyView name, BytesView field) {
+Result<std::optional<Bytes>> get(Replica& replica, KeyView name, BytesView field, RowTag tag) {
   if (Status checked = check_key(name); !checked) return checked.error();
   const KeyState key(replica, name, KeyState::to_read);
-  if (key.is_other_than(Type::map)) return wrong_type();
-  const std::optional<Row> row = key.get(field_row(field));
+  if (key.is_other_than(type_of(tag))) return wrong_type();
+  const std::optional<Row> row = key.get(field_row(field, tag));
   if (!row || row->live.empty()) return std::optional<Bytes>();
   Result<Bytes> value = register_of(*row).value();
   if (!value) return value.error();
   return std::optional<Bytes>(std::move(value).value());
 }
 
-Result<Siblings> siblings(Replica& replica, KeyView name, BytesView field) {
+Result<Siblings> siblings(Replica& replica, KeyView name, BytesView field, RowTag tag) {
   if (Status checked = check_key(name); !checked) return checked.error();
   const KeyState key(replica, name, KeyState::to_read);
-  if (key.is_other_than(Type::map)) return wrong_type();
-  Row row = key.get(field_row(field)).value_or(Row{});
+  if (key.is_other_than(type_of(tag))) return wrong_type();
+  Row row = key.get(field_row(field, tag)).value_or(Row{});
   std::optional<Bytes> added = added_to(register_of(row));
   return siblings_of(std::move(row.live), std::move(added));
 }
 
-Result<uint64_t> count(Replica& replica, KeyView name) {
+Result<uint64_t> count(Replica& replica, KeyView name, RowTag tag) {
   if (Status checked = check_key(name); !checked) return checked.error();
   const KeyState key(replica, name, KeyState::to_read);
-  if (key.is_other_than(Type::map)) return wrong_type();
-  return key.count_items(RowTag::field);
+  if (key.is_other_than(type_of(tag))) return wrong_type();
+  return key.count_items(tag);
 }
 
-Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t limit, size_t bytes_max) {
+Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t limit, size_t bytes_max,
+                      RowTag tag) {
   if (Status checked = check_key(name); !checked) return checked.error();
-  if (Status checked = check_position(Type::map, after); !checked) return checked.error();
+  if (Status checked = check_position(type_of(tag), after); !checked) return checked.error();
   const KeyState key(replica, name, KeyState::to_read);
-  if (key.is_other_than(Type::map)) return wrong_type();
+  if (key.is_other_than(type_of(tag))) return wrong_type();
   Fields out;
   Bytes last;
   size_t size = 0;
@@ -91,7 +103,7 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
     last.assign(item.id.data(), item.id.size());
     return true;
   };
-  key.walk_items(RowTag::field, after, std::cref(visit));
+  key.walk_items(tag, after, std::cref(visit));
   if (failed) return *failed;
   return out;
 }
@@ -99,22 +111,17 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
 // -- Writing
 
 Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValue>& values, const Dot& dot,
-                     Hlc hlc) {
+                     Hlc hlc, RowTag tag) {
   if (Status checked = check_key(name); !checked) return checked.error();
-  std::vector<NamedField> named;
-  named.reserve(values.size());
-  for (const auto& [field, value] : values) {
-    if (Status checked = check_fields({field}); !checked) return checked.error();
-    if (Status checked = check_value(value); !checked) return checked.error();
-    named.push_back({field_row(field), field, value});
-  }
+  const Result<std::vector<NamedField>> named = named_fields(values, tag);
+  if (!named) return named.error();
   KeyState key(replica, name, KeyState::to_write);
-  if (key.is_other_than(Type::map)) return wrong_type();
+  if (key.is_other_than(type_of(tag))) return wrong_type();
   if (values.empty()) return Mutation{};
   Delta delta = key.begin_delta(dot);
   delta.contexts.push_back(key.clock());
   int64_t added = 0;
-  for (const NamedField& item : in_row_order(std::move(named))) {
+  for (const NamedField& item : *named) {
     const Row row = key.get(item.name).value_or(Row{});
     if (row.live.empty()) ++added;
     Part part = remove_field(key, item.name, row, true, dot, delta.parts);
@@ -128,14 +135,37 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
   return Mutation{std::move(delta), added, {}};
 }
 
-Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldValue& value,
-                                  const NamedContext& named, const Dot& dot, Hlc hlc) {
+Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<FieldValue>& values,
+                         const Dot& dot, Hlc hlc, RowTag tag) {
+  if (values.empty()) return replica.del(name, dot, hlc);
   if (Status checked = check_key(name); !checked) return checked.error();
-  if (Status checked = check_fields({value.first}); !checked) return checked.error();
-  if (Status checked = check_value(value.second); !checked) return checked.error();
+  const Result<std::vector<NamedField>> named = named_fields(values, tag);
+  if (!named) return named.error();
   KeyState key(replica, name, KeyState::to_write);
-  if (key.is_other_than(Type::map)) return wrong_type();
-  const RowName item = field_row(value.first);
+  Delta delta = key.remove_all(dot);
+  std::erase_if(delta.parts, [&](const Part& part) {
+    return std::ranges::binary_search(*named, part.name, {}, &NamedField::name);
+  });
+  std::vector<Part> journalled_already;
+  for (const NamedField& item : *named) {
+    const Row row = key.get(item.name).value_or(Row{});
+    Part& part = delta.parts.emplace_back(remove_field(key, item.name, row, true, dot, journalled_already));
+    part.live.push_back(sibling(dot, hlc, item.value));
+    part.subject = item.field;
+  }
+  sort_parts(delta.parts);
+  replica.remember(std::move(key));
+  return Mutation{std::move(delta), static_cast<int64_t>(named->size()), {}};
+}
+
+Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldValue& value,
+                                  const NamedContext& named, const Dot& dot, Hlc hlc, RowTag tag) {
+  if (Status checked = check_key(name); !checked) return checked.error();
+  if (Status checked = check_fields({value.first}, tag); !checked) return checked.error();
+  if (Status checked = map_type(tag).check_field_value(value.second); !checked) return checked.error();
+  KeyState key(replica, name, KeyState::to_write);
+  if (key.is_other_than(type_of(tag))) return wrong_type();
+  const RowName item = field_row(value.first, tag);
   const Row row = key.get(item).value_or(Row{});
   Part part = remove_siblings(key, item, row);
   part.live.push_back(sibling(dot, hlc, value.second));
@@ -149,21 +179,21 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldVal
   delta.parts.push_back(std::move(part));
   for (const Live& l : row.live)
     if (goes_to_journal(l, named))
-      delta.parts.push_back(journal_part(dot, field_record(l, row.live, row.subject)));
+      delta.parts.push_back(journal_part(dot, field_record(tag, l, row.live, row.subject)));
   sort_parts(delta.parts);
   replica.remember(std::move(key));
   return Mutation{std::move(delta), row.live.empty() ? 1 : 0, {}};
 }
 
 Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesView>& field_names,
-                        const Dot& dot, Hlc) {
+                        const Dot& dot, Hlc, RowTag tag) {
   if (Status checked = check_key(name); !checked) return checked.error();
-  if (Status checked = check_fields(field_names); !checked) return checked.error();
+  if (Status checked = check_fields(field_names, tag); !checked) return checked.error();
   std::vector<NamedField> named;
   named.reserve(field_names.size());
-  for (const BytesView field : field_names) named.push_back({field_row(field), field, {}});
+  for (const BytesView field : field_names) named.push_back({field_row(field, tag), field, {}});
   KeyState key(replica, name, KeyState::to_write);
-  if (key.is_other_than(Type::map)) return wrong_type();
+  if (key.is_other_than(type_of(tag))) return wrong_type();
   Delta delta = key.begin_delta(dot);
   int64_t removed = 0;
   for (const NamedField& item : in_row_order(std::move(named))) {
@@ -180,19 +210,15 @@ Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesV
 }
 
 // An increment says nothing about the field's siblings, so it has no context.
-Result<Mutation> add(Replica& replica, KeyView name, BytesView field, int64_t amount, const Dot& dot, Hlc) {
+Result<Mutation> add(Replica& replica, KeyView name, BytesView field, const Amount& amount, const Dot& dot,
+                     Hlc, RowTag tag) {
   if (Status checked = check_key(name); !checked) return checked.error();
-  if (Status checked = check_fields({field}); !checked) return checked.error();
+  if (Status checked = check_fields({field}, tag); !checked) return checked.error();
   KeyState key(replica, name, KeyState::to_write);
-  if (key.is_other_than(Type::map)) return wrong_type();
+  if (key.is_other_than(type_of(tag))) return wrong_type();
   Part part;
-  part.name = field_row(field);
+  part.name = field_row(field, tag);
   const Row row = key.get(part.name).value_or(Row{});
-  const Register shown = register_of(row);
-  if (!shown.number) return {Errc::invalid, "hash value is not an integer"};
-  const Int128 sum = *shown.number + shown.sum + amount;
-  if (!fits_64_bits(sum)) return overflow();
-
   Delta delta = key.begin_delta(dot);
   const Live* previous = nullptr;
   for (const Live& l : row.live)
@@ -202,11 +228,13 @@ Result<Mutation> add(Replica& replica, KeyView name, BytesView field, int64_t am
     delta.after_add = previous->dot.counter;
   }
   if (const auto held = baseline_of(row.baselines, dot.actor)) part.baselines.push_back({dot.actor, *held});
-  part.live.push_back(next_total(previous, dot, amount));
+  Result<Incremented> next = increment(register_of(row), previous, dot, amount, true);
+  if (!next) return next.error();
+  part.live.push_back(std::move(next->total));
   part.subject = field;
   delta.parts.push_back(std::move(part));
   replica.remember(std::move(key));
-  return Mutation{std::move(delta), row.live.empty() ? 1 : 0, to_decimal(sum)};
+  return Mutation{std::move(delta), row.live.empty() ? 1 : 0, std::move(next->value)};
 }
 
 }  // namespace maps

@@ -5,7 +5,7 @@
 //
 // Every function returns Errc::too_large for a key that exceeds its limit, and mutators also for a field or
 // value. Every function returns Errc::wrong_type if the key has another type. A mutator changes nothing; it
-// returns the update under the fresh `dot`.
+// returns the update under the fresh `dot`. `tag` is that of a MapType (map_type.h).
 
 #include <optional>
 #include <utility>
@@ -15,7 +15,7 @@
 
 namespace atolldb::crdt {
 
-RowName field_row(BytesView field);
+RowName field_row(BytesView field, RowTag tag = RowTag::field);
 
 namespace maps {
 
@@ -23,9 +23,9 @@ extern const CollectionType& kType;
 extern const PieceType& kPieces;
 
 // Returns nothing if there is no such field. Errc::overflow if the field's sum exceeds 64 bits.
-Result<std::optional<Bytes>> get(Replica& replica, KeyView name, BytesView field);
-Result<Siblings> siblings(Replica& replica, KeyView name, BytesView field);
-Result<uint64_t> count(Replica& replica, KeyView name);
+Result<std::optional<Bytes>> get(Replica& replica, KeyView name, BytesView field, RowTag tag = RowTag::field);
+Result<Siblings> siblings(Replica& replica, KeyView name, BytesView field, RowTag tag = RowTag::field);
+Result<uint64_t> count(Replica& replica, KeyView name, RowTag tag = RowTag::field);
 
 struct Fields {
   std::vector<std::pair<Bytes, Bytes>> fields;
@@ -34,20 +34,25 @@ struct Fields {
 // Returns a page of fields in row order, from behind the position `after`, or from the start if that is
 // empty. The page ends with `limit` fields, or once their names and values have `bytes_max` bytes together.
 // Errc::overflow if a field's sum exceeds 64 bits.
-Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t limit, size_t bytes_max);
+Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t limit, size_t bytes_max,
+                      RowTag tag = RowTag::field);
 
 using FieldValue = std::pair<BytesView, BytesView>;
 // If `values` names a field twice, the later value counts.
 Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValue>& values, const Dot& dot,
-                     Hlc hlc);
+                     Hlc hlc, RowTag tag = RowTag::field);
+// Like set(), but first removes whatever the key holds, of any type.
+Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<FieldValue>& values,
+                         const Dot& dot, Hlc hlc, RowTag tag);
 // Replaces the field's siblings and increments that `named` lists, and keeps the others (rule 3).
 Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldValue& value,
-                                  const NamedContext& named, const Dot& dot, Hlc hlc);
+                                  const NamedContext& named, const Dot& dot, Hlc hlc,
+                                  RowTag tag = RowTag::field);
 Result<Mutation> remove(Replica& replica, KeyView name, const std::vector<BytesView>& field_names,
-                        const Dot& dot, Hlc hlc);
+                        const Dot& dot, Hlc hlc, RowTag tag = RowTag::field);
 // Errc::overflow, and Errc::invalid if the field's value is no number.
-Result<Mutation> add(Replica& replica, KeyView name, BytesView field, int64_t amount, const Dot& dot,
-                     Hlc hlc);
+Result<Mutation> add(Replica& replica, KeyView name, BytesView field, const Amount& amount, const Dot& dot,
+                     Hlc hlc, RowTag tag = RowTag::field);
 
 }  // namespace maps
 

@@ -16,6 +16,59 @@ Int128 contribution(const Live& total, const std::optional<Baseline>& baseline) 
   return !baseline || before ? total.sum : total.sum - baseline->sum;
 }
 
+Decimal decimal_contribution(const Live& total, const std::optional<Baseline>& baseline) {
+  const bool applies = baseline && baseline->counter >= total.started;
+  if (!applies || canary(Canary::decimal_baseline_ignored)) return unpack_sum(total.sum);
+  return unpack_sum(total.sum) - unpack_sum(baseline->sum);
+}
+
+std::string text_with_point(const Decimal& number) {
+  return number.text() + (number.exponent() < 0 ? "" : ".0");
+}
+
+Error no_number(bool is_decimal, bool in_field) {
+  if (in_field)
+    return {Errc::invalid, is_decimal ? "hash value is not a float" : "hash value is not an integer"};
+  return {Errc::invalid,
+          is_decimal ? "value is not a valid float" : "value is not an integer or out of range"};
+}
+
+// A sum with too many digits is rounded, but only if both of its terms keep their leading digits.
+Result<Int128> add_to_decimal_sum(Int128 before, const Decimal& amount) {
+  constexpr int kDigitsKept = 9;
+  const Decimal earlier = unpack_sum(before), exact = earlier + amount;
+  const int last_digit = exact.magnitude() - static_cast<int>(kDecimalSumDigits);
+  const auto is_kept = [&](const Decimal& term) {
+    return term.is_zero() || term.exponent() >= last_digit || term.magnitude() - last_digit >= kDigitsKept;
+  };
+  if (exact.exponent() < last_digit && !(is_kept(earlier) && is_kept(amount)))
+    return {
+        Errc::overflow,
+        "the increment and the sum of the earlier increments differ too much in size, so one of them would "
+        "be rounded away; set the value instead"};
+  const Decimal sum = exact.rounded(kDecimalSumDigits);
+  if (sum.exponent() <= -kExponentBias || sum.exponent() >= kExponentBias) return overflow();
+  return pack_decimal_sum(sum);
+}
+
+Result<Incremented> increment_decimal(const Register& shown, Live&& total, const Amount& amount,
+                                      bool in_field) {
+  if (!shown.base()) return no_number(amount.decimal.has_value(), in_field);
+  const Decimal before = shown.exact_sum();
+  if (!amount.decimal) {
+    const std::optional<int64_t> integer = parse_integer(before.text());
+    if (!integer) return no_number(false, in_field);
+    if (!fits_64_bits(Int128{*integer} + amount.whole)) return overflow();
+  }
+  const Result<Int128> sum = add_to_decimal_sum(total.sum, amount.decimal.value_or(Decimal(amount.whole)));
+  if (!sum) return sum.error();
+  const Decimal after = before + (unpack_sum(*sum) - unpack_sum(total.sum));
+  if (after.magnitude() > Decimal::kMagnitudeMax)
+    return {Errc::overflow, "increment would produce NaN or Infinity"};
+  total.sum = *sum;
+  return Incremented{std::move(total), after.text()};
+}
+
 template <typename Value>
 bool wins_over(const Value& a, const Value& b) {
   return a.hlc != b.hlc ? a.hlc > b.hlc : a.dot > b.dot;
@@ -26,7 +79,10 @@ bool wins_over(const Value& a, const Value& b) {
 void Register::count(const Live& l, const std::optional<Baseline>& baseline) {
   if (l.is_total()) {
     ++totals;
-    sum += contribution(l, baseline);
+    if (is_decimal_sum(l.sum))
+      decimals = decimals.value_or(Decimal()) + decimal_contribution(l, baseline);
+    else
+      sum += contribution(l, baseline);
     return;
   }
   ++siblings;
@@ -36,9 +92,14 @@ void Register::count(const Live& l, const std::optional<Baseline>& baseline) {
   number = parse_integer(l.value);
 }
 
+std::optional<Decimal> Register::base() const {
+  return winner == nullptr ? Decimal() : Decimal::parse(winner->value);
+}
+
 Result<Bytes> Register::value() const {
   ensure(!empty(), "a register is read where there is one");
   if (!is_sum()) return winner->value;
+  if (decimals) return exact_sum().text();
   const Int128 total = number.value_or(0) + sum;
   if (!fits_64_bits(total)) return overflow();
   return to_decimal(total);
@@ -79,6 +140,10 @@ std::string to_decimal(Int128 value) {
   return {out.rbegin(), out.rend()};
 }
 
+std::string sum_text(Int128 sum) {
+  return is_decimal_sum(sum) ? text_with_point(unpack_sum(sum)) : to_decimal(sum);
+}
+
 Error overflow() { return {Errc::overflow, "increment or decrement would overflow"}; }
 
 // -- Writing
@@ -93,9 +158,19 @@ Live sibling(const Dot& dot, Hlc hlc, BytesView value) {
   return {.dot = dot, .hlc = hlc, .value = Bytes(value)};
 }
 
-Live next_total(const Live* previous, const Dot& dot, int64_t amount) {
-  if (previous == nullptr) return {.dot = dot, .started = dot.counter, .sum = amount};
-  return {.dot = dot, .started = previous->started, .sum = previous->sum + amount};
+Result<Incremented> increment(const Register& shown, const Live* previous, const Dot& dot,
+                              const Amount& amount, bool in_field) {
+  Live total{.dot = dot, .started = dot.counter};
+  if (previous != nullptr) {
+    total.started = previous->started;
+    total.sum = previous->sum;
+  }
+  if (amount.decimal || shown.decimals) return increment_decimal(shown, std::move(total), amount, in_field);
+  if (!shown.number) return no_number(false, in_field);
+  const Int128 after = *shown.number + shown.sum + amount.whole;
+  if (!fits_64_bits(after)) return overflow();
+  total.sum += amount.whole;
+  return Incremented{std::move(total), to_decimal(after)};
 }
 
 bool fold_total(const DraftWrites& writes, std::vector<Live>& values, std::vector<Live>& totals,
@@ -104,6 +179,7 @@ bool fold_total(const DraftWrites& writes, std::vector<Live>& values, std::vecto
       std::ranges::find_if(values, [&](const Live& l) { return writes.contains(l.dot) && !l.is_total(); });
   const auto total = std::ranges::find_if(totals, &Live::is_total);
   if (value == values.end() || total == totals.end()) return false;
+  if (is_decimal_sum(total->sum)) return false;  // Every node that reads it also reads a shared dot.
   const std::optional<int64_t> number = parse_integer(value->value);
   ensure(number.has_value(), "increments go to numbers");
   const bool faulty = canary(Canary::script_sum_in_value);
@@ -120,7 +196,8 @@ bool fold_total(const DraftWrites& writes, std::vector<Live>& values, std::vecto
 // -- Reading all siblings, and writing with the context of such a read
 
 std::optional<Bytes> added_to(const Register& shown) {
-  return shown.totals > 0 ? std::optional<Bytes>(to_decimal(shown.sum)) : std::nullopt;
+  if (shown.totals == 0) return std::nullopt;
+  return shown.decimals ? text_with_point(shown.added()) : to_decimal(shown.sum);
 }
 
 Siblings siblings_of(std::vector<Live>&& live, std::optional<Bytes> added) {
@@ -176,10 +253,10 @@ Status leave_standing(const std::vector<Live>& held, const NamedContext& named, 
 // -- Inspecting
 
 RunningTotal inspected(const Live& total, const std::optional<Baseline>& baseline) {
-  RunningTotal out{total.dot, total.started, to_decimal(total.sum), 0, {}};
+  RunningTotal out{total.dot, total.started, sum_text(total.sum), 0, {}};
   if (baseline && baseline->counter >= total.started) {
     out.baseline_counter = baseline->counter;
-    out.baseline = to_decimal(baseline->sum);
+    out.baseline = sum_text(baseline->sum);
   }
   return out;
 }

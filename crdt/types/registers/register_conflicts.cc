@@ -61,7 +61,9 @@ struct TotalHistory {
   Dot back_up_to;  // of the largest mark
   Int128 back = 0;
 
-  Int128 missing() const { return back_up_to.counter >= up_to.counter ? 0 : sum - back; }
+  Decimal missing() const {
+    return back_up_to.counter >= up_to.counter ? Decimal() : unpack_sum(sum) - unpack_sum(back);
+  }
 };
 
 TotalHistory history_of(const KeyRows& key, const JournalRecord& lost, const RowId& item) {
@@ -122,7 +124,7 @@ bool is_register_loss(const JournalRecord& record, const std::vector<Live>& live
 void describe_register_loss(JournalRecord&& record, Conflict& conflict) {
   const bool total = record.type == RowTag::total;
   conflict.what = total ? Hidden::added : Hidden::value;
-  conflict.value = total ? to_decimal(record.sum) : std::move(record.value);
+  conflict.value = total ? sum_text(record.sum) : std::move(record.value);
 }
 
 // -- Listing
@@ -136,13 +138,14 @@ void describe_winner(const Register& shown, Conflict& conflict) {
 }
 
 void add_open_conflict(const Register& shown, JournalRecord&& hidden, std::vector<Conflict>& conflicts) {
-  if (hidden.type == RowTag::total) {
+  const bool is_total = hidden.type == RowTag::total;
+  if (is_total) {
     const auto sum = std::ranges::find(conflicts, Hidden::added, &Conflict::what);
     if (sum != conflicts.end()) return sum->by.push_back(hidden.loser);
-    hidden.sum = shown.sum;
   }
   Conflict& conflict = conflicts.emplace_back(conflict_of(hidden));
   describe_register_loss(std::move(hidden), conflict);
+  if (is_total) conflict.value = added_to(shown).value_or(Bytes());
   describe_winner(shown, conflict);
 }
 
@@ -166,20 +169,22 @@ void finish_write_back(const KeyRows& key, const WriteBack& request, std::vector
 }
 
 Result<Mutation> write_back_sum(Replica& replica, const WriteBack& request, const RowId& item,
-                                const std::function<Result<Mutation>(int64_t amount)>& add) {
+                                const std::function<Result<Mutation>(const Amount&)>& add) {
   const KeyRows key(replica, request.key);
   const std::optional<Row> row = key.get(record_row(request.conflict));
   if (!row || row->live.empty()) return conflict_gone();
   const JournalRecord lost = stored_record(*row);
   const TotalHistory history = history_of(key, lost, item);
 
-  if (history.missing() == 0) {  // the record has come again, so the mark stays
+  const Decimal missing = history.missing();
+  if (missing.is_zero()) {  // the record has come again, so the mark stays
     Result<Mutation> out = replica.expire(request.key, history.records, request.dot, request.hlc);
     if (out) out->count = 0;
     return out;
   }
-  if (!fits_64_bits(history.missing())) return overflow();
-  Result<Mutation> out = add(static_cast<int64_t>(history.missing()));
+  const std::optional<int64_t> integer = parse_integer(missing.text());
+  if (!integer && !is_decimal_sum(history.sum)) return overflow();
+  Result<Mutation> out = is_decimal_sum(history.sum) ? add(missing) : add(integer.value_or(0));
   if (!out && out.error().code == Errc::invalid)
     return {Errc::wrong_type, "the sum was counted for a number, and text stands there now"};
   if (!out) return out;

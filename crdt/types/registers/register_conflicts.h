@@ -38,7 +38,7 @@ void finish_write_back(const KeyRows& key, const WriteBack& request, std::vector
 // Adds that part of a lost sum which no earlier call has brought back. `item` is the row id of the item that
 // held the sum, or zero for a key's value. `add` is the mutator that increments the register.
 Result<Mutation> write_back_sum(Replica& replica, const WriteBack& request, const RowId& item,
-                                const std::function<Result<Mutation>(int64_t amount)>& add);
+                                const std::function<Result<Mutation>(const Amount&)>& add);
 Error conflict_gone();
 
 }  // namespace atolldb::crdt

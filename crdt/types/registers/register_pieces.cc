@@ -36,15 +36,15 @@ bool has_write(const std::vector<Live>& live, const Live& write) {
 
 // Rule 4.
 bool goes_beneath_increments(const Row& held, const WantedItem& wanted) {
-  const std::optional<int64_t> number = parse_integer(wanted.values.front().value);
-  if (!wanted.may_go_beneath || !number) return false;
+  if (!wanted.may_go_beneath) return false;
   Register after;
+  after.count(wanted.values.front(), std::nullopt);
   for (const Live& l : held.live)
     if (l.is_total())
       after.count(l, later(baseline_of(held.baselines, l.dot.actor), named_baseline(l, wanted.totals)));
   const Register before = register_of(held);
-  const bool is_intact = before.siblings == 0 && *number + after.sum == before.sum;
-  return !is_intact && fits_64_bits(*number + after.sum);
+  const bool is_intact = before.siblings == 0 && after.exact_sum() == before.added();
+  return after.is_sum() && !is_intact && after.value().has_value();
 }
 
 }  // namespace
@@ -64,7 +64,9 @@ Status check_register(const PieceItem& item) {
 }
 
 ItemContent register_content(Row&& row, KeyView key, bool has_own_times) {
-  const Register shown = register_of(row);  // its winner is not used, because the siblings are moved
+  const Register shown = register_of(row);
+  const bool is_sum = shown.is_sum();
+  const Bytes sum = is_sum ? shown.exact_sum().text() : added_to(shown).value_or(Bytes());
   ItemContent out{.item = {.name = std::move(row.subject)}};
   NamedContext totals;
   for (const Live& l : row.live)
@@ -77,12 +79,12 @@ ItemContent register_content(Row&& row, KeyView key, bool has_own_times) {
     const uint64_t until_ms = has_own_times && !values.empty() ? to_piece_time(l.until_ms) : 0;
     values.push_back({std::move(l.value), l.hlc.value, until_ms});
   }
-  if (shown.is_sum()) {
+  if (is_sum) {
     if (values.empty()) values.emplace_back();
-    values.front() = {to_decimal(shown.number.value_or(0) + shown.sum)};
+    values.front() = {sum};
     out.item.context = encode_context(totals, key);
   } else if (shown.totals > 0) {
-    out.hidden.push_back({to_decimal(shown.sum)});
+    out.hidden.push_back({sum});
   }
   hide_beyond_limits(out);
   return out;

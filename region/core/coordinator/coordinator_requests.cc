@@ -235,6 +235,11 @@ bool Coordinator::admit_write(const Request& request, const ReplyTo& to, Instant
 // Names what the update has to follow, and keeps the key's journal within its bounds. A draft has a limit
 // of its own for its rows.
 Result<Bytes> Coordinator::encode_bounded(crdt::Delta& delta, bool of_draft) {
+  // The router cannot see what a script or a transaction is going to write. It would retry Errc::unavailable.
+  if (node_.forms.agreed < kFormsOrderedTypes && needs_ordered_types(delta))
+    return {Errc::version,
+            "sorted sets, lists and decimal increments can be used once every node of all regions runs a "
+            "version that supports them"};
   if (Status fits = check_value_share(node_, partition_.data(), delta); !fits) return fits.error();
   if (const auto* before = partition_.prune_journalled(delta.key)) delta.after.join(*before);
   work_.counted.conflicts_dropped += partition_.data().bound_journal(delta);

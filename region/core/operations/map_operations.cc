@@ -1,10 +1,12 @@
-// The handlers of maps, and those of siblings, which a string or a field of a map may have.
+// The handlers of maps, and those of siblings, which a string, a field or a member of a sorted set may have.
 
 #include "crdt/deltas/context_codec.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_conflicts.h"
+#include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
 
 namespace atolldb::region {
@@ -106,9 +108,17 @@ Result<crdt::Mutation> add_to_field(crdt::Replica& data, const Request& request,
   return crdt::maps::add(data, request.key, request.args[0], request.amount, dot, stamp);
 }
 
+Result<crdt::Mutation> add_decimal_to_field(crdt::Replica& data, const Request& request, const Dot& dot,
+                                            crdt::Hlc stamp) {
+  Result<Decimal> amount = decimal_amount(request);
+  if (!amount) return amount.error();
+  return crdt::maps::add(data, request.key, request.args[0], std::move(*amount), dot, stamp);
+}
+
 Response get_siblings(crdt::Replica& data, const Request& request) {
-  auto all = request.args.empty() ? crdt::strings::siblings(data, request.key)
-                                  : crdt::maps::siblings(data, request.key, request.args[0]);
+  auto all = request.args.empty()
+                 ? crdt::strings::siblings(data, request.key)
+                 : crdt::maps::siblings(data, request.key, request.args[0], tag_of_field(data, request));
   if (!all) return rejected(all.error());
   Response response;
   response.found = !all->values.empty() || all->added;
@@ -135,7 +145,7 @@ Result<crdt::Mutation> set_with_context(crdt::Replica& data, const Request& requ
   if (!context) return context.error();
   if (request.args.size() == 2)
     return crdt::maps::set_with_context(data, request.key, {request.args[1], request.value}, *context, dot,
-                                        stamp);
+                                        stamp, tag_of_field(data, request));
   return crdt::strings::set_with_context(data, request.key, request.value, *context, dot, stamp);
 }
 

@@ -41,11 +41,11 @@ using Named = crdt::NamedContext::Named;
 // The values of a key or field, and which of them a user without a context may not have seen.
 class LaterValues {
  public:
-  LaterValues(Partition& partition, KeyView key, const std::optional<Bytes>& field) {
+  LaterValues(Partition& partition, KeyView key, const std::optional<Bytes>& field, crdt::RowTag tag) {
     crdt::Replica& data = partition.data();
-    if (auto all = field ? crdt::maps::siblings(data, key, *field) : crdt::strings::siblings(data, key))
+    if (auto all = field ? crdt::maps::siblings(data, key, *field, tag) : crdt::strings::siblings(data, key))
       now_ = std::move(*all);
-    const crdt::RowName place = field ? crdt::field_row(*field) : crdt::string_row();
+    const crdt::RowName place = field ? crdt::field_row(*field, tag) : crdt::string_row();
     first_read_ = partition.conflicts().first_read(key, place).value_or(now_.context);
   }
 
@@ -57,7 +57,7 @@ class LaterValues {
   void mark(crdt::NamedContext& replaced, const Bytes& value, bool doubts_winner) const {
     const Bytes winner = now_.values.empty() ? Bytes("0") : now_.values.front();
     const bool keeps_shown = with_added(winner, now_.added) == value;
-    const bool keeps_sum = keeps_shown && kept_by_shown(winner) == Kept::sibling_and_increments;
+    const bool keeps_sum = keeps_shown && kept_by_shown(winner, now_.added) == Kept::sibling_and_increments;
     size_t sibling = 0;
     for (const Named& one : now_.context.dots) {
       const bool is_total = one.total_started.has_value(), is_winner = !is_total && sibling == 0;
@@ -84,16 +84,24 @@ class LaterValues {
 
 }  // namespace
 
+crdt::RowTag tag_of_field(crdt::Replica& data, const Request& request) {
+  const bool is_sorted_set =
+      (request.amount & kOfSortedSet) != 0 || data.type(request.key) == crdt::Type::zset;
+  return is_sorted_set ? crdt::RowTag::scored : crdt::RowTag::field;
+}
+
 Result<crdt::Mutation> resolve_without_context(Partition& partition, const Request& request, const Dot& dot,
                                                crdt::Hlc stamp) {
   auto replaced = crdt::decode_context(request.args[0], request.key);
   if (!replaced) return replaced.error();
   const std::optional<Bytes> field = request.args.size() == 2 ? std::optional(request.args[1]) : std::nullopt;
-  LaterValues(partition, request.key, field)
+  const crdt::RowTag tag = tag_of_field(partition.data(), request);
+  LaterValues(partition, request.key, field, tag)
       .mark(*replaced, request.value, (request.amount & kJournalWinner) != 0);
   crdt::Replica& data = partition.data();
   if (field)
-    return crdt::maps::set_with_context(data, request.key, {*field, request.value}, *replaced, dot, stamp);
+    return crdt::maps::set_with_context(data, request.key, {*field, request.value}, *replaced, dot, stamp,
+                                        tag);
   return crdt::strings::set_with_context(data, request.key, request.value, *replaced, dot, stamp);
 }
 
@@ -115,7 +123,8 @@ Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partit
                                  ": restore it there"};
   }
   Dot shown = args.size() == 2 ? crdt::unpack_dot(args[1]) : Dot{};
-  if (request.amount != 0 && !conflict.lost && LaterValues(partition, request.key, conflict.field).any())
+  if (request.amount != 0 && !conflict.lost &&
+      LaterValues(partition, request.key, conflict.field, conflict.row).any())
     shown = conflict.dot;  // That is never the winning value, so the journal gets the winning value.
   return partition.data().write_back(request.key, conflict, shown, dot, stamp);
 }

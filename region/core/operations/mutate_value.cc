@@ -1,7 +1,10 @@
 #include "region/core/operations/mutate_value.h"
 
+#include <algorithm>
 #include <utility>
 
+#include "crdt/base/printable.h"
+#include "crdt/rows/totals.h"
 #include "crdt/types/sets/sets.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
@@ -9,6 +12,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/request/dispatch.h"
+#include "region/request/request_resolve.h"
 
 namespace atolldb::region {
 
@@ -36,14 +40,29 @@ Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition
     return crdt::sets::replace(partition.data(), request.key, {request.args.begin(), request.args.end()}, dot,
                                stamp, node.clears.merged_at_once_max);
   const auto of_value = [&] { return mutate_value(partition.data(), request, dot, stamp); };
-  if (request.op == Op::set_context && request.amount != 0 && has_right_arguments(request) &&
-      !has_condition(request))
+  if (request.op == Op::set_context && (request.amount & ~kOfSortedSet) != 0 &&
+      has_right_arguments(request) && !has_condition(request))
     return resolve_without_context(partition, request, dot, stamp);
   if (info_of(request.op).site != OpSite::partition) return of_value();
   if (has_condition(request)) return takes_no_condition(request.op);
   if (!has_right_arguments(request)) return wrong_arguments(request);
   return call_handler<OpSite::partition, OpEffect::write>(request.op, of_value, node, partition, request, dot,
                                                           stamp);
+}
+
+Result<Decimal> decimal_amount(const Request& request) {
+  constexpr size_t kShown = 40;
+  if (std::optional<Decimal> amount = Decimal::parse(request.value)) return std::move(*amount);
+  return {Errc::invalid, "found the increment \"" + printable(BytesView(request.value).substr(0, kShown)) +
+                             "\", expected a decimal number such as 0.1 or -2.5e3"};
+}
+
+// A removal may name such rows, because the key has them already.
+bool needs_ordered_types(const crdt::Delta& delta) {
+  return std::ranges::any_of(delta.parts, [](const crdt::Part& part) {
+    if (part.name.tag >= crdt::RowTag::scored) return !part.live.empty();
+    return std::ranges::any_of(part.live, [](const crdt::Live& l) { return crdt::is_decimal_sum(l.sum); });
+  });
 }
 
 Response response_of(const Request& request, crdt::Mutation& mutation) {

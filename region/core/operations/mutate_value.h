@@ -1,6 +1,7 @@
 #pragma once
 // Turns a write of one key's value into the update that it is, and that into its answer.
 
+#include "crdt/base/decimal.h"
 #include "crdt/replica/replica.h"
 #include "region/request/request.h"
 
@@ -18,5 +19,11 @@ Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition
                                      const Dot& dot, crdt::Hlc stamp);
 // Takes the values out of `mutation`.
 Response response_of(const Request& request, crdt::Mutation& mutation);
+
+// The amount of a decimal increment. Errc::invalid.
+Result<Decimal> decimal_amount(const Request& request);
+
+// Whether only nodes that read kFormsOrderedTypes can merge the update.
+bool needs_ordered_types(const crdt::Delta& delta);
 
 }  // namespace atolldb::region

@@ -37,7 +37,8 @@ AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& p
   AtPlace out{data.conflicts(key, place), {}};
   if (out.conflicts.empty() || out.conflicts.front().lost) return out;
   const std::optional<Bytes>& field = out.conflicts.front().field;
-  if (const auto all = field ? crdt::maps::siblings(data, key, *field) : crdt::strings::siblings(data, key))
+  if (const auto all = field ? crdt::maps::siblings(data, key, *field, out.conflicts.front().row)
+                             : crdt::strings::siblings(data, key))
     out.context = crdt::encode_context(all->context, key);
   if (out.context.size() > ConflictEntry::kContextBytesMax) out.context.clear();
   return out;

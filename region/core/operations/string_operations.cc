@@ -5,6 +5,7 @@
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 
@@ -75,6 +76,13 @@ Response get_string(crdt::Replica& data, const Request& request) {
 Result<Mutation> set_string(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
   if (has_condition(request)) return set_if(data, request, dot, stamp);
   return crdt::strings::set(data, request.key, request.value, dot, stamp);
+}
+
+Result<Mutation> add_decimal_to_counter(crdt::Replica& data, const Request& request, const Dot& dot,
+                                        crdt::Hlc stamp) {
+  Result<Decimal> amount = decimal_amount(request);
+  if (!amount) return amount.error();
+  return crdt::counters::add(data, request.key, std::move(*amount), dot, stamp);
 }
 
 Result<Mutation> add_to_counter(crdt::Replica& data, const Request& request, const Dot& dot,

@@ -184,7 +184,7 @@ Status NodeDisk::restore_meta() {
     if (found == storage::Found::no) continue;
     if (auto restored = partition->restore(bytes, start_); !restored) return restored;
     for (const storage::Batch::Range& range : lost)
-      if (crdt::partition_begin(id) < range.to && range.from < crdt::partition_end(id))
+      if (crdt::partition_begin(id) < range.to && range.from < crdt::indexes_end(id))
         held_.damaged.insert(id);
   }
   return value.empty() || node_.revision.number > 0 ? ok() : check_states();

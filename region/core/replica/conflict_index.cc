@@ -84,7 +84,8 @@ Bytes ConflictIndex::value_of(KeyView key, const crdt::RowName& place) const {
   const std::vector<crdt::Conflict> open =
       place.tag == crdt::RowTag::string ? std::vector<crdt::Conflict>() : data_.conflicts(key, place);
   const std::optional<Bytes> field = open.empty() ? std::nullopt : open.front().field;
-  const auto all = field ? crdt::maps::siblings(data_, key, *field) : crdt::strings::siblings(data_, key);
+  const auto all =
+      field ? crdt::maps::siblings(data_, key, *field, place.tag) : crdt::strings::siblings(data_, key);
   if (!all || all->context.dots.size() > kNamesMax) return {};
   return count_of_reads() + crdt::encode_context(all->context, key);
 }

@@ -364,7 +364,7 @@ uint64_t Partition::look_at_expired(KeyView key, uint64_t now_ms) {
 void Partition::erase_all(storage::Batch& batch) {
   dirty_ = true;
   entered_ = {};
-  batch.erased.push_back({crdt::partition_begin(id), crdt::partition_end(id)});
+  batch.erased.push_back({crdt::partition_begin(id), crdt::indexes_end(id)});
   drop_staging(batch);
   conflicts_.begin_again(~crdt::Leaves(), batch);
   data_.reset();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/scan.h"
 
@@ -75,6 +76,15 @@ void hincrby(Call& call) {
   Request request = request_with_field(Op::hadd, call.words[1], call.words[2]);
   request.amount = *amount;
   call.ask(std::move(request), render_decimal);
+}
+
+void hincrbyfloat(Call& call) {
+  std::optional<Bytes> amount = parse_increment_word(call.words[3]);
+  if (!amount) return call.reply.error(kNotAFloat);
+  if (*amount == "inf") return call.reply.error("ERR value is NaN or Infinity");
+  Request request = request_with_field(Op::hadd_decimal, call.words[1], call.words[2]);
+  request.value = std::move(*amount);
+  call.ask(std::move(request), render_sum);
 }
 
 enum class Show { all, fields, values };
@@ -231,6 +241,8 @@ constexpr Command kHashCommands[] = {
     {"hgetall", 2, Command::kReadOnly, 1, 1, 1, "hash", "Returns all fields of a hash and their values.",
      nullptr, show_map<Show::all>},
     {"hincrby", 4, Command::kFastWrite, 1, 1, 1, "hash", "Adds a number to a field.", hincrby, nullptr},
+    {"hincrbyfloat", 4, Command::kFastWrite, 1, 1, 1, "hash", "Adds a decimal number to a field.",
+     hincrbyfloat, nullptr},
     {"hkeys", 2, Command::kReadOnly, 1, 1, 1, "hash", "Returns all fields of a hash.", nullptr,
      show_map<Show::fields>},
     {"hlen", 2, Command::kRead, 1, 1, 1, "hash", "Returns how many fields a hash has.", hlen, nullptr},

@@ -189,7 +189,7 @@ Routine object(Conversation& c, const Node&) {
   if (c.failed(type)) co_return;
   if (!type.found || type.value != "string") {
     if (type.found)
-      c.reply.bulk(BytesView("hashtable"));
+      c.reply.bulk(BytesView(type.value == "zset" ? "skiplist" : "hashtable"));
     else
       c.reply.null();
     co_return;

@@ -31,7 +31,7 @@ std::vector<std::string> categories_of(const Command& command) {
   out.emplace_back(command.flags & Command::kFast ? "@fast" : "@slow");
   if (command.flags & Command::kDangerous) out.emplace_back("@dangerous");
   if (command.first_key != 0 || std::string(command.group) == "generic") out.emplace_back("@keyspace");
-  out.push_back("@" + std::string(command.group));
+  out.push_back("@" + std::string(BytesView(command.group) == "sorted-set" ? "sortedset" : command.group));
   return out;
 }
 

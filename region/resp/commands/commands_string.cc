@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <unordered_set>
 
+#include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/protocol/expiry.h"
 
@@ -195,6 +196,15 @@ void decrby(Call& call) {
   add(call, -*amount);
 }
 
+void incrbyfloat(Call& call) {
+  std::optional<Bytes> amount = parse_increment_word(call.words[2]);
+  if (!amount) return call.reply.error(kNotAFloat);
+  if (*amount == "inf") return call.reply.error("ERR increment would produce NaN or Infinity");
+  Request request = request_of(Op::add_decimal, call.words[1]);
+  request.value = std::move(*amount);
+  call.ask(std::move(request), render_sum);
+}
+
 constexpr Command kStringCommands[] = {
     {"append", 3, Command::kFastWrite, 1, 1, 1, "string", "Appends to a value, and returns its length.",
      append, nullptr},
@@ -210,6 +220,8 @@ constexpr Command kStringCommands[] = {
      getset, nullptr},
     {"incr", 2, Command::kFastWrite, 1, 1, 1, "string", "Adds one to a counter.", incr, nullptr},
     {"incrby", 3, Command::kFastWrite, 1, 1, 1, "string", "Adds a number to a counter.", incrby, nullptr},
+    {"incrbyfloat", 3, Command::kFastWrite, 1, 1, 1, "string", "Adds a decimal number to a counter.",
+     incrbyfloat, nullptr},
     {"mget", -2, Command::kRead | Command::kOneStep, 1, -1, 1, "string",
      "Returns the values of several keys.", nullptr, mget},
     {"mset", -3, Command::kWrite | Command::kOneStep, 1, -1, 2, "string",

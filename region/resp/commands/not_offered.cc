@@ -12,8 +12,6 @@ struct NotOffered {
 };
 
 constexpr NotOffered kNotOffered[] = {
-    {"incrbyfloat hincrbyfloat ",
-     "floating-point sums depend on the order of additions, so regions would not converge"},
     {"rename renamenx copy sort sort_ro lcs move swapdb dump restore restore-asking migrate ",
      "Atoll cannot copy, move or serialize a whole value atomically"},
     {"bitcount bitfield bitfield_ro bitop bitpos getbit setbit ",
@@ -21,14 +19,12 @@ constexpr NotOffered kNotOffered[] = {
     {"blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange "
      "lrem lset ltrim rpop rpoplpush rpush rpushx ",
      "lists are not implemented"},
-    {"bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore "
-     "zlexcount zmpop zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank "
-     "zrem zremrangebylex zremrangebyrank zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore "
-     "zrevrank zscan zscore zunion zunionstore ",
-     "sorted sets are not implemented"},
+    {"bzmpop bzpopmax bzpopmin zmpop ", "pops from several sorted sets are not implemented"},
+    {"zdiff zdiffstore zinter zintercard zinterstore zrangestore zunion zunionstore ",
+     "commands that combine sorted sets are not implemented"},
     {"geoadd geodist geohash geopos georadius georadiusbymember georadiusbymember_ro georadius_ro geosearch "
      "geosearchstore ",
-     "geospatial indexes need sorted sets, which are not implemented"},
+     "geospatial indexes are not implemented"},
     {"pfadd pfcount pfmerge pfdebug pfselftest ", "HyperLogLog is not implemented"},
     {"xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid "
      "xtrim ",

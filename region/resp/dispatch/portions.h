@@ -12,5 +12,8 @@ inline constexpr size_t kElementsAtOnce = 4096;  // some 30 ms of a turn
 bool comes_in_portions(const std::vector<BytesView>& words);
 // Answers what all of them have come to. Where one fails, the answer says how much is done.
 Routine in_portions(Conversation& conversation, const Node& node);
+// Like Conversation::failed(), for a portion that follows so many members or fields that are done.
+bool portion_failed(Conversation& conversation, region::Response& portion, size_t done_before);
+std::string too_large_member(size_t bytes);
 
 }  // namespace atolldb::resp

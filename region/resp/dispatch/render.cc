@@ -17,6 +17,7 @@ const char* prefix_of(const region::Response& response) {
     case Errc::full:
       return "FULL ";
     case Errc::unavailable:
+    case Errc::version:
       return "UNAVAILABLE ";
     case Errc::behind:
       return "BEHIND ";
@@ -44,14 +45,15 @@ void render_value(Writer& reply, region::Response&& response, int64_t) {
 void render_number(Writer& reply, region::Response&& response, int64_t) { reply.integer(response.number); }
 
 void render_decimal(Writer& reply, region::Response&& response, int64_t) {
-  if (response.value.empty())  // found by its request id: the sum of then is not kept, and another's may be
-                               // the present one
-    return reply.error(
-        "COUNTED the increment was counted, once; the node that processed it went down before it could "
-        "return the new value: do not retry, and read the counter instead");
+  if (response.value.empty()) return reply.error(kCounted);
   int64_t number = 0;
   std::from_chars(response.value.data(), response.value.data() + response.value.size(), number);
   reply.integer(number);
+}
+
+void render_sum(Writer& reply, region::Response&& response, int64_t) {
+  if (response.value.empty()) return reply.error(kCounted);
+  reply.bulk(std::move(response.value));
 }
 
 void render_found(Writer& reply, region::Response&& response, int64_t) {

@@ -15,9 +15,16 @@ using Render = void (*)(Writer& reply, region::Response&& response, int64_t opti
 std::string failure_text(const region::Response& response);
 void render_failure(Writer& reply, const region::Response& response);
 
+// The reply to an increment that a retry has found by its request id. The sum of then is not kept, and the
+// present one may include the increments of others.
+inline constexpr const char* kCounted =
+    "COUNTED the increment was counted, once; the node that processed it went down before it could "
+    "return the new value: do not retry, and read the counter instead";
+
 void render_value(Writer& reply, region::Response&& response, int64_t option);    // bulk, or null
 void render_number(Writer& reply, region::Response&& response, int64_t option);   // Response::number
 void render_decimal(Writer& reply, region::Response&& response, int64_t option);  // value, as a number
+void render_sum(Writer& reply, region::Response&& response, int64_t option);      // value, as a string
 void render_found(Writer& reply, region::Response&& response, int64_t option);    // 1 or 0
 void render_ok(Writer& reply, region::Response&& response, int64_t option);
 

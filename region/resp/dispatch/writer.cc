@@ -40,6 +40,11 @@ void Writer::bulk(Bytes&& value) {
   out_->append(BytesView("\r\n"));
 }
 
+void Writer::real(BytesView digits) {
+  if (!three()) return bulk(digits);
+  out_->tail().append(",").append(digits).append("\r\n");
+}
+
 void Writer::verbatim(BytesView text) {
   if (!three()) return bulk(text);
   line('=', static_cast<int64_t>(text.size() + 4));

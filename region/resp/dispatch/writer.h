@@ -25,6 +25,7 @@ class Writer {
   void integer(int64_t number) { line(':', number); }
   void bulk(BytesView value);
   void bulk(Bytes&& value);
+  void real(BytesView digits);    // a double
   void verbatim(BytesView text);  // text for people
   void null();
   void null_array() { out_->append(three() ? BytesView("_\r\n") : BytesView("*-1\r\n")); }

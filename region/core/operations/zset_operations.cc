@@ -1,0 +1,296 @@
+// The handlers of sorted sets. region/request/request_zset.h defines their arguments.
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/printable.h"
+#include "crdt/types/maps/maps.h"
+#include "crdt/types/zsets/zsets.h"
+#include "region/core/operations/handlers.h"
+#include "region/core/operations/replies.h"
+#include "region/request/request_zset.h"
+
+namespace atolldb::region {
+
+namespace {
+
+namespace zsets = crdt::zsets;
+
+constexpr zsets::PageLimits kRangePage{kRangePageMembers, kRangePageBytes};
+constexpr zsets::PageLimits kTakenAtOnce{kElementsMax, 16U << 20};  // fits a frame with room to spare
+constexpr uint64_t kScanPageMembers = 1000, kWholeScanMax = 128;
+
+// -- Arguments
+
+Error unexpected_text(BytesView found, const char* expected) {
+  constexpr size_t kShown = 40;
+  return {Errc::invalid, "found \"" + printable(found.substr(0, kShown)) + "\", expected " + expected};
+}
+
+Result<double> score_argument(BytesView text) {
+  if (const std::optional<double> score = parse_score(text)) return *score;
+  return unexpected_text(text, "a score such as 1.5, 2e30 or -inf");
+}
+
+Result<int64_t> integer_argument(BytesView text) {
+  if (const std::optional<int64_t> number = crdt::parse_integer(text)) return *number;
+  return unexpected_text(text, "an integer");
+}
+
+Result<std::vector<zsets::Scored>> pairs_in(const Request& request) {
+  if (request.args.size() % 2 != 0) return {Errc::invalid, "members and scores come in pairs"};
+  std::vector<zsets::Scored> pairs;
+  pairs.reserve(request.args.size() / 2);
+  for (size_t i = 0; i < request.args.size(); i += 2) {
+    const Result<double> score = score_argument(request.args[i + 1]);
+    if (!score) return score.error();
+    pairs.push_back({request.args[i], *score});
+  }
+  return pairs;
+}
+
+Result<zsets::Range::Bound> lex_bound_in(BytesView text) {
+  if (text == "-" || text == "+")
+    return zsets::Range::Bound{.beyond = static_cast<int8_t>(text == "-" ? -1 : 1)};
+  if (!text.starts_with('[') && !text.starts_with('('))
+    return unexpected_text(text, "-, +, or a member behind [ or (");
+  return zsets::Range::Bound{.member = Bytes(text.substr(1)), .excluded = text.starts_with('(')};
+}
+
+Result<zsets::Range::Bound> bound_in(zsets::Range::By by, BytesView text) {
+  if (by == zsets::Range::By::lex) return lex_bound_in(text);
+  zsets::Range::Bound bound;
+  if (by == zsets::Range::By::rank) {
+    const Result<int64_t> rank = integer_argument(text);
+    if (!rank) return rank.error();
+    bound.rank = *rank;
+    return bound;
+  }
+  bound.excluded = text.starts_with('(');
+  text.remove_prefix(bound.excluded ? 1 : 0);
+  if (by == zsets::Range::By::position) {
+    const size_t blank = text.find(' ');
+    if (blank == BytesView::npos) return unexpected_text(text, "a score, a blank and a member");
+    bound.member = text.substr(blank + 1);
+    text = text.substr(0, blank);
+  }
+  const Result<double> score = score_argument(text);
+  if (!score) return score.error();
+  bound.score = *score;
+  return bound;
+}
+
+Result<zsets::Range> range_in(const Request& request) {
+  using By = zsets::Range::By;
+  const Bytes& kind = request.args[0];
+  const By by = kind == kByScore      ? By::score
+                : kind == kByLex      ? By::lex
+                : kind == kByPosition ? By::position
+                                      : By::rank;
+  if (by == By::rank && kind != kByRank) return unexpected_text(kind, "rank, score, lex or position");
+  Result<zsets::Range::Bound> low = bound_in(by, request.args[1]), high = bound_in(by, request.args[2]);
+  if (!low || !high) return low ? high.error() : low.error();
+  return zsets::Range{by, std::move(*low), std::move(*high)};
+}
+
+Result<zsets::Selection> selection_in(const Request& request) {
+  Result<zsets::Range> range = range_in(request);
+  if (!range) return range.error();
+  zsets::Selection selection{std::move(*range)};
+  selection.range.descending = (request.amount & kDescending) != 0;
+  for (size_t i = 3; i < request.args.size(); ++i) {
+    const Result<int64_t> number = integer_argument(request.args[i]);
+    if (!number) return number.error();
+    (i == 3 ? selection.offset : selection.count) = *number < 0 ? UINT64_MAX : static_cast<uint64_t>(*number);
+  }
+  return selection;
+}
+
+// -- Replies
+
+std::vector<Bytes> with_scores(std::vector<zsets::Member>&& members) {
+  std::vector<Bytes> out;
+  out.reserve(2 * members.size());
+  for (zsets::Member& member : members) {
+    out.push_back(std::move(member.name));
+    out.push_back(score_text(member.score));
+  }
+  return out;
+}
+
+Response response_with_page(Result<zsets::Page>&& page) {
+  if (!page) return rejected(page.error());
+  Response response;
+  response.values = with_scores(std::move(page->members));
+  response.value = std::move(page->next);
+  return response;
+}
+
+Response response_with_count(const Result<uint64_t>& count) {
+  if (!count) return rejected(count.error());
+  Response response;
+  response.number = static_cast<int64_t>(*count);
+  return response;
+}
+
+// -- Removing
+
+Result<crdt::Mutation> remove_listed(crdt::Replica& data, const Request& request,
+                                     const std::vector<zsets::Member>& members, const Dot& dot,
+                                     crdt::Hlc stamp) {
+  std::vector<BytesView> names;
+  names.reserve(members.size());
+  for (const zsets::Member& member : members) names.emplace_back(member.name);
+  return zsets::remove(data, request.key, names, dot, stamp);
+}
+
+Error too_many_to_remove() {
+  return {Errc::too_large, "at most " + std::to_string(kTakenAtOnce.members) + " members with " +
+                               std::to_string(kTakenAtOnce.bytes >> 20) +
+                               " MiB can be removed in one request; remove fewer at once"};
+}
+
+Bytes position_of(const zsets::Member& member) { return score_text(member.score) + ' ' + member.name; }
+
+}  // namespace
+
+// -- Reads
+
+Response get_scores(crdt::Replica& data, const Request& request) {
+  const auto scores = zsets::scores(data, request.key, {request.args.begin(), request.args.end()});
+  if (!scores) return rejected(scores.error());
+  Response response;
+  for (const std::optional<double>& score : *scores)
+    response.values.push_back(score ? score_text(*score) : Bytes());
+  return response;
+}
+
+Response count_scored_members(crdt::Replica& data, const Request& request) {
+  return response_with_count(crdt::maps::count(data, request.key, zsets::kTag));
+}
+
+Response count_range_of_members(crdt::Replica& data, const Request& request) {
+  const Result<zsets::Range> range = range_in(request);
+  return range ? response_with_count(zsets::count(data, request.key, *range)) : rejected(range.error());
+}
+
+Response get_rank(crdt::Replica& data, const Request& request) {
+  const auto ranked = zsets::rank(data, request.key, request.args[0], (request.amount & kDescending) != 0);
+  if (!ranked) return rejected(ranked.error());
+  Response response;
+  if (const std::optional<zsets::Ranked>& member = *ranked) {
+    response.found = true;
+    response.number = static_cast<int64_t>(member->rank);
+    response.value = score_text(member->score);
+  }
+  return response;
+}
+
+Response get_range_of_members(crdt::Replica& data, const Request& request) {
+  const Result<zsets::Selection> selection = selection_in(request);
+  if (!selection) return rejected(selection.error());
+  return response_with_page(zsets::select(data, request.key, *selection, request.value, kRangePage));
+}
+
+// `amount` asks for a smaller page. As in Redis, a small sorted set comes in one page nevertheless, and in
+// order.
+Response get_page_of_scores(crdt::Replica& data, const Request& request) {
+  if (request.args.empty())
+    if (const auto all = crdt::maps::count(data, request.key, zsets::kTag); all && *all <= kWholeScanMax)
+      return response_with_page(zsets::select(data, request.key, {}, {}, {}));
+  const uint64_t members = request.amount > 0
+                               ? std::min(static_cast<uint64_t>(request.amount), kScanPageMembers)
+                               : kScanPageMembers;
+  const BytesView after = request.args.empty() ? BytesView() : BytesView(request.args[0]);
+  return response_with_page(zsets::scan(data, request.key, after, {members, kRangePageBytes}));
+}
+
+Response sample_scored_members(crdt::Replica& data, const Request& request) {
+  if (request.args[0].size() != sizeof(crdt::RowId) || request.amount < 0)
+    return rejected(Errc::invalid, "random members take 16 random bytes and a count that is not negative");
+  Prng random(read_big_endian(BytesView(request.args[0]).substr(sizeof(uint64_t))));
+  auto members =
+      zsets::sample(data, request.key, static_cast<uint64_t>(request.amount), random, kTakenAtOnce);
+  if (!members) return rejected(members.error());
+  return response_with_page(zsets::Page{std::move(*members), {}});
+}
+
+// -- Writes
+
+Result<crdt::Mutation> set_scores(crdt::Replica& data, const Request& request, const Dot& dot,
+                                  crdt::Hlc stamp) {
+  if ((request.amount & ~kCountChanged) != 0)
+    return {Errc::invalid, "zadd takes no conditions; send them with zadd_if"};
+  return set_scores_if(data, request, dot, stamp);
+}
+
+Result<crdt::Mutation> set_scores_if(crdt::Replica& data, const Request& request, const Dot& dot,
+                                     crdt::Hlc stamp) {
+  if (const char* fault = fault_in_zadd(request.amount, request.args.size() / 2))
+    return {Errc::invalid, fault};
+  const auto pairs = pairs_in(request);
+  if (!pairs) return pairs.error();
+  const auto has = [&](int64_t flag) { return (request.amount & flag) != 0; };
+  const zsets::Conditions conditions{has(kOnlyNew), has(kOnlyExisting), has(kOnlyGreater), has(kOnlyLess)};
+  if (has(kIncrement)) return zsets::add(data, request.key, pairs->front(), conditions, dot, stamp);
+  return zsets::set(data, request.key, *pairs, conditions, has(kCountChanged), dot, stamp);
+}
+
+Result<crdt::Mutation> add_to_score(crdt::Replica& data, const Request& request, const Dot& dot,
+                                    crdt::Hlc stamp) {
+  const Result<double> amount = score_argument(request.value);
+  if (!amount) return amount.error();
+  return zsets::add(data, request.key, {request.args[0], *amount}, {}, dot, stamp);
+}
+
+Result<crdt::Mutation> remove_scored_members(crdt::Replica& data, const Request& request, const Dot& dot,
+                                             crdt::Hlc stamp) {
+  return zsets::remove(data, request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+}
+
+Result<crdt::Mutation> remove_range_of_members(crdt::Replica& data, const Request& request, const Dot& dot,
+                                               crdt::Hlc stamp) {
+  Result<zsets::Range> range = range_in(request);
+  if (!range) return range.error();
+  zsets::Selection selection{std::move(*range)};
+  zsets::PageLimits limits = kTakenAtOnce;
+  if (request.amount > 0) limits.members = std::min(limits.members, static_cast<uint64_t>(request.amount));
+  const Result<zsets::Page> page = zsets::select(data, request.key, selection, {}, limits);
+  if (!page) return page.error();
+  std::vector<Bytes> rest;
+  if (!page->next.empty()) {
+    if (request.amount <= 0) return too_many_to_remove();
+    const Result<uint64_t> all = zsets::count(data, request.key, selection.range);
+    if (!all) return all.error();
+    selection.offset = *all - 1;
+    const Result<zsets::Page> last = zsets::select(data, request.key, selection, {}, {1});
+    if (!last) return last.error();
+    if (!last->members.empty())
+      rest = {kByPosition, '(' + position_of(page->members.back()), position_of(last->members.front())};
+  }
+  Result<crdt::Mutation> mutation = remove_listed(data, request, page->members, dot, stamp);
+  if (mutation) mutation->values = std::move(rest);
+  return mutation;
+}
+
+Result<crdt::Mutation> pop_scored_members(crdt::Replica& data, const Request& request, const Dot& dot,
+                                          crdt::Hlc stamp) {
+  const Bytes& end = request.args[0];
+  if (end != "min" && end != "max") return unexpected_text(end, "min or max");
+  if (request.amount < 0)
+    return unexpected_text(std::to_string(request.amount), "a count that is not negative");
+  const zsets::Selection selection{{.descending = end == "max"}, 0, static_cast<uint64_t>(request.amount)};
+  Result<zsets::Page> page = zsets::select(data, request.key, selection, {}, kTakenAtOnce);
+  if (!page) return page.error();
+  if (!page->next.empty()) return too_many_to_remove();
+  Result<crdt::Mutation> mutation = remove_listed(data, request, page->members, dot, stamp);
+  if (mutation) mutation->values = with_scores(std::move(page->members));
+  return mutation;
+}
+
+Result<crdt::Mutation> replace_scored_members(crdt::Replica& data, const Request& request, const Dot& dot,
+                                              crdt::Hlc stamp) {
+  const auto pairs = pairs_in(request);
+  if (!pairs) return pairs.error();
+  return zsets::replace(data, request.key, *pairs, dot, stamp);
+}
+
+}  // namespace atolldb::region

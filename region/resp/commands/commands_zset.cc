@@ -1,0 +1,343 @@
+// The commands on one sorted set.
+
+#include <algorithm>
+#include <iterator>
+
+#include "region/resp/commands/zset_words.h"
+#include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/portions.h"
+#include "region/resp/dispatch/scan.h"
+
+namespace atolldb::resp {
+namespace {
+
+using region::Op;
+using region::Request;
+using region::Response;
+
+// -- Writing scores
+
+void render_new_score(Writer& reply, Response&& response, int64_t) {
+  if (response.value.empty()) return reply.error(kCounted);
+  write_score(reply, response.value);
+}
+
+Request increment_of_score(BytesView key, BytesView member, double amount) {
+  Request request = request_of(Op::zincrby, key);
+  request.args.emplace_back(member);
+  request.value = score_text(amount);
+  return request;
+}
+
+void zincrby(Call& call) {
+  const std::optional<double> amount = parse_score_word(call.words[2]);
+  if (!amount) return call.reply.error(kNotAFloat);
+  call.ask(increment_of_score(call.words[1], call.words[3], *amount), render_new_score);
+}
+
+int64_t zadd_flag(BytesView word) {
+  constexpr std::pair<const char*, int64_t> kZaddOptions[] = {
+      {"nx", region::kOnlyNew},  {"xx", region::kOnlyExisting}, {"gt", region::kOnlyGreater},
+      {"lt", region::kOnlyLess}, {"ch", region::kCountChanged}, {"incr", region::kIncrement}};
+  for (const auto& [name, flag] : kZaddOptions)
+    if (equals(word, name)) return flag;
+  return 0;
+}
+
+// Returns the request for all members, or nothing after it has replied with an error.
+std::optional<Request> parse_zadd(Conversation& c) {
+  int64_t flags = 0;
+  size_t first = 2;
+  for (; first < c.words.size() && zadd_flag(c.words[first]) != 0; ++first)
+    flags |= zadd_flag(c.words[first]);
+  const auto refuse = [&](const std::string& error) {
+    c.reply.error(error);
+    return std::optional<Request>();
+  };
+  const size_t left = c.words.size() - first;
+  if (left == 0 || left % 2 != 0) return refuse(kSyntax);
+  if (const char* fault = region::fault_in_zadd(flags, left / 2)) return refuse(std::string("ERR ") + fault);
+  const int64_t conditions = flags & ~(region::kCountChanged | region::kIncrement);
+  Request request = request_of(conditions != 0 ? Op::zadd_if : Op::zadd, c.words[1]);
+  request.amount = flags;
+  request.args.reserve(left);
+  for (size_t i = first; i < c.words.size(); i += 2) {
+    const std::optional<double> score = parse_score_word(c.words[i]);
+    if (!score) return refuse(kNotAFloat);
+    if (conditions == 0 && (flags & region::kIncrement) != 0)
+      return increment_of_score(c.words[1], c.words[i + 1], *score);
+    if (c.words[i + 1].size() > kElementBytesMax) return refuse(too_large_member(c.words[i + 1].size()));
+    request.args.push_back(c.words[i + 1]);
+    request.args.push_back(score_text(*score));
+  }
+  return request;
+}
+
+Routine zadd(Conversation& c, const Node&) {
+  std::optional<Request> request = parse_zadd(c);
+  if (!request) co_return;
+  if (request->op == Op::zincrby || (request->amount & region::kIncrement) != 0) {
+    const bool has_conditions = request->op == Op::zadd_if;
+    Response done = co_await c.ask(std::move(*request));
+    if (c.failed(done)) co_return;
+    if (has_conditions && !done.found)
+      c.reply.null();
+    else
+      render_new_score(c.reply, std::move(done), 0);
+    co_return;
+  }
+  std::vector<Bytes> pairs = std::exchange(request->args, std::vector<Bytes>());
+  constexpr size_t kStep = 2 * kElementsAtOnce;
+  c.asks_again = pairs.size() > kStep;
+  int64_t count = 0;
+  for (size_t at = 0; at < pairs.size(); at += kStep) {
+    Request portion = *request;
+    const auto first = std::make_move_iterator(pairs.begin() + static_cast<ptrdiff_t>(at));
+    portion.args.assign(first, first + static_cast<ptrdiff_t>(std::min(kStep, pairs.size() - at)));
+    Response done = co_await c.ask(std::move(portion));
+    if (portion_failed(c, done, at / 2)) co_return;
+    count += done.number;
+  }
+  c.reply.integer(count);
+}
+
+// -- Removing
+
+void zrem(Call& call) {
+  Request request = request_of(Op::zrem, call.words[1]);
+  add_args(request, call.words.from(2));
+  call.ask(std::move(request), render_number);
+}
+
+// Each reply names the range that is left, until nothing is.
+Routine remove_range(Conversation& c, const char* kind) {
+  Request next = request_of(Op::zremrange, c.words[1]);
+  next.amount = kElementsAtOnce;
+  if (const char* error = add_range(next, kind, c.words[2], c.words[3])) {
+    c.reply.error(error);
+    co_return;
+  }
+  int64_t count = 0;
+  while (!next.args.empty()) {
+    Request portion = next;
+    Response done = co_await c.ask(std::move(portion));
+    if (portion_failed(c, done, static_cast<size_t>(count))) co_return;
+    count += done.number;
+    next.args = std::move(done.values);
+  }
+  c.reply.integer(count);
+}
+Routine zremrangebyrank(Conversation& c, const Node&) { return remove_range(c, region::kByRank); }
+Routine zremrangebyscore(Conversation& c, const Node&) { return remove_range(c, region::kByScore); }
+Routine zremrangebylex(Conversation& c, const Node&) { return remove_range(c, region::kByLex); }
+
+// Without a count, the reply is flat in version 3 of the protocol, too.
+void render_popped_members(Writer& reply, Response&& response, int64_t has_count) {
+  if (has_count != 0 || response.values.size() != 2)
+    return write_members(reply, std::move(response.values), true);
+  reply.array(2);
+  reply.bulk(std::move(response.values[0]));
+  write_score(reply, response.values[1]);
+}
+
+void pop_from_end(Call& call, const char* end) {
+  if (call.words.size() > 3) return call.reply.error(kSyntax);
+  const bool has_count = call.words.size() == 3;
+  const std::optional<int64_t> count = has_count ? parse_number(call.words[2]) : 1;
+  if (!count || *count < 0) return call.reply.error("ERR value is out of range, must be positive");
+  Request request = request_of(Op::zpop, call.words[1]);
+  request.args.emplace_back(end);
+  request.amount = *count;
+  call.ask(std::move(request), render_popped_members, has_count ? 1 : 0);
+}
+void zpopmin(Call& call) { pop_from_end(call, "min"); }
+void zpopmax(Call& call) { pop_from_end(call, "max"); }
+
+// -- Reading single members and counts
+
+void render_scores(Writer& reply, Response&& response, int64_t as_array) {
+  if (as_array != 0) reply.array(response.values.size());
+  for (const Bytes& score : response.values) score.empty() ? reply.null() : write_score(reply, score);
+}
+
+void ask_for_scores(Call& call, bool as_array) {
+  Request request = request_of(Op::zscore, call.words[1]);
+  add_args(request, call.words.from(2));
+  call.ask(std::move(request), render_scores, as_array ? 1 : 0);
+}
+void zscore(Call& call) { ask_for_scores(call, false); }
+void zmscore(Call& call) { ask_for_scores(call, true); }
+
+void zcard(Call& call) { call.ask(request_of(Op::zcard, call.words[1]), render_number); }
+
+void count_range(Call& call, const char* kind) {
+  Request request = request_of(Op::zcount, call.words[1]);
+  if (const char* error = add_range(request, kind, call.words[2], call.words[3]))
+    return call.reply.error(error);
+  call.ask(std::move(request), render_number);
+}
+void zcount(Call& call) { count_range(call, region::kByScore); }
+void zlexcount(Call& call) { count_range(call, region::kByLex); }
+
+void ask_for_rank(Call& call, int64_t direction) {
+  Request request = request_of(Op::zrank, call.words[1]);
+  request.args.emplace_back(call.words[2]);
+  request.amount = direction;
+  call.ask(std::move(request), [](Writer& reply, Response&& response, int64_t) {
+    response.found ? reply.integer(response.number) : reply.null();
+  });
+}
+void zrank(Call& call) { ask_for_rank(call, 0); }
+void zrevrank(Call& call) { ask_for_rank(call, region::kDescending); }
+
+// -- Reading many members
+
+Routine show_range(Conversation& c, RangeForm form) {
+  std::optional<RangeQuery> query = parse_range_query(c.words.from(1), form, c.reply);
+  if (!query) co_return;
+  c.asks_again = !query->is_short;
+  std::vector<Bytes> pairs;
+  do {
+    Request page = query->request;
+    Response found = co_await c.ask(std::move(page));
+    if (c.failed(found)) co_return;
+    c.keep(found);
+    std::ranges::move(found.values, std::back_inserter(pairs));
+    query->request.value = std::move(found.value);
+  } while (!query->request.value.empty());
+  write_members(c.reply, std::move(pairs), query->with_scores);
+}
+Routine zrange(Conversation& c, const Node&) { return show_range(c, {}); }
+Routine zrevrange(Conversation& c, const Node&) { return show_range(c, {region::kByRank, true}); }
+Routine zrangebyscore(Conversation& c, const Node&) { return show_range(c, {region::kByScore, false}); }
+Routine zrevrangebyscore(Conversation& c, const Node&) { return show_range(c, {region::kByScore, true}); }
+Routine zrangebylex(Conversation& c, const Node&) { return show_range(c, {region::kByLex, false}); }
+Routine zrevrangebylex(Conversation& c, const Node&) { return show_range(c, {region::kByLex, true}); }
+
+Routine zscan(Conversation& c, const Node&) {
+  const auto options = scan_options(c, 2, false);
+  if (!options) co_return;
+  Request page = request_of(Op::zscan, c.words[1]);
+  page.amount = options->page_items;
+  if (options->cursor != 0) page.args.push_back(item_place(options->cursor));
+  const Response found = co_await c.ask(std::move(page));
+  if (c.failed(found)) co_return;
+  std::vector<size_t> shown;
+  for (size_t i = 0; i + 1 < found.values.size(); i += 2)
+    if (options->takes(found.values[i])) shown.push_back(i);
+  c.reply.array(2);
+  c.reply.bulk(std::to_string(item_cursor(found.value)));
+  c.reply.array(2 * shown.size());
+  for (const size_t i : shown) {
+    c.reply.bulk(BytesView(found.values[i]));
+    c.reply.bulk(redis_score(found.values[i + 1]));
+  }
+}
+
+Request sample_of_members(Conversation& c, int64_t count) {
+  Request request = request_of(Op::zsample, c.words[1]);
+  request.args.push_back(random_place(c.random));
+  request.amount = count;
+  return request;
+}
+
+// Draws `count` times among the pairs. Returns false if the result is too large.
+bool draw_with_repetition(std::vector<Bytes>& pairs, int64_t count, Prng& random) {
+  std::vector<Bytes> drawn;
+  size_t bytes = 0;
+  for (int64_t i = 0; i < count && pairs.size() >= 2; ++i) {
+    const size_t at = 2 * random.below(pairs.size() / 2);
+    bytes += drawn.emplace_back(pairs[at]).size();
+    drawn.push_back(pairs[at + 1]);
+    if (bytes > Conversation::kAnswerBytesMax) return false;
+  }
+  pairs = std::move(drawn);
+  return true;
+}
+
+// A negative count allows a member to come several times. Such members are drawn among a sample.
+Routine zrandmember(Conversation& c, const Node&) {
+  constexpr int64_t kAmongMin = 1000, kAmongMax = 20'000, kAmongLarge = 200;
+  const bool with_scores = c.words.size() == 4;
+  const std::optional<int64_t> count = c.words.size() > 2 ? parse_number(c.words[2]) : 1;
+  const char* error = count ? nullptr : kNotANumber;
+  if (count && (c.words.size() > 4 || (with_scores && !equals(c.words[3], "withscores"))))
+    error = kSyntax;
+  else if (count && (*count < -kRepeatedMax || (with_scores && *count > INT64_MAX / 2)))
+    error = with_scores ? "ERR value is out of range" : kCountOutOfRange;
+  if (!count || error != nullptr) {
+    c.reply.error(error);
+    co_return;
+  }
+  const bool repeats = *count < -1;
+  c.asks_again = repeats;
+  Response found = co_await c.ask(
+      sample_of_members(c, repeats ? std::clamp(-*count, kAmongMin, kAmongMax) : std::abs(*count)));
+  if (repeats && found.outcome != region::Outcome::done && found.code == Errc::too_large)
+    found = co_await c.ask(sample_of_members(c, kAmongLarge));
+  if (c.failed(found)) co_return;
+  if (c.words.size() == 2)
+    found.values.empty() ? c.reply.null() : c.reply.bulk(std::move(found.values.front()));
+  else if (repeats && !draw_with_repetition(found.values, -*count, c.random))
+    c.reply.error(kTooManyAgain);
+  else
+    write_members(c.reply, std::move(found.values), with_scores);
+}
+
+constexpr const char* kSortedSetGroup = "sorted-set";
+constexpr uint32_t kReadsRange = Command::kReadOnly | Command::kOneStep;
+
+constexpr Command kSortedSetCommands[] = {
+    {"zadd", -4, Command::kFastWrite | Command::kOneStep, 1, 1, 1, kSortedSetGroup,
+     "Adds members to a sorted set, or changes their scores.", nullptr, zadd},
+    {"zcard", 2, Command::kRead, 1, 1, 1, kSortedSetGroup, "Returns how many members a sorted set has.",
+     zcard, nullptr},
+    {"zcount", 4, Command::kRead, 1, 1, 1, kSortedSetGroup, "Counts the members in a range of scores.",
+     zcount, nullptr},
+    {"zincrby", 4, Command::kFastWrite, 1, 1, 1, kSortedSetGroup, "Adds a number to a member's score.",
+     zincrby, nullptr},
+    {"zlexcount", 4, Command::kRead, 1, 1, 1, kSortedSetGroup, "Counts the members in a lexical range.",
+     zlexcount, nullptr},
+    {"zmscore", -3, Command::kRead, 1, 1, 1, kSortedSetGroup, "Returns the scores of several members.",
+     zmscore, nullptr},
+    {"zpopmax", -2, Command::kFastWrite, 1, 1, 1, kSortedSetGroup, "Removes and returns the highest members.",
+     zpopmax, nullptr},
+    {"zpopmin", -2, Command::kFastWrite, 1, 1, 1, kSortedSetGroup, "Removes and returns the lowest members.",
+     zpopmin, nullptr},
+    {"zrandmember", -2, kReadsRange, 1, 1, 1, kSortedSetGroup, "Returns members at random.", nullptr,
+     zrandmember},
+    {"zrange", -4, kReadsRange, 1, 1, 1, kSortedSetGroup,
+     "Returns the members in a range of ranks, scores or names.", nullptr, zrange},
+    {"zrangebylex", -4, kReadsRange, 1, 1, 1, kSortedSetGroup, "Returns the members in a lexical range.",
+     nullptr, zrangebylex},
+    {"zrangebyscore", -4, kReadsRange, 1, 1, 1, kSortedSetGroup, "Returns the members in a range of scores.",
+     nullptr, zrangebyscore},
+    {"zrank", 3, Command::kRead, 1, 1, 1, kSortedSetGroup,
+     "Returns a member's rank, counted from the lowest.", zrank, nullptr},
+    {"zrem", -3, Command::kFastWrite, 1, 1, 1, kSortedSetGroup, "Removes members from a sorted set.", zrem,
+     nullptr},
+    {"zremrangebylex", 4, Command::kWrite, 1, 1, 1, kSortedSetGroup,
+     "Removes the members in a lexical range.", nullptr, zremrangebylex},
+    {"zremrangebyrank", 4, Command::kWrite, 1, 1, 1, kSortedSetGroup,
+     "Removes the members in a range of ranks.", nullptr, zremrangebyrank},
+    {"zremrangebyscore", 4, Command::kWrite, 1, 1, 1, kSortedSetGroup,
+     "Removes the members in a range of scores.", nullptr, zremrangebyscore},
+    {"zrevrange", -4, kReadsRange, 1, 1, 1, kSortedSetGroup,
+     "Returns a range of ranks, from the highest member down.", nullptr, zrevrange},
+    {"zrevrangebylex", -4, kReadsRange, 1, 1, 1, kSortedSetGroup,
+     "Returns a lexical range in descending order.", nullptr, zrevrangebylex},
+    {"zrevrangebyscore", -4, kReadsRange, 1, 1, 1, kSortedSetGroup,
+     "Returns a range of scores in descending order.", nullptr, zrevrangebyscore},
+    {"zrevrank", 3, Command::kRead, 1, 1, 1, kSortedSetGroup,
+     "Returns a member's rank, counted from the highest.", zrevrank, nullptr},
+    {"zscan", -3, Command::kReadOnly, 1, 1, 1, kSortedSetGroup, "Iterates over the members of a sorted set.",
+     nullptr, zscan},
+    {"zscore", 3, Command::kRead, 1, 1, 1, kSortedSetGroup, "Returns the score of a member.", zscore,
+     nullptr},
+};
+
+}  // namespace
+
+std::span<const Command> zset_commands() { return kSortedSetCommands; }
+
+}  // namespace atolldb::resp
