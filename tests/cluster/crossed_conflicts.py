@@ -144,11 +144,17 @@ class Settling:
         self.says("atoll " + " ".join(map(text_of, [*words[:2], *region, *words[2:]])))
         self.one.cluster.atoll(*words[:2], *region, *words[2:])
 
-    def post(self, id_: str, what: str, body: Optional[bytes] = None) -> None:
+    def read_context(self, id_: str) -> str:
+        """Without the context, a node cannot know that its user has seen the winning value, and journals that value."""
+        return json.loads(self.http.call(self.region, "GET", "/v1/conflicts/" + id_)[1])["context"]
+
+    def post(self, id_: str, what: str, body: Optional[bytes] = None, context: Optional[str] = None) -> None:
         target = "/v1/conflicts/{}/{}".format(id_, what)
         data = "" if body is None else " --data-binary " + text_of(body)
+        if context is not None:
+            data += " -H 'Atoll-Context: {}'".format(context)
         self.says("curl -X POST{} localhost:{}{}".format(data, self.http.port(self.region), target))
-        self.http.call(self.region, "POST", target, body)
+        self.http.call(self.region, "POST", target, body, context=context)
 
     def replace(self, write: Write, id_: str) -> None:
         """By a client that has been shown all values."""
@@ -166,8 +172,11 @@ class Settling:
         """What is kept expires when it would have."""
         shown = self.key.concurrent(write.name)[0]
         value, how = self.draw.choice(((shown.value, "shown"), (b"new", "new"), (write.value, "other")))
-        if self.draw.random() < 0.5 and how != "other":
-            self.post(id_, "resolve", None if how == "shown" else b'{"value": "new"}')
+        by_http = self.draw.random() < 0.5
+        if by_http and how == "shown":
+            self.post(id_, "resolve")
+        elif by_http and how == "new":
+            self.post(id_, "resolve", b'{"value": "new"}', self.read_context(id_))
         else:
             field = ["--field", self.one.text(write.name)] if self.key.type == "map" else []
             more = {"shown": [], "new": ["--value", "new"], "other": ["--keep", id_]}[how]

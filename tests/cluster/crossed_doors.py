@@ -168,12 +168,15 @@ class HttpDoor:
         return step.verb != "getex"
 
     def call(self, region: int, method: str, target: str, body: Optional[bytes] = None, token: Optional[str] = None,
-             life: Union[None, str, float] = None, missing: bool = False) -> tuple[Any, Optional[bytes]]:
+             life: Union[None, str, float] = None, missing: bool = False,
+             context: Optional[str] = None) -> tuple[Any, Optional[bytes]]:
         """The headers and the body of an answer. `missing`: 404 will do, too, and has no body."""
         if region not in self.connections:
             self.connections[region] = http.client.HTTPConnection("127.0.0.1", self.port(region),
                                                                   timeout=TIMEOUT_SECONDS)
         headers = {"Atoll-Session": token or "new"}
+        if context is not None:
+            headers["Atoll-Context"] = context
         if life is not None:
             headers["Atoll-Expires-In"] = life if isinstance(life, str) else "%.3f" % life
         self.connections[region].request(method, target, body, headers)

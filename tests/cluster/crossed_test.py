@@ -3,7 +3,8 @@
 dead regions, every door. Each key's result is worked out by hand (crossed_model.py) and compared with what doors show.
 
 ATOLL_CROSSED_SEED draws the same combinations again, ATOLL_CROSSED_SECONDS says for how long new ones are drawn
-after the first two rounds, of which one cuts the link and one kills a region."""
+after the first two rounds, of which one cuts the link and one kills a region. The ordinary run always draws the same
+combinations, and the long run draws new ones."""
 
 import os
 import random
@@ -17,7 +18,7 @@ from crossed_conflicts import Conflicts, Settling
 from crossed_doors import DOORS, RedisDoor
 from newcomer import Newcomer
 
-SEED = int(os.environ.get("ATOLL_CROSSED_SEED", random.randrange(1 << 32)))
+SEED = int(os.environ.get("ATOLL_CROSSED_SEED", random.randrange(1 << 32) if LONG_RUN else 1))
 SECONDS = float(os.environ.get("ATOLL_CROSSED_SECONDS", 120 if LONG_RUN else 0))
 ROUNDS_MIN = 2
 NAMES_MAX = None if LONG_RUN else 30  # in a round

@@ -12,7 +12,7 @@ import tempfile
 import time
 import unittest
 
-from cluster import WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
+from cluster import LONG_RUN, WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
 from ports import free_ports
 from resp_client import Client, Error
 
@@ -451,7 +451,7 @@ class RespTest(SharedClusterTest):
                 self.compare(redis, ours, words_of(line))
 
     def test_random_commands_as_redis_at_changing_nodes(self):
-        seed = int(os.environ.get("ATOLL_RESP_SEED", random.randrange(1 << 32)))
+        seed = int(os.environ.get("ATOLL_RESP_SEED", random.randrange(1 << 32) if LONG_RUN else 1))
         print("seed", seed)
         prng = random.Random(seed)
         with Redis() as reference, Client(reference.port) as redis, contextlib.ExitStack() as stack:
