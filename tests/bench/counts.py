@@ -11,7 +11,7 @@ import statistics
 import sys
 import time
 
-from redis_compare import atoll
+from servers import atoll
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "cluster"))
 from resp_client import Client  # noqa: E402

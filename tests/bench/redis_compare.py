@@ -18,89 +18,13 @@ import json
 import os
 import re
 import shutil
-import socket
 import statistics
 import subprocess
-import sys
-import tempfile
-import time
+
+from servers import atoll, cpu_seconds, redis_server, say, seconds_to_converge, write_into
 
 TESTS = ("set", "get", "incr")
 DEPTHS = (1, 16)
-TICKS = os.sysconf("SC_CLK_TCK")
-
-
-def say(text):
-    print(text, file=sys.stderr, flush=True)
-
-
-def cpu_seconds(pid):
-    with open("/proc/{}/stat".format(pid)) as file:
-        fields = file.read().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / TICKS
-
-
-def wait_for(port, pid=None):
-    deadline = time.monotonic() + 30
-    while True:
-        try:
-            with socket.create_connection(("127.0.0.1", port), timeout=1) as client:
-                client.sendall(b"PING\r\n")
-                if client.recv(7) == b"+PONG\r\n":
-                    return
-        except OSError:
-            pass
-        if time.monotonic() > deadline:
-            raise SystemExit("nothing answers on port {}".format(port))
-        time.sleep(0.05)
-
-
-@contextlib.contextmanager
-def redis_server():
-    directory = tempfile.mkdtemp(prefix="atoll-redis-", dir=os.getcwd())
-    with contextlib.closing(socket.socket()) as probe:
-        probe.bind(("127.0.0.1", 0))
-        port = probe.getsockname()[1]
-    process = subprocess.Popen(["redis-server", "--port", str(port), "--dir", directory, "--appendonly", "yes",
-                                "--appendfsync", "always", "--save", ""], stdout=subprocess.DEVNULL)
-    try:
-        wait_for(port)
-        yield port, [process.pid], None
-    finally:
-        process.terminate()
-        process.wait()
-        shutil.rmtree(directory)
-
-
-@contextlib.contextmanager
-def atoll(build, regions, nodes, base_port):
-    directory = tempfile.mkdtemp(prefix="atoll-bench-", dir=os.getcwd())
-    command = [os.path.join(build, "atoll"), "dev"]
-    place = ["--dir", os.path.join(directory, "dev")]
-    try:
-        subprocess.run([*command, "up", "--regions", ",".join(regions), "--nodes", str(nodes), "--base-port",
-                        str(base_port), "--wan-delay", "0ms", *place], check=True, stdout=subprocess.DEVNULL,
-                       stderr=subprocess.DEVNULL)
-        pids = []
-        for region in regions:
-            for j in range(1, nodes + 1):
-                with open(os.path.join(directory, "dev", "{}-{}".format(region, j), "pid")) as file:
-                    pids.append(int(file.read().split()[0]))
-        topology = os.path.join(directory, "dev", "topology.toml")
-        yield base_port + 1, pids, lambda: seconds_to_converge(build, topology)
-    finally:
-        subprocess.run([*command, "down", *place], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        shutil.rmtree(directory, ignore_errors=True)
-
-
-def seconds_to_converge(build, topology):
-    """Until every node has the same digest, from now on."""
-    began = time.monotonic()
-    result = subprocess.run([os.path.join(build, "atoll"), "digest", "-t", topology, "--wait", "120"], capture_output=True,
-                            text=True)
-    if result.returncode != 0:
-        raise SystemExit("the regions are not equal after two minutes: " + result.stdout + result.stderr)
-    return time.monotonic() - began
 
 
 def measure(port, pids, test, depth, requests):
@@ -157,17 +81,17 @@ def main():
             for test in TESTS:
                 runs = {name: [] for name in running}
                 for _ in range(options.rounds):
-                    for name, (port, pids, converge) in running.items():
+                    for name, (port, pids, topology) in running.items():
                         runs[name].append(measure(port, pids, test, depth, options.requests * (3 if depth > 1 else 1)))
-                        if converge:
-                            behind[name] = max(behind.get(name, 0), converge())
+                        if topology:
+                            behind[name] = max(behind.get(name, 0), seconds_to_converge(options.build, topology))
                 for name, figure in figures_of(runs).items():
                     figures[name, test, depth] = figure
                     say("{:5} {:2} deep {:9.0f}/s {:6.1f} us CPU {:5.2f}  {}".format(test.upper(), depth, *figure, name))
     lines = table_of(figures, behind)
     print("\n".join(lines))
     if options.write:
-        write_into(options.write, lines)
+        write_into(options.write, "redis_compare", lines)
     if options.json:
         with open(options.json, "w") as file:
             json.dump([{"system": name, "test": test, "depth": depth, "per_second": rate, "cpu_us": cpu, "ratio": ratio}
@@ -197,16 +121,6 @@ def table_of(figures, behind):
         cells.append("{:.2f} s at most".format(behind[name]) if name in behind else "")
         lines.append("| {} | {} |".format(name, " | ".join(cells)))
     return lines
-
-
-def write_into(path, lines):
-    with open(path) as file:
-        text = file.read()
-    found = re.search(r"(<!-- redis_compare -->\n).*?(<!-- end -->)", text, re.S)
-    if not found:
-        raise SystemExit("{}: found no lines <!-- redis_compare --> and <!-- end -->".format(path))
-    with open(path, "w") as file:
-        file.write(text[:found.end(1)] + "\n" + "\n".join(lines) + "\n\n" + text[found.start(2):])
 
 
 if __name__ == "__main__":

@@ -18,7 +18,7 @@ import statistics
 import subprocess
 import threading
 
-from redis_compare import atoll
+from servers import atoll
 
 SENDERS, READERS, KEYS = 100, (50, 1), 10_000
 COUNT_MAX = 1 << 24

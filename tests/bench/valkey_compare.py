@@ -1,0 +1,181 @@
+#!/usr/bin/env python3
+"""Compares Atoll with Valkey 9 under valkey-benchmark, with 50 connections. A region of three nodes is compared with a
+primary and two replicas, and one node with one server. Valkey runs with `appendfsync always`. With `WAITAOF 1 1 0` behind
+each SET, it promises what W = 2 promises. The systems take turns within each round, and the median of the rounds counts.
+
+Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system and
+the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
+
+    tests/bench/valkey_compare.py --valkey ~/valkey/bin --baseline ~/atoll-0.3/build --write docs/performance.md"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import os
+import random
+import re
+import shutil
+import statistics
+import subprocess
+import time
+from typing import NamedTuple, Optional, Sequence
+
+from paced_load import Request, percentile, run_paced
+from servers import Client, System, atoll, cpu_seconds, redis_server, say, seconds_to_converge, write_into
+
+KEY = "key:__rand_int__"
+SET, GET, INCR = ("SET", KEY, "__data__"), ("GET", KEY), ("INCR", "counter:__rand_int__")
+WAIT = (";", "WAITAOF", "1", "1", "0")
+TAIL = "p99 by median latency at 1,000 requests a second, values of 10 KB, half of them reads"
+TAIL_VALUE_BYTES, TAIL_RATE = 10_000, 1_000
+
+
+class Setup(NamedTuple):
+    nodes: int = 3
+    value_bytes: int = 100
+    keys: int = 100_000
+    reads_one_replica: bool = False
+
+
+class Row(NamedTuple):
+    name: str
+    command: Sequence[str]
+    requests: int
+    depth: int = 1
+    valkey_waits: bool = False
+
+
+ROWS = {
+    Setup(): (Row("SET, Valkey with WAITAOF", SET, 30_000, valkey_waits=True),
+              Row("SET 16 deep, Valkey without waiting", SET, 100_000, 16), Row("GET", GET, 60_000),
+              Row("GET 16 deep", GET, 400_000, 16)),
+    Setup(value_bytes=10_000, keys=10_000): (Row("SET of 10 KB, Valkey with WAITAOF", SET, 6_000, valkey_waits=True),
+                                             Row("GET of 10 KB", GET, 30_000)),
+    Setup(reads_one_replica=True): (Row("GET with R = 1", GET, 60_000),),
+    Setup(nodes=1): (Row("One node: INCR", INCR, 50_000), Row("One node: GET 16 deep", GET, 600_000, 16)),
+}
+
+
+class Figure(NamedTuple):
+    per_second: float
+    cpu_us: float
+
+
+def run_load(options: argparse.Namespace, system: System, setup: Setup, row: Row, more: Sequence[str] = ()) -> Figure:
+    """A command and the WAITAOF behind it count as one request."""
+    waits = row.valkey_waits and system.topology is None
+    before, own_before = sum(map(cpu_seconds, system.pids)), os.times()
+    result = subprocess.run([program(options, "valkey-benchmark"), "-p", str(system.port), "-c", "50", "-P", str(row.depth),
+                             "-n", str(row.requests * (2 if waits else 1)), "-d", str(setup.value_bytes), "-r",
+                             str(setup.keys), "--csv", *more, "--", *row.command, *(WAIT if waits else ())],
+                            capture_output=True, text=True)
+    if result.returncode != 0 or "Error" in result.stdout + result.stderr:
+        raise SystemExit("valkey-benchmark: " + result.stdout + result.stderr)
+    own = os.times()
+    seconds = sum(map(cpu_seconds, system.pids)) - before + sum(own[2:4]) - sum(own_before[2:4])
+    rate = float(re.findall(r'"([^"]*)"', result.stdout.splitlines()[-1])[1])
+    return Figure(rate / (2 if waits else 1), seconds / row.requests * 1e6)
+
+
+def program(options: argparse.Namespace, name: str) -> str:
+    found = shutil.which(name, path=options.valkey)
+    if found is None:
+        raise SystemExit("{} was not found: install Valkey 9, and name the folder of its programs with --valkey".format(name))
+    return found
+
+
+def use_one_replica(build: str, topology: str) -> None:
+    with open(topology) as file:
+        text = re.sub(r"(?m)^r = 2\b", "r = 1", file.read())
+    with open(topology + ".new", "w") as file:
+        file.write(text)
+    subprocess.run([os.path.join(build, "atoll"), "topology", "apply", "-t", topology, topology + ".new"], check=True,
+                   stdout=subprocess.DEVNULL)
+
+
+def start(options: argparse.Namespace, stack: contextlib.ExitStack, setup: Setup) -> list[System]:
+    """Starts and fills Valkey, Atoll and the baseline, which has no reads of one replica."""
+    systems = [stack.enter_context(redis_server(program(options, "valkey-server"), setup.nodes - 1))]
+    builds = [options.build] + ([options.baseline] if options.baseline and not setup.reads_one_replica else [])
+    for i, build in enumerate(builds):
+        systems.append(stack.enter_context(atoll(build, ["eu"], setup.nodes, options.base_port + 1000 * i)))
+        if setup.reads_one_replica:
+            use_one_replica(build, str(systems[-1].topology))
+    for system in systems:
+        fill(options, system, setup)
+    return systems
+
+
+def fill(options: argparse.Namespace, system: System, setup: Setup) -> None:
+    run_load(options, system, setup, Row("", SET, setup.keys, 16 if setup.value_bytes < 1000 else 1), ["--sequential"])
+    if system.topology:
+        seconds_to_converge(options.build, system.topology)
+
+
+def compare(options: argparse.Namespace, systems: list[System], setup: Setup, row: Row) -> str:
+    rounds = [[run_load(options, system, setup, row) for system in systems] for _ in range(options.rounds)]
+
+    def cell(i: int) -> str:
+        return "{:,.0f}/s, {:.1f} µs".format(statistics.median(one[i].per_second for one in rounds),
+                                             statistics.median(one[i].cpu_us for one in rounds))
+
+    def ratio(i: int) -> float:
+        return statistics.median(one[1].per_second / one[i].per_second for one in rounds)
+    to_baseline = "{:.2f}".format(ratio(2)) if len(systems) > 2 else ""
+    return "| {} | {} | {} | **{:.2f}** | {} |".format(row.name, cell(0), cell(1), ratio(0), to_baseline)
+
+
+def measure_tail(options: argparse.Namespace, build: Optional[str]) -> str:
+    """Without a build, it measures Valkey, whose writes then wait for no replica."""
+    setup = Setup(value_bytes=TAIL_VALUE_BYTES, keys=options.tail_megabytes * 1_000_000 // TAIL_VALUE_BYTES)
+    draw = random.Random(1)
+    value = draw.randbytes(TAIL_VALUE_BYTES)
+
+    def next_request(number: int) -> Request:
+        key = "key:{:012}".format(draw.randrange(setup.keys))
+        return "", Client.encode("GET", key) if number % 2 else Client.encode("SET", key, value)
+    with (atoll(build, ["eu"], 3, options.base_port) if build else
+          redis_server(program(options, "valkey-server"), 2)) as system:
+        fill(options, system, setup)
+        time.sleep(2)  # The checkpoints of the filling end.
+        latencies = run_paced(system.port, TAIL_RATE, options.tail_seconds, next_request)[""]
+    median, p99 = percentile(latencies, 0.5), percentile(latencies, 0.99)
+    return "{:.1f} ms by {:.2f} ms: {:.1f}".format(p99, median, p99 / median)
+
+
+def parse() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--build", default="build")
+    parser.add_argument("--baseline", metavar="BUILD", help="the programs of an earlier Atoll, which take part too")
+    parser.add_argument("--valkey", metavar="DIR", help="the folder of valkey-server and valkey-benchmark (default: PATH)")
+    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the names of the rows")
+    parser.add_argument("--tail-megabytes", type=int, default=1000, help="the size of the data for the last row")
+    parser.add_argument("--tail-seconds", type=float, default=20)
+    parser.add_argument("--base-port", type=int, default=21000)
+    parser.add_argument("--write", metavar="FILE", help="a document whose table is replaced")
+    return parser.parse_args()
+
+
+def main() -> None:
+    options = parse()
+    lines = ["| Load | Valkey | Atoll | Atoll by Valkey | Atoll by the baseline |", "| --- | --- | --- | --- | --- |"]
+    for setup, rows in ROWS.items():
+        wanted = [row for row in rows if re.search(options.only, row.name)]
+        with contextlib.ExitStack() as stack:
+            systems = start(options, stack, setup) if wanted else []
+            for row in wanted:
+                lines.append(compare(options, systems, setup, row))
+                say(lines[-1])
+    if re.search(options.only, TAIL):
+        baseline = "The baseline has " + measure_tail(options, options.baseline) if options.baseline else ""
+        lines.append("| {} | {} | {} | | {} |".format(TAIL, measure_tail(options, None), measure_tail(options, options.build),
+                                                      baseline))
+    print("\n".join(lines))
+    if options.write:
+        write_into(options.write, "valkey_compare", lines)
+
+
+if __name__ == "__main__":
+    main()
