@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <cerrno>
+#include <chrono>
 
 #include "storage/tables/lmdb_table.h"
 
@@ -44,16 +45,24 @@ Result<std::unique_ptr<DiskStore>> DiskStore::open(const DiskStoreOptions& optio
   if (!incarnation) return incarnation.error();
   const int bell = ::eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
   if (bell < 0) return system_error("eventfd", errno);
+  LmdbTable& lmdb = **table;
   Parts parts{std::make_unique<PosixFiles>(options.faults), directory->log_path(), std::move(*table),
               *incarnation};
-  return std::unique_ptr<DiskStore>(new DiskStore(options, std::move(*directory), std::move(parts), bell));
+  return std::unique_ptr<DiskStore>(
+      new DiskStore(options, std::move(*directory), std::move(parts), lmdb, bell));
 }
 
-DiskStore::DiskStore(const DiskStoreOptions& options, Directory&& directory, Parts&& parts, int bell)
-    : LoggedStore(options, std::move(parts)), directory_(std::move(directory)), bell_(bell) {}
+DiskStore::DiskStore(const DiskStoreOptions& options, Directory&& directory, Parts&& parts, LmdbTable& table,
+                     int bell)
+    : LoggedStore(options, std::move(parts)),
+      directory_(std::move(directory)),
+      bell_(bell),
+      prefetcher_(std::make_unique<Prefetcher>([&table](BytesView head) { table.touch(head); },
+                                               [this] { notify(); })) {}
 
 // The pool outlives the log, which may need a segment for what is left to write.
 DiskStore::~DiskStore() {
+  prefetcher_.reset();
   if (recovered()) {
     stop_checkpoints();
     thread(Job::checkpoint).join();
@@ -74,16 +83,38 @@ Status DiskStore::recover(const RecordVisitor& old, const RecordVisitor& apply, 
   return ok();
 }
 
+// The loop calls flush() or sync() in each of its iterations.
+void DiskStore::count_faults() {
+  constexpr uint32_t kTurnsBetweenCounts = 64;
+  if (++turns_ % kTurnsBetweenCounts != 0) return;
+  const std::chrono::nanoseconds since_boot = std::chrono::steady_clock::now().time_since_epoch();
+  prefetcher_->note_faults(Instant{since_boot.count()}, major_faults_of_thread());
+}
+
+void DiskStore::flush() {
+  count_faults();
+  LoggedStore::flush();
+}
+
 bool DiskStore::syncs_quickly() const { return is_worth_a_sync() && thread(Job::log).is_quick(); }
 
 void DiskStore::sync() {
+  count_faults();
   if (take_news()) thread(Job::log).run_here();
 }
 
 Events DiskStore::poll() {
   uint64_t rings;
   [[maybe_unused]] const ssize_t n = ::read(bell_, &rings, sizeof rings);
-  return LoggedStore::poll();
+  Events events = LoggedStore::poll();
+  events.prefetched = prefetcher_->take_finished();
+  return events;
+}
+
+Usage DiskStore::usage() const {
+  Usage out = LoggedStore::usage();
+  out.prefetches = prefetcher_->fetches();
+  return out;
 }
 
 void DiskStore::wake(Job job) {

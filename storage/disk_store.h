@@ -10,8 +10,11 @@
 #include "storage/files/disk_faults.h"
 #include "storage/files/worker_thread.h"
 #include "storage/logged_store.h"
+#include "storage/tables/prefetcher.h"
 
 namespace atolldb::storage {
+
+class LmdbTable;
 
 struct DiskStoreOptions : LoggedStoreOptions {
   std::string directory;
@@ -30,20 +33,27 @@ class DiskStore final : public LoggedStore {
   ~DiskStore() override;
 
   Status recover(const RecordVisitor& old, const RecordVisitor& apply, LogRange known = {}) override;
+  bool prefetch(BytesView key_head) const override { return prefetcher_->fetch(key_head); }
+  void flush() override;
   bool syncs_quickly() const override;
   void sync() override;
   Events poll() override;
   int event_fd() const override { return bell_; }
+  Usage usage() const override;
 
  private:
-  DiskStore(const DiskStoreOptions& options, Directory&& directory, Parts&& parts, int bell);
+  DiskStore(const DiskStoreOptions& options, Directory&& directory, Parts&& parts, LmdbTable& table,
+            int bell);
   void wake(Job job) override;
   void notify() override;
+  void count_faults();
   WorkerThread& thread(Job job) const { return *threads_[static_cast<size_t>(job)]; }
 
   Directory directory_;
   const int bell_;  // an eventfd: what the threads wake the protocol thread with
   std::array<std::unique_ptr<WorkerThread>, std::size(kJobs)> threads_;
+  std::unique_ptr<Prefetcher> prefetcher_;
+  uint32_t turns_ = 0;
 };
 
 }  // namespace atolldb::storage

@@ -166,7 +166,10 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
                        Table::Part part) {
   Above all;
   const auto memtables = above(part, all);
-  const std::unique_ptr<Table::Cursor> base = table_->cursor(part);
+  const BytesView head = from.substr(0, kKeyHeadBytes);
+  const bool is_of_one_key =
+      part == Table::Part::rows && head.size() == kKeyHeadBytes && to.starts_with(head);
+  const std::unique_ptr<Table::Cursor> base = table_->cursor(part, is_of_one_key ? head : BytesView());
   Steps unbounded{SIZE_MAX, {}};
   Steps& own = steps != nullptr ? *steps : unbounded;
   const size_t before = own.left;

@@ -394,7 +394,7 @@ Found VirtualTable::get(Part part, BytesView key, Bytes& value) {
   return Found::yes;
 }
 
-std::unique_ptr<Table::Cursor> VirtualTable::cursor(Part part) {
+std::unique_ptr<Table::Cursor> VirtualTable::cursor(Part part, BytesView) {
   return std::make_unique<VirtualCursor>(part == Part::rows ? disk_.rows_ : disk_.meta_);
 }
 

@@ -147,7 +147,7 @@ class VirtualTable final : public Table {
   Status grow() override;
   uint64_t used_bytes() const override { return disk_.table_bytes_; }
   std::vector<Batch::Range> rows_damaged() const override { return disk_.rows_damaged_; }
-  std::unique_ptr<Cursor> cursor(Part part) override;
+  std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) override;
   bool reserve(uint64_t largest) override;
   Written write(const MemtablePair& changes, LogPosition position, std::optional<Error>& error) override;
 

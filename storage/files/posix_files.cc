@@ -13,7 +13,9 @@
 namespace atolldb::storage {
 namespace {
 
-constexpr size_t kFillBytes = 1u << 20;
+// Linux sizes the folios of its page cache by the writes that create them, and every later write and sync
+// walks over all blocks of a folio. Small folios therefore make the log's small writes cheaper.
+constexpr size_t kFillBytes = 32U << 10;
 
 template <typename T>
 Result<std::unique_ptr<File>> as_file(Result<std::unique_ptr<T>>&& file) {

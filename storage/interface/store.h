@@ -44,6 +44,9 @@ struct LogRange {
 inline constexpr size_t kRecordBytesMax = 144u << 20;
 inline constexpr size_t kRowKeyBytesMax = 509;  // LMDB's 511, less the chunk number
 
+// All rows of a key begin with the same bytes: its partition and its hash (crdt/rows/row_key.h).
+inline constexpr size_t kKeyHeadBytes = 10;
+
 struct Batch {
   struct Change {
     Bytes key;
@@ -95,6 +98,7 @@ enum class Found : unsigned char {
 struct Events {
   LogPosition durable;           // everything below is synced
   bool checkpoint_done = false;  // since the last poll()
+  bool prefetched = false;       // Some rows for which prefetch() has returned true are in memory now.
   std::optional<Error>
       failed;  // an fsync or checkpoint failed in a way that cannot be answered for: stop the node
 };
@@ -106,6 +110,7 @@ struct Usage {
   uint64_t records = 0, syncs = 0,
            checkpoints = 0;  // since start; records / syncs is the group commit's size
   uint64_t passed = 0;       // entries that walks came by since start
+  uint64_t prefetches = 0;   // keys whose rows a thread has fetched ahead since start
 };
 
 class Store {
@@ -129,6 +134,9 @@ class Store {
   // record over kRecordBytesMax. Errc::io: the log failed; the node must stop.
   virtual Result<std::vector<LogPosition>> commit(Batch&& batch) = 0;
 
+  // Returns true if reading the key's rows might block on the disk, and a thread has begun to fetch them. The
+  // caller should then ask again after Events::prefetched. Reading earlier is slow, but correct.
+  virtual bool prefetch(BytesView /*key_head*/) const { return false; }
   virtual Found get(BytesView row_key, Bytes& value) = 0;
   // Rows with from <= key < to, in order, one state throughout; the visitor must not change the store. False
   // when a damaged row was met (it is skipped and the walk goes on). `steps`: nullptr for as many as it

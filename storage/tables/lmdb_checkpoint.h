@@ -1,7 +1,7 @@
 #pragma once
 // What is written into LMDB, each in one transaction of the environment: checkpoints as runs, and steps of
 // merging runs into the tree of rows. Return values are LMDB's: 0, or an error that mdb_strerror() knows. Of
-// the storage layer, only this, lmdb_runs.cc and lmdb_table.cc know LMDB.
+// the storage layer, only the files whose names begin with lmdb_ know LMDB.
 
 #include <lmdb.h>
 

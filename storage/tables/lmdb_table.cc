@@ -7,12 +7,17 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
+#include <mutex>
+#include <shared_mutex>
 #include <utility>
 #include <vector>
 
 #include "storage/files/directory.h"
 #include "storage/files/file_system.h"
 #include "storage/tables/lmdb_runs.h"
+#include "storage/tables/lmdb_touch.h"
+#include "storage/tables/merged_walk.h"
+#include "storage/tables/row_checks.h"
 #include "storage/tables/row_format.h"
 
 namespace atolldb::storage {
@@ -25,12 +30,6 @@ constexpr MDB_dbi kFreePages = 0;  // LMDB's table of them: each record begins w
 constexpr uint64_t kReservedWrites = 2;
 constexpr uint64_t kReserveStep = 1u << 20;
 constexpr uint64_t kFileMapBytes = 64u << 10;  // blocks that say where a file lies count as its own
-// Longer values are not read only to be certain of a key.
-constexpr size_t kVerifiedBytesMax = 16u << 10;
-
-bool verifies(const MDB_val& key, const MDB_val& data) {
-  return data.mv_size > kVerifiedBytesMax || decode_row(to_view(key), to_view(data)).has_value();
-}
 
 // LMDB's own errors are negative, the system's are not.
 Error lmdb_error(const std::string& what, const std::string& path, int rc) {
@@ -55,6 +54,7 @@ struct LmdbTable::Impl {
   MDB_txn* read_txn = nullptr;
   bool reading = false;
   uint64_t map_bytes = 0;
+  std::shared_mutex mapped;  // touch() shares it, because the map must not move under a reader.
   uint64_t page_bytes = 0;
   uint64_t reserved_end = 0;  // of the file: up to here space was taken
   bool is_reserve_known = false;
@@ -98,7 +98,7 @@ struct LmdbTable::Impl {
     return probe.cursor;
   }
 
-  bool is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data);
+  bool is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data, RowChecks& checks);
   bool disordered() {
     failed = Error{Errc::corrupt, "the order of the rows in " + path + " is damaged; " + damage_remedy(path)};
     return false;
@@ -223,8 +223,10 @@ Found LmdbTable::get(Part part, BytesView key, Bytes& value) {
   if (!at) return Found::damaged;
   MDB_val k = to_val(stored.view()), data;
   const int rc = mdb_cursor_get(at, &k, &data, MDB_SET_RANGE);
-  if (rc != 0 || to_view(k) != stored.view())
-    return impl_->is_absent(at, stored.view(), rc, k, data) ? Found::no : Found::damaged;
+  if (rc != 0 || to_view(k) != stored.view()) {
+    RowChecks checks(part == Part::rows && key.size() >= kKeyHeadBytes ? key.substr(0, kKeyHeadBytes) : "");
+    return impl_->is_absent(at, stored.view(), rc, k, data, checks) ? Found::no : Found::damaged;
+  }
   const auto row = decode_row(stored.view(), to_view(data));
   if (!row || row->kind == RowKind::more) return Found::damaged;
   if (row->kind == RowKind::first) return impl_->assemble(impl_->dbi(part), stored, *row, value);
@@ -235,13 +237,14 @@ Found LmdbTable::get(Part part, BytesView key, Bytes& value) {
 // What a search does not find may be there all the same, behind a key that a flipped bit has put out of
 // order, or under that key. A search that is led astray ends beside what did it: so the two entries on either
 // side have to stand in order, and the nearest to verify. `at` stands on `next`, where `found` says so.
-bool LmdbTable::Impl::is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data) {
+bool LmdbTable::Impl::is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data,
+                                RowChecks& checks) {
   if (found != 0 && found != MDB_NOTFOUND) return disordered();
   bool certain = true;
   MDB_val further, unused;
   if (found == 0) {
     if (to_view(next) <= key) return disordered();
-    certain = verifies(next, data);
+    certain = checks.is_other_row(to_view(next), to_view(data));
     const int rc = mdb_cursor_get(at, &further, &unused, MDB_NEXT);
     if (rc != MDB_NOTFOUND && (rc != 0 || to_view(further) <= to_view(next))) return disordered();
     if (rc == 0 && mdb_cursor_get(at, &further, &unused, MDB_PREV) != 0) return disordered();
@@ -250,7 +253,7 @@ bool LmdbTable::Impl::is_absent(MDB_cursor* at, BytesView key, int found, MDB_va
   int rc = mdb_cursor_get(at, &before, &data, found == 0 ? MDB_PREV : MDB_LAST);
   if (rc == MDB_NOTFOUND) return certain;
   if (rc != 0 || to_view(before) >= key) return disordered();
-  certain = certain && verifies(before, data);
+  certain = certain && checks.is_other_row(to_view(before), to_view(data));
   rc = mdb_cursor_get(at, &further, &unused, MDB_PREV);
   if (rc != MDB_NOTFOUND && (rc != 0 || to_view(further) >= to_view(before))) return disordered();
   return certain;
@@ -286,10 +289,16 @@ LogPosition LmdbTable::checkpoint() const { return impl_->checkpoint; }
 
 Status LmdbTable::grow() {
   end_read();
+  const std::lock_guard lock(impl_->mapped);
   const int rc = mdb_env_set_mapsize(impl_->env, impl_->map_bytes * 2);
   if (rc != 0) return lmdb_error("grow the map of ", impl_->path, rc);
   impl_->map_bytes *= 2;
   return ok();
+}
+
+void LmdbTable::touch(BytesView key_head) {
+  const std::shared_lock lock(impl_->mapped);
+  touch_rows(impl_->env, impl_->dbi(Part::rows), key_head);
 }
 
 uint64_t LmdbTable::used_bytes() const {
@@ -421,7 +430,7 @@ Table::Written LmdbTable::merge(std::optional<Error>& error) {
 
 class LmdbTable::LmdbCursor final : public Table::Cursor {
  public:
-  LmdbCursor(Impl& table, MDB_dbi dbi) : table_(table), dbi_(dbi) {
+  LmdbCursor(Impl& table, MDB_dbi dbi, BytesView key_head) : table_(table), dbi_(dbi), checks_(key_head) {
     if (mdb_cursor_open(table.reader(), dbi, &cursor_) != 0) sound_ = table.disordered();
   }
   ~LmdbCursor() override {
@@ -435,7 +444,7 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
     stored_key_ = to_val(from);
     int rc = step(from.empty() ? MDB_FIRST : MDB_SET_RANGE);
     if (!from.empty() && (rc != 0 || to_view(stored_key_) != from)) {
-      if (!table_.is_absent(cursor_, from, rc, stored_key_, data_)) sound_ = false;
+      if (!table_.is_absent(cursor_, from, rc, stored_key_, data_, checks_)) sound_ = false;
       if (rc == 0 && !go_back()) rc = step(MDB_SET_RANGE);
     }
     settle(rc);
@@ -445,11 +454,12 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
   void next() override {
     const void* const before = stored_key_.mv_data;
     settle(step(MDB_NEXT));
-    if (valid_ && page_of(before) != page_of(stored_key_.mv_data)) prefetch_page();
+    if (valid_ && ++steps_ > kStepsOfPointRead && page_of(before) != page_of(stored_key_.mv_data))
+      prefetch_page();
   }
 
   Found read(BytesView& value) override {
-    const auto row = decode_row(to_view(stored_key_), to_view(data_));
+    const auto& row = checks_.decode(to_view(stored_key_), to_view(data_));
     if (!row || row->kind == RowKind::more) return Found::damaged;
     if (row->kind == RowKind::whole) {
       value = row->payload;
@@ -463,7 +473,7 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
 
   // The row that a walk ends at is not read, and yet it has to be what it says.
   bool sound() override {
-    if (valid_ && !verifies(stored_key_, data_)) sound_ = false;
+    if (valid_ && !checks_.is_other_row(to_view(stored_key_), to_view(data_))) sound_ = false;
     return sound_;
   }
 
@@ -512,14 +522,16 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
 
   Impl& table_;
   MDB_dbi dbi_;
+  RowChecks checks_;
   MDB_cursor* cursor_ = nullptr;
   MDB_val stored_key_{}, data_{};
   Bytes assembled_;
+  size_t steps_ = 0;
   bool sound_ = true;
 };
 
-std::unique_ptr<Table::Cursor> LmdbTable::cursor(Part part) {
-  return std::make_unique<LmdbCursor>(*impl_, impl_->dbi(part));
+std::unique_ptr<Table::Cursor> LmdbTable::cursor(Part part, BytesView key_head) {
+  return std::make_unique<LmdbCursor>(*impl_, impl_->dbi(part), key_head);
 }
 
 }  // namespace atolldb::storage

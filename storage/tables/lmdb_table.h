@@ -30,7 +30,9 @@ class LmdbTable final : public Table {
   uint64_t above_bytes() const override;
   std::vector<Batch::Range> rows_damaged() const override;
   std::optional<Error> failed() const override;
-  std::unique_ptr<Cursor> cursor(Part part) override;
+  std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) override;
+  // Brings the pages into memory that a read of the key's first rows needs. Any thread may call this.
+  void touch(BytesView key_head);
   // Takes space behind the file's end, which is LMDB's as the file grows.
   bool reserve(uint64_t largest) override;
   Written write(const MemtablePair& changes, LogPosition position, std::optional<Error>& error) override;

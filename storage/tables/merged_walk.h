@@ -11,6 +11,8 @@
 namespace atolldb::storage {
 
 inline constexpr size_t kWalkedMemtablesMax = 4;
+// A walk asks for memory ahead only after so many steps, since most walks read one key.
+inline constexpr size_t kStepsOfPointRead = 3;
 
 // Erased entries in a row: between the first and the last there is nothing.
 struct Gap {
@@ -57,6 +59,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
     }
   };
   Gap gap;
+  size_t taken = 0;
   const auto end_gap = [&] {
     if (widest != nullptr && gap.passed > widest->passed) *widest = gap;
     gap.passed = 0;
@@ -108,10 +111,11 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
       end_gap();
       if (!visit(least, entry.value)) return is_sound();
     }
+    ++taken;
     for (size_t i = 0; i < count; ++i) {
       if (!at[i]->is_before(end) || at[i]->key() != least) continue;
       ++*at[i];
-      at[i]->prefetch();
+      if (taken > kStepsOfPointRead) at[i]->prefetch();
       show(i);
     }
     if (base.valid() && base.key() == least) {

@@ -66,7 +66,8 @@ class Table {
     bool valid_ = false;
     BytesView key_;
   };
-  virtual std::unique_ptr<Cursor> cursor(Part part) = 0;
+  // `key_head`: with which all rows begin that the cursor is to find, or empty (store.h).
+  virtual std::unique_ptr<Cursor> cursor(Part part, BytesView key_head) = 0;
 
   // -- the checkpointer; before it begins, whoever makes it
   // Sees to it that two writes of `largest` bytes find space on a disk that is full by then: what is free in

@@ -75,7 +75,7 @@ Verdict judge(const std::string& directory, Rows rows) {
     damage |= found == Found::damaged;
   }
   Rows walked;
-  const auto cursor = (*table)->cursor(Table::Part::rows);
+  const auto cursor = (*table)->cursor(Table::Part::rows, {});
   const auto visit = [&](BytesView key, BytesView value) {
     walked[Bytes(key)] = Bytes(value);
     return true;

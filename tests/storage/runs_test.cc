@@ -196,7 +196,7 @@ TEST_CASE("lmdb table: runs are merged step by step, every row is there througho
     const auto skip_erased = [&] {
       while (expected != model.end() && !expected->second) ++expected;
     };
-    const auto cursor = (*table)->cursor(Table::Part::rows);
+    const auto cursor = (*table)->cursor(Table::Part::rows, {});
     const auto visit = [&](BytesView key, BytesView value) {
       skip_erased();
       REQUIRE(expected != model.end());

@@ -1,0 +1,53 @@
+#include "storage/tables/lmdb_touch.h"
+
+#include <sys/mman.h>
+
+#include <algorithm>
+#include <cstdint>
+
+#include "storage/tables/lmdb_checkpoint.h"
+
+namespace atolldb::storage {
+namespace {
+
+constexpr size_t kTouchedPageBytes = 4096;
+constexpr size_t kTouchedValueBytesMax = 64U << 10;  // One entry has at most a chunk.
+constexpr int kTouchedEntriesMax = 32, kTouchedNeighbours = 2;
+
+void touch_value(BytesView value) {
+  value = value.substr(0, kTouchedValueBytesMax);
+  if (value.size() > kTouchedPageBytes) {  // The disk gets one request, instead of one for each fault.
+    const size_t offset = reinterpret_cast<uintptr_t>(value.data()) % kTouchedPageBytes;
+    ::madvise(const_cast<char*>(value.data()) - offset, offset + value.size(), MADV_WILLNEED);
+  }
+  const volatile char* const bytes = value.data();
+  for (size_t at = 0; at < value.size(); at += kTouchedPageBytes)
+    static_cast<void>(bytes[at] + bytes[std::min(at + kTouchedPageBytes, value.size()) - 1]);
+}
+
+void touch_from(MDB_cursor* at, BytesView key_head) {
+  MDB_val key = to_val(key_head), data;
+  int rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE);
+  for (int i = 0; i < kTouchedEntriesMax && rc == 0 && to_view(key).starts_with(key_head); ++i) {
+    touch_value(to_view(data));
+    rc = mdb_cursor_get(at, &key, &data, MDB_NEXT);
+  }
+  if (rc == 0) mdb_cursor_get(at, &key, &data, MDB_NEXT);
+  key = to_val(key_head);
+  rc = mdb_cursor_get(at, &key, &data, MDB_SET_RANGE);
+  for (int i = 0; i < kTouchedNeighbours && rc == 0; ++i) rc = mdb_cursor_get(at, &key, &data, MDB_PREV);
+}
+
+}  // namespace
+
+void touch_rows(MDB_env* env, MDB_dbi rows, BytesView key_head) {
+  MDB_txn* txn = nullptr;
+  if (mdb_txn_begin(env, nullptr, MDB_RDONLY, &txn) != 0) return;
+  if (MDB_cursor* at = nullptr; mdb_cursor_open(txn, rows, &at) == 0) {
+    touch_from(at, key_head);
+    mdb_cursor_close(at);
+  }
+  mdb_txn_abort(txn);
+}
+
+}  // namespace atolldb::storage

@@ -1,0 +1,132 @@
+#include "storage/tables/prefetcher.h"
+
+#include <pthread.h>
+#include <sys/resource.h>
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+namespace atolldb::storage {
+namespace {
+
+constexpr size_t kFetchThreads =
+    8;  // A solid-state disk serves this many reads at once without slowing down.
+constexpr size_t kFetchesUnderWayMax = 4'096;
+constexpr size_t kRecentBuckets = 1U << 16;  // 2 MiB for 262,144 keys
+constexpr uint32_t kRecentSeconds = 60;
+constexpr Duration kFaultPeriod = Duration::seconds(1), kPrefetchingLasts = Duration::seconds(10);
+// Rarer faults do not reach the 99th percentile, and cost less than handing requests to threads would.
+constexpr uint64_t kFaultsInPeriodMin = 4, kRequestsPerFaultMax = 200;
+
+uint64_t hash_of_head(BytesView head) { return std::hash<BytesView>()(head); }
+uint32_t tag_of(uint64_t hash) { return static_cast<uint32_t>(hash >> 32); }
+
+}  // namespace
+
+uint64_t major_faults_of_thread() {
+  rusage usage{};
+  ::getrusage(RUSAGE_THREAD, &usage);
+  return static_cast<uint64_t>(usage.ru_majflt);
+}
+
+Prefetcher::~Prefetcher() {
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  has_work_.notify_all();
+  for (std::thread& thread : threads_) thread.join();
+}
+
+void Prefetcher::note_faults(Instant now, uint64_t loop_faults) {
+  second_ = static_cast<uint32_t>(now.ns / 1'000'000'000) + 1;
+  if (now - period_began_ >= kFaultPeriod) {
+    const uint64_t total = loop_faults + thread_faults_.load(std::memory_order_relaxed);
+    const uint64_t faults = total - std::exchange(faults_before_period_, total);
+    const uint64_t requests = std::exchange(requests_in_period_, 0);
+    period_began_ = now;
+    if (faults >= kFaultsInPeriodMin && requests >= kFaultsInPeriodMin &&
+        faults * kRequestsPerFaultMax >= requests)
+      on_until_ = now + kPrefetchingLasts;
+  }
+  if (now < on_until_ && threads_.empty()) start_threads();
+  is_on_ = now < on_until_ && !threads_.empty();
+}
+
+void Prefetcher::start_threads() {
+  recent_.resize(kRecentBuckets);
+  try {
+    while (threads_.size() < kFetchThreads)
+      ::pthread_setname_np(threads_.emplace_back([this] { work(); }).native_handle(), "prefetch");
+  } catch (const std::system_error&) {
+    if (threads_.empty()) on_until_ = period_began_;  // The system has no threads to give, so the loop reads.
+  }
+}
+
+bool Prefetcher::fetch(BytesView head) {
+  ++requests_in_period_;
+  if (!is_on_) return false;
+  const uint64_t hash = hash_of_head(head);
+  if (refresh(hash)) return false;
+  if (under_way_.contains(hash)) return true;
+  if (under_way_.size() >= kFetchesUnderWayMax) return true;  // The request asks again when there is room.
+  under_way_.insert(hash);
+  ++fetches_;
+  {
+    const std::lock_guard lock(mutex_);
+    waiting_.emplace_back(head);
+  }
+  has_work_.notify_one();
+  return true;
+}
+
+bool Prefetcher::take_finished() {
+  if (under_way_.empty()) return false;
+  std::unique_lock lock(mutex_);
+  const std::vector<uint64_t> finished = std::exchange(finished_, {});
+  lock.unlock();
+  for (const uint64_t hash : finished) {
+    under_way_.erase(hash);
+    remember(hash);
+  }
+  return !finished.empty();
+}
+
+// Returns whether the key is recent, and notes its use if so.
+bool Prefetcher::refresh(uint64_t hash) {
+  for (Recent& recent : recent_[hash % kRecentBuckets]) {
+    if (recent.tag != tag_of(hash) || recent.second == 0 || second_ - recent.second > kRecentSeconds)
+      continue;
+    recent.second = second_;
+    return true;
+  }
+  return false;
+}
+
+void Prefetcher::remember(uint64_t hash) {
+  *std::ranges::min_element(recent_[hash % kRecentBuckets], {}, &Recent::second) = {tag_of(hash), second_};
+}
+
+void Prefetcher::work() {
+  uint64_t faults = major_faults_of_thread();
+  std::unique_lock lock(mutex_);
+  while (true) {
+    has_work_.wait(lock, [this] { return stopping_ || !waiting_.empty(); });
+    if (stopping_) return;
+    const Bytes head = std::move(waiting_.front());
+    waiting_.pop_front();
+    lock.unlock();
+    touch_(head);
+    const uint64_t before = std::exchange(faults, major_faults_of_thread());
+    thread_faults_.fetch_add(faults - before, std::memory_order_relaxed);
+    lock.lock();
+    finished_.push_back(hash_of_head(head));
+    if (finished_.size() > 1) continue;  // The loop has been woken already.
+    lock.unlock();
+    notify_();
+    lock.lock();
+  }
+}
+
+}  // namespace atolldb::storage

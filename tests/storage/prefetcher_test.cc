@@ -1,0 +1,70 @@
+#include "storage/tables/prefetcher.h"
+
+#include <catch2/catch.hpp>
+#include <semaphore>
+
+#include "storage/tables/row_checks.h"
+
+using namespace atolldb;
+using namespace atolldb::storage;
+
+namespace {
+
+// A prefetcher whose disk answers when the test allows it.
+struct HeldDisk {
+  // One second passes, with so many requests and faults.
+  void pass_second(uint64_t requests, uint64_t faults) {
+    for (uint64_t i = 0; i < requests; ++i) prefetcher.fetch("warm");
+    now = now + Duration::seconds(1);
+    prefetcher.note_faults(now, all_faults += faults);
+  }
+  void finish_fetch() {
+    answers.release();
+    woken.acquire();
+    REQUIRE(prefetcher.take_finished());
+  }
+
+  std::counting_semaphore<> answers{0}, woken{0};
+  Instant now;
+  uint64_t all_faults = 0;
+  Prefetcher prefetcher{[this](BytesView) { answers.acquire(); }, [this] { woken.release(); }};
+};
+
+}  // namespace
+
+TEST_CASE("prefetcher: faults are rare, no request waits", "[storage]") {
+  HeldDisk disk;
+  disk.pass_second(100, 3);
+  CHECK_FALSE(disk.prefetcher.fetch("cold"));
+  disk.pass_second(100'000, 100);
+  CHECK_FALSE(disk.prefetcher.fetch("cold"));
+}
+
+TEST_CASE("prefetcher: faults are frequent, a key waits once and other keys do not wait for it",
+          "[storage]") {
+  HeldDisk disk;
+  disk.pass_second(1'000, 100);
+  REQUIRE(disk.prefetcher.fetch("warm"));
+  disk.finish_fetch();
+  CHECK(disk.prefetcher.fetch("cold"));
+  CHECK(disk.prefetcher.fetch("cold"));
+  CHECK_FALSE(disk.prefetcher.take_finished());
+  CHECK_FALSE(disk.prefetcher.fetch("warm"));
+  disk.finish_fetch();
+  CHECK_FALSE(disk.prefetcher.fetch("cold"));
+  CHECK(disk.prefetcher.fetches() == 2);
+
+  for (int second = 0; second < 11; ++second) disk.pass_second(1'000, 0);
+  CHECK_FALSE(disk.prefetcher.fetch("other"));
+}
+
+TEST_CASE("row checks: a large row beside a search, it is verified if its key may be the sought one",
+          "[storage]") {
+  const Bytes head = "0123456789", payload(5'000, 'v');
+  Bytes stored(stored_size(RowKind::whole, payload.size()), '\0');
+  encode_row(stored.data(), head + "key", {RowKind::whole, payload});
+  CHECK(RowChecks(head).is_other_row(head + "key", stored));
+  CHECK_FALSE(RowChecks(head).is_other_row("0123456xyzkey", stored));
+  CHECK(RowChecks(head).is_other_row("0123uvwxyzkey", stored));
+  CHECK_FALSE(RowChecks("").is_other_row("0123uvwxyzkey", stored));
+}
