@@ -69,8 +69,10 @@ size_t read_head(Reader& reader, DotSet& dots) {
 
 // The bytes of an element that is added hold no id, so only the subject differs.
 void write_more_elements(Writer& writer, Part like, const std::vector<BytesView>& elements) {
-  for (const BytesView element : elements) {
-    like.subject = element;
+  constexpr size_t kElementsAhead = 16;  // In row order, the elements lie all over the memory.
+  for (size_t i = 0; i < elements.size(); ++i) {
+    if (i + kElementsAhead < elements.size()) __builtin_prefetch(elements[i + kElementsAhead].data());
+    like.subject = elements[i];
     write(writer, like);
   }
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
@@ -22,7 +23,11 @@ std::vector<Element> in_row_order(const std::vector<BytesView>& elements) {
   std::vector<Element> out;
   out.reserve(elements.size());
   for (const BytesView element : elements) out.push_back({element_row(element), element});
-  std::ranges::sort(out, {}, &Element::name);
+  // Comparing numbers first saves a call of memcmp for nearly every pair.
+  const auto first_half = [](const Element& one) { return read_big_endian({one.name.id.data(), 8}); };
+  std::ranges::sort(out, [&](const Element& a, const Element& b) {
+    return first_half(a) != first_half(b) ? first_half(a) < first_half(b) : a.name < b.name;
+  });
   const auto same = [](const Element& a, const Element& b) { return a.name == b.name; };
   out.erase(std::unique(out.begin(), out.end(), same), out.end());
   return out;

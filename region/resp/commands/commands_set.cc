@@ -101,6 +101,7 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
     if (how == Combine::intersection) std::ranges::stable_sort(sets, {}, &Operand::size);
   }
   Members result;
+  std::vector<Bytes> united;  // A union that is stored is copied page by page, and not in one long event.
   size_t bytes = 0;
   for (const Operand& set : sets) {
     const bool adds = how == Combine::all || &set == &sets.front(),
@@ -122,6 +123,9 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
       Request page = next;
       Response found = co_await c.ask(std::move(page));
       for (const Bytes& member : found.values) bytes += member.size() + sizeof member;
+      if (store && how == Combine::all)
+        for (const Bytes& member : found.values)
+          if (!result.contains(member)) united.push_back(member);
       if (!take_page(c, std::move(found), adds ? result : others, next)) co_return;
       if (bytes > kCombinedBytesMax) {
         c.reply.error("TOOLARGE the sets have more than " + std::to_string(kCombinedBytesMax) +
@@ -134,7 +138,8 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
   }
   if (store) {
     Request request = request_of(Op::sreplace, c.words[1]);
-    request.args.assign(result.begin(), result.end());
+    request.args = std::move(united);
+    if (how != Combine::all) request.args.assign(result.begin(), result.end());
     const Response done = co_await c.ask(std::move(request));
     if (!c.failed(done)) c.reply.integer(static_cast<int64_t>(result.size()));
     co_return;
