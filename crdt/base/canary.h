@@ -10,194 +10,196 @@
 namespace atolldb {
 
 // Name, and what goes wrong.
-#define ATOLL_CANARY_LIST(X)                                                                          \
-  X(acknowledge_at_w_minus_1, "a write is settled when W-1 replicas have it")                         \
-  X(acknowledge_before_sync, "a replica acknowledges what its log has not synced")                    \
-  X(append_below_the_promise, "a replica takes an append below the epoch that it has promised")       \
-  X(promise_not_logged, "a promise is not in the log")                                                \
-  X(promise_counts_too_early, "a promise counts before what it names has been fetched")               \
-  X(takeover_by_one, "a candidate is active with its own promise alone")                              \
-  X(takeover_settles_all, "what a takeover finds counts as settled, and is not counted anew")         \
-  X(read_without_confirming, "a read is answered without asking whether the epoch stands")            \
-  X(confirmed_before_the_read, "a confirmation from before the read counts")                          \
-  X(read_before_settled, "a read shows what is not settled")                                          \
-  X(sum_before_settled, "an increment tells a sum of which others are not settled")                   \
-  X(deposed_is_rejected, "what a deposed coordinator had in work is answered as rejected")            \
-  X(adds_in_any_order, "an add is logged without the add before it")                                  \
-  X(request_id_not_kept, "an increment is committed without its request id")                          \
-  X(request_ids_not_exchanged, "a complete exchange brings no request ids")                           \
-  X(retry_runs_early, "a retry runs before every replica has reported")                               \
-  X(forwarded_twice, "a forwarded frame that comes twice runs twice")                                 \
-  X(old_disk_votes, "a disk that is not the latest is not asked about")                               \
-  X(actor_kept, "the actor is kept over a restart")                                                   \
-  X(dot_forgotten, "a restart forgets some dots")                                                     \
-  X(damaged_row_absent, "a damaged row counts as absent")                                             \
-  X(outbox_dropped, "what waits for a region counts as received when it answers")                     \
-  X(sibling_dropped, "a merge keeps one sibling")                                                     \
-  X(wall_clock_first, "a later wall clock wins over what it had been seen by")                        \
-  X(clock_before_rows, "an exchange joins its clock before its rows")                                 \
-  X(clock_before_range, "an exchange's clock counts for ranges that have not arrived")                \
-  X(exchange_ends_early, "an exchange ends with its first chunk")                                     \
-  X(absent_not_spoken_for, "an exchange says nothing of rows that its sender does not have")          \
-  X(scan_strips_all, "rows are stripped of more than a running scan's clock covers")                  \
-  X(remove_without_dot, "a remove is merged and its dot is not")                                      \
-  X(context_not_kept, "what a late update had superseded is forgotten")                               \
-  X(clear_by_element, "a clear voids the elements that are there, and none that come late")           \
-  X(cleared_row_shown, "what a clear has excluded is shown until its row has gone")                   \
-  X(sweep_ends_early, "of a large collection that is cleared, the first rows go")                     \
-  X(sweep_not_kept, "a restart forgets what is being cleared")                                        \
-  X(contexts_of_rows_merged, "what was seen of one element counts as seen of all")                    \
-  X(set_leaves_totals, "a set does not say which adds it has seen")                                   \
-  X(baseline_of_another_start, "a baseline counts for a total that started after it")                 \
-  X(journal_dropped, "an overwritten sibling that nobody was shown is not written down")              \
-  X(restore_drops_others, "what is written back takes siblings along that nobody was shown")          \
-  X(restore_leaves_no_mark, "a lost sum that is written back can be written back again")              \
-  X(removed_returns, "a dot that the clock covers and no row holds is taken for new")                 \
-  X(element_kept, "of what both sides hold, nothing is voided")                                       \
-  X(digest_left, "a row that goes stays in the digest")                                               \
-  X(siblings_left, "a set supersedes the value that is shown, and no other sibling")                  \
-  X(context_of_the_future, "what a client's context names counts as seen, held or not")               \
-  X(index_keeps_old_score, "a member whose score changes keeps its place in the index")               \
-  X(index_shows_removed, "ranges show members that have expired or were cleared")                     \
-  X(decimal_baseline_ignored, "decimal increments that were removed count again")                     \
-  X(field_keeps_totals, "a field that is set does not say which adds it has seen")                    \
-  X(promise_asked_once, "a candidate asks once for each promise")                                     \
-  X(fenced_goes_on, "a coordinator does not hear that it is deposed")                                 \
-  X(replica_not_exchanged, "a replica that lacks what the outbox has lost is not told")               \
-  X(region_not_exchanged, "a region that lacks what the outbox has lost is not told")                 \
-  X(delete_not_waited_for, "a read that finds nothing does not wait for the delete")                  \
-  X(request_id_of_elsewhere, "a request id of another region is taken")                               \
-  X(random_not_of_the_seed, "something random does not come from the seed")                           \
-  X(memory_from_one, "a node that lost its memory votes again after one exchange")                    \
-  X(wall_clock_unbounded, "a node far ahead of the others stamps with its own clock")                 \
-  X(remove_by_name, "an element that was removed stays out, whoever adds it anew")                    \
-  X(stamps_alone, "of two values with equal stamps the first in the row wins")                        \
-  X(failed_sync_ignored, "a sync that failed counts as done")                                         \
-  X(refused_write_counts, "a write to the log that the disk refused counts as done")                  \
-  X(checksum_without_place, "a log record verifies at any place and in any life")                     \
-  X(tail_not_synced, "what recovery has read counts as durable as it lies there")                     \
-  X(rows_before_records, "a checkpoint does not wait until its records are synced")                   \
-  X(start_waits_for_regions, "a node that starts waits for every other region")                       \
-  X(verdict_without_epoch, "of two verdicts the one that came first counts")                          \
-  X(takeover_gives_no_verdict, "a takeover does not judge what came to light late")                   \
-  X(late_condition_holds, "a conditional write that comes late holds, whatever is there now")         \
-  X(verdict_overtaken, "requests overtake a conditional write whose verdict is not settled")          \
-  X(rivals_both_hold, "a takeover lets two writes hold of which neither saw the other")               \
-  X(outcome_enters_no_epoch, "a verdict that is carried out says nothing of its epoch")               \
-  X(takeover_opens_early, "a takeover tells outcomes before W logs have all its verdicts")            \
-  X(dropped_outcomes_ignored, "a takeover opens without the outcomes that its log has dropped")       \
-  X(token_ignored, "what a session has seen in another region is not asked for")                      \
-  X(marker_joined_before_rows, "a marker counts as covered before what it names is here")             \
-  X(silent_region_forgotten, "what a region has of one that is gone is told to nobody")               \
-  X(conflict_not_listed, "the index of conflicts leaves out updates of other regions")                \
-  X(expired_shown, "reads show what has expired until it is removed")                                 \
-  X(expiry_forgets_values, "EXPIRE does not say which values it is about")                            \
-  X(exchange_without_timers, "an exchange brings no deadlines that EXPIRE has given")                 \
-  X(deadline_not_indexed, "a key that expires is not found when its time has come")                   \
-  X(timer_outlives_write, "the EXPIRE of a counter outlives a SET, and takes later increments")       \
-  X(expired_not_raised, "an answer that a key has expired binds no later coordinator")                \
-  X(session_raises_no_stamp, "what a session was told has expired may be there elsewhere")            \
-  X(stamps_above_lost_ids, "after lost disks, live keys count as expired for a minute")               \
-  X(removal_by_deposed, "a coordinator that is cut off removes what its successor has prolonged")     \
-  X(removal_waits_for_nobody, "a region removes a key that another one has prolonged")                \
-  X(baseline_dropped_early, "what a delete had observed of a total is forgotten at once")             \
-  X(baselines_stay, "what a delete had observed of a total is kept for ever")                         \
-  X(horizon_by_some, "a horizon does not wait for what a former coordinator may yet bring")           \
-  X(horizon_not_awaited, "a horizon counts before all that it speaks of is here")                     \
-  X(dead_connection_kept, "a connection that carries nothing stays as long as it stands")             \
-  X(slow_link_is_silent, "a frame that takes long to cross counts as silence")                        \
-  X(detour_without_answer, "a node takes a detour that no probe has come back on")                    \
-  X(one_candidate_only, "a search for a detour probes the same forwarder every time")                 \
-  X(detour_not_followed, "a node that hears its peer directly does not answer on its detour")         \
-  X(detour_counts_as_direct, "a relayed frame counts as a sign of a working direct link")             \
-  X(direct_link_untried, "no heartbeats try the direct link beside a detour")                         \
-  X(detour_kept, "a detour stays when the direct link works again")                                   \
-  X(lost_forwarder_kept, "a detour stays when its forwarder is gone")                                 \
-  X(slow_leg_is_lost, "a slow link to the forwarder ends a detour")                                   \
-  X(far_leg_unreported, "a forwarder does not report that its other link is slow")                    \
-  X(new_process_answers, "a node that has just started answers probes")                               \
-  X(relayed_for_anybody, "a forwarder relays frames that are not its sender's own")                   \
-  X(any_origin_is_vouched_for, "a forwarder may speak for nodes of the receiver's region")            \
-  X(heartbeats_suffice, "a node that sends heartbeats counts as well, whatever it says")              \
-  X(timeout_stays_longest, "a node with a steady rhythm is waited for as long as any")                \
-  X(rhythm_not_learned, "a node that often stalls gets no longer timeout")                            \
-  X(timeout_without_floor, "a steady rhythm makes the timeout as short as it likes")                  \
-  X(own_pause_counts, "a node that was paused takes the others for silent")                           \
-  X(increment_waits_for_all, "an increment in flight waits for a replica that is down")               \
-  X(cut_off_node_waits, "a node without a quorum lets each request wait until its timeout")           \
-  X(half_merged_is_read, "requests see a key between the steps of a large update")                    \
-  X(half_merged_is_kept, "a checkpoint begins between the steps of a large update")                   \
-  X(half_merged_is_scanned, "an exchange begins between the steps of a large update")                 \
-  X(changed_field_not_named, "a large map's clear misses a field that has become a counter")          \
-  X(behind_replica_answers, "a replica that knows that it is behind answers a read with R = 1")       \
-  X(read_repair_not_asked, "a read that finds its replica behind asks for nothing")                   \
-  X(ways_overtake, "a read with R = 1 overtakes its connection's write of the key")                   \
-  X(weak_reply_before_sync, "a write with W = 1 is acknowledged before its log is synced")            \
-  X(lone_write_enters_epoch, "a lone write is logged under its candidate's epoch")                    \
-  X(lone_without_promise, "a replica writes alone under its old coordinator's epoch")                 \
-  X(lone_id_of_any_epoch, "a lone replica counts an increment whose id names another epoch")          \
-  X(horizon_without_acks, "a horizon does not wait for a replica that may write alone")               \
-  X(increments_hinted, "a replica that leaves the ring hands off its increments")                     \
-  X(hint_without_predecessor, "a sloppy write is hinted although it follows what one disk has")       \
-  X(hint_acknowledged_before_sync, "a stand-in acknowledges a hint that its log has not synced")      \
-  X(hint_dropped_early, "a hint is dropped before its update is committed")                           \
-  X(weak_writes_left_behind, "a replica that leaves the ring erases its weak writes")                 \
-  X(filler_by_some, "an update is given up although a silent replica may have it")                    \
-  X(promises_from_one_ring, "while two rings count, a takeover asks the new one alone")               \
-  X(writes_in_one_ring, "while two rings count, a write is in one of them")                           \
-  X(ring_begins_unlearned, "replicas that are to come count before they have anything")               \
-  X(ring_begins_without_data, "a ring counts alone before it has all that is settled")                \
-  X(old_ring_goes_on, "a ring ends before its replicas know that")                                    \
-  X(way_back_direct, "a change that is taken back ends without asking the other ring")                \
-  X(who_has_left_is_heard, "what a replica says counts after it has left")                            \
-  X(who_has_left_remembers, "a replica that comes back goes on with what it had")                     \
-  X(lost_disk_of_a_newcomer, "a new replica that has lost its disk votes at once")                    \
-  X(old_ring_forgets_out, "a node that comes back counts in the ring that it had left")               \
-  X(minority_counts_silence, "a node that reaches few others counts their silence")                   \
-  X(one_witness_takes_out, "a node goes out that one other node misses")                              \
-  X(node_returns_at_once, "a node comes back into the ring as soon as it is heard")                   \
-  X(out_by_hand_returns, "a steward brings back a node that an operator has taken out")               \
-  X(hold_ignored, "a steward takes out a node that is held")                                          \
-  X(out_beyond_a_third, "a steward takes out more than a third of a region")                          \
-  X(whole_zone_goes_out, "a steward takes out all nodes of a zone")                                   \
-  X(steward_fills_disks, "a steward gives partitions to nodes without room")                          \
-  X(steward_begins_what_cannot_end, "a steward begins a change that needs a dead node")               \
-  X(steward_ends_change_early, "a steward ends a change before its partitions have arrived")          \
-  X(stalled_change_stays, "a steward does not undo a change whose newcomer has died")                 \
-  X(steward_ignores_accepted, "a steward proposes its own revision over an accepted one")             \
-  X(steward_completes_any_file, "a steward completes an operator's interrupted change")               \
-  X(stewards_proposal_stays, "nobody completes the proposal of a steward that has stopped")           \
-  X(steward_overwrites_edited_file, "a steward's revision replaces a file edited by hand")            \
-  X(newcomers_vote, "replicas that are to come are counted as if they had arrived")                   \
-  X(learners_get_all, "replicas that are to come get what may yet be lost")                           \
-  X(steps_ignored, "a walk that has passed as many entries as it may goes on")                        \
-  X(late_dots_stay, "an exchange by difference leaves what came late to an equal leaf")               \
-  X(plain_set_on_another_clock, "a follower writes a finished row whatever it had seen itself")       \
-  X(script_on_unsettled_rows, "a script runs on updates that a takeover may lose")                    \
-  X(script_without_verdict, "a script that comes to light late takes effect")                         \
-  X(failed_script_writes, "what a script wrote before its error takes effect")                        \
-  X(watch_misses_plain_set, "a plain SET does not count as a change of a watched key")                \
-  X(watch_misses_arrivals, "an update of another region does not count as a change of a watched key") \
-  X(watch_survives_takeover, "a watch holds under a later coordinator")                               \
-  X(transaction_overtaken, "requests pass a large transaction of their key between its steps")        \
-  X(transaction_on_unsettled_rows, "a transaction does not wait for its key's uncommitted writes")    \
-  X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                        \
-  X(put_back_without_baselines, "a restored sum leaves the increments that it includes")              \
-  X(put_back_with_fresh_stamps, "restored values get the timestamp of the restore")                   \
-  X(script_sum_in_value, "a script's increment behind its SET becomes part of the value")             \
-  X(lost_updates_pulled_once, "a region that cannot pull its lost updates at once never does")        \
-  X(missing_updates_stay, "updates that a replica lacks and nobody sends are not fetched")            \
-  X(lag_is_a_difference, "updates that are still being sent count as a lasting difference")           \
-  X(new_region_votes_empty, "the nodes of a new region vote without having fetched the data")         \
-  X(region_opens_behind, "a new region serves before it has what the others had acknowledged")        \
-  X(closed_region_serves, "a region that is being removed goes on taking writes")                     \
-  X(region_leaves_early, "a region is removed before the others have its writes")                     \
-  X(departed_not_passed_on, "the updates of a departed region stay in the regions that have them")    \
-  X(levelling_ends_early, "a departed region is forgotten before its updates are everywhere")         \
-  X(removal_waits_for_gone, "expired keys wait for a region that is gone")                            \
-  X(gone_actors_stay, "rows wait for ever for updates that were lost with a region")                  \
-  X(unsent_writes_are_safe, "a region reports writes as replicated that it has not sent")             \
-  X(any_rows_win, "a replica takes different rows from any other, whatever the vote says")            \
+#define ATOLL_CANARY_LIST(X)                                                                                \
+  X(acknowledge_at_w_minus_1, "a write is settled when W-1 replicas have it")                               \
+  X(acknowledge_before_sync, "a replica acknowledges what its log has not synced")                          \
+  X(append_below_the_promise, "a replica takes an append below the epoch that it has promised")             \
+  X(promise_not_logged, "a promise is not in the log")                                                      \
+  X(promise_counts_too_early, "a promise counts before what it names has been fetched")                     \
+  X(takeover_by_one, "a candidate is active with its own promise alone")                                    \
+  X(takeover_settles_all, "what a takeover finds counts as settled, and is not counted anew")               \
+  X(read_without_confirming, "a read is answered without asking whether the epoch stands")                  \
+  X(confirmed_before_the_read, "a confirmation from before the read counts")                                \
+  X(promise_of_any_epoch_confirms, "a forwarded read counts as confirmed whatever its sender has promised") \
+  X(promise_confirms_later_reads, "the promise of a forwarded read counts for other reads too")             \
+  X(read_before_settled, "a read shows what is not settled")                                                \
+  X(sum_before_settled, "an increment tells a sum of which others are not settled")                         \
+  X(deposed_is_rejected, "what a deposed coordinator had in work is answered as rejected")                  \
+  X(adds_in_any_order, "an add is logged without the add before it")                                        \
+  X(request_id_not_kept, "an increment is committed without its request id")                                \
+  X(request_ids_not_exchanged, "a complete exchange brings no request ids")                                 \
+  X(retry_runs_early, "a retry runs before every replica has reported")                                     \
+  X(forwarded_twice, "a forwarded frame that comes twice runs twice")                                       \
+  X(old_disk_votes, "a disk that is not the latest is not asked about")                                     \
+  X(actor_kept, "the actor is kept over a restart")                                                         \
+  X(dot_forgotten, "a restart forgets some dots")                                                           \
+  X(damaged_row_absent, "a damaged row counts as absent")                                                   \
+  X(outbox_dropped, "what waits for a region counts as received when it answers")                           \
+  X(sibling_dropped, "a merge keeps one sibling")                                                           \
+  X(wall_clock_first, "a later wall clock wins over what it had been seen by")                              \
+  X(clock_before_rows, "an exchange joins its clock before its rows")                                       \
+  X(clock_before_range, "an exchange's clock counts for ranges that have not arrived")                      \
+  X(exchange_ends_early, "an exchange ends with its first chunk")                                           \
+  X(absent_not_spoken_for, "an exchange says nothing of rows that its sender does not have")                \
+  X(scan_strips_all, "rows are stripped of more than a running scan's clock covers")                        \
+  X(remove_without_dot, "a remove is merged and its dot is not")                                            \
+  X(context_not_kept, "what a late update had superseded is forgotten")                                     \
+  X(clear_by_element, "a clear voids the elements that are there, and none that come late")                 \
+  X(cleared_row_shown, "what a clear has excluded is shown until its row has gone")                         \
+  X(sweep_ends_early, "of a large collection that is cleared, the first rows go")                           \
+  X(sweep_not_kept, "a restart forgets what is being cleared")                                              \
+  X(contexts_of_rows_merged, "what was seen of one element counts as seen of all")                          \
+  X(set_leaves_totals, "a set does not say which adds it has seen")                                         \
+  X(baseline_of_another_start, "a baseline counts for a total that started after it")                       \
+  X(journal_dropped, "an overwritten sibling that nobody was shown is not written down")                    \
+  X(restore_drops_others, "what is written back takes siblings along that nobody was shown")                \
+  X(restore_leaves_no_mark, "a lost sum that is written back can be written back again")                    \
+  X(removed_returns, "a dot that the clock covers and no row holds is taken for new")                       \
+  X(element_kept, "of what both sides hold, nothing is voided")                                             \
+  X(digest_left, "a row that goes stays in the digest")                                                     \
+  X(siblings_left, "a set supersedes the value that is shown, and no other sibling")                        \
+  X(context_of_the_future, "what a client's context names counts as seen, held or not")                     \
+  X(index_keeps_old_score, "a member whose score changes keeps its place in the index")                     \
+  X(index_shows_removed, "ranges show members that have expired or were cleared")                           \
+  X(decimal_baseline_ignored, "decimal increments that were removed count again")                           \
+  X(field_keeps_totals, "a field that is set does not say which adds it has seen")                          \
+  X(promise_asked_once, "a candidate asks once for each promise")                                           \
+  X(fenced_goes_on, "a coordinator does not hear that it is deposed")                                       \
+  X(replica_not_exchanged, "a replica that lacks what the outbox has lost is not told")                     \
+  X(region_not_exchanged, "a region that lacks what the outbox has lost is not told")                       \
+  X(delete_not_waited_for, "a read that finds nothing does not wait for the delete")                        \
+  X(request_id_of_elsewhere, "a request id of another region is taken")                                     \
+  X(random_not_of_the_seed, "something random does not come from the seed")                                 \
+  X(memory_from_one, "a node that lost its memory votes again after one exchange")                          \
+  X(wall_clock_unbounded, "a node far ahead of the others stamps with its own clock")                       \
+  X(remove_by_name, "an element that was removed stays out, whoever adds it anew")                          \
+  X(stamps_alone, "of two values with equal stamps the first in the row wins")                              \
+  X(failed_sync_ignored, "a sync that failed counts as done")                                               \
+  X(refused_write_counts, "a write to the log that the disk refused counts as done")                        \
+  X(checksum_without_place, "a log record verifies at any place and in any life")                           \
+  X(tail_not_synced, "what recovery has read counts as durable as it lies there")                           \
+  X(rows_before_records, "a checkpoint does not wait until its records are synced")                         \
+  X(start_waits_for_regions, "a node that starts waits for every other region")                             \
+  X(verdict_without_epoch, "of two verdicts the one that came first counts")                                \
+  X(takeover_gives_no_verdict, "a takeover does not judge what came to light late")                         \
+  X(late_condition_holds, "a conditional write that comes late holds, whatever is there now")               \
+  X(verdict_overtaken, "requests overtake a conditional write whose verdict is not settled")                \
+  X(rivals_both_hold, "a takeover lets two writes hold of which neither saw the other")                     \
+  X(outcome_enters_no_epoch, "a verdict that is carried out says nothing of its epoch")                     \
+  X(takeover_opens_early, "a takeover tells outcomes before W logs have all its verdicts")                  \
+  X(dropped_outcomes_ignored, "a takeover opens without the outcomes that its log has dropped")             \
+  X(token_ignored, "what a session has seen in another region is not asked for")                            \
+  X(marker_joined_before_rows, "a marker counts as covered before what it names is here")                   \
+  X(silent_region_forgotten, "what a region has of one that is gone is told to nobody")                     \
+  X(conflict_not_listed, "the index of conflicts leaves out updates of other regions")                      \
+  X(expired_shown, "reads show what has expired until it is removed")                                       \
+  X(expiry_forgets_values, "EXPIRE does not say which values it is about")                                  \
+  X(exchange_without_timers, "an exchange brings no deadlines that EXPIRE has given")                       \
+  X(deadline_not_indexed, "a key that expires is not found when its time has come")                         \
+  X(timer_outlives_write, "the EXPIRE of a counter outlives a SET, and takes later increments")             \
+  X(expired_not_raised, "an answer that a key has expired binds no later coordinator")                      \
+  X(session_raises_no_stamp, "what a session was told has expired may be there elsewhere")                  \
+  X(stamps_above_lost_ids, "after lost disks, live keys count as expired for a minute")                     \
+  X(removal_by_deposed, "a coordinator that is cut off removes what its successor has prolonged")           \
+  X(removal_waits_for_nobody, "a region removes a key that another one has prolonged")                      \
+  X(baseline_dropped_early, "what a delete had observed of a total is forgotten at once")                   \
+  X(baselines_stay, "what a delete had observed of a total is kept for ever")                               \
+  X(horizon_by_some, "a horizon does not wait for what a former coordinator may yet bring")                 \
+  X(horizon_not_awaited, "a horizon counts before all that it speaks of is here")                           \
+  X(dead_connection_kept, "a connection that carries nothing stays as long as it stands")                   \
+  X(slow_link_is_silent, "a frame that takes long to cross counts as silence")                              \
+  X(detour_without_answer, "a node takes a detour that no probe has come back on")                          \
+  X(one_candidate_only, "a search for a detour probes the same forwarder every time")                       \
+  X(detour_not_followed, "a node that hears its peer directly does not answer on its detour")               \
+  X(detour_counts_as_direct, "a relayed frame counts as a sign of a working direct link")                   \
+  X(direct_link_untried, "no heartbeats try the direct link beside a detour")                               \
+  X(detour_kept, "a detour stays when the direct link works again")                                         \
+  X(lost_forwarder_kept, "a detour stays when its forwarder is gone")                                       \
+  X(slow_leg_is_lost, "a slow link to the forwarder ends a detour")                                         \
+  X(far_leg_unreported, "a forwarder does not report that its other link is slow")                          \
+  X(new_process_answers, "a node that has just started answers probes")                                     \
+  X(relayed_for_anybody, "a forwarder relays frames that are not its sender's own")                         \
+  X(any_origin_is_vouched_for, "a forwarder may speak for nodes of the receiver's region")                  \
+  X(heartbeats_suffice, "a node that sends heartbeats counts as well, whatever it says")                    \
+  X(timeout_stays_longest, "a node with a steady rhythm is waited for as long as any")                      \
+  X(rhythm_not_learned, "a node that often stalls gets no longer timeout")                                  \
+  X(timeout_without_floor, "a steady rhythm makes the timeout as short as it likes")                        \
+  X(own_pause_counts, "a node that was paused takes the others for silent")                                 \
+  X(increment_waits_for_all, "an increment in flight waits for a replica that is down")                     \
+  X(cut_off_node_waits, "a node without a quorum lets each request wait until its timeout")                 \
+  X(half_merged_is_read, "requests see a key between the steps of a large update")                          \
+  X(half_merged_is_kept, "a checkpoint begins between the steps of a large update")                         \
+  X(half_merged_is_scanned, "an exchange begins between the steps of a large update")                       \
+  X(changed_field_not_named, "a large map's clear misses a field that has become a counter")                \
+  X(behind_replica_answers, "a replica that knows that it is behind answers a read with R = 1")             \
+  X(read_repair_not_asked, "a read that finds its replica behind asks for nothing")                         \
+  X(ways_overtake, "a read with R = 1 overtakes its connection's write of the key")                         \
+  X(weak_reply_before_sync, "a write with W = 1 is acknowledged before its log is synced")                  \
+  X(lone_write_enters_epoch, "a lone write is logged under its candidate's epoch")                          \
+  X(lone_without_promise, "a replica writes alone under its old coordinator's epoch")                       \
+  X(lone_id_of_any_epoch, "a lone replica counts an increment whose id names another epoch")                \
+  X(horizon_without_acks, "a horizon does not wait for a replica that may write alone")                     \
+  X(increments_hinted, "a replica that leaves the ring hands off its increments")                           \
+  X(hint_without_predecessor, "a sloppy write is hinted although it follows what one disk has")             \
+  X(hint_acknowledged_before_sync, "a stand-in acknowledges a hint that its log has not synced")            \
+  X(hint_dropped_early, "a hint is dropped before its update is committed")                                 \
+  X(weak_writes_left_behind, "a replica that leaves the ring erases its weak writes")                       \
+  X(filler_by_some, "an update is given up although a silent replica may have it")                          \
+  X(promises_from_one_ring, "while two rings count, a takeover asks the new one alone")                     \
+  X(writes_in_one_ring, "while two rings count, a write is in one of them")                                 \
+  X(ring_begins_unlearned, "replicas that are to come count before they have anything")                     \
+  X(ring_begins_without_data, "a ring counts alone before it has all that is settled")                      \
+  X(old_ring_goes_on, "a ring ends before its replicas know that")                                          \
+  X(way_back_direct, "a change that is taken back ends without asking the other ring")                      \
+  X(who_has_left_is_heard, "what a replica says counts after it has left")                                  \
+  X(who_has_left_remembers, "a replica that comes back goes on with what it had")                           \
+  X(lost_disk_of_a_newcomer, "a new replica that has lost its disk votes at once")                          \
+  X(old_ring_forgets_out, "a node that comes back counts in the ring that it had left")                     \
+  X(minority_counts_silence, "a node that reaches few others counts their silence")                         \
+  X(one_witness_takes_out, "a node goes out that one other node misses")                                    \
+  X(node_returns_at_once, "a node comes back into the ring as soon as it is heard")                         \
+  X(out_by_hand_returns, "a steward brings back a node that an operator has taken out")                     \
+  X(hold_ignored, "a steward takes out a node that is held")                                                \
+  X(out_beyond_a_third, "a steward takes out more than a third of a region")                                \
+  X(whole_zone_goes_out, "a steward takes out all nodes of a zone")                                         \
+  X(steward_fills_disks, "a steward gives partitions to nodes without room")                                \
+  X(steward_begins_what_cannot_end, "a steward begins a change that needs a dead node")                     \
+  X(steward_ends_change_early, "a steward ends a change before its partitions have arrived")                \
+  X(stalled_change_stays, "a steward does not undo a change whose newcomer has died")                       \
+  X(steward_ignores_accepted, "a steward proposes its own revision over an accepted one")                   \
+  X(steward_completes_any_file, "a steward completes an operator's interrupted change")                     \
+  X(stewards_proposal_stays, "nobody completes the proposal of a steward that has stopped")                 \
+  X(steward_overwrites_edited_file, "a steward's revision replaces a file edited by hand")                  \
+  X(newcomers_vote, "replicas that are to come are counted as if they had arrived")                         \
+  X(learners_get_all, "replicas that are to come get what may yet be lost")                                 \
+  X(steps_ignored, "a walk that has passed as many entries as it may goes on")                              \
+  X(late_dots_stay, "an exchange by difference leaves what came late to an equal leaf")                     \
+  X(plain_set_on_another_clock, "a follower writes a finished row whatever it had seen itself")             \
+  X(script_on_unsettled_rows, "a script runs on updates that a takeover may lose")                          \
+  X(script_without_verdict, "a script that comes to light late takes effect")                               \
+  X(failed_script_writes, "what a script wrote before its error takes effect")                              \
+  X(watch_misses_plain_set, "a plain SET does not count as a change of a watched key")                      \
+  X(watch_misses_arrivals, "an update of another region does not count as a change of a watched key")       \
+  X(watch_survives_takeover, "a watch holds under a later coordinator")                                     \
+  X(transaction_overtaken, "requests pass a large transaction of their key between its steps")              \
+  X(transaction_on_unsettled_rows, "a transaction does not wait for its key's uncommitted writes")          \
+  X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                              \
+  X(put_back_without_baselines, "a restored sum leaves the increments that it includes")                    \
+  X(put_back_with_fresh_stamps, "restored values get the timestamp of the restore")                         \
+  X(script_sum_in_value, "a script's increment behind its SET becomes part of the value")                   \
+  X(lost_updates_pulled_once, "a region that cannot pull its lost updates at once never does")              \
+  X(missing_updates_stay, "updates that a replica lacks and nobody sends are not fetched")                  \
+  X(lag_is_a_difference, "updates that are still being sent count as a lasting difference")                 \
+  X(new_region_votes_empty, "the nodes of a new region vote without having fetched the data")               \
+  X(region_opens_behind, "a new region serves before it has what the others had acknowledged")              \
+  X(closed_region_serves, "a region that is being removed goes on taking writes")                           \
+  X(region_leaves_early, "a region is removed before the others have its writes")                           \
+  X(departed_not_passed_on, "the updates of a departed region stay in the regions that have them")          \
+  X(levelling_ends_early, "a departed region is forgotten before its updates are everywhere")               \
+  X(removal_waits_for_gone, "expired keys wait for a region that is gone")                                  \
+  X(gone_actors_stay, "rows wait for ever for updates that were lost with a region")                        \
+  X(unsent_writes_are_safe, "a region reports writes as replicated that it has not sent")                   \
+  X(any_rows_win, "a replica takes different rows from any other, whatever the vote says")                  \
   X(late_by_present_clock, "what came while an exchange was asked for does not count as late")
 
 enum class Canary : uint8_t {

@@ -38,7 +38,7 @@ inline uint64_t siphash24(const SipKey& key, BytesView data) {
     v1 ^= v2;
     v2 = std::rotl(v2, 32);
   };
-  const auto absorb = [&](uint64_t word) {
+  const auto absorb = [&](uint64_t word) __attribute__((always_inline)) {
     v3 ^= word;
     round();
     round();

@@ -1,5 +1,7 @@
 #include "crdt/replica/replica.h"
 
+#include <cstring>
+
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/replica_impl.h"
@@ -15,13 +17,12 @@ constexpr size_t kStateFields[] = {0, 4, 5, 7};
 constexpr size_t kSweepFields = 4;  // prefix, what is cleared, cursor, once more
 constexpr size_t kDigestBytes = 16;
 
+// A checkpoint writes 65,536 digests in one event, so each is appended in one piece, as a MessagePack bin.
 void write_digest(Writer& writer, const Digest& digest) {
-  char packed[kDigestBytes];
-  for (int i = 0; i < 8; ++i) {
-    packed[i] = static_cast<char>(digest.high >> (56 - 8 * i));
-    packed[8 + i] = static_cast<char>(digest.low >> (56 - 8 * i));
-  }
-  writer.bin({packed, sizeof packed});
+  const uint64_t halves[] = {__builtin_bswap64(digest.high), __builtin_bswap64(digest.low)};
+  char packed[2 + kDigestBytes] = {'\xc4', kDigestBytes};
+  std::memcpy(packed + 2, halves, kDigestBytes);
+  writer.raw({packed, sizeof packed});
 }
 
 Digest read_digest(Reader& reader) {
@@ -91,6 +92,8 @@ Bytes Replica::encode_state() const {
   write(writer, clock_);
   size_t used = 0;
   for (const Digest& leaf : leaves_) used += leaf == Digest{} ? 0 : 1;
+  constexpr size_t kLeafBytesMax = 4 + kDigestBytes, kRestBytesUsual = 16;
+  out.reserve(out.size() + used * kLeafBytesMax + kRestBytesUsual);
   writer.array(2 * used);
   for (uint32_t i = 0; i < kTreeLeaves; ++i) {
     if (leaves_[i] == Digest{}) continue;

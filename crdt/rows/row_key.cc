@@ -53,12 +53,21 @@ RowName journal_row(const Dot& loser, BytesView item) {
 
 Actor actor_of(const RowName& total) { return unpack_actor({total.id.data(), kActorBytes}); }
 
+std::array<char, 10> key_head(const KeyPlace& place) {
+  const uint16_t partition = __builtin_bswap16(raw(place.partition));
+  const uint64_t hash = __builtin_bswap64(place.hash);
+  std::array<char, 10> out;
+  std::memcpy(out.data(), &partition, sizeof partition);
+  std::memcpy(out.data() + sizeof partition, &hash, sizeof hash);
+  return out;
+}
+
 Bytes key_prefix(const KeyPlace& place, KeyView key) {
   ensure(key.size() <= kKeyBytesMax, "keys are checked before they are placed");
   Bytes out;
   out.reserve(kBeforeKey + key.size() + kAfterKey + 2);  // a row key and the store's chunk number fit as well
-  append_big_endian(out, raw(place.partition), 2);
-  append_big_endian(out, place.hash, 8);
+  const auto head = key_head(place);
+  out.append(head.data(), head.size());
   append_big_endian(out, uint64_t{key.database()} << 12 | key.size(), 2);
   out.append(key.bytes());
   return out;

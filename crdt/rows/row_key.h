@@ -62,6 +62,8 @@ constexpr RowName journal_place() { return {RowTag::journal, {}}; }
 Actor actor_of(const RowName& total);
 
 // What all rows of a key begin with. All of them lie from the prefix up to key_end(prefix).
+// The partition and the hash, with which the key's prefix begins.
+std::array<char, 10> key_head(const KeyPlace& place);
 Bytes key_prefix(const KeyPlace& place, KeyView key);
 Bytes key_end(BytesView prefix);
 // Where the rows of one tag begin and end.

@@ -46,7 +46,22 @@ void Inbox::on(const Prepare& m) {
   coordinators_.retire_if_deposed(m.partition);
 }
 
+// If this node has given the forwarded request up meanwhile, the coordinator has to send the value after all.
+void Inbox::append_with_own_value(const Append& m) {
+  const Bytes* value = router_.forwarded_value(from_, m.value_of_forward);
+  if (value == nullptr || m.entries.size() != 1)
+    return work_.out.send(from_, SendAgain{m.partition, m.epoch});
+  Bytes delta;
+  delta.reserve(m.entries.front().delta.size() + value->size());
+  delta.append(m.entries.front().delta).append(*value);
+  Append whole = m;
+  whole.entries.front().delta = delta;
+  whole.value_of_forward = 0;
+  on(whole);
+}
+
 void Inbox::on(const Append& m) {
+  if (m.value_of_forward != 0) return append_with_own_value(m);
   if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->append(from_, m);
   coordinators_.retire_if_deposed(m.partition);
 }

@@ -126,6 +126,7 @@ class Inbox final : private MessageHandler {
     if (const Partition* partition = partitions_.peek(m.partition))
       upkeep_.comparisons().on(from_, m, *partition);
   }
+  void append_with_own_value(const Append& m);
   Partition* hear_of(PartitionId id, const Epoch& epoch);
   Partition* admit_sender(PartitionId id, const Epoch& epoch);
   // Of the partition that a message is about; nullptr: its sender does not count there.

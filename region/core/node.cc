@@ -224,16 +224,19 @@ void Node::handle_storage(Now now) {
     router_.retry_parked();
   }
   had_room_ = room;
+  if (events.prefetched) router_.retry_parked();
   partitions_.missed().ask_where_there_is_room();
   if (events.durable <= state_.journal.durable) return;
   state_.journal.durable = events.durable;
-  std::set<PartitionId> touched;
+  std::vector<PartitionId> touched;
   state_.work.effects.take_durable(events.durable, [&](const Effects::Logged& entry) {
     Coordinator* coordinator = wake_coordinator(entry.partition);
     if (coordinator == nullptr) return;
     coordinator->on_own_durable(entry.dot);
-    touched.insert(entry.partition);
+    touched.push_back(entry.partition);
   });
+  std::ranges::sort(touched);
+  touched.erase(std::unique(touched.begin(), touched.end()), touched.end());
   for (const PartitionId id : touched)
     if (Coordinator* coordinator = wake_coordinator(id)) coordinator->serve();
   coordinators_.weak_answers().serve();
@@ -270,6 +273,7 @@ void Node::handle_tick(Now now) {
     if (coordinators_.tick(*partition)) again.push_back(partition);
   }
   for (Partition* partition : again) wake(*partition);
+  state_.work.load.busy_partitions = again.size();
   router_.tick();
   coordinators_.weak_answers().tick();
   hints_.tick();

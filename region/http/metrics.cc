@@ -353,6 +353,9 @@ void add_node(Families& families, const json& status) {
   families.counter("atoll_checkpoints_total",
                    "Completed checkpoints, each of which writes a memtable to LMDB.",
                    number(status, "checkpoints"));
+  families.counter("atoll_prefetched_keys_total",
+                   "Keys whose rows a thread fetched from the disk before their request ran.",
+                   number(status, "prefetches"));
   families.counter("atoll_slowed_writes_total",
                    "Writes that waited for a checkpoint because the memtables were full.",
                    number(status, "slowed"));

@@ -319,6 +319,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"records", usage.records},
       {"syncs", usage.syncs},
       {"checkpoints", usage.checkpoints},
+      {"prefetches", usage.prefetches},
       {"has_room", state.store.has_room()},
       {"has_reserve", state.store.has_reserve()},
       {"disk_full", state.store.disk_full()},

@@ -59,9 +59,10 @@ def redis_server(program: str = "redis-server", replicas: int = 0, more: Sequenc
         port = probe.getsockname()[1]
     with contextlib.ExitStack() as stack:
         directory = stack.enter_context(tempfile.TemporaryDirectory(prefix="atoll-redis-", dir=os.getcwd()))
-        process = subprocess.Popen([program, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, "--save", "",
-                                    "--appendonly", "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0",
-                                    "--repl-diskless-sync-delay", "0", *more], stdout=subprocess.DEVNULL)
+        process = subprocess.Popen(
+            [program, "--bind", "127.0.0.1", "--port", str(port), "--dir", directory, "--save", "", "--appendonly",
+             "yes", "--appendfsync", "always", "--auto-aof-rewrite-percentage", "0", "--repl-diskless-sync-delay", "0",
+             *more], stdout=subprocess.DEVNULL)
         stack.callback(process.wait)
         stack.callback(process.terminate)
         wait_for(port)
@@ -98,8 +99,8 @@ def atoll(build: str, regions: Sequence[str], nodes: int, base_port: int) -> Ite
 def seconds_to_converge(build: str, topology: str) -> float:
     """The time from now until every node has the same digest."""
     began = time.monotonic()
-    result = subprocess.run([os.path.join(build, "atoll"), "digest", "-t", topology, "--wait", "120"], capture_output=True,
-                            text=True)
+    result = subprocess.run([os.path.join(build, "atoll"), "digest", "-t", topology, "--wait", "120"],
+                            capture_output=True, text=True)
     if result.returncode != 0:
         raise SystemExit("the regions are not equal after two minutes: " + result.stdout + result.stderr)
     return time.monotonic() - began

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Compares Atoll with Valkey 9 under valkey-benchmark, with 50 connections. A region of three nodes is compared with a
-primary and two replicas, and one node with one server. Valkey runs with `appendfsync always`. With `WAITAOF 1 1 0` behind
-each SET, it promises what W = 2 promises. The systems take turns within each round, and the median of the rounds counts.
+primary and two replicas, and one node with one server. Valkey runs with `appendfsync always`. With `WAITAOF 1 1 0`
+behind each SET, it promises what W = 2 promises. The systems take turns in each round, and the median round counts.
 
-Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system and
-the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
+Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
+and the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
 
     tests/bench/valkey_compare.py --valkey ~/valkey/bin --baseline ~/atoll-0.3/build --write docs/performance.md"""
 
@@ -66,10 +66,10 @@ def run_load(options: argparse.Namespace, system: System, setup: Setup, row: Row
     """A command and the WAITAOF behind it count as one request."""
     waits = row.valkey_waits and system.topology is None
     before, own_before = sum(map(cpu_seconds, system.pids)), os.times()
-    result = subprocess.run([program(options, "valkey-benchmark"), "-p", str(system.port), "-c", "50", "-P", str(row.depth),
-                             "-n", str(row.requests * (2 if waits else 1)), "-d", str(setup.value_bytes), "-r",
-                             str(setup.keys), "--csv", *more, "--", *row.command, *(WAIT if waits else ())],
-                            capture_output=True, text=True)
+    result = subprocess.run(
+        [program(options, "valkey-benchmark"), "-p", str(system.port), "-c", "50", "-P", str(row.depth), "-n",
+         str(row.requests * (2 if waits else 1)), "-d", str(setup.value_bytes), "-r", str(setup.keys), "--csv", *more,
+         "--", *row.command, *(WAIT if waits else ())], capture_output=True, text=True)
     if result.returncode != 0 or "Error" in result.stdout + result.stderr:
         raise SystemExit("valkey-benchmark: " + result.stdout + result.stderr)
     own = os.times()
@@ -81,7 +81,7 @@ def run_load(options: argparse.Namespace, system: System, setup: Setup, row: Row
 def program(options: argparse.Namespace, name: str) -> str:
     found = shutil.which(name, path=options.valkey)
     if found is None:
-        raise SystemExit("{} was not found: install Valkey 9, and name the folder of its programs with --valkey".format(name))
+        raise SystemExit(name + " was not found: install Valkey 9, and name the folder of its programs with --valkey")
     return found
 
 
@@ -99,7 +99,7 @@ def start(options: argparse.Namespace, stack: contextlib.ExitStack, setup: Setup
     systems = [stack.enter_context(redis_server(program(options, "valkey-server"), setup.nodes - 1))]
     builds = [options.build] + ([options.baseline] if options.baseline and not setup.reads_one_replica else [])
     for i, build in enumerate(builds):
-        systems.append(stack.enter_context(atoll(build, ["eu"], setup.nodes, options.base_port + 1000 * i)))
+        systems.append(stack.enter_context(atoll(build, ["eu"], setup.nodes, options.base_port + 300 * i)))
         if setup.reads_one_replica:
             use_one_replica(build, str(systems[-1].topology))
     for system in systems:
@@ -148,7 +148,7 @@ def parse() -> argparse.Namespace:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--build", default="build")
     parser.add_argument("--baseline", metavar="BUILD", help="the programs of an earlier Atoll, which take part too")
-    parser.add_argument("--valkey", metavar="DIR", help="the folder of valkey-server and valkey-benchmark (default: PATH)")
+    parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
     parser.add_argument("--rounds", type=int, default=5)
     parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the names of the rows")
     parser.add_argument("--tail-megabytes", type=int, default=1000, help="the size of the data for the last row")
@@ -170,8 +170,8 @@ def main() -> None:
                 say(lines[-1])
     if re.search(options.only, TAIL):
         baseline = "The baseline has " + measure_tail(options, options.baseline) if options.baseline else ""
-        lines.append("| {} | {} | {} | | {} |".format(TAIL, measure_tail(options, None), measure_tail(options, options.build),
-                                                      baseline))
+        valkey, own = measure_tail(options, None), measure_tail(options, options.build)
+        lines.append("| {} | {} | {} | | {} |".format(TAIL, valkey, own, baseline))
     print("\n".join(lines))
     if options.write:
         write_into(options.write, "valkey_compare", lines)

@@ -25,6 +25,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::takeover_settles_all, "restarts", 1, 60},       // hazard 45
       {Canary::read_without_confirming, "epochs", 1, 150},     // hazard 19
       {Canary::confirmed_before_the_read, "epochs", 1, 150},
+      {Canary::promise_of_any_epoch_confirms, "epochs", 1, 150},
+      {Canary::promise_confirms_later_reads, "epochs", 1, 150},
       {Canary::read_before_settled, "restarts", 63, 600},  // hazard 45
       {Canary::sum_before_settled, "sums", 385, 1000},
       {Canary::deposed_is_rejected, "epochs", 1, 150},       // hazard 20

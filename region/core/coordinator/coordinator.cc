@@ -361,6 +361,20 @@ void Coordinator::send_entered(const Dot& dot, Fresh&& fresh) {
     if (node_.peers.up(follower.node)) pump(follower, &fresh);
 }
 
+void Coordinator::send_fresh(NodeNumber to, Fresh& fresh) {
+  const bool has_value = fresh.forward != nullptr && fresh.forward->via == to;
+  if (!has_value && !fresh.append.empty()) return work_.out.send_encoded(to, fresh.append);
+  Append append{partition_.id, epoch_, {fresh.entry}, fresh.over, fresh.replaced};
+  if (has_value) {
+    append.entries.front().delta.remove_suffix(fresh.value_bytes);
+    append.value_of_forward = fresh.forward->token;
+  }
+  if (fresh.forward != nullptr) return work_.out.send(to, append);  // A large value is not copied twice.
+  fresh.append.reserve(kAppendFixedBytes + fresh.entry.request_id.size() + fresh.entry.delta.size());
+  encode(append, fresh.append);
+  work_.out.send_encoded(to, fresh.append);
+}
+
 void Coordinator::pump(Follower& follower, Fresh* fresh) {
   ensure(active_, "only an active coordinator sends updates");
   if (!node_.peers.up(follower.node)) return;
@@ -373,17 +387,9 @@ void Coordinator::pump(Follower& follower, Fresh* fresh) {
   };
   follower.stream.take(node_.now.monotonic, partition_.outbox(), kPumpBytes, may_leave, sequences_);
   if (sequences_.empty()) return;
+  if (sequences_.size() == 1 && fresh != nullptr && sequences_.front() == fresh->sequence)
+    return send_fresh(follower.node, *fresh);
   Append append{partition_.id, epoch_, {}};
-  if (sequences_.size() == 1 && fresh != nullptr && sequences_.front() == fresh->sequence) {
-    if (fresh->append.empty()) {
-      append.entries.push_back(fresh->entry);
-      append.over = fresh->over;
-      append.replaced = fresh->replaced;
-      fresh->append.reserve(kAppendFixedBytes + fresh->entry.request_id.size() + fresh->entry.delta.size());
-      encode(append, fresh->append);
-    }
-    return work_.out.send_encoded(follower.node, fresh->append);
-  }
   std::vector<Partition::Sendable> read;
   read.reserve(sequences_.size());
   for (const uint64_t sequence : sequences_) {

@@ -171,6 +171,8 @@ class Coordinator {
     const Entry& entry;
     Append::Over over = Append::Over::unsaid;
     crdt::Digest replaced = {};
+    const ReplyTo* forward = nullptr;  // Its sender has the value, which is the end of the delta.
+    size_t value_bytes = 0;
     Bytes append = {};
   };
 
@@ -196,6 +198,7 @@ class Coordinator {
   void send_entered(const Dot& dot, const Entry& entry) { send_entered(dot, Fresh{.entry = entry}); }
   void send_entered(const Dot& dot, Fresh&& fresh);
   void pump(Follower& follower, Fresh* fresh = nullptr);
+  void send_fresh(NodeNumber to, Fresh& fresh);
   void ask_for_exchange(Follower& follower);
   void tick_followers();
   bool idle() const;
@@ -212,6 +215,8 @@ class Coordinator {
   void resume_sessions();
   void run_waiting();
   bool is_stale(const Request& request) const;
+  bool is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const;
+  bool holds_value(const Request& request, const ReplyTo& to) const;
   void answer_read(const Request& request, const ReplyTo& to, Instant deadline, Response&& response);
   void write(const Request& request, const ReplyTo& to, Instant deadline);
   bool set_plain(const Request& request, const ReplyTo& to, Instant deadline, const Dot& dot,

@@ -166,6 +166,15 @@ void Coordinator::wait_for_row(PendingAnswer& answer, std::shared_ptr<const KeyU
   answer.bulk = !partition_.unsettled_bulk().empty();
 }
 
+// Rule 37: whether the promise that came with a forwarded read is all the confirmation that this read needs.
+bool Coordinator::is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const {
+  const bool is_promised =
+      to.promised_epoch == epoch_.number || (to.token != 0 && canary(Canary::promise_of_any_epoch_confirms));
+  const Peer* sender = is_promised ? node_.peers.find(to.via) : nullptr;
+  return sender != nullptr && sender->random == to.process && sender->start == to.promised_in_start &&
+         quorum_.is_confirmed_by(to.via, r);
+}
+
 // Rule 8: answers the row as it stands, once every update that was applied to the key is settled, and R-1
 // replicas have confirmed since the read began that the epoch stands.
 void Coordinator::answer_read(const Request& request, const ReplyTo& to, Instant deadline,
@@ -177,7 +186,10 @@ void Coordinator::answer_read(const Request& request, const ReplyTo& to, Instant
   PendingAnswer answer = answer_to(request, to, deadline, std::move(response));
   if (to.weak && answer_idle_weak_write(request, answer)) return;
   answer.r = request.r;
-  answer.confirm = quorum_.needs_confirming(answer.r) && !canary(Canary::read_without_confirming);
+  if (canary(Canary::promise_confirms_later_reads) && is_confirmed_by_sender(to, answer.r))
+    quorum_.find(to.via)->stands_round = UINT64_MAX;
+  answer.confirm = quorum_.needs_confirming(answer.r) && !is_confirmed_by_sender(to, answer.r) &&
+                   !canary(Canary::read_without_confirming);
   wait_for_row(answer, partition_.unsettled_of(request.key));
   answer.of_all_keys = has_trait(request.op, op_table::kReadsPartition);
   if (const uint64_t passed = partition_.data().passed(); passed > 0 && !canary(Canary::expired_not_raised)) {
@@ -312,6 +324,15 @@ void Coordinator::wait_for_copies(const Request& request, PendingAnswer&& answer
   answers_.add(std::move(answer));
 }
 
+// Whether the node that has forwarded the SET can supply the value itself, and whether that pays.
+bool Coordinator::holds_value(const Request& request, const ReplyTo& to) const {
+  constexpr size_t kOmittedBytesMin = 512;
+  if (to.token == 0 || request.value.size() < kOmittedBytesMin || !node_.may_write(kFormsOrderedTypes))
+    return false;
+  const Peer* sender = node_.peers.find(to.via);
+  return sender != nullptr && sender->random == to.process;
+}
+
 // Most SETs are plain. False: this one is not, or cannot be written so now.
 bool Coordinator::set_plain(const Request& request, const ReplyTo& to, Instant deadline, const Dot& dot,
                             crdt::Hlc stamp) {
@@ -326,7 +347,9 @@ bool Coordinator::set_plain(const Request& request, const ReplyTo& to, Instant d
   const Entry entry{stamp, {}, set->delta};
   send_entered(dot, {.entry = entry,
                      .over = set->before ? Append::Over::string : Append::Over::nothing,
-                     .replaced = set->before.value_or(crdt::Digest())});
+                     .replaced = set->before.value_or(crdt::Digest()),
+                     .forward = holds_value(request, to) ? &to : nullptr,
+                     .value_bytes = request.value.size()});
   wait_for_copies(request, answer_to(request, to, deadline, std::move(response)), dot, stamp);
   return true;
 }

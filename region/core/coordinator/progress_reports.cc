@@ -1,5 +1,6 @@
 #include "region/core/coordinator/progress_reports.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "crdt/causality/restrict.h"
@@ -8,6 +9,14 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kProgressEvery = Duration::millis(100), kProgressSoon = Duration::millis(10);
+// A report costs about as much as a write. Where many partitions are busy, each of them reports less often.
+constexpr Duration kProgressPerBusyPartition = Duration::millis(4), kProgressEveryMax = Duration::millis(400);
+}  // namespace
+
+Duration ProgressReports::interval() const {
+  if (soon_) return kProgressSoon;
+  const auto busy = static_cast<int64_t>(work_.load.busy_partitions);
+  return std::clamp(kProgressPerBusyPartition * busy, kProgressEvery, kProgressEveryMax);
 }
 
 void ProgressReports::forget_synced_outcomes() {
@@ -50,7 +59,7 @@ void ProgressReports::count_applied(const crdt::DotSet& here) {
 
 void ProgressReports::tick() {
   const Instant now = node_.now.monotonic;
-  if (now - told_ < (soon_ ? kProgressSoon : kProgressEvery)) return;
+  if (now - told_ < interval()) return;
   soon_ = false;
   if (std::exchange(acknowledged_, false) || partition_.take_regions_news()) confirm();
   told_ = now;

@@ -19,7 +19,8 @@ class ProgressReports {
   // Updates of this actor were settled. Other regions' streams hear of that, too.
   void note_settled(const Actor& actor) {
     actors_.insert(actor);
-    work_.effects.for_streams().settled.emplace(partition_.id, node_.region_of(actor.node));
+    if (node_.has_other_regions())
+      work_.effects.for_streams().settled.emplace(partition_.id, node_.region_of(actor.node));
   }
   void note_settled(const crdt::DotSet& dots) {
     for (const auto& entry : dots.entries()) note_settled(entry.actor);
@@ -41,6 +42,7 @@ class ProgressReports {
  private:
   void forget_synced_outcomes();
   crdt::DotSet applied_here() const;
+  Duration interval() const;
   void confirm();
   void count_applied(const crdt::DotSet& here);
 

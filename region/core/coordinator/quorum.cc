@@ -1,7 +1,6 @@
 #include "region/core/coordinator/quorum.h"
 
 #include <algorithm>
-#include <functional>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -144,17 +143,25 @@ bool Quorum::is_confirmed(uint64_t round, uint32_t r) const {
       true, [&](const Follower& follower) { return follower.stands_round >= round; }, &RingMembers::r, r);
 }
 
+bool Quorum::is_confirmed_by(NodeNumber other, uint32_t r) const {
+  return is_enough(
+      true, [other](const Follower& follower) { return follower.node == other; }, &RingMembers::r, r);
+}
+
 std::vector<NodeNumber> Quorum::confirmers(uint32_t r, bool everybody) const {
-  std::vector<const Follower*> able;
-  for (const Follower& follower : followers_)
-    if (follower.counts != 0 && node_.peers.up(follower.node) && node_.peers.votes(follower.node))
-      able.push_back(&follower);
-  std::ranges::stable_sort(able, std::greater<>{}, &Follower::stands_round);
   std::vector<NodeNumber> out;
   const auto is_asked = [&](const Follower& follower) { return std::ranges::count(out, follower.node) > 0; };
-  for (const Follower* follower : able) {
-    if (!everybody && is_enough(true, is_asked, &RingMembers::r, r)) break;
-    out.push_back(follower->node);
+  const auto is_able = [&](const Follower& follower) {
+    return follower.counts != 0 && node_.peers.up(follower.node) && node_.peers.votes(follower.node);
+  };
+  while (everybody || !is_enough(true, is_asked, &RingMembers::r, r)) {
+    const Follower* latest = nullptr;
+    for (const Follower& follower : followers_)
+      if ((latest == nullptr || follower.stands_round > latest->stands_round) && is_able(follower) &&
+          !is_asked(follower))
+        latest = &follower;
+    if (latest == nullptr) break;
+    out.push_back(latest->node);
   }
   return out;
 }

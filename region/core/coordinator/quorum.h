@@ -94,6 +94,8 @@ class Quorum {
   bool needs_confirming(uint32_t r) const;
   // Whether so many have confirmed in this round or a later one that the epoch stands.
   bool is_confirmed(uint64_t round, uint32_t r) const;
+  // Whether this node and one other replica are enough.
+  bool is_confirmed_by(NodeNumber other, uint32_t r) const;
   // Whom to ask: as many as it takes, those first that answered last; or everybody.
   std::vector<NodeNumber> confirmers(uint32_t r, bool everybody) const;
 

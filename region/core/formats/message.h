@@ -120,6 +120,9 @@ struct Append {  // rule 6
   enum class Over : uint8_t { unsaid = 0, nothing = 1, string = 2 };
   Over over = Over::unsaid;
   crdt::Digest replaced = {};
+  // If this is not 0, the entry's delta ends before its value. The value is that of the request which the
+  // receiver has forwarded under this token.
+  uint64_t value_of_forward = 0;
 };
 struct Ack {  // the clock's entries of the actors that an append touched; cumulative
   PartitionId partition{};
@@ -264,6 +267,7 @@ struct Forward {
   uint64_t refused = 0;      // the highest token of which the sender has heard that it was sent back
   bool nobody_else = false;  // the sender hears of no other replica of the partition
   bool weak = false;         // the write does not need a quorum (rules 35 and 36)
+  Epoch promised = {};       // with a read: the sender's synced promise when it forwarded the read (rule 37)
 };
 struct ForwardReply {
   uint64_t token = 0;

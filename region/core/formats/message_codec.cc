@@ -19,6 +19,7 @@ template <typename Io>
 void fields(Io& io, Append& m) {
   io(m.partition, m.epoch, m.entries);
   io.behind(m.over != Append::Over::unsaid, m.over, m.replaced.high, m.replaced.low);
+  io.behind(m.value_of_forward != 0, m.value_of_forward);
 }
 template <typename Io>
 void fields(Io& io, Ack& m) {
@@ -107,9 +108,11 @@ void fields(Io& io, PullGone& m) {
 template <typename Io>
 void fields(Io& io, Forward& m) {
   io(m.token, m.request);
-  io.behind(m.refused != 0 || m.nobody_else || m.weak, m.refused);
-  io.behind(m.nobody_else || m.weak, m.nobody_else);
-  io.behind(m.weak, m.weak);
+  const bool promised = m.promised.number != 0, weak = promised || m.weak, alone = weak || m.nobody_else;
+  io.behind(alone || m.refused != 0, m.refused);
+  io.behind(alone, m.nobody_else);
+  io.behind(weak, m.weak);
+  io.behind(promised, m.promised);
 }
 template <typename Io>
 void fields(Io& io, Hint& m) {

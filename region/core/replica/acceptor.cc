@@ -148,6 +148,13 @@ bool Acceptor::confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition
   return true;
 }
 
+// These are the conditions under which confirm() would answer at once.
+Epoch Acceptor::promise_for(NodeNumber coordinator, storage::LogPosition durable) const {
+  const bool counts = standing_ == Standing::vote && partition_.promised().node == coordinator &&
+                      partition_.highest() == partition_.promised() && partition_.promised_at() <= durable;
+  return counts && partition_.is_member() ? partition_.promised() : Epoch{};
+}
+
 void Acceptor::progress(NodeNumber from, const Progress& m) {
   if (m.epoch < partition_.promised()) return;
   if (!partition_.progress_order().take(m.epoch, m.number, m.whole))
@@ -218,7 +225,7 @@ void Acceptor::look_for_unsettled() {
 // Asks the coordinator to repeat what is settled: its message may have been lost, or have come before the
 // updates that it was about. A coordinator that has nothing to do sends each message once.
 void Acceptor::ask_what_is_settled() {
-  const bool any = !partition_.unsettled().empty() || !partition_.unsettled_bulk().empty();
+  const bool any = partition_.any_unsettled();
   const bool due = partition_.unsettled_watch().tick_ask(partition_.last_entered());
   if (due && any && partition_.follows_another())
     out_.send(partition_.promised().node, ProgressLost{partition_.id, partition_.promised()});
@@ -229,7 +236,7 @@ void Acceptor::ask_what_is_settled() {
 // ended afterwards, and that region may be gone. A busy partition always has unsettled updates; its
 // coordinator then finds that it has them all.
 void Acceptor::offer_unsettled() {
-  const bool any = !partition_.unsettled().empty() || !partition_.unsettled_bulk().empty();
+  const bool any = partition_.any_unsettled();
   if (!partition_.unsettled_watch().tick_offer(any) || standing_ != Standing::vote ||
       !partition_.follows_another())
     return;

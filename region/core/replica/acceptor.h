@@ -37,6 +37,8 @@ class Acceptor {
   void append(NodeNumber from, const Append& m);
   // Rule 9. True: the epoch stands, once the log is synced up to `after`, which is raised for that.
   bool confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after);
+  // Rule 37: the epoch that a read which is forwarded to `coordinator` now may confirm, or none.
+  Epoch promise_for(NodeNumber coordinator, storage::LogPosition durable) const;
   // Rules 7 and 12: what is settled.
   void progress(NodeNumber from, const Progress& m);
   // Rule 18: promises the epoch, too.

@@ -113,7 +113,10 @@ void Partition::log_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, K
   held_.rows.write(std::move(row), key.database() != 0, batch);
   raise_stamp(stamp);
   dirty_ = true;
-  settling_.enter(dot, key, stamp);
+  if (coordinator_ == nullptr)
+    settling_.enter_unindexed(dot, key, stamp);
+  else
+    settling_.enter(dot, key, stamp);
   const storage::LogPosition at = journal_.commit(std::move(batch));
   logged_stamp_ = std::max(logged_stamp_, stamp);
   outbox_.add({dot, at, bytes, false, 0});

@@ -181,6 +181,7 @@ class Partition {
   uint64_t last_entered() const { return settling_.last_entered(); }
   bool is_unsettled(const Dot& dot) const { return unsettled().contains(dot); }
   const std::map<Dot, Settling::Unsettled>& unsettled() const { return settling_.unsettled(); }
+  bool any_unsettled() const { return settling_.any_unsettled(); }  // including unsettled_bulk()
   // The unsettled updates that an exchange brought, whose keys are not known.
   const crdt::DotSet& unsettled_bulk() const { return settling_.bulk(); }
   void settle(const Dot& dot);

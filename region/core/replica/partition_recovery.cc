@@ -203,7 +203,9 @@ Bytes Partition::encode_state() const {
     if (crdt::DotSet rest = minus(minus(dots, outbox_.dots()), confirmed_); !rest.empty())
       state.journalled.emplace_back(key, std::move(rest));
   }
+  constexpr size_t kBesideDataBytesUsual = 256;
   Bytes out;
+  out.reserve(state.data.size() + kBesideDataBytesUsual);
   crdt::encode_typed(state.equal.empty() ? kStateVersionPlain : kStateVersion, state, out);
   return out;
 }

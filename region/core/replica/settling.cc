@@ -34,27 +34,46 @@ void KeyUnsettled::erase(uint64_t number) {
 }
 
 std::shared_ptr<const KeyUnsettled> Settling::unsettled_of(KeyView key) const {
-  if (unsettled_.empty()) return nullptr;
+  if (unsettled().empty()) return nullptr;
   const auto at = by_key_.find(key);
   return at == by_key_.end() ? nullptr : at->second;
 }
 
 void Settling::enter(const Dot& dot, KeyView key, crdt::Hlc stamp) {
-  if (settled_.contains(dot)) return;
+  index();
+  if (add(dot, key, stamp, last_entered_ + 1)) ++last_entered_;
+}
+
+void Settling::enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp) {
+  if (!bulk_.empty()) return enter(dot, key, stamp);
+  unindexed_.push_back({dot, Key(key), stamp, ++last_entered_});
+  ++node_count_;
+}
+
+void Settling::index_all() {
+  node_count_ -= unindexed_.size();
+  for (const Unindexed& update : unindexed_) add(update.dot, update.key, update.stamp, update.number);
+  unindexed_.clear();
+}
+
+// Returns false if the update is settled or known already.
+bool Settling::add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number) {
+  if (settled_.contains(dot)) return false;
   const auto behind = unsettled_.lower_bound(dot);
-  if (behind != unsettled_.end() && behind->first == dot) return;
+  if (behind != unsettled_.end() && behind->first == dot) return false;
   const std::shared_ptr<KeyUnsettled> updates = find_or_add(key);
-  updates->add(++last_entered_);
+  updates->add(number);
   if (spare_.empty()) {
-    unsettled_.emplace_hint(behind, dot, Unsettled{last_entered_, updates, stamp});
+    unsettled_.emplace_hint(behind, dot, Unsettled{number, updates, stamp});
   } else {
     spare_.back().key() = dot;
-    spare_.back().mapped() = {last_entered_, updates, stamp};
+    spare_.back().mapped() = {number, updates, stamp};
     unsettled_.insert(behind, std::move(spare_.back()));
     spare_.pop_back();
   }
   ++node_count_;
   bulk_.erase(dot);
+  return true;
 }
 
 std::shared_ptr<KeyUnsettled> Settling::find_or_add(KeyView key) {
@@ -88,6 +107,7 @@ Settling::Place Settling::remove(Place at) {
 }
 
 void Settling::settle(const Dot& dot) {
+  index();
   settled_.insert(dot);
   if (const auto at = unsettled_.find(dot); at != unsettled_.end()) remove(at);
 }
@@ -98,6 +118,9 @@ bool Settling::settle(const crdt::DotSet& dots, const crdt::DotSet& clock) {
   if (settled_.covers(here)) return false;
   for (auto at = unsettled_.begin(); at != unsettled_.end();)
     at = here.contains(at->first) ? remove(at) : std::next(at);
+  node_count_ -=
+      std::erase_if(unindexed_, [&](const Unindexed& update) { return here.contains(update.dot); });
+  if (unindexed_.empty() && unindexed_.capacity() > kUnindexedKeptMax) unindexed_ = std::vector<Unindexed>();
   bulk_.subtract(here);
   settled_.join(here);
   return true;
@@ -106,11 +129,12 @@ bool Settling::settle(const crdt::DotSet& dots, const crdt::DotSet& clock) {
 void Settling::recount(const crdt::DotSet& clock) {
   ensure(clock.covers(settled_), "only updates that are here can be settled");
   bulk_ = crdt::minus(clock, settled_);
-  for (const auto& [dot, entry] : unsettled_) bulk_.erase(dot);
+  for (const auto& [dot, entry] : unsettled()) bulk_.erase(dot);
 }
 
 void Settling::clear() {
-  node_count_ -= unsettled_.size();
+  node_count_ -= unsettled_.size() + unindexed_.size();
+  unindexed_.clear();
   settled_.clear();
   unsettled_.clear();
   by_key_.clear();

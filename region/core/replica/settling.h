@@ -53,7 +53,11 @@ class Settling {
   explicit Settling(uint64_t& node_count) : node_count_(node_count) {}
 
   const crdt::DotSet& settled() const { return settled_; }
-  const std::map<Dot, Unsettled>& unsettled() const { return unsettled_; }
+  const std::map<Dot, Unsettled>& unsettled() const {
+    index();
+    return unsettled_;
+  }
+  bool any_unsettled() const { return !unsettled_.empty() || !unindexed_.empty() || !bulk_.empty(); }
   const crdt::DotSet& bulk() const { return bulk_; }
   // The unsettled updates of a key, or nullptr. A reader that waits keeps the object: updates leave it as
   // they settle, and once it is empty, the key's next update gets another one.
@@ -63,7 +67,11 @@ class Settling {
 
   // An update has entered; nothing changes where it is settled, or known, already.
   void enter(const Dot& dot, KeyView key, crdt::Hlc stamp);
+  // Like enter(), for a replica that does not coordinate. Such a replica rarely looks its unsettled updates
+  // up, so they are indexed only when it does.
+  void enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp);
   void mark_weak(const Dot& dot) {
+    index();
     if (const auto at = unsettled_.find(dot); at != unsettled_.end()) at->second.weak = true;
   }
   void settle(const Dot& dot);
@@ -76,6 +84,18 @@ class Settling {
 
  private:
   using Place = std::map<Dot, Unsettled>::iterator;
+  struct Unindexed {
+    Dot dot;
+    Key key;
+    crdt::Hlc stamp;
+    uint64_t number = 0;
+  };
+  // Indexing changes nothing that a caller can observe.
+  void index() const {
+    if (!unindexed_.empty()) const_cast<Settling*>(this)->index_all();
+  }
+  void index_all();
+  bool add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number);
   Place remove(Place at);
   std::shared_ptr<KeyUnsettled> find_or_add(KeyView key);
 
@@ -85,9 +105,10 @@ class Settling {
   using All = std::map<Dot, Unsettled>;
   using ByKey = std::unordered_map<KeyView, std::shared_ptr<KeyUnsettled>, KeyHash, KeyEqual>;
   All unsettled_;
-  ByKey by_key_;  // views of the keys in the objects
+  std::vector<Unindexed> unindexed_;  // They have entered after all that are in `unsettled_`.
+  ByKey by_key_;                      // views of the keys in the objects
   // What has left them, for the next updates: their memory is most of what an update costs here.
-  static constexpr size_t kSparesMax = 64;
+  static constexpr size_t kSparesMax = 64, kUnindexedKeptMax = 128;
   std::vector<All::node_type> spare_;
   std::vector<ByKey::node_type> spare_keys_;
   crdt::DotSet bulk_;

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "crdt/base/ensure.h"
+#include "crdt/rows/row_key.h"
 
 namespace atolldb::region {
 
@@ -20,6 +21,13 @@ bool is_ordered(const Job& job) {
 ConnectionKey connection_key(const Job& job) {
   const Bytes& name = job.to.client;
   return {is_ordered(job) ? name.substr(0, name.size() - kRequestBytes) : Bytes(), job.request.key};
+}
+
+bool prefetch_rows(const NodeState& node, const Job& job) {
+  if (job.key_hash == 0) return false;
+  const auto head = crdt::key_head({job.partition, job.key_hash});
+  static_assert(head.size() == storage::kKeyHeadBytes);
+  return node.store.prefetch({head.data(), head.size()});
 }
 
 void reject(const NodeState& node, Work& work, const ReplyTo& to, Errc code, std::string message,

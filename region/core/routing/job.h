@@ -16,6 +16,7 @@ enum class Placed : uint8_t {
   nobody,     // no coordinator takes it now
   no_room,    // a checkpoint has to make room for writes
   answers,    // large answers have to leave first
+  on_disk,    // the key's rows are being fetched from the disk
   next_turn,  // other clients have their turn first
 };
 
@@ -24,6 +25,7 @@ struct Job {
   Request request;
   Instant deadline;
   PartitionId partition{};
+  uint64_t key_hash = 0;  // 0: the request is not about one key
   NodeNumber sent_to{};
   Placed parked_for = Placed::nobody;    // of the first request of a lane (ParkedRequests)
   Instant refuse_at = Instant::never();  // unless large answers have left by then
@@ -40,6 +42,10 @@ using ConnectionKey = std::pair<Bytes, Key>;
 ConnectionKey connection_key(const Job& job);
 // Whether the connection expects an order. Requests of HTTP and of other nodes have none.
 bool is_ordered(const Job& job);
+
+// Begins to fetch the rows of the request's key if reading them might block the loop on the disk. Returns
+// true if the request is to wait for that.
+bool prefetch_rows(const NodeState& node, const Job& job);
 
 // Answers that nothing has happened.
 void reject(const NodeState& node, Work& work, const ReplyTo& to, Errc code, std::string message,

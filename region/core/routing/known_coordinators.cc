@@ -16,11 +16,6 @@ Epoch KnownCoordinators::highest(PartitionId partition) const {
   return mine != nullptr ? mine->highest() : Epoch{};
 }
 
-KnownCoordinators::Known KnownCoordinators::known(PartitionId partition) const {
-  const auto at = known_.find(partition);
-  return at == known_.end() ? Known{} : at->second;
-}
-
 std::optional<NodeNumber> KnownCoordinators::next_to_ask(PartitionId partition) const {
   return choose(partition, known(partition).in_vain);
 }
@@ -28,7 +23,7 @@ std::optional<NodeNumber> KnownCoordinators::next_to_ask(PartitionId partition) 
 // Leaves out the first `passed` candidates.
 std::optional<NodeNumber> KnownCoordinators::choose(PartitionId partition, size_t passed) const {
   const Epoch highest = this->highest(partition);
-  const Known told = known(partition);
+  const Known& told = known(partition);
   if (told.named_at == highest && node_.peers.up(told.named)) return told.named;
   std::vector<NodeNumber> before;
   const auto is_next = [&](NodeNumber node, bool has_to_vote) {
@@ -53,7 +48,7 @@ std::optional<NodeNumber> KnownCoordinators::choose(PartitionId partition, size_
 }
 
 void KnownCoordinators::note_named(PartitionId partition, NodeNumber coordinator, bool in_vain) {
-  Known& known = known_[partition];
+  Known& known = known_[raw(partition)];
   known.named = coordinator == node_.self ? NodeNumber{} : coordinator;
   known.named_at = highest(partition);
   if (in_vain && raw(known.named) == 0) ++known.in_vain;
@@ -61,7 +56,7 @@ void KnownCoordinators::note_named(PartitionId partition, NodeNumber coordinator
 
 bool KnownCoordinators::note_served(PartitionId partition, NodeNumber by) {
   if (known(partition).in_vain == 0) return false;
-  Known& known = known_[partition];
+  Known& known = known_[raw(partition)];
   known.in_vain = 0;
   known.named = by;
   known.named_at = highest(partition);
@@ -69,19 +64,19 @@ bool KnownCoordinators::note_served(PartitionId partition, NodeNumber by) {
 }
 
 void KnownCoordinators::note_down(NodeNumber node) {
-  for (auto& [partition, known] : known_)
+  for (Known& known : known_)
     if (known.named == node) known.named = {};
 }
 
 void KnownCoordinators::note_term(PartitionId partition, const Response& response) {
   if (response.epoch.number == 0) return;
-  Known& known = known_[partition];
+  Known& known = known_[raw(partition)];
   known.epoch = response.epoch;
   known.stamp_ms = response.stamp_ms;
 }
 
 RequestId KnownCoordinators::make_id(PartitionId partition, bool told_only) {
-  const Known told = known(partition);
+  const Known& told = known(partition);
   RequestId id{node_.region, told.epoch, told.stamp_ms, 0};
   if (const Partition* mine = partition_(partition)) {
     if (!told_only) id.epoch = std::max(id.epoch, mine->highest());

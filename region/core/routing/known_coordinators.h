@@ -4,8 +4,8 @@
 // 14). It may be outdated; a node that is asked by mistake says so.
 
 #include <functional>
-#include <map>
 #include <optional>
+#include <vector>
 
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
@@ -18,7 +18,10 @@ class KnownCoordinators {
   using FindPartition = std::function<const Partition*(PartitionId)>;
 
   KnownCoordinators(const NodeState& node, Work& work, FindPartition partition)
-      : node_(node), work_(work), partition_(std::move(partition)) {}
+      : node_(node),
+        work_(work),
+        partition_(std::move(partition)),
+        known_(node.topology.placement.partitions) {}
 
   // The most likely coordinator of the partition: the node that an answer has named, the holder of the latest
   // epoch, or the first replica that is up.
@@ -46,14 +49,14 @@ class KnownCoordinators {
     Epoch epoch;
     uint64_t stamp_ms = 0;
   };
-  Known known(PartitionId partition) const;
+  const Known& known(PartitionId partition) const { return known_[raw(partition)]; }
   std::optional<NodeNumber> choose(PartitionId partition, size_t passed) const;
   Epoch highest(PartitionId partition) const;
 
   const NodeState& node_;
   Work& work_;
   FindPartition partition_;
-  std::map<PartitionId, Known> known_;
+  std::vector<Known> known_;  // by partition
 };
 
 }  // namespace atolldb::region

@@ -22,6 +22,7 @@ void ParkedRequests::set_reason(Job& job, Placed why) const {
 }
 
 std::optional<Placed> ParkedRequests::blocked_by(const Job& job) const {
+  if (size_ == 0) return std::nullopt;
   const auto ahead = lanes_.find(lane_of(job));
   if (ahead == lanes_.end()) return std::nullopt;
   return ahead->second.begin()->second.parked_for;
@@ -94,6 +95,9 @@ void ParkedRequests::reject_late(const Job& job, Placed why) const {
     return reject(node_, work_, job.to, Errc::busy,
                   "checkpoints do not keep up with the writes of this node; try again soon");
   if (why == Placed::answers) return reject(node_, work_, job.to, Errc::busy, kTooManyLargeReplies);
+  if (why == Placed::on_disk)
+    return reject(node_, work_, job.to, Errc::busy,
+                  "the request timed out while this node was reading from its disk; try again soon");
   if (why == Placed::next_turn)
     return reject(node_, work_, job.to, Errc::busy,
                   "the request timed out behind large commands for its partition; try again soon");

@@ -126,6 +126,7 @@ void ReplicaReads::ask(Read&& read, NodeNumber preferred) {
       waits_for_replies_ = true;
       break;
     }
+    if (to == node_.self && begin_prefetch(job)) break;
     if (!is_preferred) ++read.next;
     const bool insists = job.tries++ > 0 || is_preferred;
     if (to != node_.self) return send(std::move(read), to, insists);

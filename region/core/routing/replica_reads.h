@@ -27,7 +27,9 @@ class ReplicaReads {
   // read with R = 1.
   void answer_local(const Job& job);
   // Answers a read with R = 1 if this node's replica can do so now. False: nothing was sent.
-  bool try_answer(const Job& job) { return !has_many_replies(job) && !read_here(job, false); }
+  bool try_answer(const Job& job) {
+    return !has_many_replies(job) && !begin_prefetch(job) && !read_here(job, false);
+  }
   // Finds a replica for a read with R = 1. `first` is asked first, unless it is 0.
   void begin(Job&& job, NodeNumber first);
   // Replies to other requests are ignored.
@@ -51,6 +53,9 @@ class ReplicaReads {
 
   bool has_many_replies(const Job& job) const {
     return work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes());
+  }
+  bool begin_prefetch(const Job& job) const {
+    return partitions_.peek(job.partition) != nullptr && prefetch_rows(node_, job);
   }
   std::optional<Refusal> why_unreadable(const Partition* partition, const Request& request) const;
   std::optional<NodeNumber> better_source(const Partition& partition, KeyView key) const;

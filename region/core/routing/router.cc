@@ -41,12 +41,13 @@ constexpr bool has_usable_form(const OpInfo& row) {
 static_assert(std::ranges::all_of(kOperations, has_usable_form),
               "a row names a form that forms.h lacks, or does not name its feature");
 
-PartitionId partition_of(const Placement& placement, const Request& request) {
+// The hash is 0 for a request that goes by a cursor.
+KeyPlace locate_request(const Placement& placement, const Request& request) {
   const bool by_cursor = has_trait(request.op, op_table::kByCursor) ||
                          (has_trait(request.op, op_table::kByCursorWithoutKey) && request.key.empty());
-  if (!by_cursor) return placement.place(request.key).partition;
+  if (!by_cursor) return placement.place(request.key);
   const auto hash = place_of(request);
-  return placement.partition_of(hash ? *hash : 0);
+  return {placement.partition_of(hash ? *hash : 0), 0};
 }
 
 // Returns why the region takes no requests, or an empty string.
@@ -124,6 +125,11 @@ bool Router::answer_without_ttls(const ReplyTo& to, Request& request) const {
 }
 
 void Router::handle(const ReplyTo& to, Request&& request) {
+  const KeyPlace place = locate_request(node_.topology.placement, request);
+  accept(to, std::move(request), place);
+}
+
+void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place) {
   take_returned();  // this request comes behind those that waited at a coordinator
   // With an empty disk it learns that from the first peer that it hears.
   if (node_.own.joining && node_.forms.agreed < kFormsOfNewRows && needs_new_forms(request))
@@ -138,7 +144,8 @@ void Router::handle(const ReplyTo& to, Request&& request) {
   job.to = to;
   job.to.turn = ++turns_;
   job.deadline = node_.now.monotonic + Duration::millis(deadline_ms);
-  job.partition = partition_of(node_.topology.placement, request);
+  job.partition = place.partition;
+  job.key_hash = place.hash;
   job.request = std::move(request);
   // Only the coordinator can tell what is missing here of all that a session has seen.
   if (job.request.local && !job.request.seen.empty() && job.request.on_behind != OnBehind::stale)
@@ -186,7 +193,7 @@ void Router::take_returned() {
   if (!work_.effects.any_returned()) return;
   for (Effects::Returned& one : work_.effects.take_returned()) {
     Job job;
-    job.partition = partition_of(node_.topology.placement, one.request);
+    job.partition = locate_request(node_.topology.placement, one.request).partition;
     job.to = std::move(one.to);
     job.request = std::move(one.request);
     job.deadline = one.deadline;
@@ -240,9 +247,11 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   }
   if (job.unsure && !coordinator.can_tell(*job.request.id))
     return unsure_.give_up_if_hopeless(job) ? Placed::yes : Placed::nobody;
-  if (const auto window = windows_.find(channel_of(job));
-      window != windows_.end() && !job.request.forwarded && !window->second.try_turn(node_.now.monotonic))
+  if (const auto& window = windows_[index_of(channel_of(job))];
+      !job.request.forwarded && window && !window->try_turn(node_.now.monotonic))
     return Placed::nobody;
+  // The only node of a region keeps a connection's writes in their order across keys, too.
+  if ((reads || node_.home().n > 1) && prefetch_rows(node_, job)) return Placed::on_disk;
   if (job.unsure) unsure_.note_decided(job);  // if it is handed back, it is undecided anew
   job.to.unsure = job.unsure;
   coordinator.execute(job.request, job.to, job.deadline);
@@ -265,7 +274,7 @@ Placed Router::place_again(Job& job) {
 
 Placed Router::forward(Job& job, NodeNumber to) {
   ensure(to != node_.self && !job.request.forwarded, "a request is forwarded once, to another node");
-  ForwardWindow& window = windows_[channel_of(job)];
+  ForwardWindow& window = window_of(channel_of(job));
   if (!window.try_send(to, node_.now.monotonic)) return Placed::nobody;
   if (takes_request_id(job.request.op) && !job.request.id) {
     job.request.id = known_.make_id(job.partition, job.renamed);
@@ -280,10 +289,24 @@ Placed Router::forward(Job& job, NodeNumber to) {
   job.request.forwarded = false;
   const uint64_t token = ++next_token_;
   window.note_sent(to, token);
-  work_.out.send(to, Forward{token, bytes, window.refused(), has_nobody_else(job, to), job.to.weak});
+  Forward message{token, bytes, window.refused(), has_nobody_else(job, to), job.to.weak};
+  if (is_read(job.request.op) && !node_.own.joining && partitions_.peek(job.partition) != nullptr)
+    message.promised = partitions_.acceptor(job.partition).promise_for(to, node_.journal.durable);
+  work_.out.send(to, message);
   job.sent_to = to;
-  forwarded_.emplace(token, std::move(job));
+  forwarded_.emplace_hint(forwarded_.end(), token, std::move(job));
   return Placed::yes;
+}
+
+ForwardWindow& Router::window_of(const Channel& channel) {
+  std::unique_ptr<ForwardWindow>& window = windows_[index_of(channel)];
+  if (!window) window = std::make_unique<ForwardWindow>();
+  return *window;
+}
+
+const Bytes* Router::forwarded_value(NodeNumber to, uint64_t token) const {
+  const auto at = forwarded_.find(token);
+  return at != forwarded_.end() && at->second.sent_to == to ? &at->second.request.value : nullptr;
 }
 
 // Whether no other replica than `to` would serve the request. A replica takes a weak write without its quorum
@@ -314,7 +337,11 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
   to.via = from;
   to.token = forward.token;
   to.process = process;
-  to.partition = partition_of(node_.topology.placement, request);
+  const KeyPlace place = locate_request(node_.topology.placement, request);
+  to.partition = place.partition;
+  if (forward.promised.node == node_.self && forward.promised.start == node_.own.start)
+    to.promised_epoch = forward.promised.number;
+  if (const Peer* sender = node_.peers.find(from)) to.promised_in_start = sender->start;
   to.in_order = request.attempt <= 1;  // who asks again makes what comes behind wait by itself
   to.heard = forward.refused;
   to.nobody_else = forward.nobody_else;
@@ -329,7 +356,7 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
                                                          : NodeNumber{};
     return reject(node_, work_, to, Errc::unavailable, kWouldOvertake, who);
   }
-  handle(to, std::move(request));
+  accept(to, std::move(request), place);
 }
 
 // -- answers of other nodes
@@ -340,12 +367,12 @@ void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
   if (at->second.sent_to != from) return;
   auto responses = decode_responses(reply.response, kForwardedFrameBytesMax);
   if (!responses || responses->size() != 1) return;
-  Job job = std::move(at->second);
-  forwarded_.erase(at);
+  const auto taken = forwarded_.extract(at);
+  Job& job = taken.mapped();
   const PartitionId partition = job.partition;
   const Channel channel = channel_of(job);
   Response& response = responses->front();
-  ForwardWindow& window = windows_.at(channel);
+  ForwardWindow& window = window_of(channel);
   if (is_sent_back(response)) {
     ++job.returns;
     const bool first = window.note_returned(reply.token);
@@ -398,14 +425,14 @@ bool Router::ask_again(Job& job, const Response& response) {
   if (response.code != Errc::behind || response.behind || job.unsure) return false;
   job.request.id.reset();
   job.named = false;
-  if (!std::exchange(job.renamed, true)) windows_[channel_of(job)].note_awaited(node_.now.monotonic);
+  if (!std::exchange(job.renamed, true)) window_of(channel_of(job)).note_awaited(node_.now.monotonic);
   park_or_hold(std::move(job));
   return true;
 }
 
 void Router::note_answered(const Channel& channel, uint64_t token) {
   const PartitionId partition = channel.first;
-  const ForwardWindow::Answered answered = windows_.at(channel).note_answered(token);
+  const ForwardWindow::Answered answered = window_of(channel).note_answered(token);
   reject_overtaken(partition, answered.written);
   if (!answered.may_go_on) return;
   take_returned();
@@ -462,10 +489,10 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
     forwarded_.erase(one);
   }
   for (const auto& [token, job] : jobs)
-    windows_.at(channel_of(job)).give_up();  // before any of them goes again
+    window_of(channel_of(job)).give_up();  // before any of them goes again
   for (auto& [token, job] : jobs) {
     const Channel channel = channel_of(job);
-    ForwardWindow& window = windows_.at(channel);
+    ForwardWindow& window = window_of(channel);
     window.note_written(job);
     if (window.is_overtaken(job)) {
       work_.out.reply(job.to, read_again());
@@ -512,8 +539,8 @@ void Router::tick() {
 void Router::expire_forwarded() {
   const Instant now = node_.now.monotonic;
   std::set<Channel> stuck;
-  for (const auto& [channel, window] : windows_)
-    if (window.is_stuck(now)) stuck.insert(channel);
+  for (const auto& [token, job] : forwarded_)
+    if (window_of(channel_of(job)).is_stuck(now)) stuck.insert(channel_of(job));
   if (!stuck.empty())
     give_up(
         [&stuck](const Job& job) { return stuck.contains(channel_of(job)); },
@@ -532,7 +559,7 @@ void Router::expire_forwarded() {
     response.code = Errc::timeout;
     response.message = "the coordinator did not reply before the timeout";
     response.node = node_.self;
-    windows_.at(channel_of(job)).note_written(job);
+    window_of(channel_of(job)).note_written(job);
     work_.out.reply(job.to, std::move(response));
     if (job.unsure) unsure_.note_decided(job);
     answered.emplace_back(channel_of(job), at->first);

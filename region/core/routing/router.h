@@ -6,6 +6,8 @@
 
 #include <functional>
 #include <map>
+#include <memory>
+#include <vector>
 
 #include "region/core/election/coordinators.h"
 #include "region/core/replica/held_partitions.h"
@@ -33,6 +35,7 @@ class Router {
         known_(node, work, [&partitions](PartitionId id) { return partitions.peek(id); }),
         parked_(node, work),
         unsure_(node, work),
+        windows_(size_t{2} * node.topology.placement.partitions),
         next_token_(work.prng.next() >> 1),
         replica_reads_(node, work, partitions, next_token_),
         key_order_(node, work, [this](Job&& job, Way way, NodeNumber served_by) {
@@ -43,6 +46,8 @@ class Router {
   void handle(const ReplyTo& to, Request&& request);
   // `process`: the random part of the process that sent it.
   void on_forward(NodeNumber from, uint32_t process, const Forward& forward);
+  // The value of a request that this node has forwarded to `to` and still waits for, or nullptr.
+  const Bytes* forwarded_value(NodeNumber to, uint64_t token) const;
   void on_forward_reply(NodeNumber from, const ForwardReply& reply);
   // Takes what coordinators here have handed back (Effects::give_back): requests that had not begun when
   // their coordinator was deposed, or for which room went away.
@@ -68,6 +73,7 @@ class Router {
  private:
   bool refuse_if_unacceptable(const ReplyTo& to, const Request& request) const;
   bool answer_without_ttls(const ReplyTo& to, Request& request) const;
+  void accept(const ReplyTo& to, Request&& request, const KeyPlace& place);
   void choose_way(Job&& job);
   void start(Job&& job, Way way, NodeNumber served_by);
 
@@ -85,6 +91,10 @@ class Router {
   // A partition, and whether its weak writes are meant: these may go to another node than its other requests.
   using Channel = std::pair<PartitionId, bool>;
   static Channel channel_of(const Job& job) { return {job.partition, job.to.weak}; }
+  static size_t index_of(const Channel& channel) {
+    return 2 * size_t{raw(channel.first)} + (channel.second ? 1 : 0);
+  }
+  ForwardWindow& window_of(const Channel& channel);
   void heard(Job&& job, Response&& response);
   bool ask_again(Job& job, const Response& response);
   void note_answered(const Channel& channel, uint64_t token);
@@ -101,11 +111,11 @@ class Router {
   KnownCoordinators known_;
   ParkedRequests parked_;
   UnsureIncrements unsure_;
-  std::map<Channel, ForwardWindow> windows_;
-  std::map<uint64_t, Job> forwarded_;      // by token
-  std::map<NodeNumber, SeenTokens> seen_;  // of each node that forwards
-  bool reads_wait_ = false;                // for large answers
-  size_t items_retried_ = 0;               // members and fields, since retry_parked() began
+  std::vector<std::unique_ptr<ForwardWindow>> windows_;  // by channel; nullptr: nothing was forwarded yet
+  std::map<uint64_t, Job> forwarded_;                    // by token
+  std::map<NodeNumber, SeenTokens> seen_;                // of each node that forwards
+  bool reads_wait_ = false;                              // for large answers
+  size_t items_retried_ = 0;                             // members and fields, since retry_parked() began
   uint64_t turns_ = 0;
   uint64_t next_token_;  // begins anywhere: an answer to an earlier process of this node finds nothing
   ReplicaReads replica_reads_;

@@ -10,7 +10,6 @@
 #include <cstddef>
 #include <cstdint>
 #include <deque>
-#include <set>
 
 namespace atolldb::region {
 
@@ -22,10 +21,17 @@ class SeenTokens {
   bool take(uint32_t process, uint64_t token) {
     if ((processes_.empty() || processes_.back().process != process) && !bring_back(process)) return false;
     Taken& taken = processes_.back();
-    if (token <= taken.all_below || !taken.kept.insert(token).second) return false;
+    if (token <= taken.all_below) return false;
+    if (taken.kept.empty() || token > taken.kept.back()) {
+      taken.kept.push_back(token);
+    } else {
+      const auto behind = std::ranges::lower_bound(taken.kept, token);
+      if (*behind == token) return false;
+      taken.kept.insert(behind, token);
+    }
     if (taken.kept.size() > kKept) {
-      taken.all_below = *taken.kept.begin();
-      taken.kept.erase(taken.kept.begin());
+      taken.all_below = taken.kept.front();
+      taken.kept.pop_front();
     }
     return true;
   }
@@ -34,7 +40,7 @@ class SeenTokens {
   struct Taken {
     uint32_t process = 0;
     uint64_t all_below = 0;
-    std::set<uint64_t> kept;
+    std::deque<uint64_t> kept;  // ascending
   };
 
   // Makes it the last that was heard of. False: it is one that is forgotten.

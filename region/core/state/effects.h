@@ -9,6 +9,7 @@
 //   confirm    when frames are taken (Coordinators::ask_for_confirmations)
 //   streams    last, until nothing new is noted (Engine::take_output)
 
+#include <algorithm>
 #include <deque>
 #include <map>
 #include <set>
@@ -70,9 +71,17 @@ class Effects {
   std::vector<Returned> take_returned() { return std::exchange(returned_, {}); }
 
   // Reads of this partition wait for a round of confirmations.
-  void want_confirmation(PartitionId partition) { confirm_.insert(partition); }
+  void want_confirmation(PartitionId partition) {
+    if (confirm_.empty() || confirm_.back() != partition) confirm_.push_back(partition);
+  }
   bool any_confirmations() const { return !confirm_.empty(); }
-  std::set<PartitionId> take_confirmations() { return std::exchange(confirm_, {}); }
+  // Returns each partition once, in ascending order.
+  std::vector<PartitionId> take_confirmations() {
+    std::ranges::sort(confirm_);
+    std::vector<PartitionId> out(confirm_.begin(), std::unique(confirm_.begin(), confirm_.end()));
+    confirm_.clear();
+    return out;
+  }
 
   StreamNews& for_streams() { return streams_; }
 
@@ -80,7 +89,7 @@ class Effects {
   std::set<NodeNumber> forgot_;  // nodes that turned out to have lost their memory
   std::deque<Logged> logged_;    // in the log's order
   std::vector<Returned> returned_;
-  std::set<PartitionId> confirm_;
+  std::vector<PartitionId> confirm_;
   StreamNews streams_;
 };
 

@@ -1,6 +1,7 @@
 #include "region/core/state/outgoing.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "crdt/base/canary.h"
@@ -24,19 +25,29 @@ void Outgoing::ack_when(storage::LogPosition after, NodeNumber to, PartitionId p
   acks_.push_back({after, to, partition, epoch, std::move(dots), std::move(judged)});
 }
 
-void Outgoing::open_gates(storage::LogPosition durable) {
-  std::map<std::pair<NodeNumber, PartitionId>, Ack> ripe;
-  while (!acks_.empty() && acks_.front().after <= durable) {
-    PendingAck& pending = acks_.front();
-    Ack& ack = ripe[{pending.to, pending.partition}];
-    if (ack.epoch != pending.epoch) ack = {pending.partition, pending.epoch, {}, {}};
-    if (!pending.judged.empty()) ack.judged.join(pending.judged);
-    if (ack.dots.empty())
-      ack.dots = std::move(pending.dots);
-    else
-      ack.dots.join(pending.dots);
-    acks_.pop_front();
+// Sends one acknowledgement for each coordinator and partition, of the latest epoch.
+void Outgoing::send_acks(std::vector<PendingAck>& ripe) {
+  const auto channel = [](const PendingAck& pending) { return std::pair(pending.to, pending.partition); };
+  std::vector<PendingAck*> order(ripe.size());
+  std::ranges::transform(ripe, order.begin(), [](PendingAck& pending) { return &pending; });
+  std::ranges::sort(order, {},
+                    [&](const PendingAck* pending) { return std::pair(channel(*pending), pending); });
+  for (size_t i = 0; i < order.size(); ++i) {
+    PendingAck& ack = *order[i];
+    PendingAck* const next = i + 1 < order.size() ? order[i + 1] : nullptr;
+    if (next == nullptr || channel(*next) != channel(ack)) {
+      send(ack.to, Ack{ack.partition, ack.epoch, std::move(ack.dots), std::move(ack.judged)});
+    } else if (next->epoch == ack.epoch) {
+      next->dots.join(ack.dots);
+      if (!ack.judged.empty()) next->judged.join(ack.judged);
+    }
   }
+}
+
+void Outgoing::open_gates(storage::LogPosition durable) {
+  const auto unripe = std::ranges::find_if(acks_, [&](const PendingAck& ack) { return ack.after > durable; });
+  std::vector<PendingAck> ripe(std::make_move_iterator(acks_.begin()), std::make_move_iterator(unripe));
+  acks_.erase(acks_.begin(), unripe);
   while (!gates_.empty() && gates_.front().after <= durable) {
     Gate gate = std::move(gates_.front());
     gates_.pop_front();
@@ -45,7 +56,7 @@ void Outgoing::open_gates(storage::LogPosition durable) {
     else
       send_encoded(gate.to, gate.message);
   }
-  for (const auto& [where, ack] : ripe) send(where.first, ack);
+  if (!ripe.empty()) send_acks(ripe);
 }
 
 void Outgoing::reply(const ReplyTo& to, Response&& response) {

@@ -5,7 +5,6 @@
 
 #include <deque>
 #include <functional>
-#include <map>
 #include <utility>
 #include <vector>
 
@@ -99,6 +98,7 @@ class Outgoing {
     Bytes last;
   };
   Bytes& frame_for(NodeNumber to);
+  void send_acks(std::vector<PendingAck>& ripe);
 
   std::vector<Frames> frames_;   // by node number; kept for their capacity
   std::vector<NodeNumber> to_;   // those that have any

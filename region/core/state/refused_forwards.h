@@ -6,7 +6,8 @@
 #include <algorithm>
 #include <cstdint>
 #include <map>
-#include <tuple>
+#include <utility>
+#include <vector>
 
 #include "region/core/state/reply_to.h"
 #include "region/request/request.h"
@@ -25,14 +26,16 @@ class RefusedForwards {
  public:
   // Was sent back, and will come again.
   void note(const ReplyTo& to) {
-    Latest& latest = latest_[{to.via, to.partition, to.weak}];
+    if (raw(to.partition) >= latest_.size()) latest_.resize(size_t{raw(to.partition)} + 1);
+    Latest& latest = latest_[raw(to.partition)][{to.via, to.weak}];
     latest = {to.process, latest.process == to.process ? std::max(latest.token, to.token) : to.token};
   }
   // Its sender had not heard yet of the last one that was sent back.
   bool overtakes(const ReplyTo& to) const {
-    if (!to.in_order) return false;
-    const auto at = latest_.find({to.via, to.partition, to.weak});
-    return at != latest_.end() && at->second.process == to.process && to.heard < at->second.token;
+    if (!to.in_order || raw(to.partition) >= latest_.size()) return false;
+    const auto& of_partition = latest_[raw(to.partition)];
+    const auto at = of_partition.find({to.via, to.weak});
+    return at != of_partition.end() && at->second.process == to.process && to.heard < at->second.token;
   }
 
  private:
@@ -40,7 +43,8 @@ class RefusedForwards {
     uint32_t process = 0;  // the random part of the one that sent it: tokens count in their process
     uint64_t token = 0;
   };
-  std::map<std::tuple<NodeNumber, PartitionId, bool>, Latest> latest_;  // Weak writes have their own order.
+  // By partition, by sender, and by whether the request is a weak write: these have their own order.
+  std::vector<std::map<std::pair<NodeNumber, bool>, Latest>> latest_;
 };
 
 }  // namespace atolldb::region

@@ -26,6 +26,9 @@ struct ReplyTo {
   bool in_order = false;     // if it is sent back, nothing may overtake it
   uint64_t heard = 0;        // the highest token of which via had heard that it was sent back
   bool nobody_else = false;  // via hears of no other replica of the partition
+  // For a read: via had promised this process's epoch of that number when it forwarded the read (rule 37).
+  uint32_t promised_in_start = 0;  // of via
+  uint64_t promised_epoch = 0;     // 0: it has sent no promise
 };
 
 }  // namespace atolldb::region

@@ -26,13 +26,14 @@ struct Work {
 
   // In all partitions of the node. Each count has a bound where it grows.
   struct Load {
-    uint64_t waiting = 0;       // requests that wait at coordinators of this node
-    uint64_t unsettled = 0;     // updates whose keys are known
-    size_t arriving_bytes = 0;  // other regions' updates that are not settled here (arrivals.h)
-    size_t behind_bytes = 0;    // requests that wait for other regions
-    size_t blocked_bytes = 0;   // requests that wait behind others of their key
-    size_t parked_bytes = 0;    // requests that wait for their coordinator, or behind undecided increments
-    uint64_t ids = 0;           // request ids that are kept
+    uint64_t waiting = 0;        // requests that wait at coordinators of this node
+    uint64_t unsettled = 0;      // updates whose keys are known
+    size_t arriving_bytes = 0;   // other regions' updates that are not settled here (arrivals.h)
+    size_t behind_bytes = 0;     // requests that wait for other regions
+    size_t blocked_bytes = 0;    // requests that wait behind others of their key
+    size_t parked_bytes = 0;     // requests that wait for their coordinator, or behind undecided increments
+    uint64_t ids = 0;            // request ids that are kept
+    size_t busy_partitions = 0;  // those that had something under way in the last tick
   };
   // Since the process began, for status and metrics.
   struct Counted {
