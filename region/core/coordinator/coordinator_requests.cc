@@ -188,8 +188,10 @@ void Coordinator::answer_read(const Request& request, const ReplyTo& to, Instant
   answer.r = request.r;
   if (canary(Canary::promise_confirms_later_reads) && is_confirmed_by_sender(to, answer.r))
     quorum_.find(to.via)->stands_round = UINT64_MAX;
-  answer.confirm = quorum_.needs_confirming(answer.r) && !is_confirmed_by_sender(to, answer.r) &&
-                   !canary(Canary::read_without_confirming);
+  const bool is_confirmed =
+      is_confirmed_by_sender(to, answer.r) && !PendingAnswers::is_paced(answer.response);
+  answer.confirm =
+      quorum_.needs_confirming(answer.r) && !is_confirmed && !canary(Canary::read_without_confirming);
   wait_for_row(answer, partition_.unsettled_of(request.key));
   answer.of_all_keys = has_trait(request.op, op_table::kReadsPartition);
   if (const uint64_t passed = partition_.data().passed(); passed > 0 && !canary(Canary::expired_not_raised)) {

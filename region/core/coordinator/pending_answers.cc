@@ -22,6 +22,11 @@ size_t bytes_of_values(const Response& response) {
 }
 }  // namespace
 
+bool PendingAnswers::is_paced(const Response& response) {
+  constexpr size_t kPacedBytesMin = 64U << 10;
+  return bytes_of_values(response) >= kPacedBytesMin;
+}
+
 void PendingAnswers::send(PendingAnswer& answer) const {
   if (answer.session)
     replies_.note_session(answer.response,

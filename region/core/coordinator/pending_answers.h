@@ -52,6 +52,9 @@ class PendingAnswers {
   bool empty() const { return answers_.empty(); }
   size_t size() const { return answers_.size(); }
 
+  // Whether the reply is so large that it should wait for a round of confirmations in any case. The rounds
+  // keep a node from making hundreds of megabytes of replies at once (LargeAnswers).
+  static bool is_paced(const Response& response);
   // Answers at once if nothing is left to wait for.
   void add(PendingAnswer&& answer);
   // Answers what has become ripe.
