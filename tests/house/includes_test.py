@@ -53,7 +53,7 @@ SUB_FOLDERS = {
 
 # Library header -> files that may include it. Tests and benchmarks may include any.
 LIBRARIES = [
-    (r"lmdb\.h", r"storage/tables/lmdb_(table\.cc|checkpoint\.(h|cc))"),
+    (r"lmdb\.h", r"storage/tables/lmdb_(table\.cc|(checkpoint|touch)\.(h|cc))"),
     (r"toml\+\+", r"topology/document\.cc"),
     (r"spdlog|fmt/", r"(wan|region)/io/.*|tools/.*"),
     (r"zmq", r"(wan|region)/io/.*|client/.*|tools/.*"),
