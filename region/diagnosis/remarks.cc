@@ -75,13 +75,13 @@ std::string find_token_keys(const std::vector<nlohmann::ordered_json>& nodes) {
     group += (group.empty() ? "" : ", ") + node.value("node", "");
   }
   if (names.size() == 1 && names.contains(none))
-    return "these nodes have no token.key beside their topology file, so clients can forge session tokens: " +
+    return "these nodes have no token.key (see atolld --token-key), so clients can forge session tokens: " +
            names.at(none);
   if (names.size() < 2) return {};
   std::string groups;
   for (const auto& [secret, group] : names) groups += (groups.empty() ? "" : "; ") + secret + " on " + group;
   return "the nodes refuse each other's session tokens (" + groups +
-         "): put the same token.key beside every topology file, and restart the nodes that had another";
+         "): give every node the same token.key, and restart the nodes that had another";
 }
 
 }  // namespace

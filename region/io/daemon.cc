@@ -22,6 +22,7 @@
 #include "region/io/event_loop.h"
 #include "region/io/log/log_line.h"
 #include "region/io/log/stderr_log.h"
+#include "region/io/net/own_address.h"
 #include "region/io/net/tls_files.h"
 #include "region/io/os/clock.h"
 #include "region/io/os/disk_room.h"
@@ -37,7 +38,6 @@
 #include "region/script/interpreter.h"
 #include "storage/disk_store.h"
 #include "topology/names.h"
-#include "topology/stray_loopback.h"
 #include "topology/topology.h"
 #include "wan/io/curve_keys.h"
 #include "wan/io/transport.h"
@@ -223,11 +223,13 @@ Refusal read_key(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
 }
 
 Refusal read_token_key(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
-  // Beside the topology, for it is the same on every node, too.
-  const std::string path =
-      (std::filesystem::path(options.topology_file).parent_path() / "token.key").string();
+  const std::string beside = std::filesystem::path(options.topology_file).replace_filename("token.key");
+  const std::string& path = options.token_key_file.empty() ? beside : options.token_key_file;
   const auto secret = read_token_secret(path);
   if (!secret) return {{ExitCode::usage, secret.error().message}};
+  if (secret->secret.empty() && !options.token_key_file.empty())
+    return {
+        {ExitCode::usage, "found no file " + path + ", expected the token secret that --token-key names"}};
   if (secret->readable_by_others)
     log.write(LogLevel::warn, "token secret is readable by others node=" + daemon.self->name +
                                   log_field("file", path) + " remedy=\"chmod 600\"");
@@ -339,11 +341,15 @@ void begin_inquiry(const DaemonOptions& options, Daemon& daemon) {
   daemon.inquiry->ask_some(system_now().monotonic);
 }
 
-Refusal open_ports(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
+Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log, Daemon& daemon) {
+  const auto own = await_own_address(daemon.settings.listen, *daemon.self,
+                                     Duration::seconds(options.address_wait_s), signals, log);
+  if (!own) return {{ExitCode::address, own.error().message}};
+  if (!*own) return {{ExitCode::stopped, "the node was told to stop while it waited for its address"}};
+  const Settings::Listen& listen = **own;
   DoorLimits limits = limit_doors(log, daemon);
   if (const auto idle_s = daemon.settings.http.idle_s)
     limits.http.idle_max = Duration::seconds(static_cast<int64_t>(*idle_s));
-  const Settings::Listen& listen = daemon.settings.listen;
   auto transport = wan::Transport::open(
       {daemon.self->number, daemon.secret_key, listen_addresses(listen.peer, daemon.self->peer)},
       daemon.topology, daemon.context.get(), log);
@@ -421,20 +427,7 @@ std::string where(const Daemon& daemon) {
   return " region=" + daemon.topology.region(daemon.self->region).name + " node=" + daemon.self->name;
 }
 
-void warn_of_loopback(EventLog& log, const Daemon& daemon) {
-  const Settings::Listen& listen = daemon.settings.listen;
-  if (!listen.peer.empty() && !listen.ring.empty()) return;
-  const std::string here = topology::find_stray_loopback(daemon.topology, *daemon.self);
-  if (here.empty()) return;
-  log.write(LogLevel::warn,
-            "other machines cannot reach this node" + where(daemon) +
-                log_field("reason", "its address " + daemon.self->peer.host + " is " + here +
-                                        " on this machine, where only its own programs connect") +
-                " remedy=\"correct the name's line in /etc/hosts, or name addresses of this machine under "
-                "[listen] in the file of --config; then start the node again\"");
-}
-
-Refusal start(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
+Refusal start(const DaemonOptions& options, Signals& signals, EventLog& log, Daemon& daemon) {
   const Instant begin = system_now().monotonic;
   daemon.descriptors = raise_descriptor_limit();  // before the store opens files
   if (auto refusal = find_settings(options, daemon)) return refusal;
@@ -452,9 +445,9 @@ Refusal start(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
   if (auto refusal = ask_others(options, daemon)) return refusal;
   daemon.interpreter =
       std::make_shared<script::LuaInterpreter>(daemon.settings.script_steps_max, thread_time);
-  if (auto refusal = open_ports(options, log, daemon)) return refusal;
+  if (auto refusal = open_ports(options, signals, log, daemon)) return refusal;
   if (auto refusal = start_engine(options, log, daemon)) return refusal;
-  warn_of_loopback(log, daemon);
+  warn_of_loopback(daemon.settings.listen, daemon.topology, *daemon.self, log);
   log.write(LogLevel::info, "ready" + where(daemon) + " peer=" + daemon.self->peer.endpoint() + " client=" +
                                 daemon.self->client.endpoint() + " ring=" + daemon.self->ring.endpoint() +
                                 " resp=" + daemon.self->resp.text() + " http=" + daemon.self->http.text() +
@@ -507,17 +500,18 @@ Refusal find_removal(const DaemonOptions& options) {
 
 Stop run(const DaemonOptions& options, Signals& signals, StderrLog& log, std::atomic<bool>& started) {
   auto running = std::make_unique<Daemon>();
-  auto refusal = start(options, log, *running);
+  auto refusal = start(options, signals, log, *running);
   if (refusal && refusal->first == ExitCode::data_directory) {
     running.reset();
     if (auto removed = find_removal(options)) refusal = std::move(removed);
     const bool again = refusal->first != ExitCode::left && has_missed_changes(options, log);
     running = std::make_unique<Daemon>();
-    if (again) refusal = start(options, log, *running);
+    if (again) refusal = start(options, signals, log, *running);
   }
   Daemon& daemon = *running;
   if (refusal) {
-    const std::string phrase = refusal->first == ExitCode::left ? kHasLeft : "cannot start";
+    std::string phrase = refusal->first == ExitCode::left ? kHasLeft : "cannot start";
+    if (refusal->first == ExitCode::stopped) phrase = "stopped";
     return {refusal->first, phrase + log_field("node", options.node) + log_field("reason", refusal->second)};
   }
   started = true;

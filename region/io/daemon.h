@@ -14,10 +14,12 @@ namespace atolldb::region {
 
 struct DaemonOptions {
   std::string topology_file, node, data_directory;
-  std::string secret_key_file;  // empty: node.key in the data directory
-  std::string settings_file;    // empty: the defaults
-  uint32_t notice_s = 5;        // between SIGTERM and the drain
-  bool joins = false;           // with an empty data directory it waits until a file is applied that has it
+  std::string secret_key_file;    // empty: node.key in the data directory
+  std::string token_key_file;     // empty: token.key beside the topology file, if there is one
+  std::string settings_file;      // empty: the defaults
+  uint32_t notice_s = 5;          // between SIGTERM and the drain
+  uint32_t address_wait_s = 300;  // until the node's host name must lead to this machine
+  bool joins = false;             // with an empty data directory it waits until a file is applied that has it
   LogLevel log_level = LogLevel::info;
   bool log_json = false;
   std::string log_file;  // empty: standard error

@@ -1,6 +1,7 @@
 // atolld: reads the command line and hands over to the daemon.
 
 #include <CLI/CLI.hpp>
+#include <filesystem>
 #include <map>
 #include <string>
 #include <vector>
@@ -8,6 +9,7 @@
 #include "region/io/daemon.h"
 #include "region/io/os/large_pages.h"
 #include "region/io/os/standard_descriptors.h"
+#include "topology/topology.h"
 
 // Read by jemalloc, where the daemon is linked with it. One thread does most of the work: more arenas would
 // only hold memory; what a burst took goes back within a second, and what is large at once (large_pages.h).
@@ -30,6 +32,17 @@ std::vector<std::string> names_of_levels() {
   return names;
 }
 
+// The pods of a StatefulSet share one command line. While a change is pending, the old nodes must keep the
+// old file, and only the new nodes may start with the next file.
+void join_if_new(DaemonOptions& options, const std::string& next_file) {
+  std::error_code ignored;
+  if (next_file.empty() || !std::filesystem::exists(next_file, ignored)) return;
+  const auto current = topology::load(options.topology_file);
+  if (!current || current->find(options.node) != nullptr) return;
+  options.topology_file = next_file;
+  options.joins = true;
+}
+
 int run(int argc, char** argv) {
   CLI::App app{"atolld: one node of an Atoll cluster"};
   DaemonOptions options;
@@ -44,17 +57,29 @@ int run(int argc, char** argv) {
       ->required();
   app.add_option("--secret-key", options.secret_key_file,
                  "The file with this node's CURVE secret key (default: node.key in the data directory)");
+  app.add_option("--token-key", options.token_key_file,
+                 "The file with the secret of session tokens (default: token.key beside the topology file)");
   app.add_option(
       "--config", options.settings_file,
       "A TOML file with this node's own settings, such as listen addresses, users and TLS (default: none)");
   app.add_flag("--join", options.joins,
                "Join a running cluster: with an empty data directory, wait until `atoll topology apply` has "
                "added this node");
+  std::string next_file;
+  app.add_option(
+      "--join-with", next_file,
+      "If the topology file does not list this node and this file exists, use this file and --join");
+  app.add_option("--address-wait", options.address_wait_s,
+                 "Seconds to wait until this node's host name resolves to an address of this machine")
+      ->check(CLI::Range(0, 86'400))
+      ->take_last()
+      ->capture_default_str();
   std::string level = "info";
   app.add_option(
          "--notice", options.notice_s,
          "Seconds to keep serving after SIGTERM while /readyz returns 503, so that load balancers can react")
       ->check(CLI::Range(0, 300))
+      ->take_last()
       ->capture_default_str();
   app.add_option("--log-level", level, "The lowest level to log: debug, info, warn or error")
       ->check(CLI::IsMember(names_of_levels()))
@@ -72,6 +97,7 @@ int run(int argc, char** argv) {
     return app.exit(error) == 0 ? 0 : static_cast<int>(ExitCode::usage);
   }
   options.log_level = kLevels.at(level);
+  join_if_new(options, next_file);
   return static_cast<int>(run_daemon(options));
 }
 

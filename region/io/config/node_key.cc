@@ -8,6 +8,7 @@
 #include <cerrno>
 
 #include "crdt/base/edited_line.h"
+#include "region/io/config/secret_file.h"
 #include "storage/files/posix_files.h"
 #include "wan/io/curve_keys.h"
 
@@ -44,7 +45,7 @@ Result<NodeKey> read_node_key(const std::string& path) {
   ::close(fd);
   if (size < 0 || !known) return {Errc::io, why_unreadable(path, error)};
   const BytesView text(buffer.data(), static_cast<size_t>(size));
-  NodeKey key{std::string(edited_line(text)), (info.st_mode & (S_IRGRP | S_IROTH)) != 0};
+  NodeKey key{std::string(edited_line(text)), is_readable_by_others(info)};
   if (!wan::is_key(key.secret_key))
     return {Errc::invalid, path + ": found " + why_no_key(text) +
                                ", expected one secret key of 40 characters in Z85, as "

@@ -9,7 +9,7 @@ namespace atolldb::region {
 
 struct NodeKey {
   std::string secret_key;           // Z85
-  bool readable_by_others = false;  // the file's mode lets group or world read it
+  bool readable_by_others = false;  // as secret_file.h defines it
 };
 
 // Errc::io: the file cannot be read. Errc::invalid: it does not hold a key. Messages say what to do and never

@@ -14,6 +14,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/encoding/digest.h"
 #include "region/io/config/hmac.h"
+#include "region/io/config/secret_file.h"
 #include "storage/files/posix_files.h"
 
 namespace atolldb::region {
@@ -120,7 +121,7 @@ Result<TokenSecret> read_token_secret(const std::string& path) {
                                ", expected one line of " + std::to_string(kSecretBytesMin) + " to " +
                                std::to_string(kSecretBytesMax) +
                                " characters, the same on every node of the cluster"};
-  return TokenSecret{secret, (info.st_mode & (S_IRGRP | S_IROTH)) != 0};
+  return TokenSecret{secret, is_readable_by_others(info)};
 }
 
 }  // namespace atolldb::region

@@ -40,7 +40,7 @@ class TokenKey {
 
 struct TokenSecret {
   Bytes secret;                     // empty: there is no file
-  bool readable_by_others = false;  // the file's mode lets group or world read it
+  bool readable_by_others = false;  // as secret_file.h defines it
 };
 
 // One line of at least 32 characters. No file is no error. Errc::io: it cannot be read. Errc::invalid: it
