@@ -47,8 +47,8 @@ SUB_FOLDERS = {
     "region/resp": ["protocol", "dispatch", "commands"],
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
-    "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "keys", "status", "bench", "drill",
-                    "backup/format", "backup"],
+    "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "deploy", "keys", "status", "bench",
+                    "drill", "backup/format", "backup"],
 }
 
 # Library header -> files that may include it. Tests and benchmarks may include any.

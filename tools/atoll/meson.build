@@ -23,6 +23,7 @@ atoll_command_sources = files(
   'connect/connect.cc',
   'connect/partition_walk.cc',
   'connect/value_argument.cc',
+  'deploy/deploy_commands.cc',
   'drill/drill_command.cc',
   'keys/key_commands.cc',
   'keys/keys_command.cc',
@@ -83,6 +84,16 @@ dev_tools_lib = static_library('dev_tools',
   dependencies: [access_rules_dep, client_dep, diagnosis_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
 dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc,
   dependencies: [access_rules_dep, client_dep, diagnosis_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
+# `atoll topology init` and `atoll kubernetes`, apart from their command lines.
+deploy_lib = static_library('deploy',
+  'deploy/cluster_folder.cc',
+  'deploy/deploy.cc',
+  'deploy/kubernetes_files.cc',
+  'deploy/kubernetes_manifests.cc',
+  'deploy/kubernetes_options.cc',
+  include_directories: root_inc,
+  override_options: command_options,
+  dependencies: [dev_tools_dep, openssl_dep])
 # The files of backups and imports, which need no cluster.
 backup_format_lib = static_library('backup_format',
   'backup/format/backup_file.cc',
@@ -119,6 +130,7 @@ backup_dep = declare_dependency(link_with: backup_lib, dependencies: [dev_tools_
 atoll_command_deps = [
   backup_dep,
   cli11_dep,
+  declare_dependency(link_with: deploy_lib),
   dev_tools_dep,
   diagnosis_dep,
   client_dep,

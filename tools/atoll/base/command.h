@@ -24,6 +24,7 @@ void add_common_options(CLI::App& command, Globals& globals);
 void add_key_option(CLI::App& command);
 
 void register_topology(CLI::App& app, Globals& globals);  // topology check | keygen
+void register_deploy(CLI::App& app, Globals& globals);    // topology init, kubernetes
 void register_access(CLI::App& app, Globals& globals);  // access init | add | remove | list | check | import
 void register_node(CLI::App& app, Globals& globals);    // node init
 void register_node_orders(CLI::App& node, Globals& globals);  // node out | in | hold

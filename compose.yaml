@@ -1,0 +1,98 @@
+# Three regions with three nodes each on one machine, for trying Atoll (docs/containers.md#three-regions-with-compose):
+#
+#   docker compose up --detach --wait
+#
+# The cluster has no users, so its ports are published only to this machine.
+name: atoll
+
+x-container: &container
+  image: atoll
+  pull_policy: never
+  read_only: true
+  cap_drop: [ALL]
+  security_opt: ["no-new-privileges:true"]
+
+x-node: &node
+  <<: *container
+  # Each node is named like its container's host.
+  command:
+    - sh
+    - -c
+    - >-
+      exec atolld --node "$$(hostname)" --data "/var/lib/atoll/$$(hostname)"
+      --topology /etc/atoll/topology.toml --config /etc/atoll/atolld.toml
+      --secret-key "/etc/atoll/keys/$$(hostname).key"
+  depends_on:
+    setup: {condition: service_completed_successfully}
+  restart: unless-stopped
+  stop_grace_period: 30s
+
+services:
+  # This service creates the topology file and the keys, unless the volume already has them.
+  setup:
+    <<: *container
+    build: {context: ., dockerfile: Containerfile}
+    command: [atoll, topology, init, /var/lib/atoll, --regions, "eu,us,ap", --nodes, "3"]
+    volumes: ["cluster:/var/lib/atoll"]
+    network_mode: none
+    healthcheck: {disable: true}
+
+  eu-1:
+    <<: *node
+    hostname: eu-1
+    ports: ["127.0.0.1:7001:7000", "127.0.0.1:8001:8000"]
+    volumes: ["eu-1:/var/lib/atoll", "cluster:/etc/atoll:ro"]
+  eu-2:
+    <<: *node
+    hostname: eu-2
+    ports: ["127.0.0.1:7002:7000", "127.0.0.1:8002:8000"]
+    volumes: ["eu-2:/var/lib/atoll", "cluster:/etc/atoll:ro"]
+  eu-3:
+    <<: *node
+    hostname: eu-3
+    ports: ["127.0.0.1:7003:7000", "127.0.0.1:8003:8000"]
+    volumes: ["eu-3:/var/lib/atoll", "cluster:/etc/atoll:ro"]
+
+  us-1:
+    <<: *node
+    hostname: us-1
+    ports: ["127.0.0.1:7101:7000", "127.0.0.1:8101:8000"]
+    volumes: ["us-1:/var/lib/atoll", "cluster:/etc/atoll:ro"]
+  us-2:
+    <<: *node
+    hostname: us-2
+    ports: ["127.0.0.1:7102:7000", "127.0.0.1:8102:8000"]
+    volumes: ["us-2:/var/lib/atoll", "cluster:/etc/atoll:ro"]
+  us-3:
+    <<: *node
+    hostname: us-3
+    ports: ["127.0.0.1:7103:7000", "127.0.0.1:8103:8000"]
+    volumes: ["us-3:/var/lib/atoll", "cluster:/etc/atoll:ro"]
+
+  ap-1:
+    <<: *node
+    hostname: ap-1
+    ports: ["127.0.0.1:7201:7000", "127.0.0.1:8201:8000"]
+    volumes: ["ap-1:/var/lib/atoll", "cluster:/etc/atoll:ro"]
+  ap-2:
+    <<: *node
+    hostname: ap-2
+    ports: ["127.0.0.1:7202:7000", "127.0.0.1:8202:8000"]
+    volumes: ["ap-2:/var/lib/atoll", "cluster:/etc/atoll:ro"]
+  ap-3:
+    <<: *node
+    hostname: ap-3
+    ports: ["127.0.0.1:7203:7000", "127.0.0.1:8203:8000"]
+    volumes: ["ap-3:/var/lib/atoll", "cluster:/etc/atoll:ro"]
+
+volumes:
+  cluster:
+  eu-1:
+  eu-2:
+  eu-3:
+  us-1:
+  us-2:
+  us-3:
+  ap-1:
+  ap-2:
+  ap-3:
