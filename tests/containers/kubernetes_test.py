@@ -91,6 +91,7 @@ class Pods(ContainerTest):
             pod.start()
         self.wait_for_pods()
         self.add("atoll-us-0", 10000)
+        self.restart("atoll-eu-0", loses_disk=True)
         self.check_all_have("11142")
 
     def change(self, *options, meanwhile=lambda: None):
@@ -129,6 +130,21 @@ class Pods(ContainerTest):
         self.assertEqual(sorted(self.pods), ["atoll-eu-0", "atoll-eu-1"])
         self.restart("atoll-eu-0")
         self.check_all_have("142")
+
+    def test_a_change_that_was_completed_too_early_can_still_be_applied(self):
+        self.apply("--regions", "eu")
+        self.wait_for_pods()
+        self.add("atoll-eu-0", 42)
+        self.apply("--nodes", "4")
+        self.apply("--applied")
+        restarted = self.pods["atoll-eu-2"]
+        restarted.container.stop()
+        restarted.start()
+        self.assertEqual(restarted.container.wait(), 3)
+        self.succeed(self.pods["atoll-eu-0"].container, "atoll", "topology", "apply", "/etc/atoll/topology.toml",
+                     "--dead", restarted.name)
+        restarted.start()
+        self.check_all_have("42")
 
     def test_users_and_tls_come_from_the_secret(self):
         self.atoll("kubernetes", "shop", "--regions", "eu", "--nodes", "1")
