@@ -5,12 +5,10 @@ turns within each round of each test. Prints a table in Markdown: requests a sec
 of a system spent on one request (the load generator's included), and the ratio of the throughput to Redis in the same
 round; where regions write to each other, how long the others took to have everything.
 
-    tests/bench/redis_compare.py [--build build] [--requests 100000] [--rounds 3] [--only NAME] [--json FILE] [--write FILE]
+    tests/bench/redis_compare.py [--build build] [--requests 100000] [--rounds 3] [--only NAME] [--json FILE]
         [--beside NAME=PORT:PID,PID]...
 
---beside takes part with whatever else speaks Redis's protocol and runs on this machine: a port, and its processes.
-
---write puts the table into a document, between the lines <!-- redis_compare --> and <!-- end -->."""
+--beside takes part with whatever else speaks Redis's protocol and runs on this machine: a port, and its processes."""
 
 import argparse
 import contextlib
@@ -21,7 +19,7 @@ import shutil
 import statistics
 import subprocess
 
-from servers import atoll, cpu_seconds, redis_server, say, seconds_to_converge, write_into
+from servers import atoll, cpu_seconds, redis_server, say, seconds_to_converge
 
 TESTS = ("set", "get", "incr")
 DEPTHS = (1, 16)
@@ -66,7 +64,6 @@ def main():
     parser.add_argument("--beside", action="append", default=[], metavar="NAME=PORT:PID,PID", help="may be repeated")
     parser.add_argument("--base-port", type=int, default=21000)
     parser.add_argument("--json", help="a file for all figures")
-    parser.add_argument("--write", help="a document that the table goes into")
     options = parser.parse_args()
     for program in ("redis-server", "redis-benchmark"):
         if shutil.which(program) is None:
@@ -90,8 +87,6 @@ def main():
                     say("{:5} {:2} deep {:9.0f}/s {:6.1f} us CPU {:5.2f}  {}".format(test.upper(), depth, *figure, name))
     lines = table_of(figures, behind)
     print("\n".join(lines))
-    if options.write:
-        write_into(options.write, "redis_compare", lines)
     if options.json:
         with open(options.json, "w") as file:
             json.dump([{"system": name, "test": test, "depth": depth, "per_second": rate, "cpu_us": cpu, "ratio": ratio}
