@@ -34,7 +34,10 @@ bool can_be_split(const QueuedCommand& queued) {
 bool combines_keys(const Command& command) {
   const bool names_several =
       command.last_key != command.first_key || (command.flags & Command::kCountedKeys) != 0;
-  return names_several && (BytesView(command.group) == "set" || is_named(command, {"msetnx"}));
+  const bool is_of_sorted_sets = BytesView(command.group) == "sorted-set" &&
+                                 (command.flags & (Command::kReadOnly | Command::kStores)) != 0;
+  return names_several &&
+         (BytesView(command.group) == "set" || is_of_sorted_sets || is_named(command, {"msetnx"}));
 }
 
 // `place` counts the keys of such a command.
@@ -74,7 +77,8 @@ bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
 // By itself such a command would not be isolated, because it reads in pages or writes in portions, or it
 // would hold its node for long.
 bool takes_several_requests(const Command& command, const std::vector<BytesView>& words) {
-  return command.routine != nullptr ? (command.flags & Command::kOneStep) == 0
+  const bool may_ask_again = BytesView(command.group) == "sorted-set";
+  return command.routine != nullptr ? (command.flags & Command::kOneStep) == 0 || may_ask_again
                                     : comes_in_portions(words) || pops_in_portions(words);
 }
 

@@ -177,6 +177,7 @@ std::vector<Bytes> words_of(const resp::Command& command, const Bytes& key) {
     words[1] = command.subcommands.front().name;
   }
   const bool counted = (command.flags & resp::Command::kCountedKeys) != 0;
+  if (counted && (command.flags & resp::Command::kStores) != 0) return {command.name, key, "1", key};
   const auto first = static_cast<size_t>(counted ? 2 : command.first_key);
   if (first == 0) return words;
   const size_t last = counted || command.last_key >= 0

@@ -142,6 +142,27 @@ HINCRBYFLOAT h t 1
 HINCRBYFLOAT h a 0.75
 HINCRBY h a 1
 HGET h a
+ZUNION 0 z
+ZUNION x z
+ZUNION 2 z
+ZUNION 1 z WEIGHTS x
+ZUNION 1 z WEIGHTS
+ZUNION 1 z AGGREGATE most
+ZUNION 2 z s
+ZDIFF 1 z WEIGHTS 1
+ZINTERCARD 1 z LIMIT -1
+ZINTERCARD 1 z WITHSCORES
+ZUNIONSTORE to 1 z WITHSCORES
+ZUNIONSTORE to 0 z
+ZRANGESTORE to z 0 -1 WITHSCORES
+ZRANGESTORE to s 0 -1
+COMMAND GETKEYS ZUNIONSTORE to 2 a b WEIGHTS 1 2
+SET over text EX 1000
+ZUNIONSTORE over 1 z
+TTL over
+ZRANGE over 0 -1 WITHSCORES
+ZINTERSTORE over 2 z nothing
+EXISTS over
 EVAL "redis.setresp(3); return redis.call('zscore', KEYS[1], 'half').double * 4" 1 z
 EVAL "redis.setresp(3); return redis.call('zrange', KEYS[1], 0, 2, 'withscores')" 1 z
 EVAL "redis.call('set', KEYS[1], 1.5); return redis.call('incrbyfloat', KEYS[1], 0.25)" 1 f
@@ -190,7 +211,8 @@ class RandomCommands:
     def on_scores(self, key):
         pairs = [word for member in self.members() for word in (self.score(), member)]
         return self.random.choice([
-            ["ZADD", key, *pairs], ["ZADD", key, *pairs], ["ZADD", key, *self.some("NX", "XX", "GT", "LT", "CH"), *pairs],
+            ["ZADD", key, *pairs], ["ZADD", key, *pairs],
+            ["ZADD", key, *self.some("NX", "XX", "GT", "LT", "CH"), *pairs],
             ["ZADD", key, "INCR", *self.some("NX", "XX", "GT", "LT"), *pairs[:2]], ["ZINCRBY", key, *pairs[:2]],
             ["ZSCORE", key, self.member()], ["ZMSCORE", key, *self.members()], ["ZCARD", key],
             [self.random.choice(["ZRANK", "ZREVRANK"]), key, self.member()], ["ZCOUNT", key, *self.scores()],
@@ -204,7 +226,8 @@ class RandomCommands:
     def on_names(self, key):
         return self.random.choice([
             ["ZADD", key, *(word for member in self.members() for word in (7, member))],
-            ["ZLEXCOUNT", key, *self.names()], ["ZRANGE", key, *self.names(), "BYLEX", *self.some("REV"), *self.limit()],
+            ["ZLEXCOUNT", key, *self.names()],
+            ["ZRANGE", key, *self.names(), "BYLEX", *self.some("REV"), *self.limit()],
             [self.random.choice(["ZRANGEBYLEX", "ZREVRANGEBYLEX", "ZREMRANGEBYLEX"]), key, *self.names()]])
 
     def on_counters(self, key):
@@ -214,6 +237,18 @@ class RandomCommands:
             [prefix + "INCRBYFLOAT", key, *field, amount / 4], [prefix + "INCRBYFLOAT", key, *field, amount],
             [prefix + "INCRBY", key, *field, amount], [prefix + "GET", key, *field],
             self.random.choice([[prefix + "SET", key, *field, amount / 2], [prefix + "DEL", key, *field]])])
+
+    def on_several_keys(self):
+        """The key `members` is a set."""
+        sources = self.random.choices(["z1", "z2", "lex", "members", "nothing"], k=self.random.randint(1, 3))
+        keys, to = [len(sources), *sources], self.random.choice(["z1", "z2"])
+        options = self.some("WEIGHTS " + " ".join(str(self.random.randint(-1, 1)) for _ in sources),
+                            "AGGREGATE " + self.random.choice(["MIN", "MAX", "SUM"]))
+        name = self.random.choice(["ZUNION", "ZINTER"])
+        return self.random.choice([
+            [name + "STORE", to, *keys, *options], ["ZDIFFSTORE", to, *keys], ["ZDIFF", *keys, "WITHSCORES"],
+            [name, *keys, *options], ["ZINTERCARD", *keys, *self.some("LIMIT 2")], ["SADD", "members", *self.members()],
+            ["ZRANGESTORE", to, sources[0], *self.ranks(), *self.some("REV")]])
 
     def on_one_key(self):
         """Returns a key, and one or several commands on it."""
@@ -225,6 +260,8 @@ class RandomCommands:
         """Returns commands that stand alone, in a transaction, or in a script."""
         key, commands = self.on_one_key()
         form = self.random.random()
+        if form < 0.08 or form > 0.92:
+            commands.insert(self.random.randint(0, len(commands)), self.on_several_keys())
         if form < 0.2:
             return [["MULTI"], *commands, ["EXEC"]]
         if form < 0.4 and sum(map(len, commands)) < 60:

@@ -36,7 +36,6 @@ Result<int64_t> integer_argument(BytesView text) {
 }
 
 Result<std::vector<zsets::Scored>> pairs_in(const Request& request) {
-  if (request.args.size() % 2 != 0) return {Errc::invalid, "members and scores come in pairs"};
   std::vector<zsets::Scored> pairs;
   pairs.reserve(request.args.size() / 2);
   for (size_t i = 0; i < request.args.size(); i += 2) {

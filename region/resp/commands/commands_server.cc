@@ -89,8 +89,10 @@ void get_keys(Call& call) {
     return call.reply.error("ERR Invalid number of arguments specified for command");
   const std::vector<BytesView> keys = keys_of(*found, {words.begin(), words.end()});
   const bool is_script = (found->flags & Command::kScript) != 0;
-  const auto count = counted ? parse_number(words[is_script ? 2 : 1]) : std::optional(std::ssize(keys));
-  if (count != std::ssize(keys) || (keys.empty() && !is_script))
+  const bool stores = counted && (found->flags & Command::kStores) != 0;
+  const auto count =
+      counted ? parse_number(words[is_script || stores ? 2 : 1]) : std::optional(std::ssize(keys));
+  if (count != std::ssize(keys) - (stores ? 1 : 0) || (keys.empty() && !is_script))
     return call.reply.error("ERR Invalid arguments specified for command");
   call.reply.array(keys.size());
   for (const BytesView key : keys) call.reply.bulk(key);

@@ -20,8 +20,6 @@ constexpr NotOffered kNotOffered[] = {
      "lrem lset ltrim rpop rpoplpush rpush rpushx ",
      "lists are not implemented"},
     {"bzmpop bzpopmax bzpopmin zmpop ", "pops from several sorted sets are not implemented"},
-    {"zdiff zdiffstore zinter zintercard zinterstore zrangestore zunion zunionstore ",
-     "commands that combine sorted sets are not implemented"},
     {"geoadd geodist geohash geopos georadius georadiusbymember georadiusbymember_ro georadius_ro geosearch "
      "geosearchstore ",
      "geospatial indexes are not implemented"},

@@ -92,7 +92,7 @@ std::optional<RangeQuery> parse_range_query(const Words<Bytes>& words, RangeForm
   RangeQuery query{request_of(region::Op::zrange, words[0])};
   int64_t offset = 0, count = -1;
   for (size_t i = 3; i < words.size(); ++i) {
-    if (equals(words[i], "withscores")) {
+    if (form.takes_with_scores && equals(words[i], "withscores")) {
       query.with_scores = true;
     } else if (equals(words[i], "limit") && i + 2 < words.size()) {
       const std::optional<int64_t> skipped = parse_number(words[i + 1]), kept = parse_number(words[i + 2]);

@@ -30,6 +30,7 @@ struct RangeQuery {
 struct RangeForm {
   const char* kind = nullptr;  // nullptr: BYSCORE and BYLEX choose it, and REV chooses the direction
   bool descending = false;
+  bool takes_with_scores = true;
 };
 // Returns nothing after it has replied with an error. `words` begin with the key.
 std::optional<RangeQuery> parse_range_query(const Words<Bytes>& words, RangeForm form, Writer& reply);

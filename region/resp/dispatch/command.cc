@@ -59,12 +59,13 @@ std::string unknown_command(const std::vector<BytesView>& words) {
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words) {
   const auto end = static_cast<int64_t>(words.size());
   int64_t first = command.first_key, last = command.last_key < 0 ? end + command.last_key : command.last_key;
+  std::vector<BytesView> keys;
   if ((command.flags & (Command::kCountedKeys | Command::kScript)) != 0) {
-    const size_t count_at = (command.flags & Command::kScript) != 0 ? 2 : 1;
+    if ((command.flags & Command::kStores) != 0) keys.push_back(words[1]);
+    const size_t count_at = (command.flags & (Command::kScript | Command::kStores)) != 0 ? 2 : 1;
     first = static_cast<int64_t>(count_at) + 1;
     last = first - 1 + std::clamp<int64_t>(parse_number(words[count_at]).value_or(0), 0, end);
   }
-  std::vector<BytesView> keys;
   for (int64_t i = first; first > 0 && i <= std::min(last, end - 1); i += std::max(1, command.key_step))
     keys.push_back(words[static_cast<size_t>(i)]);
   return keys;

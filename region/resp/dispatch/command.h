@@ -60,7 +60,7 @@ struct Command {
     kConnection = 64,
     kAtOnce = 128,           // inside a transaction, too
     kCountedKeys = 256,      // the first word says how many keys follow
-    kStores = 512,           // writes its first key, and only reads the others
+    kStores = 512,           // writes its first key, which is not counted, and only reads the others
     kAllKeys = 1024,         // for those only who may touch every key
     kAnybody = 2048,         // before a connection has signed in, too
     kScript = 4096,          // the second word says how many keys follow

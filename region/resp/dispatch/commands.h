@@ -17,14 +17,15 @@ std::span<const Command> string_commands();
 std::span<const Command> set_commands();
 std::span<const Command> hash_commands();
 std::span<const Command> zset_commands();
+std::span<const Command> zset_combining_commands();
 std::span<const Command> transaction_commands();
 std::span<const Command> script_commands();
 std::span<const Command> acl_commands();
 std::span<const Command> atoll_commands();  // what Redis has no words for
 
 inline constexpr std::array kCommandGroups{
-    connection_commands, client_commands, server_commands, key_commands,  expiry_commands,
-    string_commands,     set_commands,    hash_commands,   zset_commands, transaction_commands,
-    script_commands,     acl_commands,    atoll_commands};
+    connection_commands,  client_commands, server_commands, key_commands,  expiry_commands,
+    string_commands,      set_commands,    hash_commands,   zset_commands, zset_combining_commands,
+    transaction_commands, script_commands, acl_commands,    atoll_commands};
 
 }  // namespace atolldb::resp
