@@ -4,13 +4,14 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/data_type.h"
 #include "crdt/replica/replica_impl.h"
 
 namespace atolldb::crdt {
 
 namespace {
 
-constexpr uint64_t kLookAgainMs = 60'000;
+constexpr uint64_t kLookAgainMs = 60'000, kNextPortionMs = 500;
 // Elements and fields that expire one by one are rare: a concurrent delete has taken their key's timer. So
 // many are looked at, besides a write's own; those behind them wait until the key has expired as a whole.
 constexpr size_t kItemsOfWrite = 100, kItemsOfRemoval = 10'000;
@@ -56,6 +57,27 @@ void remove_items(const KeyState& key, size_t rows_max, uint64_t& next_ms, Delta
   if (!key.has_item_rows() || key.type() == Type::none) return;
   for (const Collection& collection : kCollections)
     remove_rows(key, collection.tag, rows_max, next_ms, delta);
+}
+
+// A clear has to name every item that holds a total, and one update may name only so many. Returns the
+// removal of the first such items of an expired collection, or nothing if one clear can take all that are
+// left.
+std::optional<Delta> remove_portion_of_totals(const KeyState& key, RowTag tag, const Dot& dot) {
+  const CollectionType& type = collection_type(tag);
+  Delta delta = key.begin_delta(dot);
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    if (!holds_live(bytes) || type.is_plain(bytes)) return true;
+    const RowName name = name_in(row_key);
+    Row row = decode_stored(name, bytes);
+    if (std::ranges::none_of(row.live, &Live::is_total)) return true;
+    key.strip(name, row);
+    delta.parts.push_back(type.remove_row(key, name, row, dot, delta.parts));
+    return delta.parts.size() < kItemsOfRemoval;
+  };
+  key.walk_stored(tag, std::cref(visit));
+  if (delta.parts.size() < kItemsOfRemoval) return std::nullopt;
+  delta.contexts.push_back(key.clock());
+  return delta;
 }
 
 // Joins to an update what deletes all that has expired: the key as a whole if nothing of it is left, or else
@@ -243,6 +265,13 @@ Replica::Expired Replica::remove_expired(KeyView name, const Dot& dot) {
   Expired out;
   time_.passed = 0;
   const KeyState key(*this, name, KeyState::to_read);
+  for (const Collection& one : kCollections) {
+    if (!one.has_values || !key.has_item_rows() || key.type() != Type::none) continue;
+    if (named_.find(tag_begin(key.prefix(), one.tag)) != nullptr) continue;  // Few of its items hold totals.
+    if (std::optional<Delta> portion = remove_portion_of_totals(key, one.tag, dot);
+        portion && time_.passed > 0)
+      return {std::move(portion), std::exchange(time_.passed, 0), time_.now_ms + kNextPortionMs};
+  }
   const Row string = key.stored(string_row());
   const Lifetimes& of_key = key.lifetimes();
   for (const Live& l : key.string().live) out.next_ms = std::min(out.next_ms, l.until_ms);
