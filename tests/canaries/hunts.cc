@@ -64,9 +64,9 @@ const std::vector<Hunt>& hunts() {
       {Canary::digest_left, "everything", 1, 20},         // hazard 17
       {Canary::siblings_left, "apart", 1, 40},            // hazard 6
       {Canary::context_of_the_future, "model", 1, 8000},  // hazard 42
-      {Canary::index_keeps_old_score, "sorted_sets", 1, 10},
-      {Canary::index_shows_removed, "sorted_sets", 1, 20},
-      {Canary::decimal_baseline_ignored, "sorted_sets", 1, 20},
+      {Canary::index_keeps_old_score, "sorted_sets", 9'500'000, 9'500'020},
+      {Canary::index_shows_removed, "sorted_sets", 9'500'000, 9'500'020},
+      {Canary::decimal_baseline_ignored, "sorted_sets", 9'500'000, 9'500'020},
       {Canary::field_keeps_totals, "model", 1, 8000},
       {Canary::promise_asked_once, "conditional", 1, 150},
       {Canary::fenced_goes_on, "epochs", 1, 60},

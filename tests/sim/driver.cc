@@ -304,7 +304,8 @@ void Driver::end(uint32_t index, const region::Response* response) {
     operation.stale = response->stale;
     operation.values = response->values;
     operation.whole = operation.op == Op::smembers && response->value.empty();
-    if (operation.op == Op::get || operation.op == Op::add || region::runs_script(operation.op))
+    if (operation.op == Op::get || region::takes_request_id(operation.op) ||
+        region::runs_script(operation.op))
       operation.shown = response->value;
     if (runs_in_transaction(plan_, operation) && !response->values.empty())
       operation.shown = response->values[0];

@@ -20,9 +20,10 @@ inline constexpr char kMapLetter = 'p';  // begins the key of a map, and of noth
 inline bool expires_soon(const Bytes& key) { return key.starts_with('t'); }
 // Begins the keys of the load `gone`, which no checker judges.
 inline bool is_of_gone(const Bytes& key) { return key.starts_with('g'); }
+inline bool is_of_sorted_sets(const Bytes& key) { return key.starts_with('y'); }
 // Keys whose deadlines pass while a run lasts, and those of scripts, have checkers of their own.
 inline bool is_judged_apart(const Bytes& key) {
-  return expires_soon(key) || is_dated(key) || is_of_gone(key) || is_scripted(key);
+  return expires_soon(key) || is_dated(key) || is_of_gone(key) || is_scripted(key) || is_of_sorted_sets(key);
 }
 
 inline Bytes field_key(const Bytes& map, uint32_t field) { return map + ".f" + std::to_string(field); }

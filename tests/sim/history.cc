@@ -31,6 +31,8 @@ std::string answer(const Operation& o) {
       return o.found ? "'" + shortened(o.shown) + "'" + (o.hidden > 0 ? " +" + std::to_string(o.hidden) : "")
                      : "nothing";
     case region::Op::add:
+    case region::Op::add_decimal:
+    case region::Op::zincrby:
       return o.shown.empty() ? "done" : "done, " + o.shown;
     case region::Op::script:
     case region::Op::script_read:
@@ -42,6 +44,8 @@ std::string answer(const Operation& o) {
     case region::Op::type:
     case region::Op::hget:
       return o.found ? "yes" : "no";
+    case region::Op::zpop:
+    case region::Op::zrange:
     case region::Op::smembers: {
       std::string out = "{";
       for (size_t i = 0; i < o.values.size() && i < 12; ++i)
@@ -59,6 +63,7 @@ std::string describe(const Operation& o) {
                     std::to_string(o.id) + " client " + std::to_string(o.client) + " in r" +
                     std::to_string(o.region) + ": " + region::info_of(o.op).name + " " + o.key;
   if (o.op == region::Op::set || o.op == region::Op::restore) out += " '" + shortened(o.value) + "'";
+  if (o.op == region::Op::zincrby || o.op == region::Op::add_decimal) out += " " + o.value;
   if (o.condition != region::Condition::none) out += o.condition == region::Condition::absent ? " NX" : " XX";
   if (o.op == region::Op::add) out += " " + std::to_string(o.amount);
   const bool gives_deadline =

@@ -9,6 +9,7 @@
 #include "tests/sim/gone_load.h"
 #include "tests/sim/script_load.h"
 #include "tests/sim/transaction_load.h"
+#include "tests/sim/zset_load.h"
 
 namespace atolldb::sim {
 
@@ -127,6 +128,8 @@ class LoadMaker {
         return draw_renewed(op, prefix_, keys_, reads, dice);
       case LoadKind::transactions:
         return draw_transaction(op, prefix_, keys_, reads, dice);
+      case LoadKind::sorted_sets:
+        return sorted_sets_.draw(op, prefix_, regions_, reads, deletes, dice);
       case LoadKind::count_:
         return;
     }
@@ -134,8 +137,8 @@ class LoadMaker {
 
  private:
   static std::string prefix(LoadKind kind) {
-    static constexpr const char* kNames[] = {"r", "c", "s", "h", "m", "l", "p",  "n",
-                                             "x", "t", "d", "g", "e", "z", "dr", "et"};
+    static constexpr const char* kNames[] = {"r", "c", "s", "h", "m", "l",  "p",  "n", "x",
+                                             "t", "d", "g", "e", "z", "dr", "et", "y"};
     return kNames[static_cast<size_t>(kind)];
   }
   static void read(PlannedOperation& op, region::Op kind) { op.op = kind; }
@@ -256,6 +259,7 @@ class LoadMaker {
       op.elements.push_back("element-" + number(i) + Bytes(40, '.'));
   }
 
+  SortedSetLoad sorted_sets_;
   Load load_;
   std::string prefix_;
   uint32_t regions_, keys_ = 1;
@@ -355,7 +359,7 @@ void draw_deadlines(Plan& plan) {
   Prng dice(plan.seed ^ 0x65787069);
   if (!dice.chance(1, 4)) return;
   for (PlannedOperation& op : plan.operations) {
-    if (op.lives_ms != 0 || is_dated(op.key) || is_of_gone(op.key)) continue;
+    if (op.lives_ms != 0 || is_dated(op.key) || is_of_gone(op.key) || is_of_sorted_sets(op.key)) continue;
     if (op.op == region::Op::get && !op.local && dice.chance(1, 8)) op.op = region::Op::expire;
     if ((op.op == region::Op::set || op.op == region::Op::expire) && dice.chance(2, 3)) op.lives_ms = kFarMs;
   }

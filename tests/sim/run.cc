@@ -8,6 +8,7 @@
 #include "tests/sim/backup_story.h"
 #include "tests/sim/driver.h"
 #include "tests/sim/field_key.h"
+#include "tests/sim/zset_reads.h"
 
 namespace atolldb::sim {
 
@@ -92,7 +93,7 @@ class Runner {
     std::set<Key> keys;
     for (const Operation& o : result_.history) keys.insert(key_of(o.key));
     for (const Operation& o : expiring_)
-      if (is_scripted(o.key)) keys.insert(key_of(o.key));
+      if (is_scripted(o.key) || is_of_sorted_sets(o.key)) keys.insert(key_of(o.key));
     for (uint32_t i = 0; i < world_.machines(); ++i)
       for (const Key& key : keys)
         if (world_.running(i)) world_.ask(i, region::Op::inspect, key);
@@ -313,6 +314,10 @@ class Runner {
   }
 
   void judge(bool finished, bool converged) {
+    std::vector<Operation> sorted;
+    std::ranges::copy_if(expiring_, std::back_inserter(sorted),
+                         [](const Operation& o) { return is_of_sorted_sets(o.key); });
+    if (converged) read_sorted_keys(world_, sorted);
     compare();
     Evidence evidence{result_.history, world_.facts()};
     const uint32_t partitions = plan_.world.partitions;
@@ -342,7 +347,8 @@ class Runner {
     evidence.safe_until = safe_moments();
     evidence.calm = faults_.calm_times(world_.now());
     std::ranges::copy_if(expiring_, std::back_inserter(evidence.expiring),
-                         [](const Operation& o) { return !is_of_gone(o.key); });
+                         [](const Operation& o) { return !is_of_gone(o.key) && !is_of_sorted_sets(o.key); });
+    evidence.sorted = std::move(sorted);
     evidence.left_behind = left_behind_;
     const Turn& turn = world_.longest_turn();
     evidence.longest_turn = {world_.name(turn.machine), turn.event, turn.passed};
@@ -451,7 +457,7 @@ const std::vector<Check>& all_checks() {
       check_unique_dots, check_durable,         check_nothing_lost, check_exactly_once, check_rejected,
       check_causality,   check_no_resurrection, check_linearizable, check_counters,     check_sessions,
       check_expiry,      check_deadlines,       check_stamps,       check_available,    check_convergent,
-      check_turns,       check_verdicts,        check_scripts,      check_transactions};
+      check_turns,       check_verdicts,        check_scripts,      check_transactions, check_sorted_sets};
   return kChecks;
 }
 

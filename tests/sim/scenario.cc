@@ -15,8 +15,9 @@ using topology::Section;
 using topology::Value;
 
 constexpr const char* kLoadNames[kLoadKinds] = {
-    "register", "counter",  "set",   "churn", "mixed",   "collection", "map",     "conditional",
-    "restored", "expiring", "dated", "gone",  "scripts", "reset",      "renewed", "transactions"};
+    "register", "counter",     "set",      "churn",        "mixed",      "collection",
+    "map",      "conditional", "restored", "expiring",     "dated",      "gone",
+    "scripts",  "reset",       "renewed",  "transactions", "sorted_sets"};
 
 // A number, or [least, most].
 void span(const Section& section, std::string_view key, uint64_t min, uint64_t max, Span& out) {
@@ -93,8 +94,8 @@ Load read_load(const Section& section) {
   Load load;
   const std::string expected =
       "\"register\", \"counter\", \"set\", \"churn\", \"mixed\", \"collection\", \"map\", \"conditional\", "
-      "\"restored\", \"expiring\", \"dated\", \"gone\", \"scripts\", \"reset\", \"renewed\" or "
-      "\"transactions\"";
+      "\"restored\", \"expiring\", \"dated\", \"gone\", \"scripts\", \"reset\", \"renewed\", "
+      "\"transactions\" or \"sorted_sets\"";
   const std::string kind = section.required_text("kind", expected);
   size_t at = 0;
   while (at < kLoadKinds && kind != kLoadNames[at]) ++at;

@@ -122,6 +122,7 @@ TEST_CASE(
       {"regions", {9103113}},  // A delete arrives before the earlier delete that it has merged.
       {"resets", {1, 2, 3}},
       {"scripts", {50, 3004149}},
+      {"sorted_sets", {9500000, 9500001, 9500002, 9500003}},
       {"lost_regions", {12, 140, 162, 930160}},  // hazard 22, hazard 77, a full disk
   };
   for (const auto& [name, of_scenario] : seeds) {

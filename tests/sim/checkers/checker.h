@@ -66,6 +66,7 @@ struct Evidence {
   std::map<Bytes, HeldKey> held;
   std::map<Bytes, HeldKey> scripted;     // the same for the keys of scripts
   std::vector<Operation> expiring;       // of keys that expire or have scripts; not in `history`
+  std::vector<Operation> sorted;         // of the load `sorted_sets`, with the reads after the run
   std::vector<std::string> left_behind;  // of keys that expire, long after their deadlines
   // The most by which a coordinator's clock was off true time. Without it, nothing is judged by time.
   std::optional<Duration> clock_error;
@@ -117,6 +118,7 @@ Verdict check_rejected(const Evidence& evidence);         // a rejected write ne
 Verdict check_verdicts(const Evidence& evidence);         // conditional writes that hold form a chain
 Verdict check_scripts(const Evidence& evidence);          // a script is whole, and counts once
 Verdict check_transactions(const Evidence& evidence);     // transactions are isolated, and watches hold
+Verdict check_sorted_sets(const Evidence& evidence);      // ranges, pops and decimal sums
 Verdict check_stamps(const Evidence& evidence);           // one clock that is ahead pins nothing
 Verdict check_turns(const Evidence& evidence);            // how much one event has to pass
 
