@@ -278,6 +278,6 @@ TEST_CASE("row key: parsed as it was made, and nothing else parses", "[crdt]") {
         partition_begin(PartitionId{partition}) <= whole && whole < partition_end(PartitionId{partition});
     RC_ASSERT(in_partition);
     RC_ASSERT_FALSE(parse_row_key(whole + "x").has_value());
-    RC_ASSERT_FALSE(parse_row_key(BytesView(whole).substr(1)).has_value());
+    RC_ASSERT_FALSE(parse_row_key(BytesView(whole).substr(0, whole.size() - 1)).has_value());
   }));
 }
