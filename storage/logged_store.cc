@@ -7,6 +7,7 @@
 #include "storage/log/log_recovery.h"
 #include "storage/log/log_writer.h"
 #include "storage/log/segment_pool.h"
+#include "storage/tables/backward_walk.h"
 #include "storage/tables/merged_walk.h"
 #include "storage/tables/run_format.h"
 
@@ -183,13 +184,28 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
   return intact && !(part == Table::Part::rows && may_be_damaged(from, to));
 }
 
+bool LoggedStore::walk_back(BytesView from, BytesView to, const RowVisitor& visit) {
+  Above all;
+  const auto memtables = above(Table::Part::rows, all);
+  const std::unique_ptr<Table::Cursor> base = table_->cursor(Table::Part::rows);
+  BackwardWalk backward(memtables, *base, from, to);
+  ++walks_;
+  const bool intact = backward.run(visit);
+  --walks_;
+  passed_ += backward.passed();
+  if (!intact && table_->failed()) notify();
+  if (intact) close(backward.widest(), Table::Part::rows);
+  return intact && !may_be_damaged(from, to);
+}
+
 // Walks jump over an erased range, and pass erased entries one by one. So each of these is passed a few times
 // at most, however many a queue or a clear leaves behind.
 void LoggedStore::close(const Gap& gap, Table::Part part) {
   const bool may_change = recovered() && walks_ == 0 && rows_damaged_.empty();
   if (gap.passed < kGapEntriesMin || !may_change) return;
+  if (std::max(gap.from.key.size(), gap.to.key.size()) > kRowKeyBytesMax) return;  // a client's cursor
   Memtable& newest = part == Table::Part::rows ? active_.rows : active_.meta;
-  newest.erase_range(Bytes(gap.first), Bytes(gap.last) + '\0');
+  newest.erase_range(gap.from.bytes(), gap.to.bytes());
 }
 
 // Whether a range of rows that did not verify has something of from <= key < to.

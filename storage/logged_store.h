@@ -44,6 +44,7 @@ class LoggedStore : public Store {
   Found get(BytesView row_key, Bytes& value) override;
   using Store::walk, Store::walk_meta;
   bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) override;
+  bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) override;
   Found get_meta(BytesView key, Bytes& value) override;
   bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) override;
   bool log_damaged() const override { return damaged_; }

@@ -370,6 +370,14 @@ class VirtualCursor final : public Table::Cursor {
     ++at_;
     arrive();
   }
+  void seek_before(BytesView to) override {
+    at_ = rows_.lower_bound(to);
+    previous();
+  }
+  void previous() override {
+    at_ = at_ == rows_.begin() ? rows_.end() : std::prev(at_);
+    arrive();
+  }
   Found read(BytesView& value) override {
     if (at_->second.damaged) return Found::damaged;
     value = at_->second.value;

@@ -457,6 +457,15 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
     if (valid_ && ++steps_ > kStepsOfPointRead && page_of(before) != page_of(stored_key_.mv_data))
       prefetch_page();
   }
+  // The forward search checks the neighbours of `to` for damage.
+  void seek_before(BytesView to) override {
+    if (!cursor_) return;
+    seek(to);
+    sound();
+    if (valid_) return previous();
+    settle_back(step(MDB_LAST));
+  }
+  void previous() override { settle_back(step(MDB_PREV)); }
 
   Found read(BytesView& value) override {
     const auto& row = checks_.decode(to_view(stored_key_), to_view(data_));
@@ -512,11 +521,24 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
     valid_ = rc == 0;
   }
 
+  // Back to the first chunk of a row. A later chunk must verify, or it may be a first one with a damaged key.
+  void settle_back(int rc) {
+    for (; rc == 0; rc = step(MDB_PREV)) {
+      const BytesView stored = to_view(stored_key_);
+      key_ = stored.substr(0, stored.size() - std::min(stored.size(), kChunkNumberBytes));
+      if (!key_.empty() && chunk_of(stored) == 0) break;
+      const auto chunk = decode_row(stored, to_view(data_));
+      if (!chunk || chunk->kind != RowKind::more) sound_ = false;
+    }
+    valid_ = rc == 0;
+  }
+
   int step(MDB_cursor_op op) {
     const BytesView before = to_view(stored_key_);
     const int rc = mdb_cursor_get(cursor_, &stored_key_, &data_, op);
     if (rc != 0 && rc != MDB_NOTFOUND) sound_ = table_.disordered();
     if (rc == 0 && op == MDB_NEXT && to_view(stored_key_) <= before) sound_ = table_.disordered();
+    if (rc == 0 && op == MDB_PREV && to_view(stored_key_) >= before) sound_ = table_.disordered();
     return rc;
   }
 

@@ -75,6 +75,12 @@ Memtable::Iterator& Memtable::Iterator::operator++() {
   return *this;
 }
 
+Memtable::Iterator& Memtable::Iterator::operator--() {
+  if (slot_ == 0) slot_ = table_->chunks_[--chunk_]->count;
+  --slot_;
+  return *this;
+}
+
 void Memtable::Iterator::prefetch() const {
   if (*this == table_->end()) return;
   size_t chunk = chunk_, slot = slot_ + kAhead;
@@ -118,6 +124,13 @@ const Bytes* Memtable::erased_until(BytesView key) const {
   if (range == ranges_.begin()) return nullptr;
   --range;
   return key < range->second ? &range->second : nullptr;
+}
+
+const Bytes* Memtable::erased_since(BytesView key) const {
+  auto range = ranges_.upper_bound(key);
+  if (range == ranges_.begin()) return nullptr;
+  --range;
+  return key < range->second ? &range->first : nullptr;
 }
 
 void Memtable::change(BytesView key, std::optional<Bytes>&& value, bool is_new) {

@@ -45,6 +45,8 @@ class Memtable {
   std::optional<Entry> find(BytesView key) const;
   // The end of the erased range that the key lies in; nothing when it lies in none.
   const Bytes* erased_until(BytesView key) const;
+  // The beginning of that range.
+  const Bytes* erased_since(BytesView key) const;
   // Whether an erased range has something of from <= key < to.
   bool erases_in(BytesView from, BytesView to) const;
 
@@ -68,6 +70,7 @@ class Memtable {
     // False at the end, too.
     bool is_before(const Bound& bound) const;
     Iterator& operator++();
+    Iterator& operator--();  // Requires: this is not begin().
     // Asks for the entry that a walk comes to a little later: entries lie in the order in which they came.
     void prefetch() const;
     friend bool operator==(const Iterator& a, const Iterator& b) {

@@ -14,9 +14,16 @@ inline constexpr size_t kWalkedMemtablesMax = 4;
 // A walk asks for memory ahead only after so many steps, since most walks read one key.
 inline constexpr size_t kStepsOfPointRead = 3;
 
-// Erased entries in a row: between the first and the last there is nothing.
+// A range in which a walk has found nothing but erased entries. It begins at the row that the walk had
+// visited last, so it includes the erased ranges that were jumped over since. The ranges that a queue leaves
+// behind therefore grow together.
 struct Gap {
-  BytesView first, last;  // keys in a memtable
+  struct Edge {
+    BytesView key;
+    bool is_behind = false;  // The edge lies just behind the key.
+    Bytes bytes() const { return is_behind ? Bytes(key) + '\0' : Bytes(key); }
+  };
+  Edge from, to;
   size_t passed = 0;
 };
 
@@ -58,11 +65,12 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
       base.seek(*until);
     }
   };
-  Gap gap;
+  Gap gap{.from = {from}};
   size_t taken = 0;
-  const auto end_gap = [&] {
+  const auto end_gap = [&](BytesView at_row) {
     if (widest != nullptr && gap.passed > widest->passed) *widest = gap;
     gap.passed = 0;
+    gap.from = {at_row, true};
   };
   for (size_t i = 0; i < count; ++i) {
     at[i] = memtables[i]->lower_bound(from, end);
@@ -75,7 +83,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
     return steps.left == 0;
   };
   const auto is_sound = [&] {
-    end_gap();
+    end_gap(to);
     return base.sound() && undamaged;
   };
   for (;;) {
@@ -91,7 +99,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
     }
     // Most entries lie in the base, many between two of the memtables.
     while (base.valid() && base.key() < least) {
-      end_gap();
+      end_gap(base.key());
       if (stop_at(base.key())) return is_sound();
       --steps.left;
       BytesView value;
@@ -105,10 +113,10 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
     --steps.left;
     const Memtable::Entry entry = **at[newest];
     if (entry.erased) {
-      if (gap.passed++ == 0) gap.first = least;
-      gap.last = least;
+      ++gap.passed;
+      gap.to = {least, true};
     } else {
-      end_gap();
+      end_gap(least);
       if (!visit(least, entry.value)) return is_sound();
     }
     ++taken;

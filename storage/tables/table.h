@@ -54,6 +54,9 @@ class Table {
     // To the first row with a key of at least `from`.
     virtual void seek(BytesView from) = 0;
     virtual void next() = 0;
+    // To the last row with a key below `to`. Only previous() may move on from there.
+    virtual void seek_before(BytesView to) = 0;
+    virtual void previous() = 0;
     bool valid() const { return valid_; }
     BytesView key() const { return key_; }
     // The view lasts until the next call.

@@ -35,6 +35,9 @@ class ObservedStore final : public storage::Store {
   bool walk(BytesView from, BytesView to, const RowVisitor& visit, storage::Steps* steps) override {
     return inner_->walk(from, to, visit, steps);
   }
+  bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) override {
+    return inner_->walk_back(from, to, visit);
+  }
   storage::Found get_meta(BytesView key, Bytes& value) override { return inner_->get_meta(key, value); }
   bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, storage::Steps* steps) override {
     return inner_->walk_meta(from, to, visit, steps);

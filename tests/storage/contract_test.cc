@@ -221,6 +221,31 @@ TEST_CASE("store: many rows are erased, one walk passes them and later ones jump
   CHECK(passed() == 2);
 }
 
+TEST_CASE("store: a queue is worked off from either end, its erased rows become one range",
+          "[storage][contract]") {
+  auto harness = make_harness(EACH_STORE);
+  harness->recover();
+  Store& store = harness->store();
+  constexpr uint64_t kRows = 2'000;
+  Batch all;
+  for (uint64_t n = 0; n < kRows; ++n) all.rows.push_back(put(number_key(n), Bytes(n == 1'700 ? 200'000 : 3, 'j')));
+  REQUIRE(store.commit(std::move(all)));
+  harness->checkpoint();
+  const bool from_back = GENERATE(false, true);
+  for (uint64_t n = 0; n < kRows; ++n) {
+    Bytes first;
+    const auto take = [&](BytesView key, BytesView) { return (first = key, false); };
+    const uint64_t before = store.usage().passed;
+    const Bytes begin(1, '\0'), end(9, '\xff');
+    REQUIRE((from_back ? store.walk_back(begin, end, take) : store.walk(begin, end, take)));
+    REQUIRE(first == number_key(from_back ? kRows - 1 - n : n));
+    REQUIRE(store.usage().passed - before <= 130);
+    REQUIRE(store.commit({{}, {erase(first)}, {}}));
+    if (n % 700 == 699) harness->checkpoint();
+  }
+  CHECK(all_rows(store).empty());
+}
+
 TEST_CASE("store: queues come and go in any order, walks within walks see what is there",
           "[storage][contract]") {
   auto harness = make_harness(EACH_STORE);
@@ -245,6 +270,12 @@ TEST_CASE("store: queues come and go in any order, walks within walks see what i
     REQUIRE(store.commit(std::move(batch)));
     if (prng.chance(1, 3)) store.begin_checkpoint({});
     std::vector<std::pair<Bytes, Bytes>> seen;
+    const Bytes low = number_key(round * 7 % 500), high = number_key(kKeys - round * 11 % 900);
+    CHECK(store.walk_back(low, high, [&](BytesView key, BytesView value) {
+      seen.emplace(seen.begin(), key, value);
+      return true;
+    }));
+    REQUIRE((std::exchange(seen, {}) == decltype(seen)(model.lower_bound(low), model.lower_bound(high))));
     CHECK(store.walk("", Bytes(9, '\xff'), [&](BytesView key, BytesView value) {
       seen.emplace_back(key, value);
       if (seen.size() % 100 == 0) store.walk("", Bytes(9, '\xff'), [](BytesView, BytesView) { return true; });
