@@ -167,10 +167,7 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
                        Table::Part part) {
   Above all;
   const auto memtables = above(part, all);
-  const BytesView head = from.substr(0, kKeyHeadBytes);
-  const bool is_of_one_key =
-      part == Table::Part::rows && head.size() == kKeyHeadBytes && to.starts_with(head);
-  const std::unique_ptr<Table::Cursor> base = table_->cursor(part, is_of_one_key ? head : BytesView());
+  const std::unique_ptr<Table::Cursor> base = cursor_over(part, from, to);
   Steps unbounded{SIZE_MAX, {}};
   Steps& own = steps != nullptr ? *steps : unbounded;
   const size_t before = own.left;
@@ -184,10 +181,17 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
   return intact && !(part == Table::Part::rows && may_be_damaged(from, to));
 }
 
+std::unique_ptr<Table::Cursor> LoggedStore::cursor_over(Table::Part part, BytesView from, BytesView to) {
+  const BytesView head = from.substr(0, kKeyHeadBytes);
+  const bool is_of_one_key =
+      part == Table::Part::rows && head.size() == kKeyHeadBytes && to.starts_with(head);
+  return table_->cursor(part, is_of_one_key ? head : BytesView());
+}
+
 bool LoggedStore::walk_back(BytesView from, BytesView to, const RowVisitor& visit) {
   Above all;
   const auto memtables = above(Table::Part::rows, all);
-  const std::unique_ptr<Table::Cursor> base = table_->cursor(Table::Part::rows);
+  const std::unique_ptr<Table::Cursor> base = cursor_over(Table::Part::rows, from, to);
   BackwardWalk backward(memtables, *base, from, to);
   ++walks_;
   const bool intact = backward.run(visit);

@@ -99,6 +99,7 @@ class LoggedStore : public Store {
   std::span<const Memtable* const> above(Table::Part part, Above& all) const;
   Found find(BytesView key, Bytes& value, Table::Part part);
   bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Table::Part part);
+  std::unique_ptr<Table::Cursor> cursor_over(Table::Part part, BytesView from, BytesView to);
   void close(const Gap& gap, Table::Part part);
   void drop_log();
   bool may_be_damaged(BytesView from, BytesView to) const;

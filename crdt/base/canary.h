@@ -184,6 +184,9 @@ namespace atolldb {
   X(transaction_overtaken, "requests pass a large transaction of their key between its steps")              \
   X(transaction_on_unsettled_rows, "a transaction does not wait for its key's uncommitted writes")          \
   X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                              \
+  X(batch_without_verdict, "a push or pop that comes to light late takes effect")                           \
+  X(batch_on_stored_rows, "the pops of a batch do not see each other")                                      \
+  X(push_by_clock_alone, "a push ignores an item whose region's clock is ahead")                            \
   X(put_back_without_baselines, "a restored sum leaves the increments that it includes")                    \
   X(put_back_with_fresh_stamps, "restored values get the timestamp of the restore")                         \
   X(script_sum_in_value, "a script's increment behind its SET becomes part of the value")                   \

@@ -22,6 +22,7 @@ Draft::Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sha
 void Draft::begin() {
   ensure(!replica_.is_half_merged(key_), "a draft begins on a whole key");
   rows_.clear();
+  list_ = {};
   seen_.clear();
   after_.clear();
   writes_ = 0;
@@ -58,7 +59,7 @@ bool Draft::get(BytesView row_key, Bytes& row) {
   const auto at = rows_.find(row_key);
   bool found = false;
   if (at == rows_.end()) {
-    found = replica_.rows_.get(row_key, row);
+    found = !list_.hides(row_key) && replica_.rows_.get(row_key, row);
   } else if (const auto& value = at->second.value) {
     row = *value;
     found = true;
@@ -75,19 +76,58 @@ void Draft::put(BytesView row_key, Bytes&& row, bool) {
 void Draft::erase(BytesView row_key) {
   count(row_key, {}, true);
   rows_[Bytes(row_key)].value.reset();
+  constexpr size_t kNarrowedEvery = 32;
+  if (is_index_node(row_key) || name_in(row_key).tag != RowTag::item) return;
+  if (++erased_items_ % kNarrowedEvery == 0) narrow_list();
 }
 
-void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) {
+// Each pop would pass the erased rows of all pops before it. The window stands in for those rows instead.
+void Draft::narrow_list() {
+  const Bytes begin = tag_begin(stored_.prefix(), RowTag::item),
+              end = tag_end(stored_.prefix(), RowTag::item);
+  Bytes first = end, last = begin;
+  const auto keep_in = [](Bytes& kept) {
+    return [&kept](BytesView key, BytesView) {
+      kept = key;
+      return false;
+    };
+  };
+  walk_changed(rows_, begin, end, keep_in(first), [&](const Visitor& stored) {
+    list_.walk<false>(begin, end, stored, std::bind_front(&Rows::walk, &replica_.rows_));
+  });
+  walk_changed_back(rows_, begin, end, keep_in(last), [&](const Visitor& stored) {
+    list_.walk<true>(begin, end, stored, std::bind_front(&Rows::walk_back, &replica_.rows_));
+  });
+  last.push_back('\0');
+  rows_.erase(rows_.lower_bound(begin), rows_.lower_bound(first));
+  rows_.erase(rows_.lower_bound(last), rows_.lower_bound(end));
+  list_.narrow(begin, first, last, end);
+}
+
+template <bool kBack, typename WalkStored>
+void Draft::walk_over(BytesView from, BytesView to, const Visitor& visit, const WalkStored& walk_stored) {
   const auto metered = [&](BytesView key, BytesView row) {
     return count(key, row, false) && visit(key, row);
   };
-  walk_changed(rows_, from, to, metered, [&](const auto& stored) { replica_.rows_.walk(from, to, stored); });
+  const auto in_window = [&](const Visitor& stored) { list_.walk<kBack>(from, to, stored, walk_stored); };
+  kBack ? walk_changed_back(rows_, from, to, metered, in_window)
+        : walk_changed(rows_, from, to, metered, in_window);
+}
+
+void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) {
+  walk_over<false>(from, to, visit, std::bind_front(&Rows::walk, &replica_.rows_));
+}
+
+void Draft::walk_back(BytesView from, BytesView to, const Visitor& visit) {
+  walk_over<true>(from, to, visit, std::bind_front(&Rows::walk_back, &replica_.rows_));
 }
 
 void Draft::walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) {
-  const auto metered = [&](BytesView key, BytesView row) { return meter_(row, false) && visit(key, row); };
-  walk_changed(rows_, from, to, metered,
-               [&](const auto& stored) { replica_.rows_.walk_live(prefix, from, to, stored); });
+  walk_over<false>(from, to, visit, std::bind_front(&Rows::walk_live, &replica_.rows_, prefix));
+}
+
+void Draft::walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) {
+  walk_over<true>(from, to, visit, std::bind_front(&Rows::walk_live_back, &replica_.rows_, prefix));
 }
 
 // The replica's index does not know the rows that the draft has changed.

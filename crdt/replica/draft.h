@@ -14,6 +14,7 @@
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/changed_rows.h"
+#include "crdt/rows/row_window.h"
 
 namespace atolldb::crdt {
 
@@ -54,9 +55,14 @@ class Draft final : private Rows {
   void erase(BytesView row_key) override;
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) override;
   void walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) override;
+  void walk_back(BytesView from, BytesView to, const Visitor& visit) override;
+  void walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) override;
   std::optional<SinceClear> since_clear(BytesView prefix, const Actor& actor) override;
 
   bool count(BytesView row_key, BytesView row, bool written) const;
+  template <bool kBack, typename WalkStored>
+  void walk_over(BytesView from, BytesView to, const Visitor& visit, const WalkStored& walk_stored);
+  void narrow_list();
   void begin();
   bool is_own(const Dot& dot) const { return dot.actor == dot_.actor && dot.counter >= dot_.counter; }
   std::optional<Baseline> before_own_adds(const RowName& name) const;
@@ -69,6 +75,8 @@ class Draft final : private Rows {
   const DotSharing sharing_;
   const Meter meter_;
   ChangedRows rows_;
+  RowWindow list_;  // The stored items of the list outside this window have been erased.
+  size_t erased_items_ = 0;
   std::unique_ptr<Replica> data_;
   std::map<RowName, Part> seen_;  // what the writes had seen of each row; no values
   DotSet after_;                  // the updates that the writes must follow

@@ -22,29 +22,52 @@ bool passes_on(const Delta& clear, const RowName& name, const Row& row) {
          });
 }
 
+// `row_key` is the prefix, a tag, and some or all of an id.
+RowName name_at(BytesView prefix, BytesView row_key) {
+  const BytesView place = row_key.substr(prefix.size());
+  RowName name{static_cast<RowTag>(place.front()), {}};
+  place.copy(name.id.data(), name.id.size(), 1);
+  return name;
+}
+
 }  // namespace
+
+// Builds the key's entry if the walk finds the key sparse.
+template <typename Walk>
+void IndexedRows::walk_unindexed(BytesView prefix, const Visitor& visit, const Walk& walk_rows) {
+  size_t live = 0, idle = 0;
+  const auto count = [&](BytesView key, BytesView row) {
+    ++(holds_live(row) ? live : idle);
+    return visit(key, row);
+  };
+  walk_rows(std::cref(count));
+  if (idle >= idle_min_ && idle > 2 * live) build(prefix);
+}
 
 void IndexedRows::walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) {
   const auto at = entries_.find(prefix);
-  if (at == entries_.end()) {
-    size_t live = 0, idle = 0;
-    const auto count = [&](BytesView key, BytesView row) {
-      ++(holds_live(row) ? live : idle);
-      return visit(key, row);
-    };
-    walk(from, to, std::cref(count));
-    if (idle >= idle_min_ && idle > 2 * live) build(prefix);
-    return;
-  }
+  if (at == entries_.end())
+    return walk_unindexed(prefix, visit, [&](const Visitor& counting) { walk(from, to, counting); });
   if (at->second.retry_after > 0) return walk(from, to, visit);
-  // `from` is the prefix, a tag, and some or all of an id.
-  const BytesView place = from.substr(prefix.size());
-  RowName first{static_cast<RowTag>(place.front()), {}};
-  place.copy(first.id.data(), first.id.size(), 1);
+  const RowName first = name_at(prefix, from);
   Bytes row;
   for (auto name = at->second.live.lower_bound(first); name != at->second.live.end(); ++name) {
     const Bytes key = row_key(prefix, *name);
     if (key >= to || (key >= from && get(key, row) && !visit(key, row))) return;
+  }
+}
+
+void IndexedRows::walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) {
+  const auto at = entries_.find(prefix);
+  if (at == entries_.end())
+    return walk_unindexed(prefix, visit, [&](const Visitor& counting) { walk_back(from, to, counting); });
+  if (at->second.retry_after > 0) return walk_back(from, to, visit);
+  const std::set<RowName>& live = at->second.live;
+  Bytes row;
+  for (auto name = std::make_reverse_iterator(live.upper_bound(name_at(prefix, to))); name != live.rend();
+       ++name) {
+    const Bytes key = row_key(prefix, *name);
+    if (key < from || (key < to && get(key, row) && !visit(key, row))) return;
   }
 }
 

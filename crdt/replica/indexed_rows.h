@@ -30,6 +30,7 @@ class IndexedRows : public Rows {
 
   bool indexes_any() const final { return !entries_.empty(); }
   void walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) final;
+  void walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) final;
   std::optional<SinceClear> since_clear(BytesView prefix, const Actor& actor) final;
   void note_item(BytesView prefix, const RowName& name, bool was_stored, ItemState state) final;
   void note_clear(BytesView prefix, const Delta& clear) final;
@@ -51,6 +52,8 @@ class IndexedRows : public Rows {
   };
   using Entries = std::map<Bytes, Entry, std::less<>>;
 
+  template <typename Walk>
+  void walk_unindexed(BytesView prefix, const Visitor& visit, const Walk& walk_rows);
   void walk_items(BytesView prefix, const Visitor& visit);
   void build(BytesView prefix);
   void resize(Entries::iterator at);

@@ -20,14 +20,16 @@ std::optional<Row> KeyRows::get(const RowName& row_name) const {
   return row;
 }
 
-void KeyRows::walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
+template <bool kBack>
+void KeyRows::walk_range(RowTag tag, const Bytes& begin, const Rows::Visitor& visit) const {
   Rows& rows = replica_.rows_;
   const bool dated = replica_.dated_;
-  Bytes begin = tag_begin(prefix_, tag);
-  if (!after.empty()) begin.append(after).push_back('\0');
   const Bytes end = tag_end(prefix_, tag);
+  const auto walk_live = [&](const Rows::Visitor& each) {
+    kBack ? rows.walk_live_back(prefix_, begin, end, each) : rows.walk_live(prefix_, begin, end, each);
+  };
   const Sweep* sweep = replica_.sweep_of(prefix_);
-  if (sweep == nullptr && !dated) return rows.walk_live(prefix_, begin, end, visit);
+  if (sweep == nullptr && !dated) return walk_live(visit);
   if (dated && lifetimes().items_are_over()) {
     uint64_t& passed = replica_.time_.passed;
     if (has_items_at_any_time(tag)) passed = std::max(passed, lifetimes().of_items().value_or(0));
@@ -41,12 +43,26 @@ void KeyRows::walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit
     if (!strip(item, row)) return visit(key, bytes);
     return row.empty() || visit(key, encode(row, item));
   };
-  if (sweep == nullptr || !sweep->live) return rows.walk_live(prefix_, begin, end, std::cref(visit_counting));
+  if (sweep == nullptr || !sweep->live) return walk_live(std::cref(visit_counting));
   Bytes bytes;
-  for (auto at = sweep->live->lower_bound({tag, {}}); at != sweep->live->end() && at->tag == tag; ++at) {
-    const Bytes key = row_key(prefix_, *at);
-    if (key >= begin && rows.get(key, bytes) && !visit_counting(key, bytes)) return;
-  }
+  const auto ends_walk = [&](const RowName& item) {
+    if (item.tag != tag) return false;
+    const Bytes key = row_key(prefix_, item);
+    return key >= begin && rows.get(key, bytes) && !visit_counting(key, bytes);
+  };
+  const std::set<RowName>& live = *sweep->live;
+  static_cast<void>(kBack ? std::any_of(live.rbegin(), live.rend(), ends_walk)
+                          : std::any_of(live.lower_bound({tag, {}}), live.end(), ends_walk));
+}
+
+void KeyRows::walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
+  Bytes begin = tag_begin(prefix_, tag);
+  if (!after.empty()) begin.append(after).push_back('\0');
+  walk_range<false>(tag, begin, visit);
+}
+
+void KeyRows::walk_items_back(RowTag tag, const Rows::Visitor& visit) const {
+  walk_range<true>(tag, tag_begin(prefix_, tag), visit);
 }
 
 bool KeyRows::has_items(RowTag tag) const {

@@ -33,6 +33,8 @@ class KeyRows {
   // the row id `after`, or with the first item if `after` is empty. Items without a live dot may be skipped.
   // The visitor must not change rows, nor begin another walk.
   void walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const;
+  // Visits all items of a collection in the same way, from the last to the first.
+  void walk_items_back(RowTag tag, const Rows::Visitor& visit) const;
   bool has_items(RowTag tag) const;
   // Takes constant time, unless some items have expired (item_counts.h).
   uint64_t count_items(RowTag tag) const;
@@ -78,6 +80,10 @@ class KeyRows {
   const Replica& replica_;
   KeyView name_;
   Bytes prefix_;
+
+ private:
+  template <bool kBack>
+  void walk_range(RowTag tag, const Bytes& begin, const Rows::Visitor& visit) const;
 };
 
 // Checks a position that a client has passed for walk_items(). Errc::invalid.

@@ -12,7 +12,8 @@ namespace atolldb::crdt {
 static_assert(static_cast<Type>(Piece::Kind::string) == Type::string &&
               static_cast<Type>(Piece::Kind::set) == Type::set &&
               static_cast<Type>(Piece::Kind::map) == Type::map &&
-              static_cast<Type>(Piece::Kind::zset) == Type::zset);
+              static_cast<Type>(Piece::Kind::zset) == Type::zset &&
+              static_cast<Type>(Piece::Kind::list) == Type::list);
 
 // Pieces say 0 where rows say kNever.
 constexpr uint64_t to_piece_time(uint64_t until_ms) { return until_ms == kNever ? 0 : until_ms; }

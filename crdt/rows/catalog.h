@@ -17,11 +17,12 @@ enum class RowTag : uint8_t {
   journal = 5,  // a value that was overwritten unseen; id: its dot packed, or see journal_row()
   field = 6,    // one field of a map: siblings and totals; id: XXH3-128 of the field's name, big-endian
   scored = 7,   // one member of a sorted set, stored like a field whose values are scores
+  item = 8,     // one item of a list: siblings; id: its place in the list (list_ids.h)
 };
 
 // The type of a key, as clients see it. A counter is a string. If concurrent updates have given a key several
 // types, a plain read returns the first one in this order.
-enum class Type : uint8_t { none = 0, string = 1, set = 2, map = 3, zset = 4 };
+enum class Type : uint8_t { none = 0, string = 1, set = 2, map = 3, zset = 4, list = 5 };
 
 // What a conflict holds. On the wire: never renumber.
 enum class Hidden : uint8_t {
@@ -31,6 +32,7 @@ enum class Hidden : uint8_t {
   set = 4,      // a whole set behind a value of another type, which stands
   map = 5,      // likewise
   zset = 6,     // likewise
+  list = 7,     // likewise
 };
 
 // A type that stores each of its items in a row of its own.
@@ -51,6 +53,7 @@ inline constexpr std::array kCollections{
     Collection{Type::set, RowTag::element, Hidden::set, "set", false},
     Collection{Type::map, RowTag::field, Hidden::map, "map", true},
     Collection{Type::zset, RowTag::scored, Hidden::zset, "zset", true, true},
+    Collection{Type::list, RowTag::item, Hidden::list, "list", true},
 };
 
 inline constexpr RowTag kLastRowTag = kCollections.back().tag;

@@ -38,4 +38,24 @@ void walk_changed(const ChangedRows& changes, BytesView from, BytesView to, cons
   changes_before(to);
 }
 
+// Does the same in descending order, in which `walk_stored` walks, too.
+template <typename Visit, typename WalkStored>
+void walk_changed_back(const ChangedRows& changes, BytesView from, BytesView to, const Visit& visit,
+                       const WalkStored& walk_stored) {
+  auto at = std::make_reverse_iterator(changes.lower_bound(to));
+  bool going = true, is_changed = false;
+  const auto changes_down_to = [&](BytesView bound) {
+    for (is_changed = false; going && at != changes.rend() && at->first.compare(bound) >= 0; ++at) {
+      is_changed = at->first == bound;
+      if (const auto& value = at->second.value) going = visit(at->first, *value);
+    }
+  };
+  const auto visit_stored = [&](BytesView key, BytesView stored) {
+    changes_down_to(key);
+    return going = going && (is_changed || visit(key, stored));
+  };
+  walk_stored(std::cref(visit_stored));
+  changes_down_to(from);
+}
+
 }  // namespace atolldb::crdt

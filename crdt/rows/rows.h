@@ -26,6 +26,8 @@ class Rows {
   // from <= key < to in order; the visitor returns false to stop and must not change rows.
   virtual void walk(BytesView from, BytesView to,
                     const std::function<bool(BytesView key, BytesView row)>& visit) = 0;
+  // The same rows in descending order.
+  virtual void walk_back(BytesView from, BytesView to, const Visitor& visit) = 0;
   // Something of the key with this prefix expires then, or has to be looked at.
   virtual void note_deadline(BytesView, uint64_t) {}
   // The row has baselines that bear on no total. `which`: see old_baselines().
@@ -39,6 +41,9 @@ class Rows {
   // The visitor must not call walk_live().
   virtual void walk_live(BytesView /*prefix*/, BytesView from, BytesView to, const Visitor& visit) {
     walk(from, to, visit);
+  }
+  virtual void walk_live_back(BytesView /*prefix*/, BytesView from, BytesView to, const Visitor& visit) {
+    walk_back(from, to, visit);
   }
   // A clear that is merged only after `clear` need not speak of other item rows than `rows`, which is sorted.
   struct SinceClear {

@@ -3,6 +3,7 @@
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/types/counters/counters.h"
+#include "crdt/types/lists/lists.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
@@ -26,6 +27,8 @@ const RowType& row_type(RowTag tag) {
       return maps::kType;
     case RowTag::scored:
       return zsets::kType;
+    case RowTag::item:
+      return lists::kType;
   }
   ensure_failed("is_row_tag(tag)", "tags are checked when they are read", __FILE__, __LINE__);
 }
@@ -52,6 +55,8 @@ const PieceType& piece_type(Type type) {
       return maps::kPieces;
     case Type::zset:
       return zsets::kPieces;
+    case Type::list:
+      return lists::kPieces;
     case Type::none:
       break;
   }

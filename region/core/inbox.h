@@ -19,6 +19,7 @@
 #include "region/core/replica/held_partitions.h"
 #include "region/core/routing/router.h"
 #include "region/core/routing/script_lookups.h"
+#include "region/core/routing/waiters.h"
 #include "region/core/state/node_state.h"
 #include "region/core/upkeep.h"
 #include "region/core/versions.h"
@@ -38,7 +39,7 @@ class Inbox final : private MessageHandler {
   Inbox(const NodeState& node, Work& work, ClusterReports& reports, HeldPartitions& partitions,
         Coordinators& coordinators, Moves& moves, Exchanges& exchanges, Hints& hints, Memory& memory,
         Router& router, Versions& versions, Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups,
-        HotSurvey& hot, Steward& steward, std::function<void()> hurry)
+        Waiters& waiters, HotSurvey& hot, Steward& steward, std::function<void()> hurry)
       : node_(node),
         work_(work),
         reports_(reports),
@@ -53,6 +54,7 @@ class Inbox final : private MessageHandler {
         fitness_(fitness),
         upkeep_(upkeep),
         lookups_(lookups),
+        waiters_(waiters),
         hot_(hot),
         steward_(steward),
         hurry_(std::move(hurry)) {}
@@ -117,6 +119,7 @@ class Inbox final : private MessageHandler {
   void on(const LeafVote& m) override { compare(m); }
   void on(const AskHotKeys& m) override { hot_.on_asked(from_, m); }
   void on(const HotAnswer& m) override { hot_.on_answer(from_, m); }
+  void on(const ItemWait& m) override { waiters_.on(from_, m); }
   void on(const AskScripts& m) override { lookups_.on_asked(from_, m); }
   void on(const Scripts& m) override { lookups_.on_answer(from_, m); }
   void on_wan(BytesView message) override;
@@ -149,6 +152,7 @@ class Inbox final : private MessageHandler {
   Fitness& fitness_;
   Upkeep& upkeep_;
   ScriptLookups& lookups_;
+  Waiters& waiters_;
   HotSurvey& hot_;
   Steward& steward_;
   const std::function<void()> hurry_;

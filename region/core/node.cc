@@ -59,7 +59,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       steward_(state_, state_.work, partitions_, coordinators_,
                [this](const topology::Revision& next) { return moves_.adopt(next); }),
       inbox_(state_, state_.work, reports_, partitions_, coordinators_, moves_, exchanges_, hints_, memory_,
-             router_, versions_, fitness_, upkeep_, lookups_, hot_, steward_, [this] { hurry(); }) {
+             router_, versions_, fitness_, upkeep_, lookups_, waiters_, hot_, steward_, [this] { hurry(); }) {
   partitions_.hold_own();
 }
 
@@ -70,6 +70,7 @@ void Node::hurry() { next_tick_ = std::min(next_tick_, state_.now.monotonic + kT
 void Node::take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out) {
   check_news();  // may end this start, whose votes must not be sent then
   state_.work.out.open_gates(state_.journal.durable);  // what was put behind a log that is synced already
+  if (state_.work.awaited.any_changed()) waiters_.wake();
   coordinators_.ask_for_confirmations();
   if (!state_.work.out.has_frames()) return;
   const size_t before = out.size();
@@ -195,6 +196,10 @@ struct Node::Handlers {
   void ask_about_scripts(const ReplyTo& to, const Request& request) const {
     self.lookups_.begin(to, request);
   }
+  void await_items(const ReplyTo& to, const Request& request) const { self.waiters_.begin(to, request); }
+  void end_wait(const ReplyTo& to, const Request& request) const {
+    self.waiters_.end_by_request(to, request);
+  }
   void survey_hot_keys(const ReplyTo& to, const Request& /*request*/) const { self.hot_.begin(to); }
 
   Node& self;
@@ -278,6 +283,7 @@ void Node::handle_tick(Now now) {
   coordinators_.weak_answers().tick();
   hints_.tick();
   lookups_.tick();
+  waiters_.tick();
   hot_.tick();
   exchanges_.tick();
   reports_.tick();
@@ -311,7 +317,7 @@ void Node::finish_merges() {
 bool Node::quiet() const {
   return upkeep_.quiet() && partitions_.all_rest() && router_.in_work() == 0 && exchanges_.idle() &&
          !state_.own.joining && state_.own.standing == Standing::vote && state_.held.damaged.empty() &&
-         !state_.leaving && !state_.full;
+         !state_.leaving && !state_.full && waiters_.next_timeout() > state_.now.monotonic + kIdleTickEvery;
 }
 
 void Node::tick_second() {

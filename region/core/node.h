@@ -27,6 +27,7 @@
 #include "region/core/routing/router.h"
 #include "region/core/routing/script_lookups.h"
 #include "region/core/routing/script_runner.h"
+#include "region/core/routing/waiters.h"
 #include "region/core/state/node_state.h"
 #include "region/core/upkeep.h"
 #include "region/core/versions.h"
@@ -154,6 +155,7 @@ class Node {
   Moves moves_;
   ScriptRunner scripts_;
   ScriptLookups lookups_;
+  Waiters waiters_{state_, state_.work, partitions_};
   HotSurvey hot_;
   Steward steward_;
   Inbox inbox_;

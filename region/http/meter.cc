@@ -20,7 +20,7 @@ void Meter::answered(DoorKind door, uint64_t mark, const region::Response& respo
   const size_t code = done ? 0 : std::min<size_t>(static_cast<size_t>(response.code), kCodes - 1);
   const auto at = static_cast<size_t>(door);
   ++counts_->outcomes[at][static_cast<size_t>(response.outcome)][code];
-  if (op >= kOps) return;
+  if (op >= kOps || op == static_cast<size_t>(region::Op::await_items)) return;  // A wait is no latency.
   const auto us = now.ns / kNsPerUs - static_cast<int64_t>(mark >> kOpBits);
   const double seconds = static_cast<double>(std::max<int64_t>(us, 0)) / 1e6;
   Latencies& latencies = counts_->latencies[at][op];

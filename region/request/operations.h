@@ -92,6 +92,9 @@ inline constexpr uint32_t kResetsTtl = 1U << 8;
 inline constexpr uint32_t kChangesTtl = 1U << 9;
 inline constexpr uint32_t kScript = 1U << 10;
 inline constexpr uint32_t kTransaction = 1U << 11;
+// The write depends on the order of the key's items. It carries the verdict that the key was unchanged, and
+// shares one update with the writes of this kind beside it in the key's queue.
+inline constexpr uint32_t kBatched = 1U << 20;
 // The request is routed by the cursor in args[0], which begins with a key's hash, instead of by its key.
 inline constexpr uint32_t kByCursor = 1U << 12;
 // A request without a key is routed by its cursor, and any user may send it.
@@ -115,6 +118,9 @@ inline constexpr const char* kSortedSets = "sorted sets can be used";
 inline constexpr const char* kDecimals = "decimal increments can be used";
 inline constexpr const char* kRangeArgs = "a range consists of its kind and two bounds; found {} arguments";
 inline constexpr const char* kTransactions = "transactions run as one update, and keys can be watched,";
+inline constexpr const char* kLists = "lists can be used";
+inline constexpr const char* kOneIndex = "an item of a list is named by one index; found {} arguments";
+inline constexpr const char* kTwoIndexes = "a range of a list has two indexes; found {} arguments";
 
 }  // namespace op_table
 
@@ -161,7 +167,10 @@ constexpr bool takes_request_id(Op op) { return has_trait(op, op_table::kTakesRe
 // Whether a key's coordinator runs a script for it.
 constexpr bool runs_script(Op op) { return has_trait(op, op_table::kScript); }
 constexpr bool is_transaction(Op op) { return has_trait(op, op_table::kTransaction); }
+constexpr bool is_batched(Op op) { return has_trait(op, op_table::kBatched); }
 // Whether it runs on a draft of its key, which it may share with the requests beside it in the key's queue.
-constexpr bool runs_on_draft(Op op) { return has_trait(op, op_table::kScript | op_table::kTransaction); }
+constexpr bool runs_on_draft(Op op) {
+  return has_trait(op, op_table::kScript | op_table::kTransaction | op_table::kBatched);
+}
 
 }  // namespace atolldb::region

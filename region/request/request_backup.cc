@@ -49,7 +49,7 @@ Status decode_versioned(BytesView bytes, const char* what, Message& message) {
 }
 
 bool is_of_known_kind(const crdt::Piece& piece) {
-  return piece.kind >= crdt::Piece::Kind::string && piece.kind <= crdt::Piece::Kind::zset &&
+  return piece.kind >= crdt::Piece::Kind::string && piece.kind <= crdt::Piece::Kind::list &&
          piece.state <= crdt::Piece::State::lost;
 }
 

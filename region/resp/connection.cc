@@ -330,7 +330,10 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
   node_.statistics->begin(command.number);
   Slot slot = slot_for_routine(command, words, who, std::move(hold));
   Conversation& conversation = *slot.conversation;
-  if (execution_) conversation.left_out = execution_->keys_left_out();
+  if (execution_)
+    conversation.left_out = execution_->keys_left_out();
+  else if ((command.flags & Command::kBlocks) != 0)
+    conversation.blocking = {.connection = session_.id, .is_abandoned = ended_};
   Routine routine = (command.routine != nullptr ? command.routine : in_portions)(conversation, node_);
   if (!converse(std::move(slot), std::move(routine), asked)) return;
   // What it has not asked yet would be overtaken.
@@ -360,6 +363,7 @@ bool Connection::converse(Slot&& slot, Routine&& routine, std::vector<Asked>& as
   Conversation& conversation = *slot.conversation;
   conversation.run(std::move(routine));
   if (conversation.done()) {
+    session_.closing |= conversation.blocking.gave_up;
     output_for_new_slot(slot).append(std::move(conversation.output));
     slot.conversation.reset();
     push_done(std::move(slot));
@@ -438,6 +442,7 @@ void Connection::answer(uint32_t number, uint32_t part, region::Response&& respo
     slot.conversation->answer(part, std::move(response));
     if (!slot.conversation->done()) return take_asked(number, *slot.conversation, asked);
     if (barrier_ == slot.conversation.get()) barrier_ = nullptr;
+    session_.closing |= slot.conversation->blocking.gave_up;
     slot.reply = std::move(slot.conversation->output);
     slot.of_script = slot.conversation->is_scripts_reply;
     slot.conversation.reset();
@@ -542,7 +547,22 @@ void Connection::end(BytesView why) {
   stop();
 }
 
+void Connection::end_input() {
+  ended_ = true;
+  if (barrier_ != nullptr && !execution_) barrier_->blocking.is_abandoned = true;
+}
+
+// No slot awaits the answer to this request. The command goes on with the answer to its wait.
+void Connection::end_abandoned_wait(std::vector<Asked>& asked) {
+  if (!barrier_->blocking.is_abandoned) return;
+  barrier_->blocking.is_waiting = false;
+  region::Request request = request_to_end_wait(session_.id, region::WaitEnd::abandoned);
+  prepare(request, false);
+  asked.push_back({first_slot_ - 1, 0, std::move(request), region::kNodeItself});
+}
+
 void Connection::stop() {
+  if (barrier_ != nullptr && !execution_) barrier_->blocking.is_abandoned = true;
   if (region::Allowance* limits = session_.seat.limits(); limits != nullptr && paid_bytes_)
     limits->refund(node_.statistics->now(), *paid_bytes_);
   paid_bytes_.reset();

@@ -66,7 +66,8 @@ class Connection {
   void set_unwritten(size_t bytes, bool pressed, std::vector<Asked>& asked);
 
   // The client sends nothing more and may still read: what it sent is carried out and answered.
-  void end_input() { ended_ = true; }
+  // A blocking pop is the exception: it pops nothing, and drops the commands behind it.
+  void end_input();
   // Answers a wrong password once its time has come.
   void tick(Instant now, std::vector<Asked>& asked);
   // The next command waits until this time because of the user's limits. The owner then calls resume().
@@ -77,6 +78,11 @@ class Connection {
   void end(BytesView why);
   // The same without a word: commands that have not begun are left to another node.
   void stop();
+
+  // A blocking pop waits for an item.
+  bool is_waiting() const { return barrier_ != nullptr && barrier_->blocking.is_waiting; }
+  // Asks to end that wait, if the connection is closed or closing. Requires: is_waiting().
+  void end_abandoned_wait(std::vector<Asked>& asked);
 
   bool has_output() const { return !output_.empty(); }
   bool takes_input() const { return !closing() && !ended_ && input_.size() - read_ < input_wanted(); }

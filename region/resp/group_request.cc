@@ -28,16 +28,19 @@ bool reads_values(const Command& command) {
 bool walks_collection(const Command& command, const std::vector<BytesView>& words) {
   const BytesView name = command.name;
   if (name == "spop" || name == "srandmember" || name == "hrandfield" || name == "zrandmember" ||
-      name.starts_with("zpop"))
+      name.starts_with("zpop") || name == "lpop" || name == "rpop")
     return words.size() > 2;
   if (name.starts_with("zrange") || name.starts_with("zrevrange")) return true;
+  constexpr std::array<BytesView, 6> kOfLists = {"lindex", "linsert", "lpos", "lrem", "lset", "ltrim"};
+  if (std::ranges::find(kOfLists, name) != kOfLists.end()) return true;
   return command.routine != nullptr && (command.flags & (Command::kOneStep | Command::kScript)) == 0;
 }
 
 // Removing a popped member takes as long as removing a member that the command names.
 size_t members_popped(const std::vector<BytesView>& words) {
+  constexpr std::array kPops = {"spop", "zpopmin", "zpopmax", "lpop", "rpop"};
   const auto is_named = [&](const char* name) { return equals(words.front(), name); };
-  if (words.size() != 3 || !(is_named("spop") || is_named("zpopmin") || is_named("zpopmax"))) return 0;
+  if (words.size() != 3 || std::ranges::none_of(kPops, is_named)) return 0;
   return static_cast<size_t>(
       std::clamp<int64_t>(parse_number(words[2]).value_or(0), 0, region::kElementsMax));
 }

@@ -37,7 +37,8 @@ bool combines_keys(const Command& command) {
   const bool is_of_sorted_sets = BytesView(command.group) == "sorted-set" &&
                                  (command.flags & (Command::kReadOnly | Command::kStores)) != 0;
   return names_several &&
-         (BytesView(command.group) == "set" || is_of_sorted_sets || is_named(command, {"msetnx"}));
+         (BytesView(command.group) == "set" || is_of_sorted_sets || (command.flags & Command::kBlocks) != 0 ||
+          is_named(command, {"msetnx", "lmpop", "zmpop"}));
 }
 
 // `place` counts the keys of such a command.

@@ -46,18 +46,18 @@ def with_text(script, text):
 
 def calls_of(library, key):
     """Each call, and how its answer begins."""
-    append, push = ["append", key, "x"], ["rpush", "queue", "job"]
+    append, pfadd = ["append", key, "x"], ["pfadd", "visitors", "ada"]
     return [
         (library.script, "1$"),
         (with_text(library.script, "while true do end"), "raised .*TOOLARGE"),
-        (push, "raised .*NOTOFFERED"),
+        (pfadd, "raised .*NOTOFFERED"),
         (["publish", "news", "hi"], "raised .*NOTOFFERED"),
         (["set", "large", LARGE], "raised .*TOOLARGE"),
         (["get", "k" * 481], "raised .*TOOLARGE"),
         (append, "1$"),
         (["sadd", key, "x"], "false" if library.false else "raised .*WRONGTYPE"),
         (library.typo, "false" if library.false else ".*unknown command 'GETT'"),
-        (["pipeline", append, push, append], "raised .*NOTOFFERED"),
+        (["pipeline", append, pfadd, append], "raised .*NOTOFFERED"),
         (["pipeline", append, ["set", "large", LARGE], append], "raised .*TOOLARGE"),
         (["strlen", key], "5$"),
     ]

@@ -62,7 +62,7 @@ class RedisClientsTest(SharedClusterTest):
                 self.assertIn(test.upper(), out)
 
     def test_libraries_raise_what_is_refused(self):
-        """phpredis answers `false` for errors that begin with ERR: a job that RPUSH refuses would vanish silently."""
+        """phpredis answers `false` for errors that begin with ERR: a refused command would fail silently."""
         for name, library in library_errors.LIBRARIES.items():
             with self.subTest(name):
                 if library.files:

@@ -39,6 +39,13 @@ class MapRows : public IndexedRows {
       if (!visit(it->first, it->second)) return;
     }
   }
+  void walk_back(BytesView from, BytesView to, const Visitor& visit) override {
+    for (auto it = std::make_reverse_iterator(rows.lower_bound(to)); it != rows.rend() && it->first >= from;
+         ++it) {
+      ++visited;
+      if (!visit(it->first, it->second)) return;
+    }
+  }
 
   std::map<Bytes, Bytes, std::less<>> rows;
   uint64_t puts = 0, visited = 0, found = 0;

@@ -40,7 +40,7 @@ LAYERS = {
 # that lie directly in the layer wire the parts together, and may include all of its sub-folders.
 SUB_FOLDERS = {
     "crdt": ["base", "causality", "encoding", "rows", "deltas", "replica", "types/registers", "types/strings",
-             "types/counters", "types/sets", "types/maps", "types/zsets", "types"],
+             "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists", "types"],
     "storage": ["interface", "files", "log", "tables"],
     "region/core": ["formats", "cluster", "state", "replica", "operations", "coordinator", "election", "routing",
                     "repair", "healing"],

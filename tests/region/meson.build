@@ -16,6 +16,7 @@ region_tests = {
   'slow links and large records in one thread': ['slow_links', 'large_records'],
   'increments without a name, and order, in one thread': ['increments', 'order', 'order_faults', 'order_room', 'request_ids'],
   'clears in steps in one thread': ['clears'],
+  'lists in one thread': ['lists'],
   'backups in one thread': ['backup'],
   'scripts in one thread': ['scripts'],
   'transactions in one thread': ['transaction_keys', 'transaction_sizes', 'transactions'],

@@ -22,7 +22,8 @@ inline constexpr const char* kNullReply = "*-1\r\n";
 class RedisClient {
  public:
   RedisClient(World& world, NodeNumber node, size_t number)
-      : world_(world), at_(node), name_("cli" + std::to_string(1000 + number)) {
+      : world_(world), at_(node), name_("cli" + std::to_string(1000 + number)), number_(number) {
+    node_.wall_us = [this] { return static_cast<uint64_t>(world_.now().ns / 1000); };
     node_.takes_transactions = [] { return true; };
     node_.note_split = [this](const char* command) { splits += command; };
   }
@@ -38,8 +39,14 @@ class RedisClient {
     reply_.clear();
     send({"EXEC"});
   }
+  // The client closes its side of the connection.
+  void close() {
+    connection_.end_input();
+    if (connection_.is_waiting()) connection_.end_abandoned_wait(asked_);
+  }
   // Carries requests and answers. True: all commands have their replies.
   bool pump() {
+    node_.statistics->set_now(world_.now());
     for (auto at = sent_.begin(); at != sent_.end();) {
       auto response = world_.response(at->first);
       if (response) connection_.answer(at->second.first, at->second.second, std::move(*response), asked_);
@@ -64,9 +71,10 @@ class RedisClient {
   World& world_;
   const NodeNumber at_;
   const Bytes name_;
+  const size_t number_;
   resp::Node node_;
   Prng random_{std::hash<Bytes>()(name_)};
-  resp::Connection connection_{1, {}, node_, random_, {}};
+  resp::Connection connection_{number_ + 1, {}, node_, random_, {}};
   std::vector<resp::Connection::Asked> asked_;
   std::map<uint64_t, std::pair<uint32_t, uint32_t>> sent_;
   Bytes reply_;

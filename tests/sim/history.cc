@@ -46,6 +46,8 @@ std::string answer(const Operation& o) {
       return o.found ? "yes" : "no";
     case region::Op::zpop:
     case region::Op::zrange:
+    case region::Op::lpop:
+    case region::Op::lrange:
     case region::Op::smembers: {
       std::string out = "{";
       for (size_t i = 0; i < o.values.size() && i < 12; ++i)

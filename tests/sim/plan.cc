@@ -7,6 +7,7 @@
 #include "tests/sim/digits.h"
 #include "tests/sim/field_key.h"
 #include "tests/sim/gone_load.h"
+#include "tests/sim/list_load.h"
 #include "tests/sim/script_load.h"
 #include "tests/sim/transaction_load.h"
 #include "tests/sim/zset_load.h"
@@ -130,6 +131,8 @@ class LoadMaker {
         return draw_transaction(op, prefix_, keys_, reads, dice);
       case LoadKind::sorted_sets:
         return sorted_sets_.draw(op, prefix_, regions_, reads, deletes, dice);
+      case LoadKind::lists:
+        return draw_list(op, prefix_, keys_, reads, deletes, dice);
       case LoadKind::count_:
         return;
     }
@@ -138,7 +141,7 @@ class LoadMaker {
  private:
   static std::string prefix(LoadKind kind) {
     static constexpr const char* kNames[] = {"r", "c", "s", "h", "m", "l",  "p",  "n", "x",
-                                             "t", "d", "g", "e", "z", "dr", "et", "y"};
+                                             "t", "d", "g", "e", "z", "dr", "et", "y", "eq"};
     return kNames[static_cast<size_t>(kind)];
   }
   static void read(PlannedOperation& op, region::Op kind) { op.op = kind; }

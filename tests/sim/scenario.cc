@@ -15,9 +15,9 @@ using topology::Section;
 using topology::Value;
 
 constexpr const char* kLoadNames[kLoadKinds] = {
-    "register", "counter",     "set",      "churn",        "mixed",      "collection",
-    "map",      "conditional", "restored", "expiring",     "dated",      "gone",
-    "scripts",  "reset",       "renewed",  "transactions", "sorted_sets"};
+    "register", "counter",     "set",      "churn",        "mixed",       "collection",
+    "map",      "conditional", "restored", "expiring",     "dated",       "gone",
+    "scripts",  "reset",       "renewed",  "transactions", "sorted_sets", "lists"};
 
 // A number, or [least, most].
 void span(const Section& section, std::string_view key, uint64_t min, uint64_t max, Span& out) {
@@ -95,7 +95,7 @@ Load read_load(const Section& section) {
   const std::string expected =
       "\"register\", \"counter\", \"set\", \"churn\", \"mixed\", \"collection\", \"map\", \"conditional\", "
       "\"restored\", \"expiring\", \"dated\", \"gone\", \"scripts\", \"reset\", \"renewed\", "
-      "\"transactions\" or \"sorted_sets\"";
+      "\"transactions\", \"sorted_sets\" or \"lists\"";
   const std::string kind = section.required_text("kind", expected);
   size_t at = 0;
   while (at < kLoadKinds && kind != kLoadNames[at]) ++at;

@@ -228,7 +228,8 @@ TEST_CASE("store: a queue is worked off from either end, its erased rows become 
   Store& store = harness->store();
   constexpr uint64_t kRows = 2'000;
   Batch all;
-  for (uint64_t n = 0; n < kRows; ++n) all.rows.push_back(put(number_key(n), Bytes(n == 1'700 ? 200'000 : 3, 'j')));
+  for (uint64_t n = 0; n < kRows; ++n)
+    all.rows.push_back(put(number_key(n), Bytes(n == 1'700 ? 200'000 : 3, 'j')));
   REQUIRE(store.commit(std::move(all)));
   harness->checkpoint();
   const bool from_back = GENERATE(false, true);

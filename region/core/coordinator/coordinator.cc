@@ -86,6 +86,7 @@ void Coordinator::on_promise(NodeNumber from, const Promise& promise) {
 
 void Coordinator::on_exchanged() {
   ++exchanges_;
+  work_.awaited.note_change_of_all();
   // Reads of the whole partition wait until enough others have it, too: they are asked at once.
   for (Follower& follower : quorum_.followers()) follower.exchange_asked = Instant{INT64_MIN / 2};
   if (active_) answers_.note_settled(partition_.raise_stamp(next_stamp()));
@@ -167,6 +168,7 @@ void Coordinator::settle_one(const Dot& dot) {
     const Key key = pending->key;
     if (!partition_.carry_out(dot)) return;  // tried again by the next recount()
     key_waits_.note_settled(key);
+    work_.awaited.note_change(key);
     progress_.note_carried_out(dot);
   }
   partition_.settle(dot);

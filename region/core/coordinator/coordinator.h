@@ -257,6 +257,7 @@ class Coordinator {
   struct Ran {
     KeyWaits::Waiter waiter;
     Response response;
+    bool wrote = response.number != 0;  // as scripts and transactions say it
   };
   crdt::DotSharing dot_sharing() const;
   bool may_begin_draft() const;
@@ -265,6 +266,9 @@ class Coordinator {
   std::vector<Ran> take_scripts(const Key& key, ScriptBatch& batch);
   Status enter_draft(crdt::Delta& delta, crdt::Hlc stamp);
   void end_batch(std::vector<Ran>&& ran, std::optional<crdt::Delta>& update, crdt::Hlc stamp);
+
+  // -- writes that depend on the order of items (coordinator_batches.cc)
+  void run_batch(const Key& key);
 
   // -- transactions and watches (coordinator_transactions.cc)
   uint64_t expiry_of(KeyView key);

@@ -82,7 +82,10 @@ void Coordinator::perform(const Request& request, const ReplyTo& to, Instant dea
     return replies_.reject(to, Errc::unavailable, kWouldOvertake);
   if (info_of(request.op).site == OpSite::coordinator) return Handlers{*this, request, to, deadline}.call();
   if (to.weak && execute_without_quorum(request, to, deadline)) return;
-  if (key_waits_.hold(request, to, deadline, is_stale(request))) return;
+  if (key_waits_.hold(request, to, deadline, is_stale(request))) {
+    if (is_batched(request.op)) run_due_transactions();
+    return;
+  }
   if (!request.seen.empty() && partition_.data().dated()) raise_to_seen(request);
   if (!reads_key(request.op)) return write(request, to, deadline);
   Response response = execute_read(node_, partition_, request);
@@ -312,6 +315,7 @@ void Coordinator::write(const Request& request, const ReplyTo& from, Instant dea
   if (merged == Merged::no_room) return refuse_for_room(request, from, deadline);
   ensure(merged == Merged::merged, "a fresh delta merges");
   work_.watches.note_change(request.key, node_.now.monotonic);
+  work_.awaited.note_change(request.key);
   send_entered(dot, entry);
   wait_for_copies(request, std::move(answer), dot, stamp);
 }
@@ -427,6 +431,7 @@ bool Coordinator::enter(const Entry& entry) {
       if (entry.pending() && in.verdict == Verdict::superseded) ++work_.counted.superseded;
       if (!in.pending()) arrivals_.add(node_.now.monotonic, delta->dot(), in.delta.size());
       if (!canary(Canary::watch_misses_arrivals)) work_.watches.note_change(delta->key, node_.now.monotonic);
+      work_.awaited.note_change(delta->key);
       send_entered(delta->dot(), in);
       return true;
     case Merged::known:

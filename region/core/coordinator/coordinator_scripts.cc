@@ -45,7 +45,8 @@ void Coordinator::mark_if_stale(const Request& request, Response& response) cons
 
 void Coordinator::run_scripts(const Key& key) {
   if (!active_ || deposed()) return;
-  if (key_waits_.next_transaction(key) != nullptr) {  // it had paused
+  if (key_waits_.next_transaction(key) != nullptr ||
+      key_waits_.next_batched(key) != nullptr) {  // it had paused
     run_transactions(key);
     work_.scripts.spend(kVainTurn);  // ends this turn of the loop
     return run_waiting();
@@ -99,7 +100,8 @@ Status Coordinator::enter_draft(crdt::Delta& delta, crdt::Hlc stamp) {
   const auto bytes = encode_bounded(delta, true);
   if (!bytes) return bytes.error();
   Entry entry{stamp, {}, *bytes, epoch_, Verdict::unchanged, epoch_};
-  if (canary(Canary::script_without_verdict)) entry = {stamp, {}, *bytes};
+  if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))
+    entry = {stamp, {}, *bytes};
   const Merged merged = partition_.merge(epoch_, entry, delta);
   if (merged == Merged::damaged) return {Errc::unavailable, kBeingRepaired};
   if (merged == Merged::no_room) return {Errc::full, why_no_room()};
@@ -117,7 +119,7 @@ void Coordinator::end_batch(std::vector<Ran>&& ran, std::optional<crdt::Delta>& 
     entered = Status(Errc::unavailable, kBeingRepaired);
   else if (update)
     entered = enter_draft(*update, stamp);
-  for (auto& [waiter, response] : ran) {
+  for (auto& [waiter, response, wrote] : ran) {
     if (!entered) {
       key_waits_.refuse(waiter, entered.error());
       continue;
@@ -125,7 +127,6 @@ void Coordinator::end_batch(std::vector<Ran>&& ran, std::optional<crdt::Delta>& 
     if (is_transaction(waiter.request.op))
       work_.kept_replies.keep_rest(waiter.request, response, work_.prng, node_.now.monotonic);
     if (update) {
-      const bool wrote = response.number != 0;
       PendingAnswer answer = answer_to(waiter.request, waiter.to, waiter.deadline, std::move(response));
       wait_for_row(answer, partition_.unsettled_of(update->key));
       answer.stamp = stamp;

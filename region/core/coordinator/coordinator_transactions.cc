@@ -119,8 +119,9 @@ void Coordinator::run_due_transactions() {
   }
 }
 
-// Gives the key's first transaction one portion of work.
+// Gives the key's first transaction one portion of work, or runs the batch that stands first.
 void Coordinator::run_transactions(const Key& key) {
+  if (key_waits_.next_batched(key) != nullptr) return run_batch(key);
   KeyWaits::Waiter* first = key_waits_.next_transaction(key);
   if (first == nullptr) return key_waits_.end_turn(key);
   if (!may_begin_draft()) return key_waits_.pause(key);

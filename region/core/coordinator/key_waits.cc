@@ -169,10 +169,10 @@ bool KeyWaits::has_own_unsettled(KeyView key) const {
 
 void KeyWaits::ask_for_turn(const Request& first) {
   if (!in_turn_.insert(first.key).second) return;
-  if (is_transaction(first.op))
-    due_.push_back(first.key);
-  else
+  if (runs_script(first.op))
     work_.scripts.add({partition_.id, first.key}, first);
+  else
+    due_.push_back(first.key);
 }
 
 std::optional<Key> KeyWaits::take_due() {
@@ -209,6 +209,11 @@ const KeyWaits::Waiter* KeyWaits::next_script(const Key& key) {
 KeyWaits::Waiter* KeyWaits::next_transaction(const Key& key) {
   Waiter* first = next_ready(key);
   return first != nullptr && is_transaction(first->request.op) ? first : nullptr;
+}
+
+const KeyWaits::Waiter* KeyWaits::next_batched(const Key& key) {
+  const Waiter* first = next_ready(key);
+  return first != nullptr && is_batched(first->request.op) ? first : nullptr;
 }
 
 KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
@@ -291,7 +296,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     return true;
   });
   for (auto at = waiting_.begin(); at != waiting_.end();) {
-    const bool at_turn = in_turn_.contains(at->first);
+    const bool at_turn = in_turn_.contains(at->first) && !is_batched(at->second.front().request.op);
     const bool of_transaction = is_transaction(at->second.front().request.op);
     const auto gone = std::erase_if(at->second, [&](Waiter& waiter) {
       if (due < waiter.deadline) return false;

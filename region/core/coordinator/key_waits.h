@@ -4,7 +4,8 @@
 // (docs/internals/replication.md, rules 10, 12 and 13). Nothing may overtake a conditional write of its key,
 // or the next coordinator could not tell what came before it. A script also waits until this region's updates
 // of its key are settled, and then for its turn (rule 23). A transaction waits likewise, but needs no turn;
-// while it pauses, it stays at the head of its key's queue (rule 24).
+// while it pauses, it stays at the head of its key's queue (rule 24). A batched write waits like a
+// transaction (rule 43).
 //
 // A preview holds its key (request_transaction.h). Writes and other previews of a held key wait, and the
 // requests of transactions that hold keys go ahead of them. Holds only avoid failures, so they may end at any
@@ -80,7 +81,8 @@ class KeyWaits {
   // take_first() returns a transaction with the preview's name.
   void begin_hold(const Request& preview);
   bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
-  // A key whose first request is a transaction that can run now. It is in its turn from now on.
+  // A key whose first request is a transaction or batched write that can run now. It is in its turn from now
+  // on.
   std::optional<Key> take_due();
 
   // -- weak writes that lack a quorum (rule 35); a candidate may call these, too
@@ -96,8 +98,9 @@ class KeyWaits {
   // -- in the turn of a key's scripts or transactions
   // The key's first request, if that is a script which need not wait any longer. Else nullptr.
   const Waiter* next_script(const Key& key);
-  Waiter* next_transaction(const Key& key);  // likewise
-  Waiter take_first(const Key& key);         // requires: one of these two has shown it
+  Waiter* next_transaction(const Key& key);    // likewise
+  const Waiter* next_batched(const Key& key);  // likewise
+  Waiter take_first(const Key& key);           // requires: one of these three has shown it
   // The key's transaction goes on in a later turn of the loop.
   void pause(const Key& key);
   // The key's other requests go on with the next run().

@@ -72,6 +72,7 @@ inline constexpr size_t kPeerFrameTargetBytes =
   X(129, compare, Compare)            \
   X(173, ask_report, AskReport)       \
   X(174, report, Report)              \
+  X(185, item_wait, ItemWait)         \
   X(130, ask_scripts, AskScripts)     \
   X(131, scripts, Scripts)            \
   X(156, ask_survey, AskSurvey)       \
@@ -380,6 +381,19 @@ struct LeafVote {
   PartitionId partition{};
   uint64_t clock = 0;
   BytesView digests;  // crdt::LeafSums
+};
+// A blocked client's wait for one key (rule 43). The client's node sends all steps but `ready`.
+struct ItemWait {
+  enum class Step : uint8_t {
+    waits = 0,     // The wait begins, or goes on.
+    ended = 1,     // The client waits no longer.
+    ready = 2,     // The key has an item for this client.
+    declined = 3,  // The client had gone when `ready` arrived, so the item is for the next one.
+  };
+  Step step = Step::waits;
+  Key key;
+  uint64_t connection = 0, since_us = 0;
+  bool for_sorted_set = false;
 };
 // To the other nodes of the region (script_lookups.h).
 struct AskScripts {

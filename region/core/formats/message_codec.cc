@@ -244,6 +244,10 @@ void fields(Io& io, HotAnswer& m) {
   io(m.token, m.report);
 }
 template <typename Io>
+void fields(Io& io, ItemWait& m) {
+  io(m.step, m.key, m.connection, m.since_us, m.for_sorted_set);
+}
+template <typename Io>
 void fields(Io& io, AskScripts& m) {
   io(m.token, m.digests);
 }

@@ -1,6 +1,7 @@
 // The handlers of maps, and those of siblings, which a string, a field or a member of a sorted set may have.
 
 #include "crdt/deltas/context_codec.h"
+#include "crdt/types/fields.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/conditions.h"
@@ -118,7 +119,7 @@ Result<crdt::Mutation> add_decimal_to_field(crdt::Replica& data, const Request& 
 Response get_siblings(crdt::Replica& data, const Request& request) {
   auto all = request.args.empty()
                  ? crdt::strings::siblings(data, request.key)
-                 : crdt::maps::siblings(data, request.key, request.args[0], tag_of_field(data, request));
+                 : crdt::fields::siblings(data, request.key, request.args[0], tag_of_field(data, request));
   if (!all) return rejected(all.error());
   Response response;
   response.found = !all->values.empty() || all->added;
@@ -144,8 +145,8 @@ Result<crdt::Mutation> set_with_context(crdt::Replica& data, const Request& requ
   auto context = crdt::decode_context(request.args[0], request.key);
   if (!context) return context.error();
   if (request.args.size() == 2)
-    return crdt::maps::set_with_context(data, request.key, {request.args[1], request.value}, *context, dot,
-                                        stamp, tag_of_field(data, request));
+    return crdt::fields::set_with_context(data, request.key, {request.args[1], request.value}, *context, dot,
+                                          stamp, tag_of_field(data, request));
   return crdt::strings::set_with_context(data, request.key, request.value, *context, dot, stamp);
 }
 

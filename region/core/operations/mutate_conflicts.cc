@@ -6,7 +6,7 @@
 
 #include "crdt/deltas/context_codec.h"
 #include "crdt/encoding/codec.h"
-#include "crdt/types/maps/maps.h"
+#include "crdt/types/fields.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -43,9 +43,10 @@ class LaterValues {
  public:
   LaterValues(Partition& partition, KeyView key, const std::optional<Bytes>& field, crdt::RowTag tag) {
     crdt::Replica& data = partition.data();
-    if (auto all = field ? crdt::maps::siblings(data, key, *field, tag) : crdt::strings::siblings(data, key))
+    if (auto all =
+            field ? crdt::fields::siblings(data, key, *field, tag) : crdt::strings::siblings(data, key))
       now_ = std::move(*all);
-    const crdt::RowName place = field ? crdt::field_row(*field, tag) : crdt::string_row();
+    const crdt::RowName place = field ? crdt::fields::row_of(*field, tag) : crdt::string_row();
     first_read_ = partition.conflicts().first_read(key, place).value_or(now_.context);
   }
 
@@ -85,9 +86,9 @@ class LaterValues {
 }  // namespace
 
 crdt::RowTag tag_of_field(crdt::Replica& data, const Request& request) {
-  const bool is_sorted_set =
-      (request.amount & kOfSortedSet) != 0 || data.type(request.key) == crdt::Type::zset;
-  return is_sorted_set ? crdt::RowTag::scored : crdt::RowTag::field;
+  const crdt::Type type = data.type(request.key);
+  if ((request.amount & kOfSortedSet) != 0 || type == crdt::Type::zset) return crdt::RowTag::scored;
+  return type == crdt::Type::list ? crdt::RowTag::item : crdt::RowTag::field;
 }
 
 Result<crdt::Mutation> resolve_without_context(Partition& partition, const Request& request, const Dot& dot,
@@ -100,8 +101,8 @@ Result<crdt::Mutation> resolve_without_context(Partition& partition, const Reque
       .mark(*replaced, request.value, (request.amount & kJournalWinner) != 0);
   crdt::Replica& data = partition.data();
   if (field)
-    return crdt::maps::set_with_context(data, request.key, {*field, request.value}, *replaced, dot, stamp,
-                                        tag);
+    return crdt::fields::set_with_context(data, request.key, {*field, request.value}, *replaced, dot, stamp,
+                                          tag);
   return crdt::strings::set_with_context(data, request.key, request.value, *replaced, dot, stamp);
 }
 

@@ -9,7 +9,7 @@ namespace atolldb::region {
 Result<crdt::Mutation> resolve_without_context(Partition& partition, const Request& request, const Dot& dot,
                                                crdt::Hlc stamp);
 
-// The kind of row in which a request's field lies: that of a sorted set's member, or that of a map's field.
+// The kind of row in which a request's field lies: that of a member, of a list's item, or of a map's field.
 crdt::RowTag tag_of_field(crdt::Replica& data, const Request& request);
 
 }  // namespace atolldb::region

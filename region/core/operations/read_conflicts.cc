@@ -6,7 +6,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/utf8.h"
 #include "crdt/deltas/context_codec.h"
-#include "crdt/types/maps/maps.h"
+#include "crdt/types/fields.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -37,7 +37,7 @@ AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& p
   AtPlace out{data.conflicts(key, place), {}};
   if (out.conflicts.empty() || out.conflicts.front().lost) return out;
   const std::optional<Bytes>& field = out.conflicts.front().field;
-  if (const auto all = field ? crdt::maps::siblings(data, key, *field, out.conflicts.front().row)
+  if (const auto all = field ? crdt::fields::siblings(data, key, *field, out.conflicts.front().row)
                              : crdt::strings::siblings(data, key))
     out.context = crdt::encode_context(all->context, key);
   if (out.context.size() > ConflictEntry::kContextBytesMax) out.context.clear();

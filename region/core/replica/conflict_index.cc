@@ -6,7 +6,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/deltas/context_codec.h"
-#include "crdt/types/maps/maps.h"
+#include "crdt/types/fields.h"
 #include "crdt/types/strings/strings.h"
 
 namespace atolldb::region {
@@ -85,7 +85,7 @@ Bytes ConflictIndex::value_of(KeyView key, const crdt::RowName& place) const {
       place.tag == crdt::RowTag::string ? std::vector<crdt::Conflict>() : data_.conflicts(key, place);
   const std::optional<Bytes> field = open.empty() ? std::nullopt : open.front().field;
   const auto all =
-      field ? crdt::maps::siblings(data_, key, *field, place.tag) : crdt::strings::siblings(data_, key);
+      field ? crdt::fields::siblings(data_, key, *field, place.tag) : crdt::strings::siblings(data_, key);
   if (!all || all->context.dots.size() > kNamesMax) return {};
   return count_of_reads() + crdt::encode_context(all->context, key);
 }

@@ -60,6 +60,12 @@ void StoreRows::walk(BytesView from, BytesView to, const std::function<bool(Byte
   if (!store_.walk(from, to, visit, canary(Canary::steps_ignored) ? &unbounded : &steps)) met_damage(from);
 }
 
+void StoreRows::walk_back(BytesView from, BytesView to, const Visitor& visit) {
+  crdt::walk_changed_back(pending_, from, to, visit, [&](const auto& stored) {
+    if (!store_.walk_back(from, to, stored)) met_damage(from);
+  });
+}
+
 void StoreRows::write(crdt::strings::PlainRow&& row, bool named, storage::Batch& batch) {
   ensure(pending_.empty(), "a row that is written alone has nothing before it");
   if (named) forms_ = std::max(forms_, kFormsOfNewRows);

@@ -35,7 +35,8 @@ class StoreRows final : public crdt::IndexedRows {
   void put(BytesView row_key, Bytes&& row, bool is_new) override;
   void erase(BytesView row_key) override;
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) override;
-  // The same, with so many steps. Requires: nothing was changed since the last drain().
+  void walk_back(BytesView from, BytesView to, const Visitor& visit) override;
+  // Does what walk() does, with so many steps. Requires: nothing was changed since the last drain().
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit,
             storage::Steps& steps);
 

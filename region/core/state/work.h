@@ -10,6 +10,7 @@
 #include "crdt/base/prng.h"
 #include "crdt/causality/hlc.h"
 #include "region/core/cluster/large_updates.h"
+#include "region/core/state/awaited_keys.h"
 #include "region/core/state/conflict_counts.h"
 #include "region/core/state/effects.h"
 #include "region/core/state/kept_replies.h"
@@ -58,6 +59,7 @@ struct Work {
   LargeAnswers answers;
   ScriptTurns scripts;
   Watches watches;
+  AwaitedKeys awaited;
   KeptReplies kept_replies;
   LargeUpdates large_updates;             // that this node holds
   std::weak_ptr<const void> large_draft;  // The one transaction whose draft may grow although it is large.

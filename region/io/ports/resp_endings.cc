@@ -1,6 +1,7 @@
 // How the connections of Redis clients end. A client that is gone hears no replies, but the commands that it
 // has sent whole are carried out, as in Redis, and a transaction that has begun is finished. The
-// exception is a command that waits for its user's limits: it is dropped with the commands behind it.
+// exceptions are a command that waits for its user's limits, and a blocking pop: these are dropped with the
+// commands behind them.
 
 #include <sys/socket.h>
 
@@ -99,6 +100,11 @@ void RespServer::look_after(Peer& peer) {
         peer,
         "the client closed the connection while its user was over a rate limit: the remaining commands "
         "were not carried out; keep the connection open until all replies have arrived");
+  if (peer.connection.is_waiting()) {
+    peer.heard = now_;  // The time for which a client waits for an item is not idle time.
+    if (peer.sends_no_more()) peer.connection.end_input();
+    took(peer);
+  }
   const bool holds_up_stop = draining_ && peer.connection.is_half_done() && peer.unwritten > 0;
   if (holds_up_stop && now_ - peer.wrote > kUnreadWhileStopping) return close(peer);
   if (peer.left) {

@@ -256,6 +256,7 @@ bool RespServer::may_read(const Peer& peer) const {
 
 // What the connection has made of what it was given.
 void RespServer::took(Peer& peer) {
+  if (peer.connection.is_waiting()) peer.connection.end_abandoned_wait(asked_);
   for (resp::Connection::Asked& asked : asked_) {
     Bytes name;
     name.push_back(kDoor);

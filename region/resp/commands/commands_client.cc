@@ -72,12 +72,27 @@ void on_or_off(Call& call) {
   return known ? call.reply.ok() : call.reply.error(kSyntax);
 }
 
+// It concerns a connection of any user, so it needs the right to write all keys.
+void unblock(Call& call) {
+  if (!call.node.access->may(call.session.who, region::Need::all_write))
+    return call.reply.error("NOPERM this user has no permissions to run the 'client|unblock' command");
+  if (call.words.size() > 4) return call.reply.error(kSyntax);
+  const bool with_error = call.words.size() == 4 && !equals(call.words[3], "timeout");
+  if (with_error && !equals(call.words[3], "error"))
+    return call.reply.error("ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
+  const auto connection = parse_number(call.words[2]);
+  if (!connection) return call.reply.error(kNotANumber);
+  const auto how = with_error ? region::WaitEnd::unblocked : region::WaitEnd::timed_out;
+  call.ask(request_to_end_wait(static_cast<uint64_t>(*connection), how), render_found);
+}
+
 constexpr Subcommand kSubcommands[] = {
     {"id", 2, "", id},
     {"getname", 2, "", get_name},
     {"setname", 3, "<name>", set_name},
     {"setinfo", 4, "lib-name|lib-ver <value>", set_info},
     {"info", 2, "", info},
+    {"unblock", -3, "<id> [timeout|error]", unblock},
     {"no-evict", 3, "on|off", on_or_off},
     {"no-touch", 3, "on|off", on_or_off},
 };

@@ -20,6 +20,7 @@ std::vector<const char*> flags_of(const Command& command) {
   if (command.flags & Command::kReadOnly) out.push_back("readonly");
   if (command.flags & Command::kFast) out.push_back("fast");
   if (command.flags & Command::kAdmin) out.push_back("admin");
+  if (command.flags & Command::kBlocks) out.push_back("blocking");
   if (command.flags & (Command::kCountedKeys | Command::kScript)) out.push_back("movablekeys");
   return out;
 }
@@ -30,6 +31,7 @@ std::vector<std::string> categories_of(const Command& command) {
   if (command.flags & Command::kReadOnly) out.emplace_back("@read");
   out.emplace_back(command.flags & Command::kFast ? "@fast" : "@slow");
   if (command.flags & Command::kDangerous) out.emplace_back("@dangerous");
+  if (command.flags & Command::kBlocks) out.emplace_back("@blocking");
   if (command.first_key != 0 || std::string(command.group) == "generic") out.emplace_back("@keyspace");
   out.push_back("@" + std::string(BytesView(command.group) == "sorted-set" ? "sortedset" : command.group));
   return out;
@@ -90,8 +92,7 @@ void get_keys(Call& call) {
   const std::vector<BytesView> keys = keys_of(*found, {words.begin(), words.end()});
   const bool is_script = (found->flags & Command::kScript) != 0;
   const bool stores = counted && (found->flags & Command::kStores) != 0;
-  const auto count =
-      counted ? parse_number(words[is_script || stores ? 2 : 1]) : std::optional(std::ssize(keys));
+  const auto count = counted ? parse_number(words[key_count_at(*found)]) : std::optional(std::ssize(keys));
   if (count != std::ssize(keys) - (stores ? 1 : 0) || (keys.empty() && !is_script))
     return call.reply.error("ERR Invalid arguments specified for command");
   call.reply.array(keys.size());

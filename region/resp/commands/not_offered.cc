@@ -16,10 +16,6 @@ constexpr NotOffered kNotOffered[] = {
      "Atoll cannot copy, move or serialize a whole value atomically"},
     {"bitcount bitfield bitfield_ro bitop bitpos getbit setbit ",
      "concurrent bit changes in two regions would overwrite each other"},
-    {"blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange "
-     "lrem lset ltrim rpop rpoplpush rpush rpushx ",
-     "lists are not implemented"},
-    {"bzmpop bzpopmax bzpopmin zmpop ", "pops from several sorted sets are not implemented"},
     {"geoadd geodist geohash geopos georadius georadiusbymember georadiusbymember_ro georadius_ro geosearch "
      "geosearchstore ",
      "geospatial indexes are not implemented"},
@@ -47,8 +43,7 @@ constexpr NotOffered kNotOffered[] = {
      "a client cannot list or close other connections; INFO clients counts the connections"},
     {"client|caching client|getredir client|tracking client|trackinginfo ",
      "client-side caching is not implemented"},
-    {"client|pause client|unblock client|unpause ",
-     "Atoll has no blocking commands, and a failover does not need clients to pause"},
+    {"client|pause client|unpause ", "a failover does not need clients to pause"},
     {"client|reply ", "replies cannot be turned off, because only the reply confirms a write"},
     {"command|getkeysandflags ", "use COMMAND GETKEYS for the keys and COMMAND INFO for the flags"},
     {"config|resetstat ", "statistics are reset only when the node restarts"},

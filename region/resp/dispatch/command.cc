@@ -62,7 +62,7 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
   std::vector<BytesView> keys;
   if ((command.flags & (Command::kCountedKeys | Command::kScript)) != 0) {
     if ((command.flags & Command::kStores) != 0) keys.push_back(words[1]);
-    const size_t count_at = (command.flags & (Command::kScript | Command::kStores)) != 0 ? 2 : 1;
+    const size_t count_at = key_count_at(command);
     first = static_cast<int64_t>(count_at) + 1;
     last = first - 1 + std::clamp<int64_t>(parse_number(words[count_at]).value_or(0), 0, end);
   }
@@ -75,6 +75,10 @@ std::optional<std::string> unfit_key(const Command& command, const std::vector<B
                                      uint8_t database) {
   if ((command.flags & Command::kScript) != 0) return script_fault(command, words);
   if (command.first_key == 0 || command.last_key == command.first_key) return std::nullopt;
+  if ((command.flags & Command::kSameKey) != 0 && words[1] != words[2])
+    return std::string("NOTOFFERED '") + command.name +
+           "' cannot move an item between two keys atomically, because they have different coordinators; "
+           "source and destination must be the same key";
   const auto count = static_cast<int>(words.size());
   const int last = command.last_key < 0 ? count + command.last_key : std::min(command.last_key, count - 1);
   for (int i = command.first_key; i <= last; i += std::max(1, command.key_step)) {
@@ -95,6 +99,13 @@ region::Request request_of(region::Op op, BytesView key) {
   region::Request request;
   request.op = op;
   request.key = Key(key);
+  return request;
+}
+
+region::Request request_to_end_wait(uint64_t connection, region::WaitEnd how) {
+  region::Request request = request_of(region::Op::end_wait, {});
+  request.value = region::Wait{.connection = connection}.encode();
+  request.amount = static_cast<int64_t>(how);
   return request;
 }
 

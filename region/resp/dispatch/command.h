@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "region/request/request.h"
+#include "region/request/request_list.h"
 #include "region/resp/dispatch/conversation.h"
 #include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/session.h"
@@ -65,6 +66,8 @@ struct Command {
     kAnybody = 2048,         // before a connection has signed in, too
     kScript = 4096,          // the second word says how many keys follow
     kSetsQuorum = 1U << 15,  // the commands before it have to be answered first
+    kBlocks = 1U << 24,      // may wait; with kCountedKeys, its timeout stands before the number of keys
+    kSameKey = 1U << 25,     // its two keys have to be the same
     kRead = kReadOnly | kFast,
     kFastWrite = kWrite | kFast,
   };
@@ -104,8 +107,14 @@ constexpr bool takes(int arity, size_t words) {
   return arity >= 0 ? count == arity : count >= -arity;
 }
 
+// The word of a command with kCountedKeys or kScript that says how many keys follow.
+constexpr size_t key_count_at(const Command& command) {
+  return (command.flags & (Command::kScript | Command::kStores | Command::kBlocks)) != 0 ? 2 : 1;
+}
+
 // -- for handlers
 region::Request request_of(region::Op op, BytesView key);
+region::Request request_to_end_wait(uint64_t connection, region::WaitEnd how);
 inline void add_args(region::Request& request, const Words<BytesView>& words) {
   request.args.assign(words.begin(), words.end());
 }

@@ -12,6 +12,8 @@ std::span<const Command> connection_commands();
 std::span<const Command> client_commands();
 std::span<const Command> server_commands();
 std::span<const Command> key_commands();
+std::span<const Command> list_commands();
+std::span<const Command> blocking_commands();  // and the other pops from several keys
 std::span<const Command> expiry_commands();
 std::span<const Command> string_commands();
 std::span<const Command> set_commands();
@@ -24,8 +26,9 @@ std::span<const Command> acl_commands();
 std::span<const Command> atoll_commands();  // what Redis has no words for
 
 inline constexpr std::array kCommandGroups{
-    connection_commands,  client_commands, server_commands, key_commands,  expiry_commands,
-    string_commands,      set_commands,    hash_commands,   zset_commands, zset_combining_commands,
-    transaction_commands, script_commands, acl_commands,    atoll_commands};
+    connection_commands,  client_commands,         server_commands, key_commands,
+    expiry_commands,      string_commands,         set_commands,    hash_commands,
+    zset_commands,        zset_combining_commands, list_commands,   blocking_commands,
+    transaction_commands, script_commands,         acl_commands,    atoll_commands};
 
 }  // namespace atolldb::resp

@@ -96,6 +96,15 @@ class Conversation {
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;
 
+  // The state of a blocking pop.
+  struct Blocking {
+    uint64_t connection = 0;    // 0: the command must not wait, because it is part of a script or transaction
+    bool is_waiting = false;    // Its wait is under way, and nobody has asked to end it.
+    bool is_abandoned = false;  // The connection is closed or closing, so nothing may be popped.
+    bool gave_up = false;       // It has ended for that reason, and no later command may begin.
+  };
+  Blocking blocking;
+
   // Answers in the order of the requests.
   auto ask_all(std::vector<region::Request>&& requests) {
     struct Awaiter {

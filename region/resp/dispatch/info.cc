@@ -146,7 +146,7 @@ std::string info_text(const Node& node, const region::Response& response,
   if (out.section("clients", "Clients")) {
     out.line("connected_clients", figures.clients);
     out.line("maxclients", figures.clients_max);
-    out.line("blocked_clients", uint64_t{0});
+    out.line("blocked_clients", node.statistics->blocked_clients());
   }
   if (out.section("memory", "Memory")) {
     out.bytes("used_memory", figures.resident_bytes);

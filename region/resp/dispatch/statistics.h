@@ -43,6 +43,11 @@ class Statistics {
   // An error reply is written.
   void fail(BytesView text);
 
+  // A blocking pop begins or ends its wait.
+  void note_blocked() { ++blocked_clients_; }
+  void note_unblocked() { --blocked_clients_; }
+  uint64_t blocked_clients() const { return blocked_clients_; }
+
   const std::vector<OfCommand>& commands() const { return commands_; }  // by Command::number
   const std::map<std::string, uint64_t, std::less<>>& errors() const { return errors_; }  // by first word
   uint64_t errors_total() const { return errors_total_; }
@@ -54,7 +59,7 @@ class Statistics {
   uint16_t current_ = kNone;
   Instant now_;
   std::map<std::string, uint64_t, std::less<>> errors_;
-  uint64_t errors_total_ = 0;
+  uint64_t errors_total_ = 0, blocked_clients_ = 0;
 };
 
 }  // namespace atolldb::resp

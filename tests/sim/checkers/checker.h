@@ -119,6 +119,7 @@ Verdict check_verdicts(const Evidence& evidence);         // conditional writes 
 Verdict check_scripts(const Evidence& evidence);          // a script is whole, and counts once
 Verdict check_transactions(const Evidence& evidence);     // transactions are isolated, and watches hold
 Verdict check_sorted_sets(const Evidence& evidence);      // ranges, pops and decimal sums
+Verdict check_lists(const Evidence& evidence);            // a queue keeps its order and its items
 Verdict check_stamps(const Evidence& evidence);           // one clock that is ahead pins nothing
 Verdict check_turns(const Evidence& evidence);            // how much one event has to pass
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "region/core/formats/forms.h"
 #include "tests/sim/checkers/checker.h"
 #include "tests/sim/field_key.h"
 
@@ -24,7 +25,7 @@ bool inside(const Calm& calm, const Operation& o) {
 bool needs_all_nodes(const Operation& o) {
   const bool gives_deadline = o.lives_ms > 0 && o.op != region::Op::get && o.op != region::Op::del;
   return gives_deadline || o.op == region::Op::script || region::is_transaction(o.op) ||
-         key_of(o.key).database() != 0;
+         key_of(o.key).database() != 0 || region::info_of(o.op).form >= region::kFormsOrderedTypes;
 }
 
 // By region, when it first accepted one of these.

@@ -3,6 +3,7 @@
 // key.
 
 #include "tests/sim/checkers/script_history.h"
+#include "tests/sim/list_load.h"
 #include "tests/sim/transaction_load.h"
 
 namespace atolldb::sim {
@@ -62,7 +63,7 @@ Verdict check_scripts(const Evidence& e) {
   Verdict verdict{"scripts"};
   std::map<Bytes, ScriptHistory> histories;
   for (const Operation& o : e.expiring)
-    if (is_scripted(o.key) && !is_transacted(o.key))
+    if (is_scripted(o.key) && !is_transacted(o.key) && !is_queue(o.key))
       add_to(histories.try_emplace(o.key, ScriptHistory{e, o.key, {}, {}}).first->second, o, verdict);
   for (auto& [key, history] : histories) {
     if (e.converged) history.sights.push_back({nullptr, text_of(e.scripted.at(key))});

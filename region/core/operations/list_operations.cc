@@ -1,0 +1,139 @@
+// The handlers of lists.
+
+#include <string>
+
+#include "crdt/types/lists/lists.h"
+#include "crdt/types/registers/register.h"
+#include "region/core/operations/handlers.h"
+#include "region/core/operations/replies.h"
+#include "region/request/request_list.h"
+
+namespace atolldb::region {
+
+namespace {
+
+using crdt::lists::End;
+
+Error index_is_no_number() { return {Errc::invalid, "value is not an integer or out of range"}; }
+
+End right_if(bool condition) { return condition ? End::right : End::left; }
+
+uint64_t magnitude_of(int64_t number) {
+  return number < 0 ? 0 - static_cast<uint64_t>(number) : static_cast<uint64_t>(number);
+}
+
+uint64_t all_if_zero(int64_t number) { return number == 0 ? UINT64_MAX : magnitude_of(number); }
+
+Result<crdt::lists::Range> list_range_of(const Request& request) {
+  const auto first = crdt::parse_integer(request.args[0]), last = crdt::parse_integer(request.args[1]);
+  if (!first || !last) return index_is_no_number();
+  return crdt::lists::Range{*first, *last};
+}
+
+// Redis looks at the key before it reads the index, so a malformed index matters only in a list.
+Result<int64_t> list_index_of(crdt::Replica& data, const Request& request) {
+  const auto index = crdt::parse_integer(request.args[0]);
+  if (!index && data.type(request.key) == crdt::Type::list) return index_is_no_number();
+  return index.value_or(0);
+}
+
+}  // namespace
+
+// -- Reads
+
+Response count_list_items(crdt::Replica& data, const Request& request) {
+  const auto count = crdt::lists::count(data, request.key);
+  if (!count) return rejected(count.error());
+  Response response;
+  response.number = static_cast<int64_t>(*count);
+  return response;
+}
+
+Response get_range_of_items(crdt::Replica& data, const Request& request) {
+  const auto range = list_range_of(request);
+  if (!range) return rejected(range.error());
+  auto page = crdt::lists::page(data, request.key, *range, request.value, all_if_zero(request.amount));
+  if (!page) return rejected(page.error());
+  Response response;
+  response.values = std::move(page->items);
+  response.value = std::move(page->next);
+  response.number = static_cast<int64_t>(page->length);
+  return response;
+}
+
+Response get_item(crdt::Replica& data, const Request& request) {
+  const auto index = list_index_of(data, request);
+  if (!index) return rejected(index.error());
+  auto item = crdt::lists::get(data, request.key, *index);
+  if (!item) return rejected(item.error());
+  Response response;
+  response.found = item->has_value();
+  response.value = std::move(*item).value_or(Bytes());
+  return response;
+}
+
+Response find_items(crdt::Replica& data, const Request& request) {
+  const int64_t rank = crdt::parse_integer(request.args[0]).value_or(0),
+                count = crdt::parse_integer(request.args[1]).value_or(-1),
+                length = crdt::parse_integer(request.args[2]).value_or(-1);
+  if (rank == 0 || count < 0 || length < 0)
+    return rejected(Errc::invalid,
+                    "a search needs a rank other than 0, and a count and a length of 0 or more");
+  const auto indexes = crdt::lists::find(
+      data, request.key, request.value,
+      {right_if(rank < 0), magnitude_of(rank) - 1, all_if_zero(count), all_if_zero(length)});
+  if (!indexes) return rejected(indexes.error());
+  Response response;
+  for (const uint64_t index : *indexes) response.values.push_back(std::to_string(index));
+  return response;
+}
+
+// -- Writes
+
+Result<crdt::Mutation> push_items(crdt::Replica& data, const Request& request, const Dot& dot,
+                                  crdt::Hlc stamp) {
+  return crdt::lists::push(data, {request.key, dot, stamp}, right_if(request.op == Op::rpush),
+                           {request.args.begin(), request.args.end()},
+                           (request.amount & kOnlyIfListExists) != 0);
+}
+
+Result<crdt::Mutation> pop_items(crdt::Replica& data, const Request& request, const Dot& dot,
+                                 crdt::Hlc stamp) {
+  if (request.amount < 0) return {Errc::invalid, "value is out of range, must be positive"};
+  return crdt::lists::pop(data, {request.key, dot, stamp}, right_if(request.op == Op::rpop),
+                          magnitude_of(request.amount));
+}
+
+Result<crdt::Mutation> move_item(crdt::Replica& data, const Request& request, const Dot& dot,
+                                 crdt::Hlc stamp) {
+  return crdt::lists::move(data, {request.key, dot, stamp}, right_if((request.amount & kMoveFromRight) != 0),
+                           right_if((request.amount & kMoveToRight) != 0));
+}
+
+Result<crdt::Mutation> set_item(crdt::Replica& data, const Request& request, const Dot& dot,
+                                crdt::Hlc stamp) {
+  const auto index = list_index_of(data, request);
+  if (!index) return index.error();
+  return crdt::lists::set(data, {request.key, dot, stamp}, *index, request.value);
+}
+
+Result<crdt::Mutation> insert_item(crdt::Replica& data, const Request& request, const Dot& dot,
+                                   crdt::Hlc stamp) {
+  return crdt::lists::insert(data, {request.key, dot, stamp}, right_if((request.amount & kBehindPivot) != 0),
+                             request.args[0], request.value);
+}
+
+Result<crdt::Mutation> remove_equal_items(crdt::Replica& data, const Request& request, const Dot& dot,
+                                          crdt::Hlc stamp) {
+  return crdt::lists::remove(data, {request.key, dot, stamp}, right_if(request.amount < 0),
+                             all_if_zero(request.amount), request.value);
+}
+
+Result<crdt::Mutation> trim_items(crdt::Replica& data, const Request& request, const Dot& dot,
+                                  crdt::Hlc stamp) {
+  const auto kept = list_range_of(request);
+  if (!kept) return kept.error();
+  return crdt::lists::trim(data, {request.key, dot, stamp}, *kept);
+}
+
+}  // namespace atolldb::region

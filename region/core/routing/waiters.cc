@@ -1,0 +1,104 @@
+#include "region/core/routing/waiters.h"
+
+#include <algorithm>
+#include <string>
+
+#include "region/core/routing/job.h"
+
+namespace atolldb::region {
+
+namespace {
+// A longer timeout counts as none.
+constexpr int64_t kWaitMsMax = int64_t{100} * 365 * 24 * 3'600'000;
+}  // namespace
+
+// The Redis port has checked the user's rights to the keys, which no other port does for these operations.
+std::optional<Wait> Waiters::wait_or_refuse(const ReplyTo& to, const Request& request) const {
+  const std::optional<Wait> wait = request.by_user ? Wait::decode(request.value) : std::nullopt;
+  if (!wait) reject(node_, work_, to, Errc::invalid, "only clients of the Redis port can wait for items");
+  return wait;
+}
+
+void Waiters::begin(const ReplyTo& to, const Request& request) {
+  const std::optional<Wait> wait = wait_or_refuse(to, request);
+  if (!wait) return;
+  if (const auto earlier = waiters_.find(wait->connection); earlier != waiters_.end())
+    end(earlier, WaitEnd::abandoned);
+  if (keys_ + request.args.size() > kKeysMax)
+    return reject(node_, work_, to, Errc::busy,
+                  "the blocked clients of this node would wait for more than " + std::to_string(kKeysMax) +
+                      " keys together; wait for fewer keys, or use another node");
+  const bool is_timed = request.amount > 0 && request.amount < kWaitMsMax;
+  Waiter& waiter = waiters_[wait->connection];
+  waiter = {
+      to, *wait, {}, is_timed ? node_.now.monotonic + Duration::millis(request.amount) : Instant::never()};
+  for (const Bytes& key : request.args) waiter.keys.emplace(KeyView(key, request.key.database()));
+  keys_ += waiter.keys.size();
+  timeouts_.emplace(waiter.until, wait->connection);
+  tell_replicas(waiter, ItemWait::Step::waits);
+}
+
+void Waiters::end_by_request(const ReplyTo& to, const Request& request) {
+  const std::optional<Wait> wait = wait_or_refuse(to, request);
+  if (!wait) return;
+  const auto at = waiters_.find(wait->connection);
+  Response response;
+  response.node = node_.self;
+  response.found = at != waiters_.end();
+  if (response.found) end(at, static_cast<WaitEnd>(request.amount));
+  work_.out.reply(to, std::move(response));
+}
+
+void Waiters::end(All::iterator at, WaitEnd how, BytesView key) {
+  const Waiter& waiter = at->second;
+  tell_replicas(waiter, ItemWait::Step::ended);
+  Response response;
+  response.node = node_.self;
+  response.number = static_cast<int64_t>(how);
+  response.value = key;
+  work_.out.reply(waiter.to, std::move(response));
+  keys_ -= waiter.keys.size();
+  timeouts_.erase({waiter.until, at->first});
+  waiters_.erase(at);
+}
+
+void Waiters::on(NodeNumber from, const ItemWait& wait) {
+  if (node_.region_of(from) != node_.region) return;
+  if (wait.step != ItemWait::Step::ready) return wake_ups_.on(from, wait);
+  const auto at = waiters_.find(wait.connection);
+  if (at != waiters_.end() && at->second.wait.since_us == wait.since_us && at->second.keys.contains(wait.key))
+    return end(at, WaitEnd::woken, wait.key.bytes());
+  ItemWait declined = wait;
+  declined.step = ItemWait::Step::declined;
+  send(from, declined);
+}
+
+void Waiters::send(NodeNumber to, const ItemWait& wait) {
+  if (to == node_.self)
+    on(to, wait);
+  else if (node_.peers.up(to))
+    work_.out.send(to, wait);
+}
+
+void Waiters::tell_replicas(const Waiter& waiter, ItemWait::Step step) {
+  for (const Key& key : waiter.keys) {
+    const ItemWait wait{step, key, waiter.wait.connection, waiter.wait.since_us, waiter.wait.for_sorted_set};
+    for (const NodeNumber replica : node_.replicas(node_.topology.placement.place(key).partition))
+      send(replica, wait);
+  }
+}
+
+void Waiters::wake() {
+  wake_ups_.run([this](NodeNumber to, const ItemWait& ready) { send(to, ready); });
+}
+
+void Waiters::tick() {
+  const Instant now = node_.now.monotonic;
+  while (next_timeout() <= now) end(waiters_.find(timeouts_.begin()->second), WaitEnd::timed_out);
+  if (now < next_repeat_) return;
+  next_repeat_ = now + kRepeatEvery;
+  work_.awaited.expire(now);
+  for (const auto& [connection, waiter] : waiters_) tell_replicas(waiter, ItemWait::Step::waits);
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,41 @@
+#include "region/core/state/awaited_keys.h"
+
+namespace atolldb::region {
+
+void AwaitedKeys::add(const Key& key, const Place& place, Instant until) {
+  lines_[key][place] = until;
+  changed_.insert(key);
+}
+
+void AwaitedKeys::remove(const Key& key, const Place& place) {
+  const auto line = lines_.find(key);
+  if (line != lines_.end() && line->second.erase(place) > 0 && line->second.empty()) lines_.erase(line);
+}
+
+std::vector<AwaitedKeys::Place> AwaitedKeys::take_first(const Key& key, bool for_sorted_set, uint64_t count) {
+  std::vector<Place> taken;
+  const auto line = lines_.find(key);
+  if (line == lines_.end()) return taken;
+  for (auto at = line->second.begin(); at != line->second.end() && taken.size() < count; ++at)
+    if (at->first.for_sorted_set == for_sorted_set) taken.push_back(at->first);
+  for (const Place& place : taken) remove(key, place);
+  return taken;
+}
+
+void AwaitedKeys::expire(Instant now) {
+  for (auto line = lines_.begin(); line != lines_.end();) {
+    std::erase_if(line->second, [now](const auto& wait) { return wait.second <= now; });
+    line = line->second.empty() ? lines_.erase(line) : std::next(line);
+  }
+}
+
+void AwaitedKeys::note_change_of_all() {
+  for (const auto& [key, line] : lines_) changed_.insert(key);
+}
+
+std::optional<Key> AwaitedKeys::take_changed() {
+  if (changed_.empty()) return std::nullopt;
+  return std::move(changed_.extract(changed_.begin()).value());
+}
+
+}  // namespace atolldb::region

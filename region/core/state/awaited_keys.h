@@ -1,0 +1,50 @@
+#pragma once
+// The keys for which blocked clients of this region wait at the coordinators of this node
+// (docs/internals/replication.md, rule 43). Each key has a line of waits, the oldest first.
+//
+// The clients' nodes bound their waits, and repeat them every second. Forgetting a wait therefore only delays
+// its client, and a wait that is not repeated ends by itself.
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <set>
+#include <vector>
+
+#include "crdt/base/ids.h"
+#include "crdt/base/key.h"
+#include "crdt/base/time.h"
+
+namespace atolldb::region {
+
+class AwaitedKeys {
+ public:
+  struct Place {
+    uint64_t since_us = 0;
+    NodeNumber node{};
+    uint64_t connection = 0;
+    bool for_sorted_set = false;
+    friend auto operator<=>(const Place&, const Place&) = default;
+  };
+
+  // Adds or renews a wait. The key counts as changed, since it may have items already.
+  void add(const Key& key, const Place& place, Instant until);
+  void remove(const Key& key, const Place& place);
+  // Removes the first `count` waits for that type, and returns them.
+  std::vector<Place> take_first(const Key& key, bool for_sorted_set, uint64_t count);
+  void expire(Instant now);
+
+  // Most writes call this, so it costs nothing where nobody waits.
+  void note_change(const Key& key) {
+    if (!lines_.empty() && lines_.contains(key)) changed_.insert(key);
+  }
+  void note_change_of_all();
+  bool any_changed() const { return !changed_.empty(); }
+  std::optional<Key> take_changed();
+
+ private:
+  std::map<Key, std::map<Place, Instant>> lines_;  // No line is empty.
+  std::set<Key> changed_;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,41 @@
+#pragma once
+// The arguments of the operations on lists and of blocking pops (operations.def). An index is a decimal
+// number that counts from 0 at the left end, or from -1 at the right end.
+
+#include <cstdint>
+#include <optional>
+
+#include "crdt/base/big_endian.h"
+
+namespace atolldb::region {
+
+// Request::amount of `lpush` and `rpush`: nothing is pushed if the key does not exist.
+inline constexpr int64_t kOnlyIfListExists = 1;
+// Request::amount of `linsert`: the item goes behind the pivot, and not before it.
+inline constexpr int64_t kBehindPivot = 1;
+// Request::amount of `lmove`. Without a flag, the respective end is the left one.
+inline constexpr int64_t kMoveFromRight = 1, kMoveToRight = 2;
+
+// Request::value of `await_items` and `end_wait`.
+struct Wait {
+  uint64_t connection = 0;  // A connection has at most one wait.
+  uint64_t since_us = 0;    // when its command began to wait; earlier waits are woken first
+  bool for_sorted_set = false;
+
+  Bytes encode() const {
+    Bytes out;
+    append_big_endian(out, connection);
+    append_big_endian(out, since_us);
+    out.push_back(for_sorted_set ? 1 : 0);
+    return out;
+  }
+  static std::optional<Wait> decode(BytesView bytes) {
+    if (bytes.size() != 2 * sizeof(uint64_t) + 1) return std::nullopt;
+    return Wait{read_big_endian(bytes.substr(0, 8)), read_big_endian(bytes.substr(8, 8)), bytes.back() != 0};
+  }
+};
+
+// Response::number of `await_items`, and Request::amount of `end_wait`.
+enum class WaitEnd : uint8_t { woken = 0, timed_out = 1, unblocked = 2, abandoned = 3 };
+
+}  // namespace atolldb::region

@@ -1,0 +1,277 @@
+// The pops of lists and sorted sets that block, or that try several keys in their order
+// (docs/internals/replication.md, rule 43). In a script or transaction, none of them waits.
+
+#include <algorithm>
+#include <cmath>
+#include <cstdlib>
+#include <string>
+
+#include "region/resp/commands/list_words.h"
+#include "region/resp/commands/zset_words.h"
+#include "region/resp/dispatch/commands.h"
+
+namespace atolldb::resp {
+namespace {
+
+using region::Op;
+using region::Request;
+using region::Response;
+using region::WaitEnd;
+
+constexpr const char* kPopAbandoned =
+    "UNAVAILABLE nothing was popped, because the connection is closing: the client has closed its side, or "
+    "this "
+    "node is stopping; connect again";
+
+// One of these commands, parsed.
+struct PopCommand {
+  Request pop;  // without its key
+  size_t first_key = 1, keys = 0;
+  void (*write)(Writer& reply, BytesView key, Response&& popped) = nullptr;
+  int64_t timeout_ms = 0;       // 0: none
+  const char* fault = nullptr;  // the error reply to a malformed command
+};
+
+// -- Replies
+
+void write_key_and_item(Writer& reply, BytesView key, Response&& popped) {
+  reply.array(2);
+  reply.bulk(key);
+  reply.bulk(std::move(popped.values.front()));
+}
+
+void write_key_and_items(Writer& reply, BytesView key, Response&& popped) {
+  reply.array(2);
+  reply.bulk(key);
+  write_items(reply, std::move(popped.values));
+}
+
+void write_moved_item(Writer& reply, BytesView, Response&& popped) { reply.bulk(std::move(popped.value)); }
+
+void write_key_and_member(Writer& reply, BytesView key, Response&& popped) {
+  reply.array(3);
+  reply.bulk(key);
+  reply.bulk(std::move(popped.values.front()));
+  write_score(reply, popped.values.back());
+}
+
+void write_key_and_members(Writer& reply, BytesView key, Response&& popped) {
+  reply.array(2);
+  reply.bulk(key);
+  reply.array(popped.values.size() / 2);
+  for (size_t i = 0; i + 1 < popped.values.size(); i += 2) {
+    reply.array(2);
+    reply.bulk(std::move(popped.values[i]));
+    write_score(reply, popped.values[i + 1]);
+  }
+}
+
+// -- Parsing
+
+void read_timeout(const Bytes& word, PopCommand& command) {
+  if (command.fault != nullptr) return;
+  char* end = nullptr;
+  const long double ms = std::ceil(1000 * std::strtold(word.c_str(), &end));
+  if (word.empty() || word.front() <= ' ' || end != word.c_str() + word.size() || std::isnan(ms))
+    command.fault = "ERR timeout is not a float or out of range";
+  else if (ms < 0)
+    command.fault = "ERR timeout is negative";
+  else if (ms > static_cast<long double>(INT64_MAX / 2))
+    command.fault = "ERR timeout is out of range";
+  else
+    command.timeout_ms = static_cast<int64_t>(ms);
+}
+
+// Returns the pop of one item or member. The end is LEFT or RIGHT, or MIN or MAX of a sorted set.
+std::optional<Request> pop_at(BytesView end, bool of_sorted_set) {
+  const std::optional<bool> right = is_right(end);
+  if (of_sorted_set ? !equals(end, "min") && !equals(end, "max") : !right) return std::nullopt;
+  Request pop = request_of(of_sorted_set ? Op::zpop : right == true ? Op::rpop : Op::lpop, {});
+  if (of_sorted_set) pop.args.push_back(lower(end));
+  pop.amount = 1;
+  return pop;
+}
+
+// key [key ...] timeout
+PopCommand pop_of_one(const Words<Bytes>& words, BytesView end, bool of_sorted_set) {
+  PopCommand command{.pop = pop_at(end, of_sorted_set).value_or(Request()),
+                     .keys = words.size() - 2,
+                     .write = of_sorted_set ? write_key_and_member : write_key_and_item};
+  read_timeout(words[words.size() - 1], command);
+  return command;
+}
+
+// numkeys key [key ...] end [COUNT count], from the word `at` on.
+PopCommand pop_of_many(const Words<Bytes>& words, size_t at, bool of_sorted_set) {
+  const int64_t keys = parse_number(words[at]).value_or(0);
+  if (keys <= 0) return {.fault = "ERR numkeys should be greater than 0"};
+  const size_t end_at = at + 1 + static_cast<size_t>(keys);
+  std::optional<Request> pop = end_at < words.size() ? pop_at(words[end_at], of_sorted_set) : std::nullopt;
+  if (!pop) return {.fault = kSyntax};
+  if (end_at + 1 < words.size()) {
+    if (!equals(words[end_at + 1], "count") || end_at + 2 == words.size()) return {.fault = kSyntax};
+    pop->amount = parse_number(words[end_at + 2]).value_or(0);
+    if (pop->amount <= 0) return {.fault = "ERR count should be greater than 0"};
+    if (end_at + 3 < words.size()) return {.fault = kSyntax};
+  }
+  return {std::move(*pop), at + 1, static_cast<size_t>(keys),
+          of_sorted_set ? write_key_and_members : write_key_and_items};
+}
+
+// source destination ... timeout
+PopCommand pop_and_push(const Words<Bytes>& words, const std::optional<int64_t>& flags) {
+  if (!flags) return {.fault = kSyntax};
+  PopCommand command{.pop = request_of(Op::lmove, {}), .keys = 1, .write = write_moved_item};
+  command.pop.amount = *flags;
+  read_timeout(words[words.size() - 1], command);
+  return command;
+}
+
+// -- Popping and waiting
+
+// A command from its first wait to its end. It keeps its place among the waiting clients and its timeout,
+// however often other clients take the items for which it was woken.
+class BlockedPop {
+ public:
+  BlockedPop(Conversation& conversation, const Node& node, const PopCommand& command)
+      : conversation_(conversation),
+        statistics_(*node.statistics),
+        command_(command),
+        wait_{conversation.blocking.connection, node.wall_us(), command.pop.op == Op::zpop},
+        began_(statistics_.now()) {
+    statistics_.note_blocked();
+  }
+  ~BlockedPop() { statistics_.note_unblocked(); }
+  BlockedPop(const BlockedPop&) = delete;
+  BlockedPop& operator=(const BlockedPop&) = delete;
+
+  bool has_timed_out() const { return command_.timeout_ms != 0 && ms_left() <= 0; }
+
+  Request next_wait() const {
+    Request request = request_of(Op::await_items, {});
+    for (size_t i = 0; i < command_.keys; ++i)
+      request.args.push_back(conversation_.words[command_.first_key + i]);
+    request.value = wait_.encode();
+    request.amount = command_.timeout_ms == 0 ? 0 : ms_left();
+    return request;
+  }
+
+ private:
+  int64_t ms_left() const { return command_.timeout_ms - (statistics_.now() - began_).as_millis(); }
+
+  Conversation& conversation_;
+  Statistics& statistics_;
+  const PopCommand& command_;
+  const region::Wait wait_;
+  const Instant began_;
+};
+
+// Replies and returns true if the connection is closed or closing.
+bool gives_up(Conversation& c) {
+  if (c.blocking.is_abandoned) c.reply.error(kPopAbandoned);
+  return c.blocking.gave_up = c.blocking.is_abandoned;
+}
+
+Request pop_of_key(const PopCommand& command, BytesView key) {
+  Request pop = command.pop;
+  pop.key = Key(key);
+  return pop;
+}
+
+// Replies and returns true if the pop has failed or has found something.
+bool answers_pop(Conversation& c, const PopCommand& command, BytesView key, Response&& popped) {
+  if (c.failed(popped)) return true;
+  if (command.pop.op == Op::lmove ? !popped.found : popped.values.empty()) return false;
+  command.write(c.reply, key, std::move(popped));
+  return true;
+}
+
+Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command) {
+  if (command.fault != nullptr) co_return c.reply.error(command.fault);
+  for (size_t i = command.first_key; i < command.first_key + command.keys; ++i) {
+    if (gives_up(c)) co_return;
+    Response popped = co_await c.ask(pop_of_key(command, c.words[i]));
+    if (answers_pop(c, command, c.words[i], std::move(popped))) co_return;
+  }
+  if (c.blocking.connection == 0)
+    co_return command.pop.op == Op::lmove ? c.reply.null() : c.reply.null_array();
+  const BlockedPop blocked(c, node, command);
+  while (!blocked.has_timed_out()) {
+    c.blocking.is_waiting = true;
+    const Response ended = co_await c.ask(blocked.next_wait());
+    c.blocking.is_waiting = false;
+    if (gives_up(c) || c.failed(ended)) co_return;
+    const auto how = static_cast<WaitEnd>(ended.number);
+    if (how == WaitEnd::unblocked) co_return c.reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+    if (how != WaitEnd::woken) break;
+    // Only this key is tried, since the items of the other keys are meant for other clients.
+    Response popped = co_await c.ask(pop_of_key(command, ended.value));
+    const bool has_other_type =
+        popped.outcome == region::Outcome::rejected && popped.code == Errc::wrong_type;
+    if (!has_other_type && answers_pop(c, command, ended.value, std::move(popped))) co_return;
+  }
+  c.reply.null_array();
+}
+
+Routine blpop(Conversation& c, const Node& node) {
+  return pop_or_wait(c, node, pop_of_one(c.words, "left", false));
+}
+Routine brpop(Conversation& c, const Node& node) {
+  return pop_or_wait(c, node, pop_of_one(c.words, "right", false));
+}
+Routine bzpopmin(Conversation& c, const Node& node) {
+  return pop_or_wait(c, node, pop_of_one(c.words, "min", true));
+}
+Routine bzpopmax(Conversation& c, const Node& node) {
+  return pop_or_wait(c, node, pop_of_one(c.words, "max", true));
+}
+
+Routine blmove(Conversation& c, const Node& node) {
+  return pop_or_wait(c, node, pop_and_push(c.words, move_flags(c.words[3], c.words[4])));
+}
+Routine brpoplpush(Conversation& c, const Node& node) {
+  return pop_or_wait(c, node, pop_and_push(c.words, region::kMoveFromRight));
+}
+
+template <bool kIsSorted>
+Routine multi_pop(Conversation& c, const Node& node) {
+  return pop_or_wait(c, node, pop_of_many(c.words, 1, kIsSorted));
+}
+
+template <bool kIsSorted>
+Routine blocking_multi_pop(Conversation& c, const Node& node) {
+  PopCommand command = pop_of_many(c.words, 2, kIsSorted);
+  read_timeout(c.words[1], command);
+  return pop_or_wait(c, node, std::move(command));
+}
+
+constexpr uint32_t kBlockingWrite = Command::kWrite | Command::kBlocks;
+
+constexpr Command kBlockingCommands[] = {
+    {"blmove", 6, kBlockingWrite | Command::kSameKey, 1, 2, 1, "list",
+     "Waits for an item, and does what LMOVE does.", nullptr, blmove},
+    {"blmpop", -5, kBlockingWrite | Command::kCountedKeys, 0, 0, 0, "list",
+     "Waits for an item, and does what LMPOP does.", nullptr, blocking_multi_pop<false>},
+    {"blpop", -3, kBlockingWrite, 1, -2, 1, "list",
+     "Waits for an item in any of the lists, and pops the first one.", nullptr, blpop},
+    {"brpop", -3, kBlockingWrite, 1, -2, 1, "list",
+     "Waits for an item in any of the lists, and pops the last one.", nullptr, brpop},
+    {"brpoplpush", 4, kBlockingWrite | Command::kSameKey, 1, 2, 1, "list",
+     "Waits for an item, and does what RPOPLPUSH does.", nullptr, brpoplpush},
+    {"bzmpop", -5, kBlockingWrite | Command::kCountedKeys, 0, 0, 0, "sorted-set",
+     "Waits for a member, and does what ZMPOP does.", nullptr, blocking_multi_pop<true>},
+    {"bzpopmax", -3, kBlockingWrite | Command::kFast, 1, -2, 1, "sorted-set",
+     "Waits for a member in any of the sorted sets, and pops the highest one.", nullptr, bzpopmax},
+    {"bzpopmin", -3, kBlockingWrite | Command::kFast, 1, -2, 1, "sorted-set",
+     "Waits for a member in any of the sorted sets, and pops the lowest one.", nullptr, bzpopmin},
+    {"lmpop", -4, Command::kWrite | Command::kCountedKeys, 0, 0, 0, "list",
+     "Pops items from the first list that has any.", nullptr, multi_pop<false>},
+    {"zmpop", -4, Command::kWrite | Command::kCountedKeys, 0, 0, 0, "sorted-set",
+     "Pops members from the first sorted set that has any.", nullptr, multi_pop<true>},
+};
+
+}  // namespace
+
+std::span<const Command> blocking_commands() { return kBlockingCommands; }
+
+}  // namespace atolldb::resp

@@ -1,0 +1,183 @@
+// Lists. The pops that block or name several keys are in commands_blocking.cc.
+
+#include <string>
+
+#include "region/resp/commands/list_words.h"
+#include "region/resp/dispatch/commands.h"
+
+namespace atolldb::resp {
+namespace {
+
+using region::Op;
+using region::Request;
+using region::Response;
+
+template <Op kOp, int64_t kFlags>
+void push_to_list(Call& call) {
+  Request request = request_of(kOp, call.words[1]);
+  add_args(request, call.words.from(2));
+  request.amount = kFlags;
+  call.ask(std::move(request), render_number);
+}
+
+// `has_count`: the command has named a count, and expects an array.
+void render_popped_items(Writer& reply, Response&& response, int64_t has_count) {
+  if (has_count != 0)
+    return response.found ? write_items(reply, std::move(response.values)) : reply.null_array();
+  if (response.values.empty()) return reply.null();
+  reply.bulk(std::move(response.values.front()));
+}
+
+template <Op kOp>
+void pop_from_list(Call& call) {
+  if (call.words.size() > 3)
+    return call.reply.error("ERR wrong number of arguments for '" + lower(call.words[0]) + "' command");
+  const bool has_count = call.words.size() == 3;
+  Request request = request_of(kOp, call.words[1]);
+  request.amount = has_count ? parse_number(call.words[2]).value_or(-1) : 1;
+  if (request.amount < 0) return call.reply.error("ERR value is out of range, must be positive");
+  call.ask(std::move(request), render_popped_items, has_count ? 1 : 0);
+}
+
+void llen(Call& call) { call.ask(request_of(Op::llen, call.words[1]), render_number); }
+
+void lindex(Call& call) {
+  Request request = request_of(Op::lindex, call.words[1]);
+  add_args(request, call.words.from(2));
+  call.ask(std::move(request), render_value);
+}
+
+// A range of more than one page is read page by page, each as it stands then.
+Routine lrange(Conversation& c, const Node&) {
+  std::vector<Bytes> items;
+  Bytes cursor;
+  do {
+    Request request = request_of(Op::lrange, c.words[1]);
+    request.args = {c.words[2], c.words[3]};
+    request.value = std::move(cursor);
+    Response page = co_await c.ask(std::move(request));
+    if (c.failed(page)) co_return;
+    c.keep(page);
+    items.insert(items.end(), std::make_move_iterator(page.values.begin()),
+                 std::make_move_iterator(page.values.end()));
+    cursor = std::move(page.value);
+  } while (!cursor.empty());
+  write_items(c.reply, std::move(items));
+}
+
+void lset(Call& call) {
+  Request request = request_of(Op::lset, call.words[1]);
+  request.args.emplace_back(call.words[2]);
+  request.value = call.words[3];
+  call.ask(std::move(request), render_ok);
+}
+
+void linsert(Call& call) {
+  const bool behind = equals(call.words[2], "after");
+  if (!behind && !equals(call.words[2], "before")) return call.reply.error(kSyntax);
+  Request request = request_of(Op::linsert, call.words[1]);
+  request.amount = behind ? region::kBehindPivot : 0;
+  request.args.emplace_back(call.words[3]);
+  request.value = call.words[4];
+  call.ask(std::move(request), render_number);
+}
+
+void lrem(Call& call) {
+  const auto count = parse_number(call.words[2]);
+  if (!count) return call.reply.error(kNotANumber);
+  Request request = request_of(Op::lrem, call.words[1]);
+  request.amount = *count;
+  request.value = call.words[3];
+  call.ask(std::move(request), render_number);
+}
+
+void ltrim(Call& call) {
+  Request request = request_of(Op::ltrim, call.words[1]);
+  add_args(request, call.words.from(2));
+  call.ask(std::move(request), render_ok);
+}
+
+void render_indexes(Writer& reply, Response&& response, int64_t has_count) {
+  if (has_count != 0)
+    reply.array(response.values.size());
+  else if (response.values.empty())
+    reply.null();
+  for (const Bytes& index : response.values) reply.integer(parse_number(index).value_or(0));
+}
+
+// Returns the error for the value of an option of LPOS, or nullptr.
+const char* fault_of_search(size_t option, BytesView value) {
+  const std::optional<int64_t> number = parse_number(value);
+  if (option == 1) return number.value_or(-1) < 0 ? "ERR COUNT can't be negative" : nullptr;
+  if (option == 2) return number.value_or(-1) < 0 ? "ERR MAXLEN can't be negative" : nullptr;
+  if (!number) return kNotANumber;
+  if (*number == INT64_MIN)
+    return "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
+  if (*number != 0) return nullptr;
+  return "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... or use negative "
+         "to start from the end of the list";
+}
+
+void lpos(Call& call) {
+  constexpr std::array kOptions{"rank", "count", "maxlen"};  // in the order of the request's arguments
+  Request request = request_of(Op::lpos, call.words[1]);
+  request.value = call.words[2];
+  request.args = {"1", "1", "0"};
+  bool has_count = false;
+  for (size_t at = 3; at < call.words.size(); at += 2) {
+    size_t option = 0;
+    while (option < kOptions.size() && !equals(call.words[at], kOptions.at(option))) ++option;
+    if (option == kOptions.size() || at + 1 == call.words.size()) return call.reply.error(kSyntax);
+    if (const char* fault = fault_of_search(option, call.words[at + 1])) return call.reply.error(fault);
+    request.args[option] = call.words[at + 1];
+    has_count = has_count || option == 1;
+  }
+  call.ask(std::move(request), render_indexes, has_count ? 1 : 0);
+}
+
+void rotate_list(Call& call, const std::optional<int64_t>& flags) {
+  if (!flags) return call.reply.error(kSyntax);
+  Request request = request_of(Op::lmove, call.words[1]);
+  request.amount = *flags;
+  call.ask(std::move(request), render_value);
+}
+
+void lmove(Call& call) { rotate_list(call, move_flags(call.words[3], call.words[4])); }
+void rpoplpush(Call& call) { rotate_list(call, region::kMoveFromRight); }
+
+constexpr Command kListCommands[] = {
+    {"lindex", 3, Command::kReadOnly, 1, 1, 1, "list", "Returns the item at an index of a list.", lindex,
+     nullptr},
+    {"linsert", 5, Command::kWrite, 1, 1, 1, "list", "Inserts an item beside another item of a list.",
+     linsert, nullptr},
+    {"llen", 2, Command::kRead, 1, 1, 1, "list", "Returns the length of a list.", llen, nullptr},
+    {"lmove", 5, Command::kWrite | Command::kSameKey, 1, 2, 1, "list",
+     "Moves an item from one end of a list to an end of the same list.", lmove, nullptr},
+    {"lpop", -2, Command::kFastWrite, 1, 1, 1, "list", "Removes the first items of a list, and returns them.",
+     pop_from_list<Op::lpop>, nullptr},
+    {"lpos", -3, Command::kReadOnly, 1, 1, 1, "list", "Returns the indexes of the items that equal a value.",
+     lpos, nullptr},
+    {"lpush", -3, Command::kFastWrite, 1, 1, 1, "list", "Prepends items to a list.",
+     push_to_list<Op::lpush, 0>, nullptr},
+    {"lpushx", -3, Command::kFastWrite, 1, 1, 1, "list", "Prepends items to a list that exists.",
+     push_to_list<Op::lpush, region::kOnlyIfListExists>, nullptr},
+    {"lrange", 4, Command::kReadOnly, 1, 1, 1, "list", "Returns a range of the items of a list.", nullptr,
+     lrange},
+    {"lrem", 4, Command::kWrite, 1, 1, 1, "list", "Removes the items that equal a value.", lrem, nullptr},
+    {"lset", 4, Command::kWrite, 1, 1, 1, "list", "Replaces the item at an index of a list.", lset, nullptr},
+    {"ltrim", 4, Command::kWrite, 1, 1, 1, "list", "Removes the items outside a range.", ltrim, nullptr},
+    {"rpop", -2, Command::kFastWrite, 1, 1, 1, "list", "Removes the last items of a list, and returns them.",
+     pop_from_list<Op::rpop>, nullptr},
+    {"rpoplpush", 3, Command::kWrite | Command::kSameKey, 1, 2, 1, "list",
+     "Moves the last item of a list to the front of the same list.", rpoplpush, nullptr},
+    {"rpush", -3, Command::kFastWrite, 1, 1, 1, "list", "Appends items to a list.",
+     push_to_list<Op::rpush, 0>, nullptr},
+    {"rpushx", -3, Command::kFastWrite, 1, 1, 1, "list", "Appends items to a list that exists.",
+     push_to_list<Op::rpush, region::kOnlyIfListExists>, nullptr},
+};
+
+}  // namespace
+
+std::span<const Command> list_commands() { return kListCommands; }
+
+}  // namespace atolldb::resp

@@ -1,0 +1,28 @@
+#pragma once
+// What the plain and the blocking commands of lists share.
+
+#include <optional>
+
+#include "region/resp/dispatch/command.h"
+
+namespace atolldb::resp {
+
+// Reads LEFT or RIGHT.
+inline std::optional<bool> is_right(BytesView word) {
+  if (!equals(word, "left") && !equals(word, "right")) return std::nullopt;
+  return equals(word, "right");
+}
+
+// Returns the flags of Op::lmove, or nothing if a word names no end.
+inline std::optional<int64_t> move_flags(BytesView from, BytesView to) {
+  const std::optional<bool> from_right = is_right(from), to_right = is_right(to);
+  if (!from_right || !to_right) return std::nullopt;
+  return (*from_right ? region::kMoveFromRight : 0) | (*to_right ? region::kMoveToRight : 0);
+}
+
+inline void write_items(Writer& reply, std::vector<Bytes>&& items) {
+  reply.array(items.size());
+  for (Bytes& item : items) reply.bulk(std::move(item));
+}
+
+}  // namespace atolldb::resp
