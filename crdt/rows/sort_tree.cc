@@ -161,8 +161,9 @@ std::optional<SortTree::Node> SortTree::child(const Node& parent, size_t index) 
   Bytes bytes;
   if (!rows_->get(key_of(parent.child_id(index)), bytes)) return std::nullopt;
   std::optional<Node> node = Node::parse(parent.child_id(index), std::move(bytes));
-  if (node && (node->height() + 1 != parent.height() || node->total() != parent.count(index))) node.reset();
-  return node;
+  if (!node || node->height() + 1 != parent.height() || node->total() != parent.count(index))
+    return std::nullopt;
+  return std::move(*node);
 }
 
 void SortTree::store(Node&& node) { rows_->put(key_of(node.id), std::move(node.bytes), false); }
