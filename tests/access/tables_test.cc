@@ -178,7 +178,7 @@ std::vector<Bytes> words_of(const resp::Command& command, const Bytes& key) {
   }
   const bool counted = (command.flags & resp::Command::kCountedKeys) != 0;
   if (counted && (command.flags & resp::Command::kStores) != 0) return {command.name, key, "1", key};
-  const auto first = static_cast<size_t>(counted ? 2 : command.first_key);
+  const auto first = counted ? resp::key_count_at(command) + 1 : static_cast<size_t>(command.first_key);
   if (first == 0) return words;
   const size_t last = counted || command.last_key >= 0
                           ? std::max(first, static_cast<size_t>(command.last_key))
@@ -218,7 +218,8 @@ Does what(Op op) {
       {Op::digest, Does::ask_node},  {Op::scan, Does::all},         {Op::dump, Does::all},
       {Op::cut, Does::operate},      {Op::heal, Does::operate},     {Op::file, Does::operate},
       {Op::script_alone, Does::ask}, {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any},
-      {Op::hot, Does::ask},          {Op::cluster, Does::ask_node}};
+      {Op::hot, Does::ask},          {Op::cluster, Does::ask_node}, {Op::await_items, Does::ask},
+      {Op::end_wait, Does::ask}};
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
   const bool only_looks =
       op == Op::inspect || op == Op::inspect_all || op == Op::route || op == Op::transaction_replies;

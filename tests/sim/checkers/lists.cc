@@ -15,9 +15,9 @@ namespace atolldb::sim {
 
 namespace {
 
-class QueueJudge {
+class ListJudge {
  public:
-  QueueJudge(const Bytes& key, const std::vector<const Operation*>& operations, Verdict& verdict)
+  ListJudge(const Bytes& key, const std::vector<const Operation*>& operations, Verdict& verdict)
       : key_(key), verdict_(verdict) {
     for (const Operation* o : operations) {
       if (o->op == region::Op::rpush)
@@ -159,7 +159,7 @@ Verdict check_lists(const Evidence& e) {
   for (const Operation& o : e.expiring)
     if (is_queue(o.key)) by_key[o.key].push_back(&o);
   for (const auto& [key, operations] : by_key) {
-    QueueJudge judge(key, operations, verdict);
+    ListJudge judge(key, operations, verdict);
     if (!judge.check_origins()) break;
     judge.check_sights();
     if (const auto held = e.scripted.find(key); e.converged && held != e.scripted.end())
