@@ -35,6 +35,11 @@ enum class WatchAction : uint8_t {
 inline constexpr int64_t kTransactionPreview = 4;
 // The sender cannot pass the replies on yet, and asks for a small first portion.
 inline constexpr int64_t kTransactionRepliesLater = 8;
+// The commands are a part of the key's commands, and the next part follows. Until then, the key is held
+// against writes and reads.
+inline constexpr int64_t kTransactionGoesOn = 16;
+// The commands are such a next part. They fail with Errc::busy if the hold has ended.
+inline constexpr int64_t kTransactionContinues = 32;
 
 inline constexpr size_t kTransactionTextsFrom = 2;  // in args
 // The replies to the commands of one key, together.

@@ -2,11 +2,7 @@
 
 #include <algorithm>
 #include <array>
-#include <iterator>
-#include <set>
 #include <utility>
-
-#include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
 
@@ -31,8 +27,6 @@ bool may_change_something(const Command& command) {
   return (command.flags & Command::kReadOnly) == 0 &&
          std::ranges::find(kHarmless, BytesView(command.name)) == kHarmless.end();
 }
-
-bool names_digest(const Command& command) { return BytesView(command.name).starts_with("evalsha"); }
 
 bool needs_name(const std::deque<Step>& steps, const WatchedKeys& watched) {
   return !watched.tokens.empty() || std::ranges::find(steps, Step::Kind::preview, &Step::kind) != steps.end();
@@ -152,7 +146,10 @@ void Execution::end_previews(const Step& step) {
     return;
   }
   const bool releases = steps_.back().kind == Step::Kind::release;
-  if (!adopt(plan_.steps_without_previews(step.position))) return;
+  if (!adopt(plan_.steps_without_previews(step.position))) {
+    stopped_by_ += ": " + *outcome.gave_up;
+    return;
+  }
   if (previews_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
   if (releases) steps_.push_back({.kind = Step::Kind::release});
 }
@@ -212,7 +209,8 @@ bool Execution::write_head(Output& output) {
 // -- groups
 
 Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
-  if (region::Request lookup = lookup_of_texts(step); !lookup.args.empty()) co_await c.ask(std::move(lookup));
+  if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
+    co_await c.ask(std::move(lookup));
   region::Request request = request_for(step, c.reply.protocol());
   if (guarded) request.args[0] = watched_.tokens.find(step.key)->second;
   GroupReplies replies(step, transaction_->commands(), *node_.statistics, replies_);
@@ -224,6 +222,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   region::Response response = co_await c.ask(std::move(request));
   const bool wrote = response.number != 0;
   if (response.message == region::kNeedsSeveralUpdates && step.pieces.size() > 1) {
+    if (name_.empty()) name_ = random_place(c.random);
     split_group(step, replies);
   } else if (response.outcome != region::Outcome::done) {
     fail_group(step, replies, response);
@@ -237,7 +236,8 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   }
 }
 
-// A client that watches keys relies on isolation, so its group is refused instead.
+// The parts hold their key against all other clients. They are not all or nothing, so the group of a client
+// that watches keys is refused instead.
 void Execution::split_group(const Step& step, GroupReplies& replies) {
   if (!watched_.tokens.empty()) {
     stop(kWatchNeedsOneUpdate);
@@ -265,40 +265,21 @@ Routine Execution::fetch_replies(Conversation& c) {
   keep_if_incomplete(std::move(replies));
 }
 
-// Remembers the texts of the group's scripts, as EVAL does. The request names the digests that are unknown
-// here.
-region::Request Execution::lookup_of_texts(const Step& step) const {
-  std::set<Bytes> missing;
-  for (const Piece& piece : step.pieces) {
-    const auto& [command, words] = transaction_->commands()[piece.command];
-    if ((command->flags & Command::kScript) == 0) continue;
-    if (!names_digest(*command))
-      node_.scripts->add(script_digest(words[1]), words[1]);
-    else if (Bytes digest = lower(words[1]); node_.scripts->find(digest) == nullptr)
-      missing.insert(std::move(digest));
-  }
-  region::Request lookup = request_of(region::Op::find_scripts, {});
-  lookup.args.assign(missing.begin(), missing.end());
-  return lookup;
-}
-
 region::Request Execution::request_for(const Step& step, Protocol protocol) {
   GroupCommands commands;
-  std::set<const Bytes*> known;
-  std::vector<Bytes> texts;
   for (const Piece& piece : step.pieces) {
     const QueuedCommand& queued = transaction_->commands()[piece.command];
     if (piece.previewed_keys > 0)
       commands.add(previews_.recorded(piece));
     else
       commands.add(queued, piece, step.key);
-    const Bytes* text = names_digest(*queued.command) ? node_.scripts->find(lower(queued.words[1])) : nullptr;
-    if (text != nullptr && known.insert(text).second) texts.push_back(*text);
   }
   region::Request request = request_of_group(step.key, step.writes, std::move(commands), name_);
-  std::ranges::move(texts, std::back_inserter(request.args));
+  add_texts(request, plan_, step, node_);
   request.amount = (protocol == Protocol::resp3 ? region::kScriptResp3 : 0) |
-                   (replies_must_wait(step) ? region::kTransactionRepliesLater : 0);
+                   (replies_must_wait(step) ? region::kTransactionRepliesLater : 0) |
+                   (step.is_continued ? region::kTransactionGoesOn : 0) |
+                   (step.continues ? region::kTransactionContinues : 0);
   request.passes_holds = step.passes_holds;
   return request;
 }

@@ -57,7 +57,6 @@ class Execution {
   bool write_head(Output& output);
 
   Routine run_group(Conversation& c, const Step& step, bool guarded);
-  region::Request lookup_of_texts(const Step& step) const;
   region::Request request_for(const Step& step, Protocol protocol);
   void fail_group(const Step& step, GroupReplies& replies, const region::Response& response);
   void split_group(const Step& step, GroupReplies& replies);

@@ -2,10 +2,12 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 #include <utility>
 #include <vector>
 
 #include "region/request/request_codec.h"
+#include "region/resp/protocol/script_digest.h"
 
 namespace atolldb::resp {
 
@@ -44,6 +46,8 @@ size_t members_popped(const std::vector<BytesView>& words) {
   return static_cast<size_t>(
       std::clamp<int64_t>(parse_number(words[2]).value_or(0), 0, region::kElementsMax));
 }
+
+bool names_digest(const Command& command) { return BytesView(command.name).starts_with("evalsha"); }
 
 void append_command(Bytes& out, const std::vector<BytesView>& words) {
   out.append("*").append(std::to_string(words.size())).append("\r\n");
@@ -87,6 +91,30 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
                            kLargeValueMs * std::min(commands.value_reads, kLargeValuesMax);
   request.deadline_ms = static_cast<uint32_t>(std::min<size_t>(needed_ms, region::kDeadlineMaxMs));
   return request;
+}
+
+region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, const Node& node) {
+  std::set<Bytes> missing;
+  for (const Piece& piece : group.pieces) {
+    const auto& [command, words] = plan.commands()[piece.command];
+    if ((command->flags & Command::kScript) == 0) continue;
+    if (!names_digest(*command))
+      node.scripts->add(script_digest(words[1]), words[1]);
+    else if (Bytes digest = lower(words[1]); node.scripts->find(digest) == nullptr)
+      missing.insert(std::move(digest));
+  }
+  region::Request lookup = request_of(region::Op::find_scripts, {});
+  lookup.args.assign(missing.begin(), missing.end());
+  return lookup;
+}
+
+void add_texts(region::Request& request, const TransactionPlan& plan, const Step& group, const Node& node) {
+  std::set<const Bytes*> known;
+  for (const Piece& piece : group.pieces) {
+    const QueuedCommand& queued = plan.commands()[piece.command];
+    const Bytes* text = names_digest(*queued.command) ? node.scripts->find(lower(queued.words[1])) : nullptr;
+    if (text != nullptr && known.insert(text).second) request.args.push_back(*text);
+  }
 }
 
 }  // namespace atolldb::resp

@@ -24,4 +24,10 @@ struct GroupCommands {
 // `name` names the transaction's claims and holds.
 region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name);
 
+// Remembers the texts of the group's scripts, as EVAL does. The request names the digests that are unknown
+// here, and need not be sent if it names none.
+region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, const Node& node);
+// Adds the texts of the scripts that the group names by their digests.
+void add_texts(region::Request& request, const TransactionPlan& plan, const Step& group, const Node& node);
+
 }  // namespace atolldb::resp

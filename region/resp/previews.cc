@@ -9,7 +9,16 @@ namespace atolldb::resp {
 
 namespace {
 
+constexpr size_t kWindowMax = 4096;
+// Moves that depend on each other end one after the other, and guessing far ahead is then wasted work.
+constexpr size_t kRoundsBeforeNarrowing = 12, kNarrowing = 8;
+
 bool is_previewed_piece(const Piece& piece) { return piece.previewed_keys > 0; }
+
+// A move makes a few small requests, and all its keys have groups.
+bool is_move(const Command& command) {
+  return (command.flags & (Command::kWrite | Command::kStores)) == Command::kWrite;
+}
 
 // Whether the failure is one of the node or its region, and not of the request.
 bool is_temporary(Errc code) {
@@ -20,39 +29,38 @@ bool is_temporary(Errc code) {
 }  // namespace
 
 Routine Previews::run(Conversation& c, const Step& step, std::deque<Step>& later) {
-  outcome_.gave_up = !find_held(step, later);
-  if (outcome_.gave_up) co_return;
+  find_held(step, later);
+  // Holding so many keys takes long, and is not needed if no key's commands would be split without it.
+  if (held_.size() > kKeysMax && plan_.steps_without_previews(step.position)) {
+    give_up("the transaction combines too many keys");
+    co_return;
+  }
   for (const auto& held : held_) {
-    // GCC 12 corrupts an aggregate temporary inside a co_await expression, so the request is made before.
+    // GCC 12 corrupts an aggregate temporary inside a co_await expression, so requests are made before.
+    region::Request lookup = lookup_of_texts(plan_, *held.second.group, node_);
+    if (!lookup.args.empty()) co_await c.ask(std::move(lookup));
     region::Request hold = preview_of(held.first, {});
     const region::Response response = co_await c.ask(std::move(hold));
     if (!accept(response, true)) co_return;
     taken_.push_back(held.first);
   }
-  for (const Piece& piece : step.pieces) {
-    const QueuedCommand& queued = plan_.commands()[piece.command];
-    Conversation command(std::vector<Bytes>(queued.words), c.reply.protocol(), c.random, *node_.statistics,
-                         Hold(*node_.room));
-    node_.statistics->begin(queued.command->number);
-    command.run(queued.command->routine(command, node_));
-    while (!command.done()) {
-      std::vector<Conversation::Asked> asked = command.take_asked();
-      std::vector<region::Request> requests;
-      for (Conversation::Asked& one : asked) {
-        one.request.key.move_to(plan_.database_of(piece.command));
-        requests.push_back(redirect(one.request, piece.command));
-        outcome_.gave_up = bytes_ > kBytesMax;
-        if (outcome_.gave_up) co_return;
-      }
-      std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
-      node_.statistics->go_on(queued.command->number);
-      for (size_t i = 0; i < asked.size(); ++i) {
-        if (!record(asked[i].request, piece.command, responses[i])) co_return;
-        command.answer(asked[i].number, std::move(responses[i]));
-      }
+  Window window;
+  size_t width = kWindowMax, rounds = 0;
+  for (size_t begun = 0, ended = 0; ended < step.pieces.size(); ended += end_round(window)) {
+    if (window.empty()) rounds = 0;
+    if (++rounds % kRoundsBeforeNarrowing == 0 && window.size() > 1) width = narrow(window);
+    if (window.empty()) fill(window, std::span(step.pieces).subspan(ended), width, c);
+    for (; begun < ended + window.size(); ++begun)
+      node_.statistics->begin(plan_.commands()[step.pieces[begun].command].command->number);
+    Round round = begin_round(window);
+    if (bytes_ > kBytesMax) {
+      give_up("computing the results of the commands that combine keys transfers more than " +
+              std::to_string(kBytesMax >> 20) + " MiB");
+      co_return;
     }
-    bytes_ += command.output.size();
-    outcome_.replies.emplace_back(piece.command, std::move(command.output));
+    std::vector<region::Response> responses = co_await c.ask_all(std::move(round.requests));
+    for (size_t i = 0; i < responses.size(); ++i)
+      if (!hand_out(round.questions[i], std::move(responses[i]))) co_return;
   }
 }
 
@@ -66,11 +74,10 @@ Routine Previews::release(Conversation& c) {
 
 // Finds the groups of the previewed pieces. Other keys that are written before the last of these groups are
 // held too, as far as the limit allows: waiting for such a key while holding others could close a cycle.
-bool Previews::find_held(const Step& step, std::deque<Step>& later) {
+void Previews::find_held(const Step& step, std::deque<Step>& later) {
   held_.clear();
   taken_.clear();
   bytes_ = 0;
-  if (step.pieces.size() > kCommandsMax) return false;
   size_t pieces_left = 0;
   for (const Piece& piece : step.pieces) pieces_left += piece.previewed_keys;
   std::vector<Step*> others;
@@ -80,39 +87,41 @@ bool Previews::find_held(const Step& step, std::deque<Step>& later) {
       if (at->has_key) others.push_back(&*at);
       continue;
     }
-    if (held_.size() == kKeysMax || !can_be_previewed(*at)) return false;
     pieces_left -= pieces;
     at->passes_holds = true;
     held_[at->key].group = &*at;
   }
-  if (held_.size() + others.size() > kKeysMax) return true;
+  if (held_.size() + others.size() > kKeysMax) return;
   for (Step* other : others) {
     other->kind = Step::Kind::group;
     other->passes_holds = true;
     if (other->writes) held_[other->key].group = other;
   }
-  return true;
 }
 
-// A script can read the clock, so it may write something else in the update than in a preview.
-bool Previews::can_be_previewed(const Step& group) const {
-  const auto last = std::find_if(group.pieces.rbegin(), group.pieces.rend(), is_previewed_piece);
-  return std::none_of(last, group.pieces.rend(), [this](const Piece& piece) {
-    return (plan_.commands()[piece.command].command->flags & Command::kScript) != 0;
-  });
+// Begins the next command, and the moves that follow it directly if it is a move itself.
+void Previews::fill(Window& window, std::span<const Piece> pieces, size_t width, Conversation& c) const {
+  const auto moves = [this](const Piece& piece) { return is_move(*plan_.commands()[piece.command].command); };
+  for (const Piece& piece : pieces) {
+    if (!window.empty() && (window.size() == width || !moves(piece) || !moves(pieces.front()))) break;
+    window.emplace_back(plan_, piece.command, node_, c);
+  }
 }
 
-// Returns nullptr if the command has no piece in a group of the request's key. Otherwise `next` is that
-// piece.
-Previews::Held* Previews::held_for(const region::Request& request, uint32_t command) {
-  const auto at = held_.find(KeyView(request.key));
-  if (at == held_.end()) return nullptr;
-  Held& held = at->second;
-  const std::vector<Piece>& pieces = held.group->pieces;
-  for (; held.next < pieces.size() && pieces[held.next].command < command; ++held.next)
-    if (const Piece& piece = pieces[held.next]; !is_previewed_piece(piece))
-      held.earlier.add(plan_.commands()[piece.command], piece, at->first);
-  return held.next < pieces.size() && pieces[held.next].command == command ? &held : nullptr;
+size_t Previews::narrow(Window& window) {
+  const size_t width = std::max<size_t>(1, window.size() / kNarrowing);
+  while (window.size() > width) window.pop_back();
+  return width;
+}
+
+// Adds the group's plain commands before `command` to `prefix`. Returns whether the command has a piece in
+// the group, which is then the prefix's next piece.
+bool Previews::extend(Prefix& prefix, const Step& group, uint32_t command) const {
+  const std::vector<Piece>& pieces = group.pieces;
+  for (; prefix.next < pieces.size() && pieces[prefix.next].command < command; ++prefix.next)
+    if (const Piece& piece = pieces[prefix.next]; !is_previewed_piece(piece))
+      prefix.commands.add(plan_.commands()[piece.command], piece, group.key);
+  return prefix.next < pieces.size() && pieces[prefix.next].command == command;
 }
 
 region::Request Previews::preview_of(KeyView key, GroupCommands&& commands) {
@@ -122,45 +131,97 @@ region::Request Previews::preview_of(KeyView key, GroupCommands&& commands) {
   return preview;
 }
 
-// A key that the transaction only reads, and only with such commands, is read as it is.
-region::Request Previews::redirect(const region::Request& request, uint32_t command) {
-  region::Request redirected;
-  if (const Held* held = held_for(request, command)) {
-    GroupCommands commands = held->earlier;
-    commands.add(request);
-    redirected = preview_of(request.key, std::move(commands));
-  } else {
-    ensure(region::reads_key(request.op), "every key that a previewed command writes has a group");
-    redirected = request;
+// A key that the transaction only reads, and only with commands that combine keys, is read as it is.
+Previews::Round Previews::begin_round(Window& window) {
+  Round round;
+  std::map<KeyView, std::pair<Prefix, Question>, KeyLess> previews;
+  for (PreviewedCommand& command : window) {
+    for (size_t place = 0; place < command.exchanges().size(); ++place) {
+      const region::Request& request = command.exchanges()[place].request;
+      if (const auto held = held_.find(KeyView(request.key)); held != held_.end()) {
+        const auto [at, is_new] = previews.try_emplace(held->first);
+        auto& [prefix, question] = at->second;
+        if (is_new) prefix = held->second.earlier;
+        if (extend(prefix, *held->second.group, command.index())) {
+          prefix.commands.add(request);
+          question.askers.emplace_back(&command, place);
+          continue;
+        }
+      }
+      ensure(region::reads_key(request.op), "every key that a previewed command writes has a group");
+      round.requests.push_back(request);
+      round.questions.push_back({{{&command, place}}, false});
+    }
   }
-  redirected.passes_holds = true;
-  return redirected;
+  for (auto& [key, preview] : previews) {
+    if (preview.second.askers.empty()) continue;
+    add_texts(round.requests.emplace_back(preview_of(key, std::move(preview.first.commands))), plan_,
+              *held_.at(key).group, node_);
+    round.questions.push_back(std::move(preview.second));
+  }
+  for (region::Request& request : round.requests) request.passes_holds = true;
+  return round;
 }
 
 // Returns false if the step ends with this response. A lasting error of a plain read is the command's own.
 bool Previews::accept(const region::Response& response, bool of_preview) {
   if (response.outcome == region::Outcome::done) return true;
-  if (!is_temporary(response.code)) return !(outcome_.gave_up = of_preview);
+  if (!is_temporary(response.code)) return !of_preview || give_up(response.message);
   outcome_.failure = response;
   outcome_.failure->outcome = region::Outcome::rejected;  // A preview has no effect.
   return false;
 }
 
-// Turns the response to a preview into that of its request. Returns false if the step ends.
-bool Previews::record(const region::Request& request, uint32_t command, region::Response& response) {
-  Held* held = held_for(request, command);
-  if (!accept(response, held != nullptr)) return false;
-  if (held == nullptr) return true;
-  const bool is_whole = response.values.size() == 1 && response.value.empty();
-  auto decoded = region::decode_responses(is_whole ? BytesView(response.values.front()) : BytesView());
-  outcome_.gave_up = !decoded || decoded->size() != 1;
-  if (outcome_.gave_up) return false;
-  GroupCommands verified;
-  verified.add(request, script_digest(response.values.front()));
-  recorded_[{command, held->group->pieces[held->next].key_word}].add(verified);
-  if (!region::reads_key(request.op)) held->earlier.add(verified);
-  response = std::move(decoded->front());
+bool Previews::give_up(const std::string& why) {
+  outcome_.gave_up = why;
+  return false;
+}
+
+// Gives each request of the question its response. Returns false if the step ends.
+bool Previews::hand_out(const Question& question, region::Response&& response) {
+  if (!accept(response, question.is_preview)) return false;
+  if (!question.is_preview) {
+    const auto& [command, place] = question.askers.front();
+    command->answer(place, std::move(response), {});
+    return true;
+  }
+  if (response.values.size() != question.askers.size() || !response.value.empty())
+    return give_up("the commands that combine keys read too much of one key at once");
+  for (size_t i = 0; i < question.askers.size(); ++i) {
+    auto decoded = region::decode_responses(response.values[i]);
+    if (!decoded || decoded->size() != 1) return give_up("the key's coordinator has sent a broken preview");
+    const auto& [command, place] = question.askers[i];
+    command->answer(place, std::move(decoded->front()), script_digest(response.values[i]));
+  }
   return true;
+}
+
+// The first command's responses are no guesses. Neither are those of a later command, if all commands before
+// it have made exactly the requests of this round. Returns how many commands have ended for good.
+size_t Previews::end_round(Window& window) {
+  size_t ended = 0;
+  bool is_certain = true;
+  for (PreviewedCommand& command : window) {
+    const bool was_foreseen = command.go_on();
+    if (!is_certain) continue;
+    is_certain = was_foreseen;
+    for (const PreviewedCommand::Exchange& exchange : command.take_answered())
+      if (!exchange.digest.empty()) record(command.index(), exchange);
+    if (!command.has_ended()) continue;
+    ++ended;
+    bytes_ += outcome_.replies.emplace_back(command.index(), command.take_reply()).second.size();
+  }
+  for (size_t i = 0; i < ended; ++i) window.pop_front();
+  return ended;
+}
+
+void Previews::record(uint32_t command, const PreviewedCommand::Exchange& exchange) {
+  Held& held = held_.find(KeyView(exchange.request.key))->second;
+  extend(held.earlier, *held.group, command);
+  GroupCommands verified;
+  verified.add(exchange.request, exchange.digest);
+  recorded_[{command, held.group->pieces[held.earlier.next].key_word}].add(verified);
+  if (!region::reads_key(exchange.request.op)) held.earlier.commands.add(verified);
 }
 
 }  // namespace atolldb::resp

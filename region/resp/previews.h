@@ -10,25 +10,30 @@
 // The digests alone make the result correct. To keep them from differing, the coordinators hold the keys from
 // the first preview until their groups run. A transaction takes its holds in the order of the keys, so two
 // transactions never wait for each other.
+//
+// Each preview repeats the key's earlier commands. So that the work does not grow with the square of their
+// number, a window of many moves shares each round of previews (previewed_command.h).
 
 #include <deque>
 #include <map>
 #include <optional>
+#include <span>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "region/resp/group_request.h"
+#include "region/resp/previewed_command.h"
 
 namespace atolldb::resp {
 
 class Previews {
  public:
-  // Each preview repeats the key's earlier commands, so the work grows with the square of their number.
-  static constexpr size_t kCommandsMax = 256, kKeysMax = 256;
-  static constexpr size_t kBytesMax = 64U << 20;  // of all previews and replies of one step
+  static constexpr size_t kKeysMax = 256;          // More keys are held only if a key's commands need it.
+  static constexpr size_t kBytesMax = 256U << 20;  // of all previews and replies of one step
 
   struct Outcome {
-    bool gave_up = false;                              // The commands have to run without previews.
+    std::optional<std::string> gave_up;                // Says why the commands have to run without previews.
     std::optional<region::Response> failure;           // The region cannot serve a key.
     std::vector<std::pair<uint32_t, Output>> replies;  // by command
   };
@@ -47,19 +52,36 @@ class Previews {
   const GroupCommands& recorded(const Piece& piece) { return recorded_[{piece.command, piece.key_word}]; }
 
  private:
+  // The beginning of a group.
+  struct Prefix {
+    size_t next = 0;  // This piece of the group is not in `commands` yet.
+    GroupCommands commands;
+  };
   struct Held {
     const Step* group = nullptr;
-    size_t next = 0;        // This piece of the group is not in `earlier` yet.
-    GroupCommands earlier;  // without the recorded reads
+    Prefix earlier;  // without the recorded reads
+  };
+  using Window = std::deque<PreviewedCommand>;
+  struct Question {
+    std::vector<std::pair<PreviewedCommand*, size_t>> askers;  // with the places of their exchanges
+    bool is_preview = true;
+  };
+  struct Round {
+    std::vector<region::Request> requests;
+    std::vector<Question> questions;  // one for each request
   };
 
-  bool find_held(const Step& step, std::deque<Step>& later);
-  bool can_be_previewed(const Step& group) const;
-  Held* held_for(const region::Request& request, uint32_t command);
+  void find_held(const Step& step, std::deque<Step>& later);
+  void fill(Window& window, std::span<const Piece> pieces, size_t width, Conversation& c) const;
+  static size_t narrow(Window& window);
+  bool extend(Prefix& prefix, const Step& group, uint32_t command) const;
   region::Request preview_of(KeyView key, GroupCommands&& commands);
-  region::Request redirect(const region::Request& request, uint32_t command);
+  Round begin_round(Window& window);
   bool accept(const region::Response& response, bool of_preview);
-  bool record(const region::Request& request, uint32_t command, region::Response& response);
+  bool give_up(const std::string& why);  // Returns false.
+  bool hand_out(const Question& question, region::Response&& response);
+  size_t end_round(Window& window);
+  void record(uint32_t command, const PreviewedCommand::Exchange& exchange);
 
   const TransactionPlan& plan_;
   const Node& node_;

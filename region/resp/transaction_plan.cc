@@ -225,13 +225,11 @@ class Planner {
     });
     if (grouping_ == Grouping::whole && (is_among_others || writes_key_at(command, 1)))
       return add_previewed(index, keys);
-    if (is_among_others && !watched_.tokens.empty())
+    if (is_among_others)
       refusal_ = std::string("NOTOFFERED '") + command.name +
-                 "' cannot share one update with the other commands on its keys, which WATCH requires: it "
-                 "follows a script on such a key, or the transaction combines too many or too large keys";
-    for (const BytesView key : keys) open_.erase({key, database});
+                 "' cannot share one update with the other commands on its keys";
     ++steps_on_keys_;
-    add_alone(index).split_by = is_among_others ? &command : nullptr;
+    add_alone(index);
   }
 
   // The groups that only verify what the command has read go first. SMOVE adds before it removes.
@@ -398,12 +396,15 @@ std::vector<Step> TransactionPlan::parts_of(const Step& group) const {
                        .key = group.key,
                        .has_key = true,
                        .position = group.position,
-                       .passes_holds = group.passes_holds});
+                       .passes_holds = group.passes_holds || !parts.empty(),
+                       .continues = !parts.empty(),
+                       .is_continued = true});
     is_open = !is_atolls_own(command);
     if (!is_open) splitter = &command;
     parts.back().pieces.push_back(piece);
     parts.back().writes = parts.back().writes || writes_keys(command);
   }
+  parts.back().is_continued = false;
   parts.back().split_by = splitter;
   return parts;
 }

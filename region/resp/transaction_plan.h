@@ -51,8 +51,9 @@ struct Step {
   uint32_t position = 0;  // the command in whose place the step runs
   Rank rank = Rank::ordinary;
   bool writes = false;
-  bool joins = false;         // it may begin before the previous step has ended
-  bool passes_holds = false;  // see region::Request
+  bool joins = false;                            // it may begin before the previous step has ended
+  bool passes_holds = false;                     // see region::Request
+  bool continues = false, is_continued = false;  // It is a part of a group, and has parts before or after it.
   // The command that keeps a key's commands before and after it from being one update, or nullptr.
   const Command* split_by = nullptr;
   std::vector<KeyView> left_out = {};  // The keys for which groups do the work of this command on all keys.
@@ -60,7 +61,7 @@ struct Step {
 
 enum class Grouping : uint8_t {
   none,              // Every command is a step of its own.
-  without_previews,  // A command that would be previewed ends the groups of its keys.
+  without_previews,  // A command that would be previewed runs by itself, unless that would split a group.
   whole,
 };
 

@@ -159,30 +159,95 @@ TEST_CASE("transactions: members are popped before a set is copied, the preview 
   CHECK(std::set(told.begin(), told.end()).size() == 9);
 }
 
-TEST_CASE("transactions: commands cannot be one update, they run one by one and the node says so",
-          "[region]") {
+TEST_CASE("transactions: hundreds of moves, each key still gets one update", "[region]") {
+  constexpr int kMoves = 300;
+  const BytesView shape = GENERATE("one pair", "with other commands", "twice", "chain", "many keys");
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
-  SECTION("after a script") {
-    CHECK(world.exec(client, {{"EVAL", "return redis.call('sadd', KEYS[1], 'x')", "1", "a"},
-                              {"SMOVE", "a", "b", "x"},
-                              {"SCARD", "b"}}) == "*3\r\n:1\r\n:1\r\n:1\r\n");
-    CHECK(client.splits == "smove");
+  Words fill{"SADD", "a"};
+  Commands commands;
+  Bytes replies;
+  const auto add = [&](Words&& words, int reply) {
+    commands.push_back(std::move(words));
+    replies += ":" + std::to_string(reply) + "\r\n";
+  };
+  for (int i = 0; i < kMoves; ++i) {
+    const Bytes member = fill.emplace_back(std::to_string(i));
+    add({"SMOVE", "a", shape == "many keys" ? "b" + member : "b", member}, 1);
+    if (shape == "with other commands") add({"SCARD", "a"}, kMoves - 1 - i);
+    if (shape == "twice") add({"SMOVE", "a", "b", member}, 0);
+    if (shape == "chain") add({"SMOVE", "b", "c", member}, 1);
   }
-  SECTION("around a read of a context") {
-    const Bytes reply =
-        world.exec(client, {{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"EXPIRE", "a", "60"}});
-    CHECK(reply.ends_with(context_of(world, "a") + "\r\n:1\r\n"));
-    CHECK(client.splits == "atoll.context");
+  add({"EXISTS", "a"}, 0);
+  world.ask(client, fill);
+  std::map<Bytes, int> updates;
+  count_updates(client, updates);
+  INFO(shape);
+  CHECK(world.exec(client, commands) == "*" + std::to_string(commands.size()) + "\r\n" + replies);
+  CHECK(std::ranges::all_of(updates, [](const auto& key) { return key.second == 1; }));
+}
+
+TEST_CASE("transactions: each move depends on the one before, all guesses are corrected", "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  world.ask(client, {"SADD", "0", "x"});
+  Commands commands;
+  Bytes replies;
+  Prng dice(1);
+  for (uint64_t at = 0; commands.size() < 60;) {
+    const uint64_t from = dice.below(3), to = (from + 1 + dice.below(2)) % 3;
+    commands.push_back({"SMOVE", std::to_string(from), std::to_string(to), "x"});
+    replies += from == at ? ":1\r\n" : ":0\r\n";
+    if (from == at) at = to;
   }
+  CHECK(world.exec(client, commands) == "*60\r\n" + replies);
+  CHECK(world.ask(client, {"EXISTS", "0", "1", "2"}) == ":1\r\n");
+}
+
+TEST_CASE("transactions: a move follows a script on its key, each key gets one update", "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  const Bytes text = "return redis.call('sadd', KEYS[1], 'x')";
+  const Bytes digest = strings_of(world.ask(client, {"SCRIPT", "LOAD", text})).at(0);
+  const Words script = GENERATE_COPY(Words{"EVAL", text, "1", "a"}, Words{"EVALSHA", digest, "1", "a"});
+  std::map<Bytes, int> updates;
+  count_updates(client, updates);
+  CHECK(world.exec(client, {script, {"SMOVE", "a", "b", "x"}, {"SCARD", "b"}}) == "*3\r\n:1\r\n:1\r\n:1\r\n");
+  CHECK(updates == std::map<Bytes, int>{{"a", 1}, {"b", 1}});
+}
+
+TEST_CASE("transactions: a move cannot be previewed, nothing is done", "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  CHECK_THAT(world.exec(client, {{"SADD", "a", "x"}, {"ATOLL.CONTEXT", "a"}, {"SMOVE", "a", "b", "x"}}),
+             Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED 'smove'"));
+  CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
+}
+
+TEST_CASE("transactions: a context is read between two writes, no other client gets in between", "[region]") {
+  TransactionWorld world;
+  RedisClient &client = world.connect(world.other), &rival = world.connect(world.coordinator);
+  const Commands commands{{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"APPEND", "a", "w"}};
+  const Words intruder = GENERATE(Words{"GET", "a"}, Words{"GETDEL", "a"});
+  const bool hold_ends = GENERATE(false, true);
+  bool has_intruded = false;
+  client.on_request = [&](const region::Request& request) {
+    if ((request.amount & region::kTransactionContinues) == 0 || std::exchange(has_intruded, true)) return;
+    rival.send(intruder);
+    rival.pump();
+    world.run_for(Duration::millis(hold_ends ? 3'000 : 100));
+  };
+  const Bytes reply = world.exec(client, commands);
+  CHECK(world.reply(rival) == (hold_ends ? "$1\r\nv\r\n" : "$2\r\nvw\r\n"));
+  CHECK_THAT(reply,
+             Catch::Contains(hold_ends ? "+OK\r\n-BUSY the transaction has lost its hold" : "\r\n:2\r\n"));
+  CHECK(client.splits == (hold_ends ? "" : "atoll.context"));
 }
 
 TEST_CASE("transactions: commands cannot be one update and a key is watched, nothing is done", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
-  const Commands commands = GENERATE(
-      Commands{{"EVAL", "return redis.call('sadd', KEYS[1], 'x')", "1", "a"}, {"SMOVE", "a", "b", "x"}},
-      Commands{{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"EXPIRE", "a", "60"}});
+  const Commands commands{{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"EXPIRE", "a", "60"}};
   world.ask(client, {"WATCH", "a", "b"});
   CHECK_THAT(world.exec(client, commands), Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED"));
   world.ask(client, {"WATCH", "a"});

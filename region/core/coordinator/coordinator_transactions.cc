@@ -20,6 +20,9 @@ constexpr uint64_t kStepsOfTurnByRow = 3'000;
 constexpr size_t kRowsOfLargeDraftByRow = 130, kReplyBytesOfLargeDraft = 64U << 20;
 constexpr const char* kNoRoomToKeepReplies =
     "the replies of other transactions fill this node's memory for them; try again soon";
+constexpr const char* kHoldHasEnded =
+    "the transaction has lost its hold on the key: its earlier commands on the key have taken effect, and "
+    "this command has not";
 constexpr size_t kTransactionsOfBatchMax = 64;
 constexpr size_t kClaimantBytesMax = 32;
 // Other keys get dots while a transaction pauses. Its provisional dots lie this far ahead of theirs.
@@ -179,6 +182,10 @@ bool Coordinator::begin_or_resume(KeyWaits::Waiter& waiter) {
     key_waits_.refuse(key_waits_.take_first(key), {Errc::unavailable, kWouldOvertake});
     return false;
   }
+  if ((waiter.request.amount & kTransactionContinues) != 0 && !key_waits_.is_holder(waiter.request)) {
+    key_waits_.refuse(key_waits_.take_first(key), {Errc::busy, kHoldHasEnded});
+    return false;
+  }
   partition_.data().set_time(stamp.wall_ms());
   if (!argument(waiter.request, 0).empty() && !watch_holds(waiter.request)) {
     replies_.send(key_waits_.take_first(key).to, Response{});
@@ -224,6 +231,7 @@ void Coordinator::end_transactions(const Key& key, TransactionDraft& draft, uint
   while (response) {
     if (response->number != 0) work_.watches.note_change(key, node_.now.monotonic);
     KeyWaits::Waiter waiter = key_waits_.take_first(key);
+    if ((waiter.request.amount & kTransactionGoesOn) != 0) key_waits_.begin_hold(waiter.request);
     mark_if_stale(waiter.request, *response);
     ran.push_back({std::move(waiter), std::move(*response)});
     const KeyWaits::Waiter* next = key_waits_.next_transaction(key);

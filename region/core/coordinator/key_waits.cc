@@ -118,7 +118,12 @@ bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
 }
 
 bool KeyWaits::waits_for_hold(const Request& request) const {
-  return is_held(request.key) && !request.passes_holds && !reads_key(request.op);
+  return is_held(request.key) && !request.passes_holds &&
+         (!reads_key(request.op) || holds_.at(request.key).blocks_reads);
+}
+
+bool KeyWaits::is_holder(const Request& transaction) const {
+  return is_held(transaction.key) && holds_.at(transaction.key).holder == name_of_transaction(transaction);
 }
 
 void KeyWaits::begin_hold(const Request& preview) {
@@ -126,6 +131,7 @@ void KeyWaits::begin_hold(const Request& preview) {
   Hold& hold = holds_.try_emplace(preview.key, Hold{Bytes(name), {}}).first->second;
   if (hold.holder != name) return;
   hold.until = node_.now.monotonic + kHeldFor;
+  hold.blocks_reads = !is_preview(preview);
   if (const auto at = waiting_.find(preview.key); at != waiting_.end())
     std::stable_partition(at->second.begin(), at->second.end(), goes_first);
 }
@@ -222,8 +228,7 @@ KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
   at->second.pop_front();
   if (at->second.empty()) waiting_.erase(at);
   forget(first);
-  if (is_held(key) && is_transaction(first.request.op) && !is_preview(first.request) &&
-      holds_.at(key).holder == name_of_transaction(first.request))
+  if (is_transaction(first.request.op) && !is_preview(first.request) && is_holder(first.request))
     holds_.erase(key);
   return first;
 }

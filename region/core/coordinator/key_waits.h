@@ -79,7 +79,9 @@ class KeyWaits {
   bool is_in_transaction(const Key& key) const;
   // Holds the key of a preview that has run, unless another transaction holds that key. The hold ends when
   // take_first() returns a transaction with the preview's name.
+  // The hold of a request with kTransactionGoesOn keeps reads waiting, too.
   void begin_hold(const Request& preview);
+  bool is_holder(const Request& transaction) const;
   bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
   // A key whose first request is a transaction or batched write that can run now. It is in its turn from now
   // on.
@@ -111,6 +113,7 @@ class KeyWaits {
   struct Hold {
     Bytes holder;
     Instant until;
+    bool blocks_reads = false;
   };
 
   // The takeover's verdicts are held. The first time, all keys are released.
