@@ -139,7 +139,11 @@ namespace atolldb {
   X(lone_without_promise, "a replica writes alone under its old coordinator's epoch")                       \
   X(lone_id_of_any_epoch, "a lone replica counts an increment whose id names another epoch")                \
   X(horizon_without_acks, "a horizon does not wait for a replica that may write alone")                     \
-  X(increments_hinted, "a replica that leaves the ring hands off its increments")                           \
+  X(increments_hinted, "a replica that leaves hands off increments that may have run again")                \
+  X(weak_writes_filled, "a replica that leaves the ring drops its increments with W = 1")                   \
+  X(weak_retry_in_new_ring, "a new ring repeats an increment with W = 1 of the old ring")                   \
+  X(late_total_whole, "a late running total counts although its beginning was deleted")                     \
+  X(deleted_increment_hinted, "a replica hands off an increment that it has deleted")                       \
   X(hint_without_predecessor, "a sloppy write is hinted although it follows what one disk has")             \
   X(hint_acknowledged_before_sync, "a stand-in acknowledges a hint that its log has not synced")            \
   X(hint_dropped_early, "a hint is dropped before its update is committed")                                 \

@@ -64,6 +64,7 @@ Status Moves::adopt(const topology::Revision& revision) {
 void Moves::look(uint64_t seconds) {
   coordinators_.forget_moves();
   if (node_.own.joining) return;
+  hints_.watch_weak_writes(partitions_.all());
   std::map<NodeNumber, Confirm> asks;
   bool counts = node_.revision.file.find(node_.self) != nullptr;
   for (const auto& [id, partition] : partitions_.all()) {

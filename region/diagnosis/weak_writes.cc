@@ -34,10 +34,11 @@ std::vector<std::string> find_weak_writes(const std::vector<nlohmann::ordered_js
                       human_bytes(weak.value("hint_bytes_max", 0.0)) +
                       ": the hints are handed off when the missing replicas run again");
     if (figure("writes_dropped") > 0)
-      lines.push_back(name + " has dropped " + std::to_string(figure("writes_dropped")) +
-                      " uncommitted updates of a replica that left the ring while it was unreachable: "
-                      "increments with W = 1 may be lost, and the log of " +
-                      name + " names their partitions");
+      lines.push_back(
+          name + " has dropped " + std::to_string(figure("writes_dropped")) +
+          " weak writes that its replication backlog no longer had when it left their partitions: "
+          "they may be lost, and the log of " +
+          name + " names their partitions");
   }
   return lines;
 }

@@ -184,7 +184,8 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
       XXH3_64bits_withSeed(record.delta.data(), record.delta.size(), raw(record.partition));
   const uint32_t region = region_of_[machine];
   if (const auto filler = by_filler_.find(digest); filler != by_filler_.end()) {
-    updates_[filler->second].kind = UpdateKind::superseded;
+    // The judge expects a weak increment to count unless a delete has seen it.
+    if (!updates_[filler->second].weak_add) updates_[filler->second].kind = UpdateKind::superseded;
     return filler->second;
   }
   if (const auto outcome = by_outcome_.find(digest); outcome != by_outcome_.end()) {
@@ -199,7 +200,10 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
   }
   auto delta = crdt::decode_delta(record.delta);
   ensure(delta.has_value(), "a committed delta can be read");
+  if (const Update* first = find(record.partition, delta->dot()); first && first->weak_add && !record.weak())
+    return first->index;  // A coordinator has added a baseline to its hint.
   Update update;
+  update.weak_add = record.weak();
   update.dot = delta->dot();
   update.partition = record.partition;
   update.key = delta->key.bytes();
@@ -276,12 +280,14 @@ void Facts::note_verdict(uint32_t machine, const region::DeltaRecord& record, ui
 
 void Facts::note_hint(uint32_t machine, storage::LogPosition at, const region::HintRecord& hint) {
   const BytesView delta = hint.entry.delta;
-  const Update* update = find(hint.of, crdt::decode_head(delta).value().dot);
+  const crdt::UpdateHead head = crdt::decode_head(delta).value();
+  const Update* update = find(hint.of, head.dot);
   ensure(update != nullptr, "a hint is of an update that somebody has logged");
   if (hint.entry.epoch == region::kLoneEpoch)
     machines_[machine].pending.push_back({at, hint.of, update->dot, {}, false, true});
   else
-    by_filler_.emplace(XXH3_64bits_withSeed(delta.data(), delta.size(), raw(hint.of)), update->index);
+    (head.rows == 0 ? by_filler_ : by_digest_)
+        .emplace(XXH3_64bits_withSeed(delta.data(), delta.size(), raw(hint.of)), update->index);
 }
 
 bool Facts::has_lost(const Update& update, uint32_t copies) const {

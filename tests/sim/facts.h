@@ -39,11 +39,12 @@ struct Update {
   UpdateKind kind{};
   region::Condition condition = region::Condition::none;  // of a set, where a verdict tells
   bool conditional = false;                               // it has a verdict
-  bool decided = false;                                   // its verdict was carried out somewhere
-  Bytes value;                                            // of a set
-  crdt::Hlc stamp;                                        // of a set
-  std::vector<Bytes> elements;                            // of a sadd
-  std::vector<crdt::RowId> rows;                          // of sadd and srem: the elements' rows
+  bool weak_add = false;  // It is an increment with W = 1, which may be handed off in another form (rule 41).
+  bool decided = false;   // its verdict was carried out somewhere
+  Bytes value;            // of a set
+  crdt::Hlc stamp;        // of a set
+  std::vector<Bytes> elements;     // of a sadd
+  std::vector<crdt::RowId> rows;   // of sadd and srem: the elements' rows
   uint64_t started = 0;            // of an add: the counter its running total started at
   Int128 total = 0;                // of an add: the running total with it
   uint64_t follows = 0;            // of an add: the counter of the add before it in its total; 0: none

@@ -112,6 +112,20 @@ class OnePartition : public Stage {
     world.apply_again();
     world.run_for(Duration::seconds(10));
   }
+  // The lone write makes z a candidate, and z takes over when the cut heals.
+  void let_z_coordinate() {
+    isolate(z);
+    expect(put(z, "key", "alone", 1), "a lone write fails");
+    part({z}, false);
+    expect(soon([this] { return coordinator(z) == z; }), "the lone replica does not take over");
+  }
+  void forget_baselines() {
+    world.run_for(Duration::seconds(5));
+    const auto has_forgotten = [this] {
+      return status(x)["baselines_waiting"] == 0 && status(y)["baselines_waiting"] == 0;
+    };
+    expect(wait(has_forgotten, Duration::seconds(300)), "the new ring keeps its baselines");
+  }
   bool soon(const std::function<bool()>& condition) {
     return world.run_until(condition, Duration::seconds(60), Duration::millis(200));
   }
@@ -321,30 +335,119 @@ void refuse_hints_without_predecessors(uint64_t seed) {
   expect(s.put(s.z, "other key", "hinted", kSloppyTwo), "a sloppy write fails");
 }
 
-// The ring goes on without z, and counts the retry of an increment that z has counted already.
+// -- rule 41
+
+// z has two increments when its power fails. The client repeats one of them in the new ring.
 void hand_off_when_leaving(uint64_t seed) {
   OnePartition s(seed, 3);
   s.isolate(s.z);
   const region::RequestId id = s.id_from(s.z);
-  expect(s.adds(s.z, 1, id) && s.put(s.z, "key", "alone", 1), "a lone write fails");
+  expect(s.adds(s.z, 1, id) && s.adds(s.z, 1) && s.put(s.z, "key", "alone", 1), "a lone write fails");
+  s.world.kill(s.z, true);
+  s.drop_last_replica();
+  s.add(s.x, 1, id, 2);
+  expect(s.adds(s.x, 0), "the new ring takes no increment");
+  s.part({s.z}, false);
+  s.world.start(s.z);
+  s.converge();
+  expect(s.get(s.x, "key") == "alone", "a lone write is lost with its replica's place in the ring");
+  const Bytes sum = s.get(s.x, "counter");
+  expect(sum == "3", "three increments have counted as " + sum);
+  expect(s.adds(s.x, 1, id, 3) && s.get(s.x, "counter") == "3", "the retry does not find its increment");
+  expect(s.weak("writes_dropped") == 0 && s.weak("hints") == 0, "hints are dropped or left");
+}
+
+// z has coordinated, and has logged an ordinary increment that the new ring counts again.
+void drop_unanswered_increments(uint64_t seed) {
+  OnePartition s(seed, 3);
+  s.let_z_coordinate();
+  const region::RequestId id = s.id_from(s.z);
+  s.part({s.z});
+  expect(!s.adds(s.z, 0, id), "an ordinary increment is acknowledged without a quorum");
+  expect(s.adds(s.z, 1), "a weak write fails");
   s.drop_last_replica();
   expect(s.adds(s.x, 0, id, 2), "the new ring cannot decide the retry");
   s.part({s.z}, false);
   s.converge();
-  expect(s.get(s.x, "key") == "alone", "a lone write is lost with its replica's place in the ring");
-  expect(s.get(s.x, "counter") == "1", "an increment has counted twice");
-  expect(s.weak("writes_dropped") == 1, "the dropped increment is not reported");
+  const Bytes sum = s.get(s.x, "counter");
+  expect(sum == "2", "two increments have counted as " + sum);
 }
 
-// z has coordinated, and only y has its increment. z leaves the ring, and returns before y does.
+// z adds to running totals that the new ring has deleted and forgotten.
+void hand_off_without_deleted_sums(uint64_t seed) {
+  OnePartition s(seed, 3);
+  const auto adds_to_both = [&](int64_t amount) {
+    region::Request key = weak_request(region::Op::add, "counter", 0, 1);
+    region::Request field = weak_request(region::Op::hadd, "hash", 0, 1);
+    field.args = {"field"};
+    key.amount = field.amount = amount;
+    s.call(s.z, std::move(key));
+    s.call(s.z, std::move(field));
+  };
+  s.isolate(s.z);
+  adds_to_both(100);
+  s.part({s.z}, false);
+  s.converge();
+  s.isolate(s.z);
+  adds_to_both(-3);
+  adds_to_both(10);
+  for (const char* key : {"counter", "hash"}) s.call(s.x, weak_request(region::Op::del, key, 0, 0));
+  s.drop_last_replica();
+  s.forget_baselines();
+  s.part({s.z}, false);
+  s.converge();
+  region::Request read = weak_request(region::Op::hget, "hash", 0, 0);
+  read.args = {"field"};
+  const Bytes sums = s.get(s.x, "counter") + " and " + s.call(s.x, std::move(read)).value;
+  expect(sums == "7 and 7", "increments of 7 have counted as " + sums);
+}
+
+// A stand-in brings z's delete long before z brings the increment that the delete has seen.
+void keep_deleted_increments_away(uint64_t seed) {
+  OnePartition s(seed, 4);
+  const uint32_t stand_in = s.stand_ins[0];
+  s.part({s.z, stand_in});
+  s.world.run_for(Duration::seconds(3));
+  expect(s.adds(s.z, 1), "a lone write fails");
+  s.call(s.z, weak_request(region::Op::del, "counter", 0, kSloppyTwo));
+  s.part({s.z, stand_in}, false);
+  s.isolate(s.z);
+  s.drop_last_replica();
+  s.forget_baselines();
+  s.part({s.z}, false);
+  s.converge();
+  expect(s.get(s.x, "counter").empty(), "a deleted increment has come back");
+}
+
+// z's write has to follow a write of x that has resolved a conflict. z does not know that it is committed.
+void hand_off_with_predecessors(uint64_t seed) {
+  OnePartition s(seed, 3);
+  s.isolate(s.z);
+  expect(s.put(s.z, "key", "one", 1) && s.put(s.x, "key", "another", 0), "a write fails");
+  s.part({s.z}, false);
+  s.converge();
+  expect(s.soon([&] { return s.coordinator(s.x) == s.x; }), "the first replica does not coordinate again");
+  s.world.run_for(Duration::seconds(1));
+  s.world.network().loses = [&](uint32_t from, uint32_t to, BytesView) { return from == s.z || to == s.y; };
+  expect(s.put(s.x, "key", "resolved", 1), "a weak write fails");
+  s.world.run_for(Duration::millis(20));
+  s.part({s.z});
+  s.world.network().loses = nullptr;
+  s.world.run_for(Duration::seconds(3));
+  expect(s.get(s.z, "key", 1) == "resolved" && s.put(s.z, "key", "later", 1), "a lone write fails");
+  s.drop_last_replica();
+  s.part({s.z}, false);
+  s.converge();
+  expect(s.get(s.x, "key") == "later", "a lone write is lost because it follows an uncommitted write");
+}
+
+// Only y has an ordinary increment of z. z leaves the ring, and returns before y does.
 void fill_gaps_with_all_promises(uint64_t seed) {
   OnePartition s(seed, 5, 5);
-  s.isolate(s.z);
-  expect(s.put(s.z, "key", "alone", 1), "a lone write fails");
-  s.part({s.z}, false);
-  expect(s.soon([&] { return s.coordinator(s.z) == s.z; }), "the lone replica does not take over");
+  s.let_z_coordinate();
   s.part({s.y, s.z});
-  expect(s.adds(s.z, 1), "a weak write fails");
+  expect(!s.adds(s.z, 0), "an ordinary increment is acknowledged without a quorum");
+  expect(s.put(s.z, "key", "weak", 1), "a weak write fails");
   s.world.run_for(Duration::seconds(5));
   s.drop_last_replica();
   s.part({s.y});
@@ -368,6 +471,10 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& weak_scripts() {
       {"weak: slow commit", keep_hints_until_their_commit},
       {"weak: predecessor", refuse_hints_without_predecessors},
       {"weak: leaving", hand_off_when_leaving},
+      {"weak: unanswered increment", drop_unanswered_increments},
+      {"weak: leaving, deleted sum", hand_off_without_deleted_sums},
+      {"weak: leaving, deleted increment", keep_deleted_increments_away},
+      {"weak: leaving, predecessor", hand_off_with_predecessors},
       {"weak: filler", fill_gaps_with_all_promises}};
   return kRuns;
 }

@@ -252,6 +252,8 @@ class Coordinator {
   void tick_weak_writes();
   bool may_fill(const Entry& filler, const Dot& dot) const;
   void take_hint(const Entry& hint);
+  void take_increment(const Entry& hint);
+  bool may_have_left_the_ring(const Request& retry) const;
 
   // -- scripts (coordinator_scripts.cc)
   struct Ran {
@@ -303,7 +305,6 @@ class Coordinator {
   Horizons horizons_;
   WeakAnswers& weak_answers_;
   bool has_lone_clients_;
-  bool has_logged_drop_ = false;
   std::vector<uint64_t> sequences_;  // of pump(); kept for its capacity
   Instant recounted_{INT64_MIN / 2};
   bool deferred_arrival_ = false;

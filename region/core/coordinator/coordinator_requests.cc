@@ -11,6 +11,7 @@
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
+#include "region/core/replica/late_increments.h"
 #include "region/core/replica/request_ids.h"
 #include "region/core/state/value_share.h"
 #include "region/request/dispatch.h"
@@ -284,8 +285,10 @@ void Coordinator::write(const Request& request, const ReplyTo& from, Instant dea
   const Acked acked = to.weak ? acked_by(request) : Acked::by_quorum;
   if (acked != Acked::by_quorum && !admit_weak_write(request, to, acked)) return;
   const bool is_hinted = acked == Acked::by_stand_ins, is_lone = acked != Acked::by_quorum && is_closed();
+  const bool is_weak_increment = acked == Acked::by_own_log && takes_request_id(request.op);
 
   const Actor actor = canary(Canary::actor_kept) ? Actor{node_.self, 1, 1}
+                      : is_weak_increment        ? partition_.weak_actor()
                       : is_hinted                ? node_.hinting_actor()
                                                  : node_.actor();
   const Dot dot{actor, partition_.last_of(actor) + 1};
@@ -306,6 +309,9 @@ void Coordinator::write(const Request& request, const ReplyTo& from, Instant dea
   if (!partition_.secure_space(bytes->size())) return replies_.reject(to, Errc::full, kNoSpaceForWrite);
 
   Entry entry{stamp, request_id, *bytes, is_lone ? kLoneEpoch : Epoch{}};
+  const auto increment = is_weak_increment ? LateIncrement::of(*mutation->delta) : std::nullopt;
+  const Bytes sum_before = increment ? increment->sum_before_at(partition_.data()) : Bytes();
+  entry.sum_before = sum_before;
   if (entry.verdict = verdict_of(request); entry.verdict != Verdict::none)
     entry.epoch = entry.judged = epoch_;
   PendingAnswer answer = answer_to(request, to, deadline, response_of(request, *mutation));
@@ -491,7 +497,9 @@ bool Coordinator::decide_by_id(const Request& request, const ReplyTo& to, Instan
       return answer(Outcome::unknown, Errc::unavailable,
                     "the increment was counted, and this replica is still fetching it: try again soon");
     PendingAnswer counted = answer_to(request, to, deadline, {});
-    if (to.weak && acked_by(request) == Acked::by_own_log) {
+    // A replica that leaves the ring hands off only the increments of its weak actors.
+    const bool is_safe = dot->actor == partition_.weak_actor() || partition_.settled().contains(*dot);
+    if (to.weak && acked_by(request) == Acked::by_own_log && is_safe) {
       partition_.note_weak(*dot);
       weak_answers_.add(to_weak_answer(std::move(counted)));
       return true;
@@ -517,6 +525,11 @@ bool Coordinator::decide_by_id(const Request& request, const ReplyTo& to, Instan
     return answer(Outcome::unknown, Errc::unavailable,
                   "not every replica has reported since the request id was made: whether it was counted is "
                   "not known yet");
+  if (may_have_left_the_ring(request))
+    return answer(
+        Outcome::unknown, Errc::unavailable,
+        "the key's replicas have changed since the first attempt: a former replica may have counted "
+        "the increment with W = 1, and would then hand it off");
   return false;
 }
 

@@ -6,6 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/core/coordinator/coordinator.h"
+#include "region/core/replica/late_increments.h"
 #include "region/core/replica/predecessors.h"
 
 namespace atolldb::region {
@@ -17,7 +18,7 @@ constexpr Duration kReplicasPatience = Duration::millis(500);
 
 // -- who takes weak writes
 
-// A replica that is leaving would have to hand its weak writes off, and it cannot hand off increments.
+// A replica that is leaving would have to hand its weak writes off at once.
 bool may_keep_weak_writes(const NodeState& node, PartitionId partition, const Members& members) {
   const auto counts = [&](const RingMembers& ring) { return ring.counts(node.self); };
   return node.may_write(kFormsSelfHealing) && node.step == topology::RegionStep::serving &&
@@ -75,6 +76,8 @@ bool Coordinator::admit_weak_write(const Request& request, const ReplyTo& to, Ac
   const char* why = nullptr;
   if (partition_.unsettled().size() >= kUnsettledMax / 2 || work_.load.unsettled >= kUnsettledOfNodeMax / 2)
     why = "too many writes wait for the replicas that lack them; start those replicas, or try again soon";
+  else if (work_.weak_writes_fill_log && lacks_quorum_for(request))
+    why = "writes that wait for their replicas fill half of outbox_bytes_max; start those replicas";
   else if (acked == Acked::by_stand_ins)
     why = weak_answers_.why_no_hints(partition_.id, weak_copies(request));
   if (why != nullptr) replies_.reject(to, Errc::busy, why);
@@ -167,8 +170,22 @@ void Coordinator::tick_weak_writes() {
 
 // -- hints
 
-// A filler stands for an update that its replica has dropped. If any replica had the update itself, two
-// different updates would share a dot. Each replica has reported what it has with its promise.
+// Whether a replica that has left the ring may hand off an earlier attempt of this increment (rule 41). That
+// can happen long after the request id is forgotten, so the retry must not run.
+bool Coordinator::may_have_left_the_ring(const Request& retry) const {
+  if (stage_of(retry.id->epoch) == stage_of(epoch_) || canary(Canary::weak_retry_in_new_ring)) return false;
+  if (write_quorum(retry) != 0) return write_quorum(retry) == 1;
+  const auto acknowledges_alone = [this](const topology::Topology& file) {
+    if (!topology::has_region(file, node_.region)) return false;
+    const topology::Region& home = file.region(node_.region);
+    return home.w == 1 && home.r < home.n;
+  };
+  return acknowledges_alone(node_.topology) ||
+         (node_.revision.moves() && acknowledges_alone(node_.revision.other));
+}
+
+// A filler stands for an update that its replica has dropped or changed. If any replica had the update
+// itself, two different updates would share a dot. Each replica has reported what it has with its promise.
 bool Coordinator::may_fill(const Entry& filler, const Dot& dot) const {
   return epoch_ >= filler.epoch && partition_.pending(dot) == nullptr &&
          (quorum_.has_all_promises() || canary(Canary::filler_by_some));
@@ -177,15 +194,27 @@ bool Coordinator::may_fill(const Entry& filler, const Dot& dot) const {
 void Coordinator::take_hint(const Entry& hint) {
   const auto head = crdt::decode_head(hint.delta);
   if (!head || partition_.data().clock().contains(head->dot)) return;
-  const bool is_filler = hint.epoch != kLoneEpoch;
-  if (is_filler && !may_fill(hint, head->dot)) return;
-  if (!enter(Entry{{}, {}, hint.delta, kLoneEpoch}) || !is_filler) return;
-  ++work_.counted.weak_writes_dropped;
-  if (std::exchange(has_logged_drop_, true)) return;
-  node_.note(LogLevel::error,
-             "a replica has left the ring with uncommitted updates that cannot be handed off; increments "
-             "and other writes that it acknowledged with W = 1 may be lost partition=" +
-                 std::to_string(raw(partition_.id)) + " peer=" + node_.name_of(head->dot.actor.node));
+  if (hint.epoch != kLoneEpoch && !may_fill(hint, head->dot)) return;
+  if (hint.weak()) return take_increment(hint);
+  enter(Entry{{}, hint.request_id, hint.delta, kLoneEpoch});
+}
+
+// Replicas may end up with the increment in both forms, with and without the added baseline. They agree all
+// the same, provided that the delete of that baseline is committed.
+void Coordinator::take_increment(const Entry& hint) {
+  auto delta = crdt::decode_update(hint.delta);
+  if (!delta || !partition_.data().ready(*delta) || partition_.merging() ||
+      partition_.data().is_half_merged(delta->key))
+    return;
+  auto increment = LateIncrement::of(*delta);
+  Bytes changed;
+  if (increment && increment->contains_deleted(partition_.data()) && !canary(Canary::late_total_whole)) {
+    if (partition_.unsettled_of(delta->key) != nullptr || !partition_.unsettled_bulk().empty()) return;
+    increment->exclude_earlier(hint.sum_before);
+    changed = crdt::encode(*delta, node_.dot_form());
+  }
+  if (node_.held.damaged.contains(partition_.id)) return;
+  enter(Entry{{}, hint.request_id, changed.empty() ? hint.delta : BytesView(changed), kLoneEpoch});
 }
 
 std::optional<HandedOff> Coordinator::on_handoff(const Handoff& m) {

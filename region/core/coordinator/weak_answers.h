@@ -17,7 +17,7 @@
 namespace atolldb::region {
 
 // Whether the update may enter its partition at any later time. An increment may not: its client's retry may
-// have been counted meanwhile, and its running total may bring back a deleted sum.
+// have been counted meanwhile, and its running total may bring back a deleted sum. Rule 41 has the exception.
 bool may_enter_any_time(const crdt::Delta& delta);
 
 class WeakAnswers {

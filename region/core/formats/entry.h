@@ -20,15 +20,20 @@ struct Entry {
   Epoch epoch = {};  // under which it entered; number 0: that of the message
   Verdict verdict = Verdict::none;
   Epoch judged = {};  // the epoch that gave the verdict
+  // Only an increment that its replica acknowledges alone has this: its running total's previous sum (rule
+  // 41).
+  BytesView sum_before = {};
 
+  bool weak() const { return !sum_before.empty(); }
   bool pending() const { return is_pending(verdict, judged); }
 };
 
 template <typename Io>
 void fields(Io& io, Entry& e) {
   io(e.stamp, e.request_id, e.delta);
-  io.behind(e.epoch.number != 0 || e.verdict != Verdict::none, e.epoch);
-  io.behind(e.verdict != Verdict::none, e.verdict, e.judged);
+  io.behind(e.epoch.number != 0 || e.verdict != Verdict::none || e.weak(), e.epoch);
+  io.behind(e.verdict != Verdict::none || e.weak(), e.verdict, e.judged);
+  io.behind(e.weak(), e.sum_before);
 }
 
 }  // namespace atolldb::region

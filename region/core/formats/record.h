@@ -50,7 +50,10 @@ struct DeltaRecord {  // logging under an epoch promises it (rule 6)
   BytesView request_id;  // encoded; empty: none
   BytesView delta;
   Verdict verdict = Verdict::none;
-  Epoch judged = {};  // the epoch that gave the verdict
+  Epoch judged = {};          // the epoch that gave the verdict
+  BytesView sum_before = {};  // as in Entry
+
+  bool weak() const { return !sum_before.empty(); }
 };
 struct VerdictRecord {  // a conditional write's verdict is settled, and was carried out
   PartitionId partition{};

@@ -13,7 +13,8 @@ void fields(Io& io, StartRecord& r) {
 template <typename Io>
 void fields(Io& io, DeltaRecord& r) {
   io(r.partition, r.epoch, r.stamp, r.request_id, r.delta);
-  io.behind(r.verdict != Verdict::none, r.verdict, r.judged);
+  io.behind(r.verdict != Verdict::none || r.weak(), r.verdict, r.judged);
+  io.behind(r.weak(), r.sum_before);
 }
 template <typename Io>
 void fields(Io& io, VerdictRecord& r) {

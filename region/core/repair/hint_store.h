@@ -38,6 +38,10 @@ class HintStore {
 
   const std::map<PartitionId, OfPartition>& all() const { return partitions_; }
   size_t bytes() const { return bytes_; }
+  size_t count(PartitionId partition) const {
+    const auto at = partitions_.find(partition);
+    return at == partitions_.end() ? 0 : at->second.hints.size();
+  }
   bool contains(PartitionId partition, const Dot& dot) const;
   // Returns the hint's record. A hint that cannot be read any more is dropped, and the log says so.
   std::optional<Bytes> read_or_drop(PartitionId partition, const Dot& dot);

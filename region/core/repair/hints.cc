@@ -1,10 +1,11 @@
 #include "region/core/repair/hints.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 
 #include "crdt/base/canary.h"
-#include "region/core/replica/predecessors.h"
+#include "region/core/replica/late_increments.h"
 
 namespace atolldb::region {
 
@@ -13,6 +14,7 @@ constexpr Duration kAskForHandoffEvery = Duration::seconds(1);
 constexpr Duration kLeavingRest = Duration::seconds(5);  // Hints wait while their partition is being left.
 constexpr size_t kHandoffBytes = 512U << 10;             // in one tick
 constexpr size_t kLeavingUpdatesAtOnce = 4096;
+constexpr uint64_t kCommittedWithinMs = 1'000;  // by a partition that has its quorum
 }  // namespace
 
 bool Hints::is_for_this_node(NodeNumber from, PartitionId partition) const {
@@ -38,26 +40,58 @@ void Hints::on_hint(NodeNumber from, const Hint& m) {
     work_.out.send(from, HintKept{m.partition, dot, kept});
 }
 
-// An update that cannot be handed off is replaced by a *filler*, which has its dot and no effect. Otherwise
-// every version vector of the partition would keep a gap for it. `coming` has the updates that are committed
-// or handed off.
+namespace {
+// Whether the partition still needs the effect of an uncommitted update. It does not need a conditional write
+// or an ordinary increment, which nobody has acknowledged. An increment that this replica has deleted could
+// arrive after the partition has forgotten the delete.
+bool is_worth_handing_off(const crdt::Replica& data, const DeltaRecord& record, crdt::Delta& delta) {
+  if (record.verdict != Verdict::none) return false;
+  const auto increment = record.weak() ? LateIncrement::of(delta) : std::nullopt;
+  if (!increment) return may_enter_any_time(delta);
+  return !canary(Canary::weak_writes_filled) &&
+         (!increment->is_deleted_at(data) || canary(Canary::deleted_increment_hinted));
+}
+}  // namespace
+
+// An update of this node that is not handed off is replaced by a *filler*, which has its dot and no effect.
+// Otherwise every version vector of the partition would keep a gap for it. `coming` has the updates that are
+// committed or handed off. An update stops following other updates, because those may be lost.
 bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, crdt::DotSet& coming) {
-  const auto delta = crdt::decode_update(record.delta);
+  auto delta = crdt::decode_update(record.delta);
   if (!delta) return true;
   const Dot dot = delta->dot();
+  const bool is_own = dot.actor.node == node_.self;
+  const bool keeps_effect =
+      (is_own || !record.weak()) && is_worth_handing_off(partition.data(), record, *delta);
+  if (!keeps_effect && !is_own) return true;
+  // Before form 7, lone increments were logged without their previous sums.
+  if (!keeps_effect && !record.weak() && record.epoch == kLoneEpoch) note_dropped(partition.id, 1);
   Entry entry{crdt::Hlc::from_wall(node_.now.wall_ms), {}, record.delta, kLoneEpoch};
-  Bytes filler;
-  if (record.verdict != Verdict::none || !may_enter_any_time(*delta) ||
-      any_predecessor(*delta, [&](const Dot& before) { return !coming.contains(before); })) {
+  if (record.weak()) entry.request_id = record.request_id;
+  if (keeps_effect) entry.sum_before = record.sum_before;
+  Bytes changed;
+  if (!keeps_effect || !coming.covers(delta->after)) {
     crdt::Delta nothing;
     nothing.key = delta->key;
     nothing.dots.insert(dot);
-    filler = crdt::encode(nothing);
-    entry.delta = filler;
+    delta->after.intersect(coming);
+    changed = keeps_effect ? crdt::encode(*delta, node_.dot_form()) : crdt::encode(nothing);
+    entry.delta = changed;
     entry.epoch = partition.promised();
   }
   coming.insert(dot);
   return store_.keep(HintRecord{partition.id, entry, 0}, dot);
+}
+
+// A write can be handed off only while the replication backlog has it. The backlog of a node that reaches no
+// quorum grows only by weak writes, so these are refused in time.
+void Hints::watch_weak_writes(const Partitions& partitions) {
+  const auto has_waiting_writes = [this](const auto& one) {
+    return one.second->weak_writes().oldest_ms < node_.now.wall_ms - kCommittedWithinMs;
+  };
+  const uint64_t end = node_.store.log_end().value;
+  if (!all_committed_at_ || std::ranges::none_of(partitions, has_waiting_writes)) all_committed_at_ = end;
+  work_.weak_writes_fill_log = end > *all_committed_at_ + node_.topology.outbox_bytes_max / 2;
 }
 
 // These hints may exceed HintStore::kBytesMax. The bound on uncommitted updates holds for them, and their
@@ -67,27 +101,32 @@ bool Hints::keep_weak_writes(const Partition& partition) {
   if (weak.empty() || canary(Canary::weak_writes_left_behind)) return true;
   deliveries_[partition.id] = {node_.now.monotonic + kLeavingRest, {}, {}};
   crdt::DotSet coming = partition.settled();
-  size_t kept = 0;
+  crdt::DotSet followed;  // The weak writes may have to follow these updates of other nodes.
+  for (const auto& [key, dots] : partition.all_journalled()) followed.join(dots);
+  const size_t hints_max = store_.count(partition.id) + kLeavingUpdatesAtOnce;
   for (uint64_t sequence = partition.outbox().begin(); sequence < partition.outbox().end(); ++sequence) {
     const storage::Outbox::Entry entry = partition.outbox().at(sequence);
-    if (entry.dot.actor.node != node_.self || coming.contains(entry.dot)) continue;
+    if (entry.dot.actor.node != node_.self && !followed.contains(entry.dot)) continue;
+    if (coming.contains(entry.dot)) continue;
     if (store_.contains(partition.id, entry.dot)) {
       coming.insert(entry.dot);
       continue;
     }
-    if (++kept > kLeavingUpdatesAtOnce) return false;
+    if (store_.count(partition.id) >= hints_max) return false;
     const auto logged = partition.read(entry);
     if (logged && !keep_leaving(partition, logged->record, coming)) return false;
   }
   deliveries_.erase(partition.id);
-  const uint64_t unreadable = crdt::minus(weak, coming).size();
-  if (unreadable == 0) return true;
-  work_.counted.weak_writes_dropped += unreadable;
+  if (const uint64_t unreadable = crdt::minus(weak, coming).size()) note_dropped(partition.id, unreadable);
+  return true;
+}
+
+void Hints::note_dropped(PartitionId partition, uint64_t writes) {
+  work_.counted.weak_writes_dropped += writes;
   node_.note(LogLevel::error,
              "this node leaves a partition with weak writes that its replication backlog no longer has; they "
              "may be lost partition=" +
-                 std::to_string(raw(partition.id)) + " writes=" + std::to_string(unreadable));
-  return true;
+                 std::to_string(raw(partition)) + " writes=" + std::to_string(writes));
 }
 
 // -- handing off

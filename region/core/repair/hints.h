@@ -5,6 +5,7 @@
 // hints it lacks, and sends those. A hint is dropped only when its update is committed. Owned by Node.
 
 #include <map>
+#include <optional>
 
 #include "region/core/election/coordinators.h"
 #include "region/core/repair/hint_store.h"
@@ -27,6 +28,10 @@ class Hints {
   // -- as the node of a coordinator
   void on_handoff(NodeNumber from, const Handoff& m);
 
+  // -- as a replica with weak writes
+  // Sets Work::weak_writes_fill_log. It is called once a second.
+  void watch_weak_writes(const Partitions& partitions);
+
   // -- as a replica that is about to erase its copy of the partition
   // Turns this node's uncommitted updates into hints, if there are weak writes among them. False: the work is
   // not complete, and the partition has to stay until a later call.
@@ -44,12 +49,14 @@ class Hints {
   void ask(PartitionId partition, Delivery& delivery);
   size_t send_some(PartitionId partition, Delivery& delivery);
   bool keep_leaving(const Partition& partition, const DeltaRecord& record, crdt::DotSet& coming);
+  void note_dropped(PartitionId partition, uint64_t writes);
 
   const NodeState& node_;
   Work& work_;
   Coordinators& coordinators_;
   HintStore store_;
   std::map<PartitionId, Delivery> deliveries_;
+  std::optional<uint64_t> all_committed_at_;  // the log's end when no weak write had been waiting
 };
 
 }  // namespace atolldb::region

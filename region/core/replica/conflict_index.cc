@@ -173,11 +173,11 @@ void ConflictIndex::restore(uint32_t start) {
   });
 }
 
-size_t ConflictIndex::build(uint32_t start, size_t rows_max, storage::Batch& batch) {
+size_t ConflictIndex::build(uint32_t start, size_t rows_max, storage::Batch& batch, const Found& found) {
   if (step_ == Step::none && noted_ == start) return 0;
   size_t looked_at = 1;
   while (step_ == Step::rows && looked_at < rows_max)
-    looked_at += 1 + build_from_rows(rows_max - looked_at, batch);
+    looked_at += 1 + build_from_rows(rows_max - looked_at, batch, found);
   if (step_ == Step::entries && looked_at < rows_max) looked_at += drop_outdated(rows_max - looked_at, batch);
   if (step_ != Step::none) return looked_at;
   batch.meta.push_back({begin(), kept_since(start)});
@@ -186,7 +186,7 @@ size_t ConflictIndex::build(uint32_t start, size_t rows_max, storage::Batch& bat
 }
 
 // One run of neighbouring leaves after the other.
-size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch) {
+size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, const Found& on_found) {
   const auto begin_of = [this](uint32_t leaf) {
     return leaf == kTreeLeaves ? Bytes() : crdt::leaf_begin(placement_, data_.partition(), leaf);
   };
@@ -199,7 +199,7 @@ size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch) {
   for (const auto& [key, place] : found.places) {
     const KeyPlace at = placement_.place(key);
     list(at.hash);
-    set(at, key, place, true, batch);
+    if (set(at, key, place, true, batch) && on_found) on_found(key, place);
   }
   cursor_ = std::move(found.next);
   if (!cursor_.empty()) return found.looked_at;

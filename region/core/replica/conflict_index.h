@@ -53,8 +53,9 @@ class ConflictIndex {
   // At recovery of a partition that a checkpoint has; `start`: of the process that wrote it.
   void restore(uint32_t start);
   // Looks at about `rows_max` further rows and entries, if the index is not whole. Returns how many; 0: it
-  // is.
-  size_t build(uint32_t start, size_t rows_max, storage::Batch& batch);
+  // is. `found` hears of each place that was not listed, such as a conflict that an exchange has brought.
+  using Found = std::function<void(KeyView key, const crdt::RowName& place)>;
+  size_t build(uint32_t start, size_t rows_max, storage::Batch& batch, const Found& found = {});
   bool whole() const { return step_ == Step::none; }
 
   struct Entry {
@@ -87,7 +88,7 @@ class ConflictIndex {
     any_listed_ = true;
   }
   void read_again(const crdt::Leaves& leaves);
-  size_t build_from_rows(size_t rows_max, storage::Batch& batch);
+  size_t build_from_rows(size_t rows_max, storage::Batch& batch, const Found& on_found);
   size_t drop_outdated(size_t entries_max, storage::Batch& batch);
 
   storage::Store& store_;

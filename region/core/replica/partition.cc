@@ -56,10 +56,10 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   work_.large_updates.note(node_.now.monotonic, delta.rows());
   const bool removes = crdt::only_removes(delta);
   if (!(removes ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
-  DeltaRecord record{id,          entry.epoch.number == 0 ? epoch : entry.epoch,
-                     entry.stamp, entry.request_id,
-                     entry.delta, entry.verdict,
-                     entry.judged};
+  DeltaRecord record{id,           entry.epoch.number == 0 ? epoch : entry.epoch,
+                     entry.stamp,  entry.request_id,
+                     entry.delta,  entry.verdict,
+                     entry.judged, entry.sum_before};
   if (is_held && canary(Canary::verdict_without_epoch)) record.verdict = held->second.verdict;
   storage::Batch batch;
   batch.from_reserve = removes;
@@ -323,7 +323,12 @@ bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delt
 
 size_t Partition::index_conflicts(size_t rows_max) {
   storage::Batch batch;
-  const size_t looked_at = conflicts_.build(node_.own.start, rows_max, batch);
+  const auto count = [this](KeyView key, const crdt::RowName& place) {
+    if (coordinator_ == nullptr) return;
+    for (const crdt::Conflict& found : data_.conflicts(key, place))
+      work_.counted.conflicts.add(found, [this](NodeNumber node) { return node_.region_of(node); });
+  };
+  const size_t looked_at = conflicts_.build(node_.own.start, rows_max, batch, count);
   if (!batch.empty()) journal_.commit(std::move(batch));
   return looked_at;
 }
@@ -383,6 +388,7 @@ void Partition::erase_all(storage::Batch& batch) {
 void Partition::reset(storage::Batch& batch) {
   last_forgotten_ = {Dot{node_.actor(), last_of(node_.actor())},
                      Dot{node_.hinting_actor(), last_of(node_.hinting_actor())}};
+  ++resets_;
   batch.records.push_back(to_bytes(ResetRecord{id}));
   erase_all(batch);
 }

@@ -199,6 +199,9 @@ class Partition {
 
   // This node is about to acknowledge the update, although it is not settled.
   void note_weak(const Dot& dot);
+  // The actor of the increments that this node acknowledges alone. Its running totals contain no other
+  // increments, and it is never used again after a reset, so those totals can be handed off (rule 41).
+  Actor weak_actor() const { return {node_.self, node_.own.start, node_.own.random + 4 * (resets_ + 1)}; }
   struct WeakWrites {
     crdt::DotSet dots;
     uint64_t oldest_ms = UINT64_MAX;  // wall time
@@ -409,7 +412,8 @@ class Partition {
   mutable Known known_;
   uint32_t learns_in_ = 0;  // the stage, and one; 0: it never did
   std::array<Dot, 2>
-      last_forgotten_;  // of this process's own, when it left the partition: none is given twice
+      last_forgotten_;   // of this process's own, when it left the partition: none is given twice
+  uint32_t resets_ = 0;  // by this process
   crdt::Replica data_;
   ConflictIndex conflicts_;
   Epochs epochs_;

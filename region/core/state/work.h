@@ -64,7 +64,8 @@ struct Work {
   LargeUpdates large_updates;             // that this node holds
   std::weak_ptr<const void> large_draft;  // The one transaction whose draft may grow although it is large.
   SessionStamps sessions;
-  uint32_t weak_start = 0;  // the latest start of this node that has acknowledged a weak write
+  uint32_t weak_start = 0;            // the latest start of this node that has acknowledged a weak write
+  bool weak_writes_fill_log = false;  // Further writes could push uncommitted weak writes out of the backlog.
   crdt::HybridClock hlc;
   Prng prng;
   std::optional<std::string> fatal;  // the node must stop

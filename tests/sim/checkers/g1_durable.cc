@@ -28,8 +28,7 @@ Verdict check_durable(const Evidence& e) {
     const bool may_be_lost =
         (e.exposed(update) && (safe == e.safe_until.end() || o.returned >= safe->second)) ||
         (o.is_weak() && e.facts.has_lost(update, w));
-    if (update.kind == UpdateKind::superseded && !update.conditional &&
-        !(o.is_weak() && o.op == region::Op::add))
+    if (update.kind == UpdateKind::superseded && !update.conditional)
       verdict.fail("acknowledged, and replaced by a filler: " + describe(o), {o.key});
     if (e.converged && !e.had[raw(update.partition)].contains(update.dot) && !may_be_lost)
       verdict.fail("acknowledged, and gone in the end: " + describe(o) + ", dot " + to_string(update.dot),
