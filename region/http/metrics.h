@@ -18,6 +18,10 @@ struct DoorFigures {
   uint64_t refused_total = 0;  // connections, and requests that did not reach the node: over a limit
 };
 
+struct LinkBytes {
+  uint64_t compressed = 0, uncompressed = 0;
+};
+
 // What is not in the node's status.
 struct Figures {
   Counts counts;
@@ -25,6 +29,7 @@ struct Figures {
   std::vector<std::string> regions;  // the names of all regions, in the order of their ids
   std::array<DoorFigures, kDoors> doors;
   std::vector<region::UserFigures> users;  // those who have limits
+  LinkBytes sent_to_regions, received_from_regions;
   uint64_t resident_bytes = 0;
   double cpu_seconds = 0;
   double uptime_seconds = 0;

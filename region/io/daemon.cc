@@ -350,9 +350,10 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
   DoorLimits limits = limit_doors(log, daemon);
   if (const auto idle_s = daemon.settings.http.idle_s)
     limits.http.idle_max = Duration::seconds(static_cast<int64_t>(*idle_s));
-  auto transport = wan::Transport::open(
-      {daemon.self->number, daemon.secret_key, listen_addresses(listen.peer, daemon.self->peer)},
-      daemon.topology, daemon.context.get(), log);
+  auto transport =
+      wan::Transport::open({daemon.self->number, daemon.secret_key,
+                            listen_addresses(listen.peer, daemon.self->peer), daemon.settings.compresses},
+                           daemon.topology, daemon.context.get(), log);
   if (!transport) {
     const bool address = transport.error().code == Errc::io;
     return {{address ? ExitCode::address : ExitCode::usage, transport.error().message}};

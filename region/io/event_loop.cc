@@ -438,6 +438,9 @@ http::Figures EventLoop::figures() const {
   door(http::DoorKind::resp) = {node.clients, node.connections, node.refused_connections};
   door(http::DoorKind::http) = parts_.http.door_figures();
   out.certificate_ends_s = parts_.http.certificate_ends_s();
+  const wan::TransportStats far = parts_.transport.stats();
+  out.sent_to_regions = {far.bytes_sent, far.plain_bytes_sent};
+  out.received_from_regions = {far.bytes_received, far.plain_bytes_received};
   out.resident_bytes = node.resident_bytes;
   out.cpu_seconds = node.cpu_user_seconds + node.cpu_system_seconds;
   out.uptime_seconds = static_cast<double>(node.uptime_seconds);

@@ -60,7 +60,7 @@ LIBRARIES = [
     (r"liburing", r"region/io/os/socket_batch\.cc"),
     (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),
-    (r"zstd", r"tools/atoll/backup/format/backup_(file|writer)\.cc"),
+    (r"zstd", r"tools/atoll/backup/format/backup_(file|writer)\.cc|wan/io/zstd_stream\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/base/line_editor\.cc"),
     (r"nlohmann", r"(region/node|region/io|region/resp|region/http|region/diagnosis|client|tools)/.*"),

@@ -91,8 +91,8 @@ Cluster::Cluster(const std::vector<int>& nodes_in_region) {
 
 Process::Process(const Cluster& cluster, uint16_t number)
     : number_(NodeNumber{number}), context_(zmq_ctx_new()) {
-  auto opened =
-      Transport::open({number_, cluster.keys.at(number_).secret_key}, cluster.topology, context_, log);
+  auto opened = Transport::open({number_, cluster.keys.at(number_).secret_key, {}, cluster.compresses},
+                                cluster.topology, context_, log);
   if (!opened) FAIL(opened.error().message);
   transport_ = std::move(*opened);
 }

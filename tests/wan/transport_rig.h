@@ -41,6 +41,7 @@ struct Cluster {
   explicit Cluster(const std::vector<int>& nodes_in_region);
   topology::Topology topology;
   std::map<NodeNumber, KeyPair> keys;
+  bool compresses = false;
   void delay(RegionId a, RegionId b, uint32_t milliseconds) {
     topology.links.push_back({a, b, milliseconds, 0});
   }

@@ -14,7 +14,15 @@ inline constexpr uint8_t kFrameVersion = 1;
 inline constexpr size_t kFrameHeadBytes = 2;
 
 // Persistent: numbers are never reused or renumbered.
-enum class FrameKind : uint8_t { node = 1 };  // the body is what one engine says to another
+enum class FrameKind : uint8_t {
+  node = 1,              // The body is what one engine says to another.
+  first_compressed = 2,  // The body is such a frame, and begins a compressed stream (compression.h).
+  next_compressed = 3,
+  stream_refused = 4,  // A compressed frame of the receiver could not be read.
+};
+
+// A node that reads compressed frames begins the ZeroMQ routing ids of its connections with this.
+inline constexpr BytesView kReadsCompressed = "zstd1:";
 
 struct FrameHead {
   uint8_t version = kFrameVersion;

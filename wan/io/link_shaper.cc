@@ -24,8 +24,12 @@ bool LinkShaper::overtakes(Instant now, NodeNumber to, size_t bytes) {
 }
 
 bool LinkShaper::push(Instant now, NodeNumber to, Bytes&& frame, bool urgent) {
-  if (bytes_ + frame.size() > config_.bytes_max) return false;
   const bool ahead = urgent || overtakes(now, to, frame.size());
+  return hold(now, to, std::move(frame), ahead, FrameKind::node);
+}
+
+bool LinkShaper::hold(Instant now, NodeNumber to, Bytes&& frame, bool ahead, FrameKind kind) {
+  if (bytes_ + frame.size() > config_.bytes_max) return false;
   Instant sent = now;
   if (config_.bytes_per_second_max > 0) {
     // A frame is at most kPeerFrameBytesMax, so the product stays within 64 bits.
@@ -36,8 +40,16 @@ bool LinkShaper::push(Instant now, NodeNumber to, Bytes&& frame, bool urgent) {
   bytes_ += frame.size();
   const Instant due = (ahead ? now : sent) + config_.delay;
   const auto place = ahead ? std::ranges::upper_bound(held_, due, {}, &Held::due) : held_.end();
-  held_.insert(place, {due, to, std::move(frame), now});
+  held_.insert(place, {due, to, std::move(frame), now, kind});
   return true;
+}
+
+size_t LinkShaper::drop_compressed(NodeNumber to) {
+  return std::erase_if(held_, [&](const Held& held) {
+    if (held.to != to || held.kind == FrameKind::node) return false;
+    bytes_ -= held.frame.size();
+    return true;
+  });
 }
 
 Duration LinkShaper::backlog(Instant now) const {
@@ -62,6 +74,21 @@ size_t LinkShaper::clear() {
   bytes_ = 0;
   line_free_ = Instant{INT64_MIN};
   return count;
+}
+
+std::vector<LinkShaper> make_shapers(const topology::Topology& topology, RegionId own) {
+  std::vector<LinkShaper> shapers;
+  for (const auto& region : topology.regions) {
+    LinkShaper::Config config;
+    for (const auto& link : topology.links) {
+      const bool ours = (link.a == own && link.b == region.id) || (link.b == own && link.a == region.id);
+      if (!ours || region.id == own) continue;
+      config.delay = Duration::millis(link.delay_ms);
+      config.bytes_per_second_max = link.bytes_per_second_max;
+    }
+    shapers.emplace_back(config);
+  }
+  return shapers;
 }
 
 }  // namespace atolldb::wan

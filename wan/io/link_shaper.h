@@ -16,6 +16,8 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
 #include "crdt/base/time.h"
+#include "topology/topology.h"
+#include "wan/io/frame.h"
 
 namespace atolldb::wan {
 
@@ -31,6 +33,7 @@ class LinkShaper {
     NodeNumber to{};
     Bytes frame;
     Instant pushed;
+    FrameKind kind = FrameKind::node;
   };
 
   explicit LinkShaper(const Config& config) : config_(config) {}
@@ -39,6 +42,12 @@ class LinkShaper {
   bool shapes() const { return config_.delay > Duration{} || config_.bytes_per_second_max > 0; }
   // False: no room, the frame is gone. An `urgent` frame counts against the cap, but does not wait for it.
   bool push(Instant now, NodeNumber to, Bytes&& frame, bool urgent = false);
+  // The same in two steps, for a caller that compresses the frames which keep their order. If overtakes()
+  // returns true, the frame has to be held as one that is `ahead`.
+  bool overtakes(Instant now, NodeNumber to, size_t bytes);
+  bool hold(Instant now, NodeNumber to, Bytes&& frame, bool ahead, FrameKind kind);
+  // Drops the compressed frames for a peer, because their stream has ended. Returns how many these are.
+  size_t drop_compressed(NodeNumber to);
   // The next frame whose time has come.
   std::optional<Held> pop(Instant now);
   Instant next_due() const { return held_.empty() ? Instant::never() : held_.front().due; }
@@ -49,13 +58,14 @@ class LinkShaper {
   size_t bytes() const { return bytes_; }
 
  private:
-  bool overtakes(Instant now, NodeNumber to, size_t bytes);
-
   Config config_;
   std::deque<Held> held_;                    // in the order of their due times
   std::map<NodeNumber, Instant> overtaken_;  // when a frame for each peer last overtook
   size_t bytes_ = 0;
   Instant line_free_{INT64_MIN};  // when the last byte accepted so far has left, under the cap
 };
+
+// Returns a shaper for the link to each region, by region.
+std::vector<LinkShaper> make_shapers(const topology::Topology& topology, RegionId own);
 
 }  // namespace atolldb::wan

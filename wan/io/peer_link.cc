@@ -8,7 +8,6 @@
 
 #include "crdt/base/retry.h"
 #include "topology/tcp_progress.h"
-#include "wan/io/frame.h"
 #include "wan/io/socket_options.h"
 #include "wan/io/transport.h"
 #include "wan/io/zmq_message.h"
@@ -22,7 +21,6 @@ constexpr int kReconnectMs = 3'600'000;  // never: by then the link has been rep
 constexpr int kMonitored = ZMQ_EVENT_CONNECTED | ZMQ_EVENT_HANDSHAKE_SUCCEEDED | ZMQ_EVENT_DISCONNECTED |
                            ZMQ_EVENT_CONNECT_RETRIED | ZMQ_EVENT_HANDSHAKE_FAILED_NO_DETAIL |
                            ZMQ_EVENT_HANDSHAKE_FAILED_AUTH | ZMQ_EVENT_HANDSHAKE_FAILED_PROTOCOL;
-constexpr char kHead[kFrameHeadBytes] = {kFrameVersion, static_cast<char>(FrameKind::node)};
 
 std::string monitor_endpoint() {
   static std::atomic<uint64_t> next{0};  // inproc names are per context, and a context may outlive a link
@@ -63,12 +61,14 @@ PeerLink::PeerLink(ZmqSocket socket, ZmqSocket monitor)
 PeerLink::~PeerLink() { zmq_socket_monitor(socket_.handle(), nullptr, 0); }
 
 Result<std::unique_ptr<PeerLink>> PeerLink::open(void* context, const std::string& endpoint,
-                                                 const std::string& peer_public, const Keys& keys) {
+                                                 const std::string& peer_public, const Keys& keys,
+                                                 BytesView routing_id) {
   auto socket = ZmqSocket::open(context, ZMQ_DEALER);
   if (!socket) return socket.error();
   auto monitor = ZmqSocket::open(context, ZMQ_PAIR);
   if (!monitor) return monitor.error();
   set_client_options(*socket, peer_public, keys);
+  if (!routing_id.empty()) socket->set(ZMQ_ROUTING_ID, routing_id);
   if (endpoint.starts_with("tcp://[")) socket->set(ZMQ_IPV6, 1);
   const std::string events = monitor_endpoint();
   if (zmq_socket_monitor(socket->handle(), events.c_str(), kMonitored) != 0)
@@ -83,10 +83,11 @@ Result<std::unique_ptr<PeerLink>> PeerLink::open(void* context, const std::strin
   return link;
 }
 
-bool PeerLink::send(BytesView frame) {
+bool PeerLink::send(BytesView frame, FrameKind kind) {
   if (queued_->load() + frame.size() > kQueueBytesMax) return false;
   zmq_msg_t message;
-  init_counted(&message, std::string_view(kHead, sizeof kHead), frame, queued_);
+  const char head[kFrameHeadBytes] = {kFrameVersion, static_cast<char>(kind)};
+  init_counted(&message, std::string_view(head, sizeof head), frame, queued_);
   const auto give = [&] { return zmq_msg_send(&message, socket_.handle(), ZMQ_DONTWAIT); };
   int rc = retry(give);
   // A non-blocking send may decide on old news: ZeroMQ looks at what its I/O thread has to say only every

@@ -17,6 +17,7 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/result.h"
 #include "wan/io/counted_message.h"
+#include "wan/io/frame.h"
 #include "wan/io/send_backlog.h"
 #include "wan/io/zmq_socket.h"
 
@@ -36,13 +37,14 @@ class PeerLink {
     ended,        // the connection broke, or there was no handshake
   };
 
-  // Starts connecting to `endpoint`, an address in numbers. Errc::io.
+  // Starts connecting to `endpoint`, an address in numbers. A routing id must be unique. Errc::io.
   static Result<std::unique_ptr<PeerLink>> open(void* context, const std::string& endpoint,
-                                                const std::string& peer_public, const Keys& keys);
+                                                const std::string& peer_public, const Keys& keys,
+                                                BytesView routing_id = {});
   ~PeerLink();
 
   // Never blocks. False: not connected, or the queue is full; the frame is gone.
-  bool send(BytesView frame);
+  bool send(BytesView frame, FrameKind kind = FrameKind::node);
   // The next thing that has happened. After all but `up` the link is of no more use.
   std::optional<Event> next_event();
   // How long the oldest unacknowledged byte has waited, if the connection is making progress.

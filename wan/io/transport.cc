@@ -9,9 +9,11 @@
 #include <cstring>
 #include <map>
 #include <optional>
+#include <random>
 
 #include "topology/resolver.h"
 #include "topology/tcp_progress.h"
+#include "wan/io/compression.h"
 #include "wan/io/curve_keys.h"
 #include "wan/io/frame.h"
 #include "wan/io/link_shaper.h"
@@ -59,7 +61,7 @@ class ZmqTransport final : public Transport {
  public:
   ZmqTransport(const topology::Topology& topology, const topology::Node& self, EventLog& log, void* context,
                PeerLink::Keys&& keys, ZmqSocket router, std::unique_ptr<ZapHandler> zap, int control_fd,
-               std::vector<uint16_t> ports);
+               std::vector<uint16_t> ports, bool compresses);
   ~ZmqTransport() override;
 
   void adopt(Instant now, const topology::Topology& topology) override;
@@ -79,7 +81,8 @@ class ZmqTransport final : public Transport {
     topology::Node node;
     std::unique_ptr<PeerLink> link;  // null between two tries
     bool up = false, finding = false;
-    Instant due{INT64_MIN};  // unless it is up: the next try, or when this one is given up
+    bool reads_compressed = false;  // by the routing id of its last frame
+    Instant due{INT64_MIN};         // unless it is up: the next try, or when this one is given up
     Duration pause = kPause;
     Instant changed{INT64_MIN};  // when it came up or went down; at first: when it was tried first
     int inbound_fd = -1;         // of the connection that brought its last frame
@@ -89,6 +92,7 @@ class ZmqTransport final : public Transport {
     LogLimit missed_log{Duration::seconds(600)};
   };
 
+  bool keeps_link(const Peer& peer, const topology::Topology& topology) const;
   void watch(int fd);
   void tick(Instant now);
   void find_address(Instant now, Peer& peer);
@@ -96,13 +100,15 @@ class ZmqTransport final : public Transport {
   void connect(Instant now, Peer& peer, const sockaddr_storage& address);
   void come_up(Instant now, Peer& peer);
   void end(Instant now, Peer& peer, const std::string& why);
-  bool transmit(Peer& peer, BytesView frame);
+  bool transmit(Peer& peer, BytesView frame, FrameKind kind);
+  void end_stream(const Peer& peer);
   void release_due(Instant now);
   void handle_control(Instant now);
   void handle_link_events(Instant now, Peer& peer);
   void log_refusals(Instant now);
   bool receive_one(Instant now, std::vector<Received>& frames);
-  void take_frame(Instant now, Message& message, std::vector<Received>& frames);
+  void take_frame(Instant now, BytesView route, Message& message, std::vector<Received>& frames);
+  std::optional<Bytes> unpack(Instant now, Peer& peer, FrameKind kind, BytesView body);
   void note_source(Instant now, Peer& peer, int fd);
   bool is_arriving(Instant now, Peer& peer);
   void refuse_frame(Instant now, Peer& peer, const std::string& why);
@@ -130,26 +136,14 @@ class ZmqTransport final : public Transport {
   Instant next_try_{INT64_MIN};
   LogLimit zap_log_;
   TransportStats stats_;
+  Prng random_{uint64_t{std::random_device()()} << 32 | std::random_device()()};
+  std::optional<Compression> compression_;
 };
-
-std::vector<LinkShaper> make_shapers(const topology::Topology& topology, RegionId own) {
-  std::vector<LinkShaper> shapers;
-  for (const auto& region : topology.regions) {
-    LinkShaper::Config config;
-    for (const auto& link : topology.links) {
-      const bool ours = (link.a == own && link.b == region.id) || (link.b == own && link.a == region.id);
-      if (!ours || region.id == own) continue;
-      config.delay = Duration::millis(link.delay_ms);
-      config.bytes_per_second_max = link.bytes_per_second_max;
-    }
-    shapers.emplace_back(config);
-  }
-  return shapers;
-}
 
 ZmqTransport::ZmqTransport(const topology::Topology& topology, const topology::Node& self, EventLog& log,
                            void* context, PeerLink::Keys&& keys, ZmqSocket router,
-                           std::unique_ptr<ZapHandler> zap, int control_fd, std::vector<uint16_t> ports)
+                           std::unique_ptr<ZapHandler> zap, int control_fd, std::vector<uint16_t> ports,
+                           bool compresses)
     : log_(log),
       who_(" region=" + topology.regions[raw(self.region)].name + " node=" + self.name),
       region_(self.region),
@@ -165,6 +159,7 @@ ZmqTransport::ZmqTransport(const topology::Topology& topology, const topology::N
                                                       kTriesPerSecond))) {
   for (const auto& node : topology.nodes)
     if (node.region != self.region) peers_[node.number].node = node;
+  if (compresses) compression_.emplace(random_.next());
   watch(zap_->event_fd());
   watch(resolver_.fd());
 }
@@ -175,8 +170,17 @@ ZmqTransport::~ZmqTransport() {
   close(control_fd_);
 }
 
+// A peer with another address serves at the old one until it is started again.
+bool ZmqTransport::keeps_link(const Peer& peer, const topology::Topology& topology) const {
+  const topology::Node* node = topology.find(peer.node.number);
+  return node != nullptr && node->region != region_ && node->public_key == peer.node.public_key &&
+         (peer.up || node->peer.text() == peer.node.peer.text());
+}
+
 void ZmqTransport::adopt(Instant now, const topology::Topology& topology) {
   zap_->adopt(topology);
+  for (auto& [number, peer] : peers_)  // before their shapers move
+    if (!keeps_link(peer, topology) && peer.link) end(now, peer, "the topology has changed");
   // The links to known regions keep their shapers, which may hold frames.
   std::vector<LinkShaper> shapers = make_shapers(topology, region_);
   std::vector<bool> is_kept(shapers.size());
@@ -188,13 +192,6 @@ void ZmqTransport::adopt(Instant now, const topology::Topology& topology) {
   const auto is_far = [this](const topology::Node* node) {
     return node != nullptr && node->region != region_;
   };
-  for (auto& [number, peer] : peers_) {
-    const topology::Node* node = topology.find(number);
-    // One with another address serves at the old one until it is started anew.
-    const bool stays = is_far(node) && node->public_key == peer.node.public_key &&
-                       (peer.up || node->peer.text() == peer.node.peer.text());
-    if (!stays && peer.link) end(now, peer, "the topology has changed");
-  }
   std::erase_if(peers_, [&](const auto& one) { return !is_far(topology.find(one.first)); });
   shapers_ = std::move(shapers);
   cut_.resize(shapers_.size());
@@ -244,7 +241,8 @@ void ZmqTransport::take_addresses(Instant now) {
 }
 
 void ZmqTransport::connect(Instant now, Peer& peer, const sockaddr_storage& address) {
-  auto link = PeerLink::open(context_, topology::endpoint_of(address), peer.node.public_key, keys_);
+  const Bytes route = compression_ ? Bytes(kReadsCompressed) + std::to_string(random_.next()) : Bytes();
+  auto link = PeerLink::open(context_, topology::endpoint_of(address), peer.node.public_key, keys_, route);
   if (!link) return end(now, peer, link.error().message);
   peer.link = std::move(*link);
   watch(peer.link->monitor_fd());
@@ -264,6 +262,8 @@ void ZmqTransport::come_up(Instant now, Peer& peer) {
 void ZmqTransport::end(Instant now, Peer& peer, const std::string& why) {
   if (peer.link) epoll_ctl(control_fd_, EPOLL_CTL_DEL, peer.link->monitor_fd(), nullptr);
   peer.link.reset();
+  end_stream(peer);
+  if (peer.up) peer.reads_compressed = false;  // Its next process may be of an older version.
   if (peer.up && now - peer.changed > kPauseMax) peer.pause = kPause;
   peer.due = now + peer.pause;
   peer.pause = std::min(peer.pause + peer.pause, pause_max_);
@@ -307,27 +307,44 @@ bool ZmqTransport::send(Instant now, NodeNumber to, Bytes&& frame, bool urgent) 
     return false;
   }
   LinkShaper& shaper = shapers_[raw(peer->node.region)];
-  if (!shaper.shapes()) return transmit(*peer, frame);
-  release_due(now);
-  const bool taken = peer->up && shaper.push(now, to, std::move(frame), urgent);
-  if (!taken) ++stats_.dropped;
-  return taken;
-}
-
-bool ZmqTransport::transmit(Peer& peer, BytesView frame) {
-  if (!peer.link || !peer.link->send(frame)) {
+  if (shaper.shapes()) release_due(now);
+  // A frame that overtakes others cannot be a part of their stream. A cap counts compressed bytes.
+  const size_t plain_bytes = frame.size();
+  const bool ahead = shaper.shapes() && (urgent || shaper.overtakes(now, to, plain_bytes));
+  const bool packs = compression_ && peer->up && peer->reads_compressed && !ahead;
+  const FrameKind kind = packs ? compression_->pack(now, to, frame) : FrameKind::node;
+  const size_t bytes = frame.size();
+  if (!shaper.shapes()) {
+    if (!transmit(*peer, frame, kind)) return false;
+  } else if (!peer->up || !shaper.hold(now, to, std::move(frame), ahead, kind)) {
+    if (compression_) compression_->restart(to);
     ++stats_.dropped;
     return false;
   }
   ++stats_.frames_sent;
-  stats_.bytes_sent += frame.size();
+  stats_.bytes_sent += bytes;
+  stats_.plain_bytes_sent += plain_bytes;
   return true;
+}
+
+bool ZmqTransport::transmit(Peer& peer, BytesView frame, FrameKind kind) {
+  if (peer.link && peer.link->send(frame, kind)) return true;
+  ++stats_.dropped;
+  if (kind != FrameKind::node) end_stream(peer);
+  return false;
+}
+
+// The peer may miss a compressed frame, and could not read those behind it.
+void ZmqTransport::end_stream(const Peer& peer) {
+  if (!compression_) return;
+  compression_->restart(peer.node.number);
+  stats_.dropped += shapers_[raw(peer.node.region)].drop_compressed(peer.node.number);
 }
 
 void ZmqTransport::release_due(Instant now) {
   for (auto& shaper : shapers_)
     while (auto held = shaper.pop(now))
-      if (Peer* peer = find(held->to)) transmit(*peer, held->frame);
+      if (Peer* peer = find(held->to)) transmit(*peer, held->frame, held->kind);
 }
 
 void ZmqTransport::renew(Instant now, NodeNumber number) {
@@ -339,12 +356,13 @@ bool ZmqTransport::receive(Instant now, size_t frames_max, std::vector<Received>
                            std::vector<LinkChange>& changes) {
   release_due(now);
   handle_control(now);
+  if (compression_) compression_->tick(now);
   tick(now);  // behind what has come: this node may have been too busy to look
   changes.insert(changes.end(), changes_.begin(), changes_.end());
   changes_.clear();
   const size_t first = frames.size();
-  const uint64_t bytes = stats_.bytes_received;
-  while (frames.size() - first < frames_max && stats_.bytes_received - bytes < kReceiveBytesMax)
+  const uint64_t bytes = stats_.plain_bytes_received;
+  while (frames.size() - first < frames_max && stats_.plain_bytes_received - bytes < kReceiveBytesMax)
     if (!receive_one(now, frames)) return false;
   return true;
 }
@@ -355,7 +373,7 @@ bool ZmqTransport::receive_one(Instant now, std::vector<Received>& frames) {
   Message message;
   if (!route.more() || !message.receive(router_.handle())) return true;
   if (!message.more()) {
-    take_frame(now, message, frames);
+    take_frame(now, route.bytes(), message, frames);
     return true;
   }
   while (message.more() && message.receive(router_.handle())) continue;
@@ -363,7 +381,7 @@ bool ZmqTransport::receive_one(Instant now, std::vector<Received>& frames) {
   return true;
 }
 
-void ZmqTransport::take_frame(Instant now, Message& message, std::vector<Received>& frames) {
+void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, std::vector<Received>& frames) {
   Peer* peer = find_sender(message);
   // Its key was replaced while it was connected. Or it came unasked, as ZeroMQ lets connections when no ZAP
   // handler lives: without a user id it says nothing here.
@@ -372,20 +390,41 @@ void ZmqTransport::take_frame(Instant now, Message& message, std::vector<Receive
     return;
   }
   note_source(now, *peer, message.source_fd());
+  peer->reads_compressed = route.starts_with(kReadsCompressed);
   const auto head = read_head(message.bytes());
   if (!head) return refuse_frame(now, *peer, "problem=\"too short for a head\"");
-  if (*head != FrameHead{})
+  const auto kind = static_cast<FrameKind>(head->kind);
+  const FrameKind last_kind = compression_ ? FrameKind::stream_refused : FrameKind::node;
+  if (head->version != kFrameVersion || kind < FrameKind::node || kind > last_kind)
     return refuse_frame(now, *peer,
                         "problem=\"another protocol version\" found=" + std::to_string(head->version) + "/" +
                             std::to_string(head->kind) + " expected=" + std::to_string(kFrameVersion) + "/1");
+  const BytesView body = message.bytes().substr(kFrameHeadBytes);
+  std::optional<Bytes> frame =
+      unpack(now, *peer, kind, body);  // before a cut, which must not break the stream
+  if (!frame) return;
   if (cut(*peer)) {
     ++stats_.dropped;
     return;
   }
-  const BytesView body = message.bytes().substr(kFrameHeadBytes);
   ++stats_.frames_received;
   stats_.bytes_received += body.size();
-  frames.push_back({peer->node.number, Bytes(body)});
+  stats_.plain_bytes_received += frame->size();
+  frames.push_back({peer->node.number, std::move(*frame)});
+}
+
+// Returns nothing if the frame has nothing for the engine.
+std::optional<Bytes> ZmqTransport::unpack(Instant now, Peer& peer, FrameKind kind, BytesView body) {
+  if (kind == FrameKind::node || !compression_) return Bytes(body);
+  if (kind == FrameKind::stream_refused) {
+    compression_->on_refusal(now, peer.node.number, body);
+    return std::nullopt;
+  }
+  Compression::Unpacked unpacked = compression_->unpack(peer.node.number, kind, body);
+  if (!unpacked.refusal.empty() && peer.link) peer.link->send(unpacked.refusal, FrameKind::stream_refused);
+  if (unpacked.is_damaged) refuse_frame(now, peer, "problem=\"a damaged compressed frame\"");
+  if (!unpacked.frame && !unpacked.is_damaged) ++stats_.dropped;
+  return std::move(unpacked.frame);
 }
 
 // The system reuses descriptors, so a descriptor belongs to the peer that has used it last.
@@ -481,6 +520,7 @@ void ZmqTransport::set_cut(const std::vector<RegionId>& regions) {
     if (raw(region) < cut.size()) cut[raw(region)] = true;
   for (const auto& [number, peer] : peers_) {
     const size_t region = raw(peer.node.region);
+    if (cut[region]) end_stream(peer);
     if (cut[region] != cut_[region] && peer.up) changes_.push_back({number, !cut[region]});
   }
   for (size_t region = 0; region < cut.size(); ++region)
@@ -539,7 +579,7 @@ Result<std::unique_ptr<Transport>> Transport::open(const TransportConfig& config
   for (const topology::Address& address : config.listen) ports.push_back(address.port);
   std::unique_ptr<Transport> transport = std::make_unique<ZmqTransport>(
       topology, **self, log, zmq_context, PeerLink::Keys{*public_key, config.secret_key}, std::move(*router),
-      std::move(*zap), control, std::move(ports));
+      std::move(*zap), control, std::move(ports), config.compresses);
   return transport;
 }
 

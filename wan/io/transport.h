@@ -36,13 +36,15 @@ struct TransportConfig {
   NodeNumber self{};
   std::string secret_key;                 // CURVE, Z85
   std::vector<topology::Address> listen;  // empty: the topology's peer address
+  bool compresses = false;                // It does so only with peers that do, too.
 };
 
 struct TransportStats {
   uint64_t frames_sent = 0, frames_received = 0, bytes_sent = 0, bytes_received = 0;
-  uint64_t refused = 0;  // handshakes that the ZAP handler turned down
+  uint64_t plain_bytes_sent = 0, plain_bytes_received = 0;  // the same frames without compression
+  uint64_t refused = 0;                                     // handshakes that the ZAP handler turned down
   uint64_t dropped = 0;  // frames that a full queue or a cut link did not take
-  uint64_t invalid = 0;  // received frames of another version or kind, or in several parts
+  uint64_t invalid = 0;  // received frames of another version or kind, in several parts, or damaged
 };
 
 class ZapHandler;

@@ -98,16 +98,22 @@ uint64_t read_healing(const Section& section) {
   return section.number("out_after_s", {0, uint64_t{30} * 86'400}).value_or(0);
 }
 
+bool read_replication(const Section& section) {
+  section.allow({"compression"});
+  return section.flag("compression").value_or(true);
+}
+
 // Each section has a function of its own.
 Settings read_document(const Section& document) {
   Settings settings;
-  document.allow({"listen", "http", "access", "tls", "scripts", "healing"});
+  document.allow({"listen", "http", "access", "tls", "scripts", "healing", "replication"});
   if (const auto section = document.section("listen")) settings.listen = read_listen(*section);
   if (const auto section = document.section("http")) settings.http = read_http(*section);
   if (const auto section = document.section("access")) settings.access_file = read_access(*section);
   if (const auto section = document.section("tls")) settings.tls = read_tls(*section);
   if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
   if (const auto section = document.section("healing")) settings.out_after_s = read_healing(*section);
+  if (const auto section = document.section("replication")) settings.compresses = read_replication(*section);
   return settings;
 }
 

@@ -43,6 +43,7 @@ struct Settings {
   } tls;
   uint64_t script_steps_max = kScriptStepsDefault;
   uint64_t out_after_s = 0;  // 0: this node does not take part in automatic re-replication
+  bool compresses = true;    // the traffic with other regions
 };
 
 // Errc::invalid: "FILE:LINE:COLUMN: found ..., expected ...".
