@@ -144,6 +144,9 @@ namespace atolldb {
   X(weak_retry_in_new_ring, "a new ring repeats an increment with W = 1 of the old ring")                   \
   X(late_total_whole, "a late running total counts although its beginning was deleted")                     \
   X(deleted_increment_hinted, "a replica hands off an increment that it has deleted")                       \
+  X(backlog_sync_unweighed, "a sync replaces a backlog although the sync is larger")                        \
+  X(backlog_sync_awaited, "a stream waits for ever for the sync that replaces its backlog")                 \
+  X(backlog_sync_assumed, "a backlog counts as delivered once its sync is offered")                         \
   X(hint_without_predecessor, "a sloppy write is hinted although it follows what one disk has")             \
   X(hint_acknowledged_before_sync, "a stand-in acknowledges a hint that its log has not synced")            \
   X(hint_dropped_early, "a hint is dropped before its update is committed")                                 \

@@ -182,13 +182,15 @@ void add_regions(Families& families, const json& status) {
 void add_losses(Families& families, const json& status) {
   const auto regions = status.find("regions");
   if (regions == status.end()) return;
-  constexpr std::array<std::array<const char*, 3>, 3> kCounters{{
+  constexpr std::array<std::array<const char*, 3>, 4> kCounters{{
       {"streams_lost", "atoll_region_streams_lost_total",
        "Replication streams to the other region whose receiving node went down."},
       {"streams_stalled", "atoll_region_streams_stalled_total",
        "Replication streams to the other region that were restarted because no acknowledgement arrived."},
       {"exchanges", "atoll_region_exchanges_total",
        "Anti-entropy syncs offered to the other region because updates had left the replication backlog."},
+      {"backlog_syncs", "atoll_region_backlog_syncs_total",
+       "Backlogs of overwrites that have reached the other region as their result, by an anti-entropy sync."},
   }};
   for (const auto& [field, name, help] : kCounters) {
     MetricFamily& family = families.add(MetricType::Counter, name, help);
@@ -277,7 +279,7 @@ void add_weak(Families& families, const json& weak) {
   families.gauge("atoll_weak_writes_oldest_seconds", "Age of the oldest of those writes.",
                  number(weak, "writes_ms") / 1000);
   families.counter("atoll_weak_writes_dropped_total",
-                   "Uncommitted updates that a replica could not hand off when it left the ring.",
+                   "Weak writes that this node could not hand off when it left the ring.",
                    number(weak, "writes_dropped"));
   families.gauge("atoll_hints", "Writes that this node keeps for replicas that are away.",
                  number(weak, "hints"));
@@ -417,6 +419,20 @@ void add_info(Families& families, const Figures& figures, const json& status) {
                 1);
 }
 
+void add_link_bytes(Families& families, const Figures& figures) {
+  const auto add = [&](const char* name, const char* help, uint64_t LinkBytes::*bytes) {
+    MetricFamily& family = families.add(MetricType::Counter, name, help);
+    Families::set(family, {{"direction", "sent"}}, static_cast<double>(figures.sent_to_regions.*bytes));
+    Families::set(family, {{"direction", "received"}},
+                  static_cast<double>(figures.received_from_regions.*bytes));
+  };
+  add("atoll_wan_bytes_total",
+      "Bytes of the messages between this node and other regions, after compression.",
+      &LinkBytes::compressed);
+  add("atoll_wan_uncompressed_bytes_total", "Bytes of the same messages before compression.",
+      &LinkBytes::uncompressed);
+}
+
 void add_process(Families& families, const Figures& figures) {
   families.gauge("process_resident_memory_bytes", "Resident memory of the process.",
                  static_cast<double>(figures.resident_bytes));
@@ -455,6 +471,7 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_losses(families, status);
   add_convergence(families, status);
   add_detours(families, status);
+  add_link_bytes(families, figures);
   add_failure_detector(families, status);
   add_healing(families, status);
   add_node(families, status);

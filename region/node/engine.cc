@@ -40,7 +40,7 @@ class Engine::Impl {
  public:
   Impl(const EngineConfig& config, const topology::Revision& revision, storage::Store& store, EventLog& log)
       : node(revision, config.self, config.seed, store, log, config.clears, config.version),
-        port(node),
+        port(node, config.backlog_sync_bytes.value_or(wan::kBacklogSyncBytes)),
         streams(port),
         detour_port(node, reach, streams, cuts, config.detours),
         detours(detour_port),

@@ -100,6 +100,9 @@ struct EngineConfig {
   bool detours = true;
   // Only the simulator turns this on. The node then detects failures and waits for replicas like version 0.3.
   bool fixed_timeouts = false;
+  // Only the simulator sets this. It replaces wan::kBacklogSyncBytes, and 0 makes all backlogs travel as
+  // streams.
+  std::optional<uint64_t> backlog_sync_bytes = {};
 };
 
 class Engine {

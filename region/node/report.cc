@@ -245,6 +245,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                             {"streams_lost", lag.streams_lost},
                             {"streams_stalled", lag.streams_stalled},
                             {"exchanges", lag.exchanges},
+                            {"backlog_syncs", lag.backlog_syncs},
                             {"streams_open", lag.partitions_open},
                             {"streams", lag.partitions}};
   }

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "crdt/rows/row_key.h"
+
 namespace atolldb::node {
 
 bool WanPort::coordinates(PartitionId partition) const {
@@ -76,6 +78,33 @@ bool WanPort::may_enter(PartitionId id) const {
   const region::Coordinator* coordinator = node_.peek_coordinator(id);
   return coordinator != nullptr && coordinator->takes_arrivals() && has_room() &&
          !coordinator->has_deferred_arrival();
+}
+
+// Of a row that the receiver has seen, a sync sends little more than the name and the dots.
+wan::LeafWeight WanPort::weigh_leaf(PartitionId id, uint32_t leaf, const crdt::DotSet& lacks,
+                                    size_t rows_max) {
+  constexpr size_t kNameBytes = 24, kSeenRowBytes = 32;
+  const auto is_lacked = [&](const auto& live) { return lacks.contains(live.dot); };
+  wan::LeafWeight weight;
+  const auto add = [&](BytesView row_key, BytesView bytes) {
+    const std::optional<crdt::RowKeyParts> parts = crdt::parse_row_key(row_key);
+    if (!parts) return true;
+    const crdt::Row row = crdt::decode_stored(parts->name, bytes);
+    const bool has_changed =
+        std::ranges::any_of(row.live, is_lacked) || std::ranges::any_of(row.timers, is_lacked);
+    const bool is_sent = has_changed || !row.timers.empty();
+    ++weight.rows;
+    weight.changed_rows += has_changed ? 1 : 0;
+    weight.bytes += kNameBytes + (crdt::is_item(parts->name.tag) ? 0 : parts->key.size()) +
+                    (is_sent ? bytes.size() : std::min(bytes.size(), kSeenRowBytes));
+    return true;
+  };
+  const Bytes end =
+      leaf + 1 == kTreeLeaves ? crdt::partition_end(id) : crdt::leaf_begin(placement(), id, leaf + 1);
+  storage::Steps steps{rows_max, {}};
+  node_.wake(id)->rows().walk(crdt::leaf_begin(placement(), id, leaf), end, add, steps);
+  weight.is_whole = steps.stopped_at.empty();
+  return weight;
 }
 
 void WanPort::relay(PartitionId id, NodeNumber origin, BytesView message) {

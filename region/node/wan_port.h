@@ -8,7 +8,7 @@ namespace atolldb::node {
 
 class WanPort final : public wan::Port {
  public:
-  explicit WanPort(region::Node& node) : node_(node) {}
+  WanPort(region::Node& node, uint64_t sync_bytes) : node_(node), backlog_sync_bytes_(sync_bytes) {}
 
   NodeNumber self() const override { return node_.state().self; }
   RegionId region() const override { return node_.state().region; }
@@ -71,6 +71,13 @@ class WanPort final : public wan::Port {
     node_.exchanges().want(partition, from, false, std::move(lacks));
   }
   bool pulls(PartitionId partition) const override { return node_.exchanges().wanted(partition); }
+  // Without syncs by difference, the whole partition would travel.
+  uint64_t backlog_sync_bytes() const override {
+    return node_.state().all_are_recent() ? backlog_sync_bytes_ : 0;
+  }
+  Placement placement() const override { return node_.state().topology.placement; }
+  wan::LeafWeight weigh_leaf(PartitionId partition, uint32_t leaf, const crdt::DotSet& lacks,
+                             size_t rows_max) override;
   void send(NodeNumber to, BytesView message) override { node_.work().out.send_encoded(to, message); }
   void relay(PartitionId partition, NodeNumber origin, BytesView message) override;
 
@@ -79,6 +86,7 @@ class WanPort final : public wan::Port {
 
  private:
   region::Node& node_;
+  const uint64_t backlog_sync_bytes_;
   bool relayed_ = false;
 };
 

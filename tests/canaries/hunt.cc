@@ -5,6 +5,7 @@
 #include <stdexcept>
 
 #include "tests/crdt/random_history.h"
+#include "tests/sim/backlog_runs.h"
 #include "tests/sim/detour_runs.h"
 #include "tests/sim/failover_runs.h"
 #include "tests/sim/healing_runs.h"
@@ -208,6 +209,7 @@ std::string names(const sim::RunResult& result) {
 
 std::vector<std::string> checkers() {
   std::vector<std::string> out{"G13", "lives", "model", "planted", "failovers", "healing", "detours"};
+  out.emplace_back("backlogs");
   out.emplace_back("weak");
   const sim::History history;
   sim::Probes probes;
@@ -237,6 +239,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("healing: ")) {
     const auto wrong = sim::run_healing(where, seed);
     return wrong ? Catch{"healing", *wrong} : Catch{};
+  }
+  if (where.starts_with("backlog: ")) {
+    const auto wrong = sim::run_backlog(where, seed);
+    return wrong ? Catch{"backlogs", *wrong} : Catch{};
   }
   if (where.starts_with("detour: ")) {
     const auto wrong = sim::run_detour(where, seed);

@@ -28,7 +28,7 @@ full_size_environment.set('ATOLL_CLUSTER_LONG', '1')
 priority = 100
 foreach name : ['ways_out', 'crossed', 'cut', 'leaving', 'disk_full', 'region_kill', 'damage', 'members', 'node_kill', 'alerts', 'disk', 'library_session',
                 'slow_disk', 'weak', 'library', 'guide', 'http', 'dev', 'session', 'redis_clients', 'resp', 'conflicts', 'overload', 'signed_in', 'encrypted', 'drill',
-                'resp_strange', 'locks', 'expiry', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'redis_table', 'users', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
+                'resp_strange', 'locks', 'expiry', 'by_hand', 'manual', 'databases', 'pause', 'increments', 'link_bytes', 'redis_table', 'users', 'user_limits', 'supervised', 'scripts', 'transactions', 'resp_bounds']
   test('cluster ' + name.replace('_', ' '), python,
     args: [files(name + '_test.py')],
     env: cluster_environment,
@@ -112,6 +112,11 @@ test('cluster healing, all cases at full size', python, args: [files('healing_te
   env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_CLUSTER_LONG': '1',
         'ATOLL_RELEASE_DIR': meson.project_build_root()},
   depends: [atoll_exe, atolld_exe, cluster_load], suite: 'long', is_parallel: false, timeout: 1800)
+
+test('cluster link bytes, beside the last release', python, args: [files('link_bytes_test.py'), '-k', 'last_release'],
+  env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_CLUSTER_LONG': '1',
+        'ATOLL_RELEASE_DIR': meson.project_build_root()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 
 # The referee kills nodes for a minute. The others install libraries from the npm registry.
 foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactions_long', 'transactions_node']

@@ -24,6 +24,7 @@ sim_lib = static_library('sim',
   'checkers/turns.cc',
   'checkers/verdicts.cc',
   'claim.cc',
+  'backlog_runs.cc',
   'dated_load.cc',
   'detour_runs.cc',
   'driver.cc',
@@ -81,11 +82,13 @@ scale_dep = declare_dependency(link_with: scale_lib, dependencies: [sim_dep])
 atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
-sim_test = executable('sim_test', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'failovers_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'scenario_test.cc',
+sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'failovers_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'scenario_test.cc',
   'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
   args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['check', 'fast', 'sim'])
+test('simulator: backlogs', sim_test, args: only_file + '[#backlogs_test]~[backlog-seeds]', suite: ['sim'], timeout: 120)
+test('simulator: backlogs, more seeds', sim_test, args: '[backlog-seeds]', suite: ['long'], timeout: 900)
 test('simulator: detours', sim_test, args: only_file + '[#detours_test]~[detour-seeds]', suite: ['sim'], timeout: 120)
 test('simulator: detours, more seeds', sim_test, args: '[detour-seeds]', suite: ['long'], timeout: 600)
 test('simulator: failovers', sim_test, args: only_file + '[#failovers_test]~[failover-seeds]', suite: ['sim'], timeout: 180)

@@ -27,6 +27,7 @@ std::string number(uint64_t n) { return std::to_string(n); }
 WorldOptions draw_world(const Scenario& scenario, uint64_t seed, Prng& dice) {
   WorldOptions out;
   out.seed = dice.next();
+  out.backlog_sync_bytes = scenario.backlog_sync_bytes;
   out.detours = scenario.detours || seed >= kFirstSeedWithDetours;
   out.adaptive = scenario.adaptive || seed >= kFirstAdaptiveSeed;
   out.regions = static_cast<uint32_t>(scenario.regions.draw(dice));

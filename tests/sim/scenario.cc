@@ -113,7 +113,8 @@ Load read_load(const Section& section) {
 
 void read_cluster(const Section& section, Scenario& out) {
   section.allow({"adaptive", "regions", "nodes", "partitions", "spares", "spare_regions", "quorums",
-                 "memtable_kib", "log_kib", "walked_max", "link_bytes_per_second", "detours", "out_after_s"});
+                 "memtable_kib", "log_kib", "walked_max", "link_bytes_per_second", "detours", "out_after_s",
+                 "backlog_sync_bytes"});
   span(section, "regions", 1, 7, out.regions);
   span(section, "nodes", 1, 9, out.nodes);
   span(section, "spares", 0, 8, out.spares);
@@ -124,6 +125,7 @@ void read_cluster(const Section& section, Scenario& out) {
   out.walked_max = section.number("walked_max", {1, region::kWalkedMax}).value_or(out.walked_max);
   span(section, "link_bytes_per_second", 1'000, 1'000'000'000, out.link_bytes_per_second);
   out.detours = section.flag("detours").value_or(out.detours);
+  out.backlog_sync_bytes = section.number("backlog_sync_bytes", {0, 1 << 30}).value_or(0);
   span(section, "out_after_s", 1, 3'600, out.out_after_s);
   read_quorums(section, out);
   out.adaptive = section.flag("adaptive").value_or(out.adaptive);

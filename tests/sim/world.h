@@ -59,6 +59,7 @@ struct WorldOptions {
   // A third region carries the traffic of a link that is cut. Otherwise a cut stops all traffic between its
   // ends.
   bool detours = false;
+  uint64_t backlog_sync_bytes = 0;  // A larger backlog may travel as its result (rule 42); 0: none does.
   Duration out_after;  // Of all nodes. If it is not zero, stewards change rings, and operators have to agree
                        // with them.
 };

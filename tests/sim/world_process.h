@@ -21,6 +21,7 @@ struct World::Process final : EventLog {
     node::EngineConfig config{world.node(machine), seed, world.options_.clears};
     config.fixed_timeouts = !world.options_.adaptive;
     if (config.fixed_timeouts) config.clears.append_bytes_max = SIZE_MAX;
+    config.backlog_sync_bytes = world.options_.backlog_sync_bytes;
     config.walked_max = world.options_.walked_max;
     config.joins = world.machines_[machine].joins;
     config.interpreter = world.interpreter_;

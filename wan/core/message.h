@@ -28,6 +28,7 @@ enum class MessageType : uint8_t {
   unheard = 42,
   via = 43,
   probe = 44,
+  unsent = 113,
   holds = 50,
   shipped = 51
 };
@@ -63,6 +64,12 @@ struct Marker {  // all that entered the sender's partition up to this stamp is 
 struct Exchange {  // what you lack has left my region's outbox: pull the partition from me
   PartitionId partition{};
   crdt::DotSet lacks;
+};
+
+// Goes ahead of the answer to an Open: the sender's region has so many updates that the receiver's may lack.
+struct Unsent {
+  PartitionId partition{};
+  uint64_t updates = 0;
 };
 
 struct AskMarker {  // a session waits here for all of your region up to this stamp
@@ -125,6 +132,7 @@ void encode(const Batch& message, Bytes& out);
 void encode(const Ack& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
 void encode(const Marker& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
 void encode(const Exchange& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
+void encode(const Unsent& message, Bytes& out);
 void encode(const AskMarker& message, Bytes& out);
 void encode(const SessionMarker& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
 void encode(const SameMarkers& message, Bytes& out);
@@ -145,6 +153,7 @@ class MessageHandler {
   virtual void on(const Ack&) {}
   virtual void on(const Marker&) {}
   virtual void on(const Exchange&) {}
+  virtual void on(const Unsent&) {}
   virtual void on(const AskMarker&) {}
   virtual void on(const SessionMarker&) {}
   virtual void on(const SameMarkers&) {}

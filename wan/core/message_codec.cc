@@ -31,6 +31,10 @@ void fields(Io& io, Exchange& m) {
   io.behind(!m.lacks.empty(), m.lacks);
 }
 template <typename Io>
+void fields(Io& io, Unsent& m) {
+  io(m.partition, m.updates);
+}
+template <typename Io>
 void fields(Io& io, AskMarker& m) {
   io(m.partition, m.stamp);
 }
@@ -96,6 +100,7 @@ void encode(const Marker& m, Bytes& out, crdt::DotForm dots) {
 void encode(const Exchange& m, Bytes& out, crdt::DotForm dots) {
   encode_typed(type(MessageType::exchange), m, out, dots);
 }
+void encode(const Unsent& m, Bytes& out) { encode_typed(type(MessageType::unsent), m, out); }
 void encode(const AskMarker& m, Bytes& out) { encode_typed(type(MessageType::ask_marker), m, out); }
 void encode(const SessionMarker& m, Bytes& out, crdt::DotForm dots) {
   encode_typed(type(MessageType::session_marker), m, out, dots);
@@ -137,6 +142,8 @@ Status dispatch(BytesView message, MessageHandler& handler) {
       return deliver<Marker>(reader, elements, handler);
     case MessageType::exchange:
       return deliver<Exchange>(reader, elements, handler);
+    case MessageType::unsent:
+      return deliver<Unsent>(reader, elements, handler);
     case MessageType::ask_marker:
       return deliver<AskMarker>(reader, elements, handler);
     case MessageType::session_marker:

@@ -9,12 +9,23 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
 #include "crdt/base/log.h"
+#include "crdt/base/placement.h"
 #include "crdt/base/time.h"
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
 #include "storage/interface/outbox.h"
 
 namespace atolldb::wan {
+
+// What a sync by difference would send of one leaf of the hash tree.
+struct LeafWeight {
+  uint64_t bytes = 0;
+  uint64_t rows = 0, changed_rows = 0;
+  bool is_whole = true;  // False: the leaf has too many rows to be weighed.
+};
+
+// A smaller backlog always travels as a stream.
+inline constexpr uint64_t kBacklogSyncBytes = 32U << 10;
 
 class Port {
  public:
@@ -76,6 +87,15 @@ class Port {
   // `lacks`: what the exchange is wanted for; empty: not known.
   virtual void pull(PartitionId partition, NodeNumber from, crdt::DotSet lacks) = 0;
   virtual bool pulls(PartitionId partition) const = 0;  // from anybody
+
+  // The size above which a backlog may travel as a sync (rule 42), or 0 if none may.
+  virtual uint64_t backlog_sync_bytes() const { return 0; }
+  virtual Placement placement() const { return {}; }
+  // `lacks`: the updates that the receiver of the sync lacks.
+  virtual LeafWeight weigh_leaf(PartitionId /*partition*/, uint32_t /*leaf*/, const crdt::DotSet& /*lacks*/,
+                                size_t /*rows_max*/) {
+    return {};
+  }
 
   // The form of dot sets that every node of the cluster reads.
   virtual crdt::DotForm dot_form() const = 0;

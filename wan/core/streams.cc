@@ -120,6 +120,10 @@ void Streams::on(const Ack& m) {
   if (m.held != Held::no) sending.stream.wait(now_.monotonic);
   if (m.held == Held::much) sending.stream.slow_down();
   if (m.again) sending.stream.go_back();
+  syncs_.note_acknowledged({m.partition, region}, sending.stream.acked());
+  if (opened)
+    syncs_.begin(now_.monotonic, {m.partition, region}, sending.stream,
+                 of_region(port_.settled(m.partition), port_.region()));
   have_due_.insert(m.partition);
   ask_for_exchange(m.partition, sending);
   if (!fresh_.contains(m.partition)) pump(m.partition, sending);  // else it leaves with what is fresh
@@ -156,6 +160,7 @@ void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
 
 void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
   if (!sending.open || !port_.up(sending.target)) return;
+  if (!syncs_.empty() && syncs_.holds({partition, port_.region_of(sending.target)})) return;
   const auto& settled = port_.settled(partition);
   const auto& outbox = port_.outbox(partition);
   for (;;) {
@@ -233,6 +238,7 @@ bool Streams::tick_sending(PartitionId partition, RegionId region) {
     open(partition, region, sending);
     return now_.monotonic - sending.asked < kOpenEvery * 2;  // else nobody is there
   }
+  offer_backlog({partition, region}, sending);
   pump(partition, sending);
   ask_for_exchange(partition, sending);
   return sending.stream.behind(port_.outbox(partition)) > 0;
@@ -304,6 +310,7 @@ void Streams::handle_tick(Now now) {
   if (next_session_marks_ < sessions_until_ && now.monotonic >= next_session_marks_) mark_for_sessions();
   if (now.monotonic < next_tick_) return;
   next_tick_ = now.monotonic + kTickEvery;
+  syncs_.tick();
   if (now.monotonic >= next_look_) look();
   std::erase_if(marking_, [this](PartitionId partition) { return mark(partition); });
   enter_backlog(SIZE_MAX);
@@ -372,6 +379,7 @@ void Streams::reassure_slow_senders() {
 }
 
 void Streams::drop_gone() {
+  syncs_.forget([this](const Key& key) { return !port_.coordinates(key.first) || !is_present(key.second); });
   std::erase_if(known_, [this](PartitionId partition) {
     if (port_.coordinates(partition)) return false;
     const Key first{partition, RegionId{0}}, last{partition, RegionId{UINT16_MAX}};
@@ -475,6 +483,7 @@ void Streams::on(const Open& m) {
   Receiving& receiving = open_receiving(m.partition, from_);
   receiving.reads_changes = m.reads_changes;
   receiving.told.clear();
+  tell_unsent(m.partition);
   acknowledge(m.partition, port_.region_of(from_), receiving);
 }
 
@@ -522,6 +531,7 @@ void Streams::on(const Marker& m) {
 
 void Streams::on(const Exchange& m) {
   if (relay_elsewhere(m.partition)) return;
+  acknowledge_again(m);
   // It may be here, and not settled yet: others are down, or a takeover is counting.
   if (!m.lacks.empty() && port_.clock(m.partition).covers(m.lacks)) return confirm_departed(m);
   port_.pull(m.partition, from_, m.lacks);
@@ -529,6 +539,7 @@ void Streams::on(const Exchange& m) {
 
 Streams::Lag Streams::lag(RegionId region) const {
   Lag lag;
+  lag.backlog_syncs = syncs_.completed(region);
   if (const auto times = convergence_.find(region); times != convergence_.end())
     lag.convergence = times->second;
   if (const auto losses = losses_.find(region); losses != losses_.end()) {

@@ -17,6 +17,7 @@
 // Acknowledgements are clocks: a new coordinator on either side opens the stream again and goes on from what
 // the other side says it has. A message that reaches the wrong node of a region is passed on inside that
 // region, once. What has left the outbox is repaired by a complete exchange, which the sender asks for.
+// It also asks for one in place of a backlog of overwrites (backlog_syncs.h).
 // Nothing here is durable: it can all be asked again.
 //
 // What a region's updates cost grows with the number of regions, and no faster: they are acknowledged and
@@ -31,6 +32,7 @@
 
 #include "storage/interface/delta_stream.h"
 #include "wan/core/backlog.h"
+#include "wan/core/backlog_syncs.h"
 #include "wan/core/convergence.h"
 #include "wan/core/message.h"
 #include "wan/core/port.h"
@@ -63,7 +65,7 @@ class Streams final : private MessageHandler {
   static constexpr Duration kInviteEvery = Duration::seconds(1);  // while what was dropped is missing
   static constexpr uint32_t kInvitationsMax = 8;
 
-  explicit Streams(Port& port) : port_(port) {}
+  explicit Streams(Port& port) : port_(port), syncs_(port) {}
 
   Status handle_message(Now now, NodeNumber from, BytesView message);
   // Partitions, and regions whose updates were settled there: this one's may leave, and the others are told.
@@ -99,6 +101,7 @@ class Streams final : private MessageHandler {
     // from what is confirmed, for nothing was heard of them; partitions that were offered whole, for deltas
     // were gone.
     uint64_t streams_lost = 0, streams_stalled = 0, exchanges = 0;
+    uint64_t backlog_syncs = 0;    // backlogs that have travelled as their result
     ConvergenceTimes convergence;  // since the process began
   };
   Lag lag(RegionId region) const;
@@ -171,6 +174,7 @@ class Streams final : private MessageHandler {
   void on(const Ack& m) override;
   void on(const Marker& m) override;
   void on(const Exchange& m) override;
+  void on(const Unsent& m) override;
   void on(const AskMarker& m) override;
   void on(const SessionMarker& m) override;
   void on(const SameMarkers& m) override;
@@ -201,7 +205,7 @@ class Streams final : private MessageHandler {
   void wake(const Key& key, Sending& sending);
   bool idle() const {
     return awake_.empty() && acks_.empty() && have_due_.empty() && marking_.empty() && dropped_.empty() &&
-           missing_.empty() && backlog_.empty();
+           missing_.empty() && backlog_.empty() && !syncs_.is_surveying();
   }
   void hurry();
   bool at_rest(PartitionId partition, RegionId region) const;
@@ -223,6 +227,9 @@ class Streams final : private MessageHandler {
   void tell_of_silent_regions();
   Inventory inventory(PartitionId partition, const std::vector<RegionId>& silent) const;
   void ask_for_exchange(PartitionId partition, Sending& sending);
+  void offer_backlog(const Key& key, Sending& sending);
+  void acknowledge_again(const Exchange& offer);
+  void tell_unsent(PartitionId partition);
   bool is_present(RegionId region) const;
   bool offer_departed(PartitionId partition, Sending& sending);
   void confirm_departed(const Exchange& offer);
@@ -238,6 +245,7 @@ class Streams final : private MessageHandler {
   bool misses(PartitionId partition, const Receiving& receiving) const;
 
   Port& port_;
+  BacklogSyncs syncs_;
   Now now_;
   NodeNumber from_{};  // of the message that is being handled
   BytesView message_;

@@ -55,6 +55,7 @@ Cause cause_of(uint64_t type) {
   if (type < region::kWanTypesFrom) return cause_of_region(static_cast<region::MessageType>(type));
   switch (static_cast<wan::MessageType>(type)) {
     case wan::MessageType::open:
+    case wan::MessageType::unsent:
       return Cause::open;
     case wan::MessageType::batch:
       return Cause::batch;

@@ -1,0 +1,118 @@
+#include "wan/core/backlog_syncs.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "wan/core/streams.h"
+
+namespace atolldb::wan {
+
+namespace {
+constexpr int64_t kSurveyStepsOfTick = 4096;
+constexpr uint64_t kSyncBytesOfOffer = 512U << 10;  // A larger sync gets more time.
+// A link that breaks all the time may carry deltas although no sync ever ends.
+constexpr Duration kRestAfterFailedSync = Duration::seconds(60);
+}  // namespace
+
+void BacklogSyncs::begin(Instant now, const Stream& stream, const storage::DeltaStream& position,
+                         const crdt::DotSet& own) {
+  const auto unsent = unsent_there_.extract(stream);
+  uint64_t offers = 0;
+  if (const auto earlier = syncs_.find(stream); earlier != syncs_.end()) {
+    const Sync& sync = earlier->second;
+    if (sync.phase == Phase::failed && now - sync.offered < kRestAfterFailedSync) return;
+    if (sync.phase != Phase::failed) offers = sync.offers;
+    syncs_.erase(earlier);
+  }
+  const storage::Outbox& outbox = port_.outbox(stream.first);
+  const uint64_t first = outbox.end() - position.behind(outbox), least = port_.backlog_sync_bytes();
+  if (least == 0 || first == outbox.end() || outbox.bytes_between(first, outbox.end()) <= least) return;
+  crdt::DotSet lacks = crdt::minus(own, position.acked());
+  if (lacks.size() < BacklogSurvey::kLeastGain) return;
+  BacklogSurvey survey(port_, stream.first, std::move(lacks), first, unsent ? unsent.mapped() : 0);
+  syncs_.emplace(stream, Sync{std::move(survey), Phase::surveying, offers, completed(stream.second)});
+  if (std::ranges::find(surveying_, stream) == surveying_.end()) surveying_.push_back(stream);
+}
+
+void BacklogSyncs::note_acknowledged(const Stream& stream, const crdt::DotSet& acked) {
+  const auto at = syncs_.find(stream);
+  if (at == syncs_.end() || !acked.covers(at->second.survey.lacks())) return;
+  if (at->second.phase == Phase::offering) ++completed_[stream.second];
+  syncs_.erase(at);
+}
+
+void BacklogSyncs::tick() {
+  for (int64_t steps = kSurveyStepsOfTick; !surveying_.empty(); surveying_.pop_front()) {
+    const auto at = syncs_.find(surveying_.front());
+    if (at == syncs_.end() || at->second.phase != Phase::surveying) continue;
+    const auto verdict = port_.coordinates(at->first.first) ? at->second.survey.go_on(port_, steps)
+                                                            : BacklogSurvey::Verdict::stream;
+    if (verdict == BacklogSurvey::Verdict::open) return;
+    // The outbox may be large because of other regions' updates.
+    if (verdict == BacklogSurvey::Verdict::sync &&
+        at->second.survey.backlog_bytes() > port_.backlog_sync_bytes())
+      at->second.phase = Phase::offering;
+    else
+      syncs_.erase(at);
+  }
+}
+
+bool BacklogSyncs::holds(const Stream& stream) const {
+  const auto at = syncs_.find(stream);
+  return at != syncs_.end() && at->second.phase != Phase::failed;
+}
+
+// The other region pulls only so many partitions at a time, so the end of any sync counts as progress.
+const crdt::DotSet* BacklogSyncs::take_offer(Instant now, const Stream& stream, Duration delay) {
+  const auto at = syncs_.find(stream);
+  if (at == syncs_.end()) return nullptr;
+  Sync& sync = at->second;
+  if (sync.phase != Phase::offering || now - sync.offered < kOfferEvery + delay) return nullptr;
+  if (std::exchange(sync.completed_before, completed(stream.second)) != completed(stream.second))
+    sync.offers = 0;
+  sync.offered = now;
+  if (++sync.offers <= kOffersMax + sync.survey.sync_bytes() / kSyncBytesOfOffer ||
+      canary(Canary::backlog_sync_awaited))
+    return &sync.survey.lacks();
+  sync.phase = Phase::failed;
+  return nullptr;
+}
+
+uint64_t BacklogSyncs::completed(RegionId region) const {
+  const auto at = completed_.find(region);
+  return at == completed_.end() ? 0 : at->second;
+}
+
+// -- the part of Streams
+
+void Streams::offer_backlog(const Key& key, Sending& sending) {
+  const crdt::DotSet* lacks = syncs_.take_offer(now_.monotonic, key, port_.delay(sending.target));
+  if (lacks == nullptr) return;
+  send(sending.target, Exchange{key.first, *lacks});
+  if (canary(Canary::backlog_sync_assumed))
+    sending.stream.acknowledge(now_.monotonic, port_.outbox(key.first), *lacks);
+}
+
+// A held stream sends nothing else that would make up for a lost acknowledgement.
+void Streams::acknowledge_again(const Exchange& offer) {
+  if (port_.backlog_sync_bytes() == 0 || offer.lacks.empty()) return;
+  const auto at = receiving_.find({offer.partition, port_.region_of(from_)});
+  if (at == receiving_.end() || !port_.settled(offer.partition).covers(offer.lacks)) return;
+  at->second.told.clear();
+  ack_soon(at->first, at->second);
+}
+
+void Streams::tell_unsent(PartitionId partition) {
+  if (port_.backlog_sync_bytes() == 0) return;
+  crdt::DotSet unsent =
+      crdt::minus(of_region(port_.settled(partition), port_.region()), port_.confirmed(partition));
+  if (const auto at = sending_.find({partition, port_.region_of(from_)}); at != sending_.end())
+    unsent.subtract(at->second.stream.acked());
+  if (!unsent.empty()) send(from_, Unsent{partition, unsent.size()});
+}
+
+void Streams::on(const Unsent& m) {
+  if (port_.coordinates(m.partition)) syncs_.note_unsent({m.partition, port_.region_of(from_)}, m.updates);
+}
+
+}  // namespace atolldb::wan
