@@ -22,6 +22,14 @@ namespace atolldb {
   X(confirmed_before_the_read, "a confirmation from before the read counts")                                \
   X(promise_of_any_epoch_confirms, "a forwarded read counts as confirmed whatever its sender has promised") \
   X(promise_confirms_later_reads, "the promise of a forwarded read counts for other reads too")             \
+  X(late_message_delivered, "a published message is delivered after a later one, or again")                 \
+  X(unknown_is_nobody, "a node whose subscriptions are not known gets no messages")                         \
+  X(outdated_copy_is_current, "the subscriptions of a node that was down count as known")                   \
+  X(copy_takes_any_chunk, "a copy of subscriptions goes on behind a chunk that was lost")                   \
+  X(copy_skips_tombstones, "a copy of subscriptions goes on without the tombstones that it needs")          \
+  X(link_outlives_process, "a restarted node keeps the subscribers of its earlier process")                 \
+  X(subscribed_before_known, "SUBSCRIBE is answered before the region's nodes know of it")                  \
+  X(new_process_publishes_at_once, "a node publishes before it has heard of the other nodes")               \
   X(read_before_settled, "a read shows what is not settled")                                                \
   X(sum_before_settled, "an increment tells a sum of which others are not settled")                         \
   X(deposed_is_rejected, "what a deposed coordinator had in work is answered as rejected")                  \

@@ -6,6 +6,7 @@
 #include "region/diagnosis/changes.h"
 #include "region/diagnosis/differing.h"
 #include "region/diagnosis/healing.h"
+#include "region/diagnosis/lost_messages.h"
 #include "region/diagnosis/remarks.h"
 #include "region/diagnosis/suspected.h"
 #include "region/diagnosis/unreached.h"
@@ -58,6 +59,9 @@ Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohman
       "If the suspected node runs, check the network between the nodes, and the load of its machine.");
 
   add(Severity::warning, find_unreached(nodes), kCheckLink);
+
+  add(Severity::warning, find_lost_messages(nodes),
+      "Messages are not sent again. Check the links between the nodes, or publish less.");
 
   add(Severity::warning, find_differing(nodes));
 

@@ -290,6 +290,23 @@ void add_weak(Families& families, const json& weak) {
                    number(weak, "reads_passed_on"));
 }
 
+void add_pubsub(Families& families, const json& pubsub) {
+  families.gauge("atoll_pubsub_subscriptions",
+                 "Subscriptions of this node's clients to channels and patterns.",
+                 number(pubsub, "subscriptions"));
+  constexpr std::array<std::array<const char*, 3>, 5> kCounters{{
+      {"published", "atoll_pubsub_published_total", "Messages that this node's clients have published."},
+      {"delivered", "atoll_pubsub_delivered_total",
+       "Messages for this node's clients, once for each subscriber."},
+      {"dropped", "atoll_pubsub_dropped_total",
+       "Messages that were not sent to another node, whose link was full."},
+      {"missed", "atoll_pubsub_missed_total", "Messages that were lost on their way to this node."},
+      {"disconnected", "atoll_pubsub_disconnected_total",
+       "Subscribers that were disconnected for reading too slowly."},
+  }};
+  for (const auto& [field, name, help] : kCounters) families.counter(name, help, number(pubsub, field));
+}
+
 void add_node(Families& families, const json& status) {
   const auto gauge = [&](const char* field, const char* name, const char* help) {
     families.gauge(name, help, number(status, field));
@@ -467,6 +484,7 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_doors(families, figures);
   add_busy(families, figures);
   add_users(families, figures);
+  add_pubsub(families, status.value("pubsub", json::object()));
   add_regions(families, status);
   add_losses(families, status);
   add_convergence(families, status);

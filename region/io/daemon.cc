@@ -80,6 +80,7 @@ struct Daemon {
   std::unique_ptr<RingLinks> ring;
   std::shared_ptr<script::LuaInterpreter> interpreter;
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
+  std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   std::unique_ptr<RespServer> resp;
   std::unique_ptr<HttpServer> http;
   http::Meter meter;
@@ -312,6 +313,8 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.region_of = [&revision = daemon.revision](NodeNumber node) { return revision.region_name_of(node); };
   out.scripts = daemon.scripts;
   out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
+  out.subscriptions = daemon.subscriptions;
+  out.audience = [&daemon](auto... channel) { return daemon.engine->audience(channel...); };
   out.lua_bytes = daemon.interpreter->state_bytes();
   out.strict = daemon.topology.durability == topology::Durability::strict;
   return out;
@@ -400,6 +403,9 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   config.token_key = daemon.tokens->fingerprint();
   config.interpreter = daemon.interpreter;
   config.scripts = daemon.scripts;
+  config.subscriptions = daemon.subscriptions;
+  daemon.interpreter->set_audience(
+      [&daemon](auto... channel) { return daemon.engine->audience(channel...); });
   config.keep_file = [&](const topology::Revision& revision) {
     return keep_file(options, log, daemon, revision);
   };

@@ -326,6 +326,7 @@ void EventLoop::carry_out(Now now) {
   tell_unsent();
   const Instant answered = output.replies.empty() ? now.monotonic : system_now().monotonic;
   parts_.resp.set_now(answered);
+  for (const pubsub::Message& message : output.messages) parts_.resp.deliver(message);
   for (auto& reply : output.replies) answer(std::move(reply), answered);
   parts_.resp.flush(now.monotonic);
   parts_.clients.flush(now.monotonic);

@@ -7,6 +7,7 @@
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/node/broker_port.h"
 #include "region/node/console_report.h"
 #include "region/node/departures.h"
 #include "region/node/detour_port.h"
@@ -45,7 +46,10 @@ class Engine::Impl {
         detour_port(node, reach, streams, cuts, config.detours),
         detours(detour_port),
         health(node.state(), config.disk_space, [this](NodeNumber peer) { return reach.reaches(peer); }),
-        departures(node.state()) {
+        departures(node.state()),
+        subscriptions(config.subscriptions),
+        broker_port(node),
+        broker(broker_port, *subscriptions) {
     node.steward().voter().restore(config.vote, config.keep_vote);
     node.steward().configure(config.out_after, [disk_space = config.disk_space] {
       const DiskSpace disk = disk_space();
@@ -106,8 +110,15 @@ class Engine::Impl {
       return;
     }
     if (node.state().own.joining) return;
+    if (pubsub::is_peer_message(message.bytes)) return handle_broker_message(now, message);
     port.set_relayed(message.relayed);
     if (const Status handled = streams.handle_message(now, message.from, message.bytes); !handled)
+      note_broken(message.from, handled.error());
+  }
+
+  void handle_broker_message(Now now, const region::Node::WanMessage& message) {
+    if (message.relayed) return;
+    if (const Status handled = broker.handle_message(now.monotonic, message.from, message.bytes); !handled)
       note_broken(message.from, handled.error());
   }
 
@@ -194,7 +205,7 @@ class Engine::Impl {
   // The handlers of the operations whose site is `engine` (region/request/operations.def), with take_file().
   static void answer_ping(const region::Request& /*request*/, region::Response& /*response*/) {}
   void answer_status(const region::Request& request, region::Response& response) {
-    response.value = status_json(node, streams, reach, detours, health, departures, cuts);
+    response.value = status_json(node, streams, reach, detours, health, departures, cuts, broker);
     if (!request.args.empty())
       for (const uint64_t count : keys()) response.values.push_back(std::to_string(count));
   }
@@ -328,6 +339,9 @@ class Engine::Impl {
   std::vector<RegionId> regions = node.state().present;  // as the streams know them
   Health health;
   Departures departures;
+  const std::shared_ptr<const pubsub::Subscriptions> subscriptions;
+  BrokerPort broker_port;
+  pubsub::Broker broker;
   region::KeyCounts keys_known{};
   Instant keys_again{INT64_MIN};
 };
@@ -381,13 +395,16 @@ void Engine::set_access(const std::string& digest, bool admits_everybody, const 
 }
 std::string Engine::status() const {
   return status_json(impl_->node, impl_->streams, impl_->reach, impl_->detours, impl_->health,
-                     impl_->departures, impl_->cuts);
+                     impl_->departures, impl_->cuts, impl_->broker);
 }
 // A node with an empty disk does not know yet. It refuses such requests rather than run their commands apart.
 bool Engine::takes_transactions() const {
   const region::NodeState& state = impl_->node.state();
   return state.may_write(region::kFormsTransactions) ||
          (state.own.joining && (state.forms.agreed == 0 || state.forms.agreed >= region::kFormsTransactions));
+}
+Result<int64_t> Engine::audience(pubsub::Kind kind, BytesView channel) const {
+  return impl_->broker.audience(kind, channel);
 }
 void Engine::announce_stop() { impl_->node.host().stopping = true; }
 void Engine::begin_drain(Now now) { impl_->node.begin_drain(now); }
@@ -403,6 +420,8 @@ void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& 
   to.correlation = request.correlation;
   region::Response response;
   if (impl_->answer(request, response)) return impl_->node.work().out.reply(to, std::move(response));
+  if (region::info_of(request.op).site == region::OpSite::broker)
+    return impl_->broker.handle_request(now.monotonic, {client.route, to.correlation}, std::move(request));
   impl_->node.handle_request(now, to, std::move(request));
 }
 
@@ -411,19 +430,23 @@ void Engine::handle_tick(Now now) {
   impl_->follow_regions();
   impl_->streams.handle_tick(now);
   impl_->detours.handle_tick(now);
+  impl_->broker.handle_tick(now.monotonic);
   impl_->check_links(now);
   impl_->health.tick();
 }
 
 bool Engine::has_much_output() const {
-  return impl_->node.work().out.bytes() + impl_->detour_port.bytes() >= kMuchOutput;
+  return impl_->node.work().out.bytes() + impl_->detour_port.bytes() + impl_->broker.message_bytes() >=
+         kMuchOutput;
 }
 
 Output Engine::take_output() {
   region::Outgoing& sent = impl_->node.work().out;
   impl_->follow_regions();
   while (impl_->tell_streams()) continue;
+  impl_->broker.flush(impl_->node.state().now.monotonic);
   Output out;
+  if (impl_->broker.message_bytes() > 0) out.messages = impl_->broker.take_messages();
   std::vector<std::pair<NodeNumber, Bytes>> frames;
   impl_->node.take_frames(frames);
   for (auto& [to, bytes] : frames) impl_->streams.append_shipped(to, bytes);

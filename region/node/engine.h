@@ -19,6 +19,7 @@
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
 #include "region/core/state/clear_steps.h"
+#include "region/pubsub/subscriptions.h"
 #include "region/request/file_vote.h"
 #include "region/request/known_scripts.h"
 #include "region/request/request.h"
@@ -47,6 +48,7 @@ struct ClientReply {
 struct Output {
   std::vector<PeerFrame> frames;
   std::vector<ClientReply> replies;
+  std::vector<pubsub::Message> messages;  // for this node's subscribers, in order
   // The topology file that counts from now on, which EngineConfig::keep_file has taken. If this node has left
   // with it, the engine drains as after begin_drain().
   std::shared_ptr<const topology::Revision> revision;
@@ -91,6 +93,8 @@ struct EngineConfig {
   std::shared_ptr<region::Interpreter> interpreter;  // nullptr: scripts are refused
   // The texts that the node's Redis clients may name by their digests.
   std::shared_ptr<region::KnownScripts> scripts = std::make_shared<region::KnownScripts>();
+  // What the node's Redis clients have subscribed to.
+  std::shared_ptr<const pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   // A node that is not needed any more serves on until end_notice(); otherwise it drains at once.
   bool gives_notice = false;
   std::string token_key = {};  // the fingerprint of the token secret; empty: there is none
@@ -144,6 +148,8 @@ class Engine {
   std::string status() const;  // what Op::status answers
   // Whether EXEC may send a key's commands as one request. False while an older node may take part.
   bool takes_transactions() const;
+  // Counts the subscribers that a message would have now. Errc::unavailable: pub/sub cannot be used.
+  Result<int64_t> audience(pubsub::Kind kind, BytesView channel) const;
   // It will drain soon: whoever asks is told that it is not ready, and served.
   void announce_stop();
   // SIGTERM: hands over what it coordinates, answers nothing new. drained() when nothing waits any more.

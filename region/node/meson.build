@@ -1,4 +1,5 @@
 node_lib = static_library('node',
+  'broker_port.cc',
   'console_report.cc',
   'detour_port.cc',
   'engine.cc',
@@ -11,6 +12,6 @@ node_lib = static_library('node',
   'weak_report.cc',
   include_directories: root_inc,
   override_options: batch_options,
-  dependencies: [region_core_dep, region_progress_dep, wan_core_dep, json_dep])
+  dependencies: [region_core_dep, region_progress_dep, wan_core_dep, broker_dep, json_dep])
 node_dep = declare_dependency(link_with: node_lib, include_directories: root_inc,
-  dependencies: [region_core_dep, region_progress_dep, wan_core_dep])
+  dependencies: [region_core_dep, region_progress_dep, wan_core_dep, broker_dep])

@@ -9,6 +9,7 @@
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
+#include "region/node/broker_port.h"
 #include "region/node/healing_report.h"
 #include "region/node/suspicions.h"
 #include "region/node/weak_report.h"
@@ -169,7 +170,7 @@ json conflicts_of(const region::NodeState& state) {
 
 std::string status_json(region::Node& node, const wan::Streams& streams, const wan::Reach& reach,
                         const wan::Detours& detours, const Health& health, Departures& departures,
-                        const Cuts& cuts) {
+                        const Cuts& cuts, const pubsub::Broker& broker) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.peers.clamped_wall(state.now);
   uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, unsettled = 0,
@@ -293,6 +294,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"why_unserved", why_unserved},
       {"unsettled", unsettled},
       {"weak", weak_json(node)},
+      {"pubsub", pubsub_json(broker, state.now.monotonic)},
       {"expired", state.work.counted.expired},
       {"expired_waiting", expired_waiting},
       {"baselines_waiting", state.held.old_baselines.size()},

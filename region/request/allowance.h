@@ -74,6 +74,8 @@ class Allowance {
   void refund(Instant now, uint64_t bytes);
   // Whether a request would have to wait now.
   bool is_in_debt(Instant now) const;
+  // The same for the limit on bytes alone.
+  bool owes_bytes(Instant now) const { return paid_until_ns_[Limit::bytes] > now.ns; }
   // Pays for a request only if it may begin now.
   std::optional<Refusal> try_begin(Instant now, uint64_t bytes);
   // Pays for what a request causes after it has begun, such as its reply.

@@ -25,16 +25,18 @@ enum class OpEffect : uint8_t {
 
 // The right that a request needs.
 enum class Need : uint8_t {
-  nothing,      // anybody may
-  user,         // whoever has signed in
-  read,         // the key
-  write,        // the key
-  all_read,     // every key
-  all_write,    // every key
-  any_write,    // at least one key, or the right to change the cluster
-  status,       // what the node says of itself
-  operate,      // what changes the cluster
-  prefix_read,  // every key that begins with Request::value
+  nothing,       // anybody may
+  user,          // whoever has signed in
+  read,          // the key
+  write,         // the key
+  all_read,      // every key
+  all_write,     // every key
+  any_write,     // at least one key, or the right to change the cluster
+  status,        // what the node says of itself
+  operate,       // what changes the cluster
+  prefix_read,   // every key that begins with Request::value
+  publish,       // on the channel in Request::key
+  all_channels,  // to subscribe to every channel
 };
 
 // Where the handler runs, and what it is given.
@@ -44,6 +46,7 @@ enum class OpSite : uint8_t {
   coordinator,  // In Coordinator::Handlers, which sends the reply itself.
   node,         // In Node::Handlers of the node that was asked, which replies later.
   engine,       // In the Engine of the node that was asked, which replies at once.
+  broker,       // In the pubsub::Broker of the node that was asked, which may reply later.
 };
 
 // How many arguments a read or write takes. By default, it takes any number and ignores those that it does

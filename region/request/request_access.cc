@@ -56,6 +56,10 @@ std::string why_not(Need need) {
       return "this user has no permissions to read every key with that prefix";
     case Need::any_write:
       return "this user has no permissions to run this command, because it may not write any key";
+    case Need::publish:
+      return kNoChannel;
+    case Need::all_channels:
+      return "this user has no permissions to access every channel";
     case Need::status:
       return "this user may not ask for the node's state; \"status\" under `may` allows it";
     case Need::operate:
@@ -76,6 +80,14 @@ std::optional<Need> need_of(const Request& request) {
   if (need == Need::read || need == Need::write) return of_key(request, need);
   const bool asks_for_file = request.op == Op::file && request.value.empty() && !votes(request);
   return asks_for_file ? Need::user : need;
+}
+
+ChannelRights User::channel_rights() const {
+  if (channels) return *channels;
+  ChannelRights rights{write, write};
+  for (const KeyPattern& pattern : read)
+    if (std::ranges::count(rights.subscribe, pattern) == 0) rights.subscribe.push_back(pattern);
+  return rights;
 }
 
 Access::Access(std::vector<User>&& users, bool far_plain, std::string digest, SecretNumbers& numbers)
@@ -154,12 +166,28 @@ bool Access::may(Who who, Need need, KeyView key) const {
       return all(user->write);
     case Need::any_write:
       return !user->write.empty() || user->operate;
+    case Need::publish:
+      return any_matches(user->may_publish(), key.bytes());
+    case Need::all_channels:
+      return may_subscribe(who, "*", true);
     case Need::status:
       return user->status || user->operate;
     case Need::operate:
       return user->operate;
   }
   return false;
+}
+
+bool Access::may_subscribe(Who who, BytesView name, bool is_pattern) const {
+  if (is_open() || who == kNodeItself) return true;
+  const User* user = user_of(who);
+  if (user == nullptr) return false;
+  const size_t wildcard = is_pattern ? name.find_first_of("*?[\\") : BytesView::npos;
+  const auto allows = [&](const std::vector<KeyPattern>& patterns) {
+    return wildcard == BytesView::npos ? any_matches(patterns, name)
+                                       : covers(patterns, name.substr(0, wildcard));
+  };
+  return user->channels ? allows(user->channels->subscribe) : allows(user->write) || allows(user->read);
 }
 
 Result<Admitted> Access::admit(Who who, Request&& request) const {

@@ -9,6 +9,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -38,7 +39,16 @@ struct KeyPattern {
   Bytes text;
   bool all_that_begin_so = false;
   bool matches(BytesView key) const { return all_that_begin_so ? key.starts_with(text) : key == text; }
+  friend bool operator==(const KeyPattern&, const KeyPattern&) = default;
 };
+
+// Patterns of channels have the form of those of keys.
+struct ChannelRights {
+  std::vector<KeyPattern> publish, subscribe;
+  friend bool operator==(const ChannelRights&, const ChannelRights&) = default;
+};
+inline constexpr const char* kNoChannel =
+    "this user has no permissions to access one of the channels used as arguments";
 
 struct User {
   std::string name;
@@ -48,6 +58,12 @@ struct User {
   UserLimits limits = {};            // as the file has them
   // What the user has used on this node. Only the users of a running node have one.
   std::shared_ptr<Allowance> allowance = {};
+  // Without these, the user has the same rights to channels as to the keys of the same names.
+  std::optional<ChannelRights> channels = {};
+
+  const std::vector<KeyPattern>& may_publish() const { return channels ? channels->publish : write; }
+  // The rights in effect, whether the file names them or not.
+  ChannelRights channel_rights() const;
 };
 inline constexpr std::string_view kCurveSecret = "curve:";              // and the public key behind it
 inline constexpr std::string_view kCertificateSecret = "certificate:";  // and the SHA-256 of its public key
@@ -84,6 +100,8 @@ class Access {
   const User* user_of(Who who) const;
   bool knows(Who who) const { return is_open() || who == kNodeItself || user_of(who) != nullptr; }
   bool may(Who who, Need need, KeyView key = {}) const;
+  // Whether `who` may subscribe to the channel, or to every channel that the glob pattern matches.
+  bool may_subscribe(Who who, BytesView name, bool is_pattern) const;
   // The allowance of the user behind a secret, or nullptr.
   const std::shared_ptr<Allowance>& allowance_of(Who who) const;
   // The figures of the users who have limits.

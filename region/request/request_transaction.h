@@ -7,6 +7,9 @@
 // their digests. Response::found: the token held and the commands ran; values: their replies; number: 1 if
 // they have written.
 //
+// Scripts that may publish add a flag and an argument, and their replies may begin with their messages
+// (region/pubsub/script_messages.h).
+//
 // Many or large replies come in portions. Response::value is then a cursor for Op::transaction_replies, and
 // the first value of the next portion continues the last value of this portion.
 //

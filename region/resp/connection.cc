@@ -99,6 +99,8 @@ void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
 void Connection::go_on(std::vector<Asked>& asked) {
   if (postponed_.any()) repeat_read(asked);
   if (execution_) run_transaction(asked);
+  if (awaiting_turn_ > 0) take_turn(asked);
+  if (session_.subscriber && !holds_messages()) release_messages();
   if (input_.size() == read_ || blocked()) return;
   read_ += begin_commands(BytesView(input_).substr(read_), asked);
   if (read_ == input_.size()) {
@@ -178,7 +180,8 @@ void Connection::resume(std::vector<Asked>& asked) {
 bool Connection::follows_all(const std::vector<BytesView>& words) const {
   if (session_.queued) return equals(words.front(), "exec");
   const Command* command = find_command(words.front());
-  return command != nullptr && (looks_at_all_keys(*command) || (command->flags & Command::kSetsQuorum) != 0);
+  return command != nullptr && (looks_at_all_keys(*command) || (command->flags & Command::kSetsQuorum) != 0 ||
+                                follows_for_messages(*command));
 }
 
 // Replies go straight to the output where nothing is before them.
@@ -223,6 +226,7 @@ void Connection::queue(const Command& command, const std::vector<BytesView>& wor
 
 void Connection::begin_command(const std::vector<BytesView>& words, std::vector<Asked>& asked) {
   ++commands_;
+  if (session_.subscriber) release_messages();  // The command may end the subscriptions.
   const Command* command = find_command(words.front());
   if (command == nullptr) {
     // A web page that posts to this port: what follows its head would be taken for commands.
@@ -246,6 +250,11 @@ void Connection::begin_command(const std::vector<BytesView>& words, std::vector<
     node_.note_refused(session_, command->name);
     return refuse(*fault);
   }
+  if (session_.subscriber || session_.queued)
+    if (const auto fault = why_not_with_messages(*command)) {
+      node_.statistics->reject(command->number);
+      return refuse(*fault);
+    }
   session_.is_default |=
       !node_.access->is_open() && session_.who == region::Who{} && !is_for_anybody(*command, words);
   if (session_.queued && (command->flags & Command::kAtOnce) == 0) return queue(*command, words);
@@ -303,6 +312,7 @@ void Connection::refuse_late(Slot&& slot) {
 }
 
 void Connection::tick(Instant now, std::vector<Asked>& asked) {
+  if (session_.subscriber && !holds_messages()) release_messages();
   if (!wrong_password_ || now - *wrong_password_ < kGuessEvery) return;
   wrong_password_.reset();
   const uint32_t index = wrong_slot_ - first_slot_;
@@ -334,6 +344,7 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
     conversation.left_out = execution_->keys_left_out();
   else if ((command.flags & Command::kBlocks) != 0)
     conversation.blocking = {.connection = session_.id, .is_abandoned = ended_};
+  if ((command.flags & Command::kScript) != 0) let_publish(conversation);
   Routine routine = (command.routine != nullptr ? command.routine : in_portions)(conversation, node_);
   if (!converse(std::move(slot), std::move(routine), asked)) return;
   // What it has not asked yet would be overtaken.
@@ -352,6 +363,7 @@ Connection::Slot Connection::slot_for_routine(const Command& command, const std:
   slot.conversation->who = who;
   slot.conversation->writes = (command.flags & Command::kWrite) != 0;
   slot.conversation->watched = session_.queued ? nullptr : &session_.watched;
+  slot.conversation->session = &session_;
   slot.conversation->database = session_.database;
   slot.command = command.number;
   slot.begun = node_.statistics->now();
@@ -440,6 +452,10 @@ void Connection::answer(uint32_t number, uint32_t part, region::Response&& respo
   const size_t before = output_.size();
   if (slot.conversation) {
     slot.conversation->answer(part, std::move(response));
+    if (slot.conversation->awaits_turn) {
+      ++awaiting_turn_;
+      return take_turn(asked);
+    }
     if (!slot.conversation->done()) return take_asked(number, *slot.conversation, asked);
     if (barrier_ == slot.conversation.get()) barrier_ = nullptr;
     session_.closing |= slot.conversation->blocking.gave_up;
@@ -529,6 +545,7 @@ void Connection::finish_slots() {
 }
 
 std::vector<Bytes> Connection::take_output() {
+  if (closing()) session_.subscriber.reset();
   if (region::Allowance* limits = session_.seat.limits()) {
     const size_t prepaid = std::min(prepaid_bytes_, output_.size());
     prepaid_bytes_ -= prepaid;

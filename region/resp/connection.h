@@ -36,6 +36,7 @@ struct ConnectionLimits {
   size_t output_bytes_max = 1u << 20;         // waiting: no further command is begun
   size_t output_bytes_pressed = 64u << 10;    // the same, while all connections together have too much
   size_t input_bytes_max = 256u << 10;        // waiting whole: nothing more is read
+  size_t message_bytes_max = 8u << 20;        // of published messages that wait, without the largest of them
   size_t input_bytes_unread_max = 32u << 20;  // the same, behind output that the client has to read first
 };
 
@@ -60,6 +61,10 @@ class Connection {
   void receive(BytesView bytes, std::vector<Asked>& asked);
   // The answer to what was asked. Another one to the same is ignored.
   void answer(uint32_t slot, uint32_t number, region::Response&& response, std::vector<Asked>& asked);
+  // A published message for this subscriber, from render_message(). False: the client has too much unread,
+  // and has to be disconnected.
+  bool push(BytesView message);
+  size_t unread_message_bytes() const;
   // What is to be written, in order. `unwritten`: what was taken before and has not left yet.
   std::vector<Bytes> take_output();
   // `pressed`: all connections together have too much output that waits.
@@ -91,7 +96,7 @@ class Connection {
   bool finished() const {
     return !has_work() && output_.empty() && (closing() || (ended_ && !(has_input() && blocked())));
   }
-  bool idle() const { return !has_work() && !has_input(); }
+  bool idle() const { return !has_work() && !has_input() && !session_.subscriber; }
   // A transaction, or a write of several steps, has begun and has more to ask.
   bool is_half_done() const { return execution_ != nullptr || (barrier_ != nullptr && barrier_writes_); }
   // The beginning of a command waits for its end.
@@ -152,6 +157,14 @@ class Connection {
   void run_transaction(std::vector<Asked>& asked);
   void begin_step(std::vector<Asked>& asked);
   void take_asked(uint32_t slot, Conversation& conversation, std::vector<Asked>& asked);
+  // connection_messages.cc
+  bool follows_for_messages(const Command& command) const;
+  std::optional<std::string> why_not_with_messages(const Command& command) const;
+  bool holds_messages() const;
+  void release_messages();
+  void let_publish(Conversation& script) const;
+  void take_turn(std::vector<Asked>& asked);
+
   void prepare(region::Request& request, bool names_database) const;
   bool fits(const Slot& slot, const region::Response& response) const;
   bool postpones(uint32_t number, const region::Response& response);
@@ -183,8 +196,9 @@ class Connection {
   Output output_;
   size_t output_bytes_ = 0, ahead_bytes_ = 0, unwritten_ = 0;
   size_t items_in_work_ = 0;
-  size_t answered_ = 0;     // up to pipeline_max
-  size_t reply_bytes_ = 1;  // of the largest of the latest replies
+  size_t awaiting_turn_ = 0;  // conversations
+  size_t answered_ = 0;       // up to pipeline_max
+  size_t reply_bytes_ = 1;    // of the largest of the latest replies
   bool pressed_ = false;
   bool ended_ = false;
   std::optional<Instant> wrong_password_;  // since then this command waits for its answer:

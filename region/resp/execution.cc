@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "region/resp/dispatch/channels.h"
+
 namespace atolldb::resp {
 
 namespace {
@@ -57,8 +59,10 @@ Execution::Execution(Session& session, const Node& node, Prng& random)
       watched_(std::exchange(session.watched, {})),
       plan_(transaction_->commands(), session.database, watched_),
       replies_(transaction_->commands(), *node.room),
+      messages_(transaction_->commands()),
+      grant_(grant_of(node, session.who)),
       previews_(plan_, node, name_) {
-  adopt(plan_.steps(node.takes_transactions() ? Grouping::whole : Grouping::none));
+  if (!adopt(plan_.steps(node.takes_transactions() ? Grouping::whole : Grouping::none))) messages_.take();
   if (needs_name(steps_, watched_)) name_ = random_place(random);
 }
 
@@ -96,7 +100,7 @@ bool Execution::replies_must_wait(const Step& step) const {
 
 bool Execution::can_begin() const {
   if (is_fetch_due()) return running_.empty();
-  if (steps_.empty()) return false;
+  if (steps_.empty()) return running_.empty() && !messages_.empty();
   if (running_.empty()) return true;
   const bool runs_alone = runs_guarded_ || running_.back().kind == Step::Kind::preview;
   return steps_.front().joins && !runs_alone && !is_guarded(steps_.front());
@@ -104,6 +108,7 @@ bool Execution::can_begin() const {
 
 const QueuedCommand* Execution::begin_step() {
   if (is_fetch_due()) steps_.push_front({.kind = Step::Kind::fetch});
+  if (steps_.empty()) steps_.push_back({.kind = Step::Kind::publish});
   Step& step = running_.emplace_back(std::move(steps_.front()));
   steps_.pop_front();
   if (step.has_key && replies_must_wait(step)) step.kind = Step::Kind::group;
@@ -119,6 +124,7 @@ Routine Execution::routine(Conversation& conversation) {
   if (step.kind == Step::Kind::preview) return previews_.run(conversation, step, steps_);
   if (step.kind == Step::Kind::unhold) return previews_.release(conversation);
   if (step.kind == Step::Kind::fetch) return fetch_replies(conversation);
+  if (step.kind == Step::Kind::publish) return publish_messages(conversation);
   return step.kind == Step::Kind::check ? check_watches(conversation, step.writes)
                                         : release_watches(conversation);
 }
@@ -129,6 +135,7 @@ void Execution::end_step(Output&& reply, bool of_script) {
     const Piece& piece = step.pieces.front();
     note_outcome(of_script ? BytesView() : reply.front(),
                  may_change_something(*transaction_->commands()[piece.command].command));
+    if (of_script) messages_.take_from_script(piece.command, reply);
     replies_.set(piece, std::move(reply));
   } else if (step.kind == Step::Kind::preview) {
     end_previews(step);
@@ -175,6 +182,25 @@ void Execution::skip_steps() {
     if (steps_.front().kind != Step::Kind::preview)
       for (const Piece& piece : steps_.front().pieces) replies_.set(piece, reply);
   if (previews_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
+  for (const uint32_t command : messages_.drop_commands()) replies_.set({command}, reply);
+  if (watch_failed_) messages_.take();
+}
+
+// A script has its reply already, so only PUBLISH reports a failure.
+Routine Execution::publish_messages(Conversation& c) {
+  TransactionMessages::Batch batch = messages_.take();
+  std::vector<region::Response> responses = co_await c.ask_all(std::move(batch.requests));
+  for (const auto& [command, request] : batch.commands) {
+    node_.statistics->begin(transaction_->commands()[command].command->number);
+    Output output;
+    Writer reply(output, protocol_, *node_.statistics);
+    if (responses[request].outcome == region::Outcome::done)
+      reply.integer(responses[request].number);
+    else
+      render_failure(reply, responses[request]);
+    note_outcome(output.front(), true);
+    replies_.set({command}, std::move(output));
+  }
 }
 
 // -- the reply
@@ -213,7 +239,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
     co_await c.ask(std::move(lookup));
   region::Request request = request_for(step, c.reply.protocol());
   if (guarded) request.args[0] = watched_.tokens.find(step.key)->second;
-  GroupReplies replies(step, transaction_->commands(), *node_.statistics, replies_);
+  GroupReplies replies(step, transaction_->commands(), *node_.statistics, replies_, messages_);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request))) {
     fail_group(step, replies, not_carried_out(region::Outcome::rejected, Errc::busy, kNoRoomForCommands));
@@ -267,12 +293,14 @@ Routine Execution::fetch_replies(Conversation& c) {
 
 region::Request Execution::request_for(const Step& step, Protocol protocol) {
   GroupCommands commands;
+  bool has_script = false;
   for (const Piece& piece : step.pieces) {
     const QueuedCommand& queued = transaction_->commands()[piece.command];
     if (piece.previewed_keys > 0)
       commands.add(previews_.recorded(piece));
     else
       commands.add(queued, piece, step.key);
+    has_script = has_script || (queued.command->flags & Command::kScript) != 0;
   }
   region::Request request = request_of_group(step.key, step.writes, std::move(commands), name_);
   add_texts(request, plan_, step, node_);
@@ -281,6 +309,7 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
                    (step.is_continued ? region::kTransactionGoesOn : 0) |
                    (step.continues ? region::kTransactionContinues : 0);
   request.passes_holds = step.passes_holds;
+  if (has_script) grant_.add_to(request);
   return request;
 }
 

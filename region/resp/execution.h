@@ -18,6 +18,7 @@
 #include "region/resp/dispatch/command.h"
 #include "region/resp/group_replies.h"
 #include "region/resp/previews.h"
+#include "region/resp/transaction_messages.h"
 #include "region/resp/transaction_replies.h"
 
 namespace atolldb::resp {
@@ -37,6 +38,8 @@ class Execution {
   Routine routine(Conversation& conversation);
   // The sorted keys that the command of the latest step has to leave out. They last until that step ends.
   std::span<const KeyView> keys_left_out() const { return running_.back().left_out; }
+  // Where the transaction's scripts may publish.
+  const pubsub::Grant& grant() const { return grant_; }
   // The oldest step that has begun has ended. `reply` is that of a command. A script's reply may be any
   // error.
   void end_step(Output&& reply, bool of_script);
@@ -46,7 +49,7 @@ class Execution {
   bool is_written() const { return is_written_; }
 
  private:
-  bool has_ended() const { return steps_.empty() && running_.empty(); }
+  bool has_ended() const { return steps_.empty() && running_.empty() && messages_.empty(); }
   bool adopt(Result<std::deque<Step>>&& steps);
   bool is_fetch_due() const;
   bool replies_must_wait(const Step& step) const;
@@ -62,6 +65,7 @@ class Execution {
   void split_group(const Step& step, GroupReplies& replies);
   void keep_if_incomplete(GroupReplies&& replies);
   Routine fetch_replies(Conversation& c);
+  Routine publish_messages(Conversation& c);
   void end_previews(const Step& step);
 
   Routine check_watches(Conversation& c, bool claims);
@@ -76,6 +80,8 @@ class Execution {
   std::deque<Step> steps_;    // that have not begun
   std::deque<Step> running_;  // in the order in which they began
   TransactionReplies replies_;
+  TransactionMessages messages_;
+  const pubsub::Grant grant_;
   // The groups whose further replies wait at their coordinators, by the next command that they answer.
   std::multimap<uint32_t, GroupReplies> incomplete_;
   Bytes name_;  // of this transaction's claims and holds

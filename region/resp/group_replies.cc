@@ -10,8 +10,8 @@ constexpr uint32_t kPortionDeadlineMs = 30'000;
 }  // namespace
 
 GroupReplies::GroupReplies(const Step& group, const std::vector<QueuedCommand>& commands,
-                           Statistics& statistics, TransactionReplies& replies)
-    : commands_(commands), statistics_(statistics), replies_(replies), key_(group.key) {
+                           Statistics& statistics, TransactionReplies& replies, TransactionMessages& messages)
+    : commands_(commands), statistics_(statistics), replies_(replies), messages_(messages), key_(group.key) {
   pieces_.reserve(group.pieces.size());
   for (const Piece& piece : group.pieces) (piece.previewed_keys > 0 ? previewed_ : pieces_).push_back(piece);
 }
@@ -34,9 +34,11 @@ bool GroupReplies::take(region::Response&& portion) {
 }
 
 void GroupReplies::set_next(Bytes&& reply) {
+  const bool of_script = (commands_[next_command()].command->flags & Command::kScript) != 0;
+  const bool had_messages = of_script && messages_.take_from_script(next_command(), reply);
   count_call(reply);
   const Piece& piece = pieces_[next_++];
-  const bool is_large = reply.size() >= region::kLargeReplyBytes;
+  const bool is_large = !had_messages && reply.size() >= region::kLargeReplyBytes;
   if (is_large || (reply.empty() && large_)) {
     if (is_large) large_ = std::make_shared<const Bytes>(std::move(reply));
     return replies_.set(piece, large_);

@@ -7,15 +7,16 @@
 
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command.h"
+#include "region/resp/transaction_messages.h"
 #include "region/resp/transaction_replies.h"
 
 namespace atolldb::resp {
 
 class GroupReplies {
  public:
-  // `commands`, `statistics` and `replies` outlive the object.
+  // `commands`, `statistics`, `replies` and `messages` outlive the object.
   GroupReplies(const Step& group, const std::vector<QueuedCommand>& commands, Statistics& statistics,
-               TransactionReplies& replies);
+               TransactionReplies& replies, TransactionMessages& messages);
 
   // Takes the next portion. Returns false, and takes nothing, if it has too many or too few replies.
   bool take(region::Response&& portion);
@@ -34,6 +35,7 @@ class GroupReplies {
   const std::vector<QueuedCommand>& commands_;
   Statistics& statistics_;
   TransactionReplies& replies_;
+  TransactionMessages& messages_;
   KeyView key_;
   std::vector<Piece> pieces_;     // that get a reply from the coordinator
   std::vector<Piece> previewed_;  // until the group is known to have run

@@ -153,13 +153,14 @@ void KeyCommands::begin_routine(const region::Request& transaction, const Comman
                                 const std::vector<BytesView>& words) {
   if ((command.flags & Command::kScript) != 0 && !std::exchange(knows_texts_, true)) {
     node_.scripts = std::make_shared<region::KnownScripts>();
-    for (size_t i = region::kTransactionTextsFrom; i < transaction.args.size(); ++i)
+    for (size_t i = region::kTransactionTextsFrom; i < pubsub::arguments_of(transaction).size(); ++i)
       if (const Bytes& text = transaction.args[i]; text.size() <= region::kScriptBytesMax)
         node_.scripts->add(script_digest(text), text);
   }
   Conversation& conversation =
       conversation_.emplace(std::vector<Bytes>(words.begin(), words.end()), session_.protocol, random_,
                             *node_.statistics, Hold(*node_.room));
+  if ((command.flags & Command::kScript) != 0) conversation.grant = pubsub::Grant::of(transaction);
   const auto of_large_write = pops_in_portions(words) ? pop_in_portions : in_portions;
   conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
   take_asked();
@@ -195,7 +196,7 @@ void KeyCommands::answer(region::Response&& response) {
 void KeyCommands::end_command(Output&& output) {
   if (is_preview_) return;
   Bytes reply = std::move(output).joined();
-  if (reply.size() >= region::kLargeReplyBytes) {
+  if (reply.size() >= region::kLargeReplyBytes && !pubsub::has_messages(reply)) {
     if (last_large_ && replies_[*last_large_] == reply)
       Bytes().swap(reply);
     else

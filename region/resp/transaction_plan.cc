@@ -72,7 +72,7 @@ bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
   if (is_named(command, {"script"}))
     return equals(queued.words[1], "load") ? contents.has_evalsha_ro : contents.has_script;
   if (is_named(command, {"flushdb", "flushall"})) return contents.combines_keys && flushes_keys(queued);
-  return looks_at_all_keys(command) && !lists_keys(command) && !is_named(command, {"info"});
+  return looks_at_all_keys(command) && !lists_keys(command) && !is_named(command, {"info", "pubsub"});
 }
 
 // By itself such a command would not be isolated, because it reads in pages or writes in portions, or it
@@ -94,11 +94,13 @@ class Planner {
         segment_(first) {
     if (grouping != Grouping::none && (contents_.combines_keys || contents_.splits_by_key)) count_keys(first);
     const auto end = static_cast<uint32_t>(commands_.size());
-    for (uint32_t index = first; index < end && !refusal_; ++index)
+    for (uint32_t index = first; index < end && !refusal_; ++index) {
+      if ((commands_[index].command->flags & Command::kPublishes) != 0) continue;
       if (grouping == Grouping::none)
         add_alone(index);
       else
         add(index);
+    }
     if (refusal_) return;
     place_tokens(end);
     if (passed_groups_ > 0)

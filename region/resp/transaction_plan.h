@@ -7,7 +7,7 @@
 // They are previewed first (previews.h), and then have a piece in the group of each key. A command on all
 // keys has a piece in each group that it would split (left_out.h). A command that changes how later commands
 // run ends all groups, and the transaction is refused if that would split a group. Steps follow each other,
-// except in bulk runs.
+// except in bulk runs. PUBLISH has no step: all messages leave at the end (transaction_messages.h).
 
 #include <cstdint>
 #include <deque>
@@ -38,6 +38,7 @@ struct Step {
     preview,  // previews the commands that are its pieces
     fetch,    // fetches more replies of a group that has ended; no plan has this step
     unhold,   // ends the holds of previews whose groups will not run; no plan has this step
+    publish,  // publishes the transaction's messages; no plan has this step
     check,    // checks the watched keys, and claims them if the transaction writes
     release,  // ends those claims
   };

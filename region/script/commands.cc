@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/ensure.h"
+#include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/key_commands.h"
@@ -13,7 +14,7 @@ namespace {
 
 using resp::Command;
 
-constexpr uint64_t kCommandSteps = 120, kRefusedSteps = 500, kAnsweredValueSteps = 20;
+constexpr uint64_t kCommandSteps = 120, kRefusedSteps = 500, kAnsweredValueSteps = 20, kPublishSteps = 100;
 constexpr size_t kWordShown = 128;
 
 bool is_one_of(const Command& command, std::initializer_list<BytesView> names) {
@@ -23,7 +24,7 @@ bool is_one_of(const Command& command, std::initializer_list<BytesView> names) {
 // Atoll's own commands name updates, and a draft's have no names yet. The commands that store sets are of
 // several keys.
 bool is_for_scripts(const Command& command) {
-  if (is_one_of(command, {"echo", "ping", "select", "time"})) return true;
+  if (is_one_of(command, {"echo", "ping", "publish", "select", "spublish", "time"})) return true;
   const bool has_keys = command.first_key != 0 || (command.flags & Command::kCountedKeys) != 0;
   return has_keys && (command.flags & (Command::kStores | Command::kScript)) == 0 &&
          BytesView(command.group) != "atoll";
@@ -81,8 +82,10 @@ std::optional<std::string> Commands::why_not(const Run& run, const std::vector<B
   if (!is_for_scripts(*command))
     return std::string("NOTOFFERED This Redis command is not allowed from script: '") + command->name + "'";
   if (auto fault = resp::subcommand_fault(*command, words)) return fault;
-  if (run.read_only && (command->flags & Command::kWrite) != 0)
+  if (run.read_only && (command->flags & (Command::kWrite | Command::kPublishes)) != 0)
     return "ERR Write commands are not allowed from read-only scripts.";
+  if ((command->flags & Command::kPublishes) != 0 && !pubsub::Grant::of(run.script).allows(words[1]))
+    return resp::why_no_messages(node_).value_or(std::string("NOPERM ") + region::kNoChannel);
   for (const BytesView key : resp::keys_of(*command, words))
     if (run.context.key == nullptr || KeyView(key, session_.database) != KeyView(run.script.key))
       return "NOTOFFERED Script attempted to access the key '" + Bytes(key.substr(0, kWordShown)) +
@@ -101,11 +104,36 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
   }
   const Command& command = *resp::find_command(words.front());
   if (!run.budget.spend(own_steps(command, words))) return {};
-  if (command.run != nullptr)
+  if ((command.flags & Command::kPublishes) != 0)
+    publish(run, command, words, out);
+  else if (command.run != nullptr)
     run_handler(run, command, words, out);
   else
     run_routine(run, command, words, out);
   return run.budget.spend_bytes(out.size()) ? joined(std::move(out)) : Bytes();
+}
+
+// The message leaves later, from the client's node. The reply counts the subscribers that this node knows
+// now.
+void Commands::publish(Run& run, const Command& command, const std::vector<BytesView>& words,
+                       resp::Output& out) const {
+  resp::Writer reply = writer(out, run.protocol);
+  const size_t bytes = pubsub::kEntryBytes + words[1].size() + words[2].size();
+  if (const Status fits = pubsub::check_name(words[1]); !fits)
+    return reply.error(resp::text_of(fits.error()));
+  if (words[2].size() > pubsub::kPayloadBytesMax ||
+      run.message_bytes + bytes > pubsub::kScriptMessageBytesMax)
+    return reply.error(
+        resp::kTooLarge +
+        ("a script can publish messages of " + std::to_string(pubsub::kPayloadBytesMax >> 20)) +
+        " MiB each, and of " + std::to_string(pubsub::kScriptMessageBytesMax >> 20) + " MiB together");
+  const pubsub::Kind kind = resp::kind_of(command);
+  const Result<int64_t> subscribers = node_.audience(kind, words[1]);
+  if (!subscribers) return reply.error(resp::text_of(subscribers.error()));
+  if (!run.budget.spend(kPublishSteps)) return;
+  run.message_bytes += bytes;
+  run.messages.push_back({kind, Bytes(words[1]), Bytes(words[2])});
+  reply.integer(*subscribers);
 }
 
 void Commands::run_handler(Run& run, const Command& command, const std::vector<BytesView>& words,

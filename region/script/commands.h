@@ -17,6 +17,7 @@ class Commands {
   Commands(const Commands&) = delete;
   Commands& operator=(const Commands&) = delete;
 
+  void set_audience(pubsub::Audience audience) { node_.audience = std::move(audience); }
   void begin(const Run& run);
   // The reply in the run's protocol, errors included. It counts for nothing once the budget is spent.
   Bytes call(Run& run, const std::vector<BytesView>& words);
@@ -31,6 +32,8 @@ class Commands {
   }
 
  private:
+  void publish(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
+               resp::Output& out) const;
   void run_handler(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
                    resp::Output& out);
   void run_routine(Run& run, const resp::Command& command, const std::vector<BytesView>& words,

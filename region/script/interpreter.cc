@@ -94,7 +94,7 @@ int run_protected(lua_State* lua) {
   lua_pushcfunction(lua, note_line);
   push_script(lua);
   set_texts(lua, "KEYS", {&script.key.bytes(), run.context.key == nullptr ? size_t{0} : size_t{1}});
-  set_texts(lua, "ARGV", script.args);
+  set_texts(lua, "ARGV", pubsub::arguments_of(script));
   const bool ended_well = lua_pcall(lua, 0, 1, -2) == 0;
   spend(lua, 0);
   const bool three = (script.amount & region::kScriptResp3) != 0;
@@ -125,6 +125,8 @@ LuaInterpreter::LuaInterpreter(uint64_t steps_max, Clock clock)
       commands_(std::make_unique<Commands>()) {}
 
 LuaInterpreter::~LuaInterpreter() = default;
+
+void LuaInterpreter::set_audience(pubsub::Audience audience) { commands_->set_audience(std::move(audience)); }
 
 size_t LuaInterpreter::state_bytes() const { return sandbox_->state_bytes() + cache_.bytes(); }
 
@@ -161,11 +163,12 @@ void LuaInterpreter::execute(const CompiledScript& code, const region::Request& 
     outcome.error = resp::kTooLarge +
                     ("the script's reply is larger than " + std::to_string(kReplyBytesMax >> 20)) +
                     " MiB, or than the memory that is left, and nothing was done: let it return less";
+  if (!outcome.error) pubsub::put_messages_before(outcome.ran.reply, std::move(run.messages));
 }
 
 region::Interpreter::Ran LuaInterpreter::run(const region::Request& script, const Context& context) {
   Outcome outcome;
-  outcome.read_only = script.op == region::Op::script_read;
+  outcome.read_only = script.op == region::Op::script_read || (script.amount & region::kScriptReadOnly) != 0;
   BytesView source = script.value;
   outcome.error = read_shebang(source, outcome.read_only);
   const CompiledScript* code = outcome.error ? nullptr : compiled(source, outcome);

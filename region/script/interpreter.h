@@ -4,6 +4,7 @@
 
 #include <memory>
 
+#include "region/pubsub/script_messages.h"
 #include "region/request/request_script.h"
 #include "region/script/compiled_scripts.h"
 
@@ -29,6 +30,8 @@ class LuaInterpreter final : public region::Interpreter {
   std::unique_ptr<region::TransactionCommands> begin_transaction(uint64_t seed) override;
   uint64_t steps_max() const override { return steps_max_; }
   Duration time_used() const override { return clock_ == nullptr ? Duration{} : clock_(); }
+  // Says what PUBLISH returns in a script. At first no channel has subscribers.
+  void set_audience(pubsub::Audience audience);
   // The memory of Lua between two runs, with the compiled scripts.
   size_t state_bytes() const;
 

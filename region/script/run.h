@@ -5,6 +5,7 @@
 #include <lua5.1/lua.hpp>
 
 #include "crdt/base/prng.h"
+#include "region/pubsub/script_messages.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/writer.h"
 
@@ -21,7 +22,9 @@ struct Run {
   bool read_only = false;
   resp::Protocol protocol = resp::Protocol::resp2;  // of the replies to redis.call()
   int error_line = 0;
-  int protected_calls = 0;  // that are under way
+  int protected_calls = 0;                     // that are under way
+  std::vector<pubsub::Message> messages = {};  // that the script has published
+  size_t message_bytes = 0;
 };
 
 // Requires: a script runs in this state.

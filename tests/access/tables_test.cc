@@ -165,6 +165,11 @@ struct Site {
 
 const std::vector<std::string> kUsers{"nobody", "reader", "writer", "operator"};
 
+bool names_channel(const resp::Command& command) {
+  return (command.flags & (resp::Command::kPublishes | resp::Command::kSubscribes)) != 0 &&
+         command.arity != -1;
+}
+
 // As few words as it takes.
 std::vector<Bytes> words_of(const resp::Command& command, const Bytes& key) {
   if ((command.flags & resp::Command::kScript) != 0)
@@ -178,6 +183,7 @@ std::vector<Bytes> words_of(const resp::Command& command, const Bytes& key) {
   }
   const bool counted = (command.flags & resp::Command::kCountedKeys) != 0;
   if (counted && (command.flags & resp::Command::kStores) != 0) return {command.name, key, "1", key};
+  if (names_channel(command)) words[1] = key;  // These users have the channels of their keys.
   const auto first = counted ? resp::key_count_at(command) + 1 : static_cast<size_t>(command.first_key);
   if (first == 0) return words;
   const size_t last = counted || command.last_key >= 0
@@ -191,6 +197,8 @@ Does what(const resp::Command& command) {
   static const std::set<std::string> kGreetings{"auth", "quit", "reset"}, kOfAllKeys{"flushall", "flushdb"};
   if (kGreetings.contains(command.name)) return Does::greet;
   if (kOfAllKeys.contains(command.name)) return Does::all;
+  if (names_channel(command))
+    return (command.flags & resp::Command::kPublishes) != 0 ? Does::write : Does::read;
   const bool has_key =
       command.first_key != 0 || (command.flags & (resp::Command::kCountedKeys | resp::Command::kScript)) != 0;
   if (!has_key) return Does::ask;
@@ -219,7 +227,8 @@ Does what(Op op) {
       {Op::cut, Does::operate},      {Op::heal, Does::operate},     {Op::file, Does::operate},
       {Op::script_alone, Does::ask}, {Op::find_scripts, Does::ask}, {Op::forget_scripts, Does::write_any},
       {Op::hot, Does::ask},          {Op::cluster, Does::ask_node}, {Op::await_items, Does::ask},
-      {Op::end_wait, Does::ask}};
+      {Op::end_wait, Does::ask},     {Op::announce, Does::ask},     {Op::channels, Does::all},
+      {Op::subscribers, Does::all}};
   if (const auto found = kWithoutKey.find(op); found != kWithoutKey.end()) return found->second;
   const bool only_looks =
       op == Op::inspect || op == Op::inspect_all || op == Op::route || op == Op::transaction_replies;

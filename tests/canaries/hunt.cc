@@ -10,6 +10,7 @@
 #include "tests/sim/failover_runs.h"
 #include "tests/sim/healing_runs.h"
 #include "tests/sim/planted.h"
+#include "tests/sim/pubsub/run.h"
 #include "tests/sim/run.h"
 #include "tests/sim/weak_runs.h"
 #include "tests/storage/lives.h"
@@ -211,6 +212,7 @@ std::vector<std::string> checkers() {
   std::vector<std::string> out{"G13", "lives", "model", "planted", "failovers", "healing", "detours"};
   out.emplace_back("backlogs");
   out.emplace_back("weak");
+  out.emplace_back("pubsub");
   const sim::History history;
   sim::Probes probes;
   const sim::Facts facts(topology::Topology{}, {}, probes);
@@ -247,6 +249,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("detour: ")) {
     const auto wrong = sim::run_detour(where, seed);
     return wrong ? Catch{"detours", *wrong} : Catch{};
+  }
+  if (where == "pubsub") {
+    const auto wrong = sim::run_pubsub(seed);
+    return wrong ? Catch{"pubsub", *wrong} : Catch{};
   }
   if (where.starts_with("disk")) return lives(where, seed);
   const sim::Plan plan = plan_of(where, seed);

@@ -27,6 +27,14 @@ const std::vector<Hunt>& hunts() {
       {Canary::confirmed_before_the_read, "epochs", 1, 150},
       {Canary::promise_of_any_epoch_confirms, "epochs", 1, 150},
       {Canary::promise_confirms_later_reads, "epochs", 1, 150},
+      {Canary::late_message_delivered, "pubsub", 9'500'000, 9'500'200},
+      {Canary::unknown_is_nobody, "pubsub", 9'500'000, 9'500'200},
+      {Canary::outdated_copy_is_current, "pubsub", 9'500'000, 9'500'200},
+      {Canary::copy_takes_any_chunk, "pubsub", 9'500'000, 9'500'200},
+      {Canary::copy_skips_tombstones, "pubsub", 9'500'000, 9'500'200},
+      {Canary::link_outlives_process, "pubsub", 9'500'000, 9'500'200},
+      {Canary::subscribed_before_known, "pubsub", 9'500'000, 9'500'200},
+      {Canary::new_process_publishes_at_once, "pubsub", 9'500'000, 9'500'200},
       {Canary::read_before_settled, "restarts", 63, 600},  // hazard 45
       {Canary::sum_before_settled, "sums", 385, 1000},
       {Canary::deposed_is_rejected, "epochs", 1, 150},       // hazard 20

@@ -51,7 +51,7 @@ def calls_of(library, key):
         (library.script, "1$"),
         (with_text(library.script, "while true do end"), "raised .*TOOLARGE"),
         (pfadd, "raised .*NOTOFFERED"),
-        (["publish", "news", "hi"], "raised .*NOTOFFERED"),
+        (["rename", "old", "new"], "raised .*NOTOFFERED"),
         (["set", "large", LARGE], "raised .*TOOLARGE"),
         (["get", "k" * 481], "raised .*TOOLARGE"),
         (append, "1$"),

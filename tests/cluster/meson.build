@@ -87,6 +87,13 @@ test('cluster sorted sets, full size', python, args: [files('zsets_test.py')],
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 
 detour_environment = {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()}
+test('cluster pub/sub', python, args: [files('pubsub_test.py')], env: cluster_environment,
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+foreach name : ['pubsub_faults', 'pubsub_programs']
+  test('cluster ' + name.replace('_', ' '), python, args: [files(name + '_test.py')], env: detour_environment,
+    depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
+endforeach
+
 test('cluster detour', python, args: [files('detour_test.py'), 'Detour'], env: detour_environment,
   depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
 test('cluster detours, hard cases', python, args: [files('detour_test.py'), 'HardDetours'], env: detour_environment,

@@ -53,7 +53,9 @@ constexpr const char* kOptions[] = {"0",
 // The name of a command, and mostly of one of its subcommands.
 void add_command(fuzz::Input& input, std::vector<Bytes>& words) {
   const auto all = resp::all_commands();
-  const resp::Command& command = all[input.below(all.size())];
+  const resp::Command& chosen = all[input.below(all.size())];
+  // A command on subscriptions has one reply for each name, so it cannot be counted.
+  const resp::Command& command = (chosen.flags & resp::Command::kSubscribes) != 0 ? all.front() : chosen;
   words.emplace_back(command.name);
   const size_t known = command.subcommands.size();
   if (known == 0) return;

@@ -52,7 +52,7 @@ inline void pass_reply(BytesView& rest) {
       rest.remove_prefix(size + 2);
       continue;
     }
-    check(kind == '*' || kind == '~' || kind == '%', "a reply of no known kind");
+    check(kind == '*' || kind == '~' || kind == '%' || kind == '>', "a reply of no known kind");
     left += kind == '%' ? 2 * size : size;
   }
 }

@@ -13,7 +13,7 @@ STORE = ["storage/interface/store.h", "storage/interface/outbox.h", "storage/int
 FORMS = ["crdt/base", "crdt", "topology", "region/request"]
 CORES = [*FORMS, "region/core", "wan/core"]
 DAEMON = [*CORES, "storage", "region/node", "wan/io", "region/resp", "region/script", "region/http",
-          "region/diagnosis"]
+          "region/diagnosis", "region/pubsub"]
 
 # Layer -> what it may include besides itself. A name ending in ".h" is one header.
 LAYERS = {
@@ -25,9 +25,10 @@ LAYERS = {
     "region/diagnosis": ["crdt/base", "topology"],
     "region/core": FORMS + STORE,
     "wan/core": ["crdt/base", "crdt", "topology", *STORE],
-    "region/node": CORES + STORE,
-    "region/resp": ["crdt/base", "region/request"],
-    "region/script": ["crdt/base", "region/request", "region/resp"],
+    "region/pubsub": ["crdt/base", "crdt", "region/request"],
+    "region/node": [*CORES, *STORE, "region/pubsub"],
+    "region/resp": ["crdt/base", "region/request", "region/pubsub"],
+    "region/script": ["crdt/base", "region/request", "region/pubsub", "region/resp"],
     "region/http": ["crdt/base", "topology", "region/request", "region/diagnosis"],
     "client": FORMS,
     "wan/io": [*CORES, "storage", "region/node"],
@@ -72,7 +73,7 @@ LIBRARIES = [
 
 # Protocol logic owns no thread, socket, file, clock or dice.
 PURE_LAYERS = ("crdt/base", "crdt", "region/request", "region/core", "wan/core", "region/node", "region/resp",
-               "region/script", "region/http", "region/diagnosis")
+               "region/script", "region/http", "region/diagnosis", "region/pubsub")
 IMPURE = re.compile(r"^(thread|mutex|shared_mutex|condition_variable|future|semaphore|barrier|latch|chrono|ctime|"
                     r"random|iostream|fstream|filesystem|csignal|time\.h|unistd\.h|fcntl\.h|poll\.h|pthread\.h|"
                     r"sys/.*|netinet/.*|arpa/.*)$")

@@ -133,6 +133,7 @@ void Engine::handle_tick(Now now) {
 }
 
 bool Engine::takes_transactions() const { return false; }
+Result<int64_t> Engine::audience(pubsub::Kind, BytesView) const { return int64_t{0}; }
 void Engine::announce_stop() {}
 void Engine::begin_drain(Now) { impl_->draining = true; }
 void Engine::end_notice(Now now) { begin_drain(now); }

@@ -133,9 +133,9 @@ TEST_CASE("RESP CLIENT INFO: the fields that clients take apart", "[resp]") {
 
 TEST_CASE("RESP: subcommands that are not offered are refused with the reason", "[resp]") {
   Asking ask;
-  CHECK(ask({"CLIENT", "LIST"}) ==
-        "-ERR unknown subcommand 'LIST'. Try CLIENT HELP. (not offered: a client cannot list "
-        "or close other connections; INFO clients counts the connections)\r\n");
+  CHECK(ask({"CLIENT", "KILL"}) ==
+        "-ERR unknown subcommand 'KILL'. Try CLIENT HELP. (not offered: a client cannot close "
+        "other connections; remove their password from the users file)\r\n");
   for (const std::vector<Bytes>& words :
        std::vector<std::vector<Bytes>>{{"OBJECT", "IDLETIME", "x"},
                                        {"CONFIG", "SET", "port", "1"},

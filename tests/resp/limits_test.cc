@@ -20,7 +20,7 @@ TEST_CASE("RESP connection: what Redis has and a node does not, and its own limi
   for (const char* name : {"FCALL", "RPOPLPUSH", "PFADD", "XADD", "RENAME"}) f.send({name, "a", "b"});
   f.send({"EVAL", "return 1", "2", "a", "b"});
   for (const Bytes& word : first_words(f.output())) CHECK(word == "-NOTOFFERED");
-  f.send({"GETX", "a"}), f.send({"CLIENT", "LIST"}), f.send({"HELLO", "4"});
+  f.send({"GETX", "a"}), f.send({"CLIENT", "KILL"}), f.send({"HELLO", "4"});
   CHECK(first_words(f.output()) == std::vector<Bytes>{"-ERR", "-ERR", "-NOPROTO"});
 }
 

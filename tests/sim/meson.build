@@ -48,6 +48,8 @@ sim_lib = static_library('sim',
   'plan.cc',
   'planted.cc',
   'probes.cc',
+  'pubsub/mesh.cc',
+  'pubsub/run.cc',
   'report.cc',
   'run.cc',
   'scenario.cc',
@@ -101,6 +103,9 @@ test('simulator: backups, more seeds', sim_test, args: '[many-backups]', suite: 
 test('simulator: seeds', sim_test, args: only_file + '[#seeds_test]', suite: ['sim'], timeout: 600, priority: 1)
 test('simulator: weak quorums', sim_test, args: only_file + '[#weak_quorums_test]~[weak-seeds]', suite: ['sim'], timeout: 120)
 test('simulator: weak quorums, more seeds', sim_test, args: '[weak-seeds]', suite: ['long'], timeout: 600)
+pubsub_test = executable('pubsub_test', 'pubsub/broker_test.cc', dependencies: [sim_dep, catch_main_dep])
+test('simulator: pub/sub', pubsub_test, suite: ['sim'], timeout: 120)
+test('simulator: pub/sub, more seeds', pubsub_test, args: '[pubsub-seeds]', suite: ['long'], timeout: 600)
 test('simulator: growth', sim_test, args: only_file + '[#scale_test]', suite: ['sim'], timeout: 300)
 test('simulator: six hours', yielding, args: yield_args + [sim_test, '[six-hours]'], suite: ['check', 'sim'], timeout: 900,
   priority: 85)

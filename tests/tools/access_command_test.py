@@ -284,6 +284,18 @@ class Check(Access):
                 self.assertNotIn(secret, shown)
 
 
+class Channels(Access):
+    def test_the_channels_of_the_keys_stay_when_others_are_added(self):
+        self.done("init")
+        self.done("add", "shop", "--write", "shop:*", "--read", "motd")
+        self.assertNotIn("publish", self.users()["shop"])
+        self.done("add", "shop", "--subscribe", "news")
+        self.done("remove", "shop", "--publish", "shop:*")
+        shop = self.users()["shop"]
+        self.assertEqual((shop["publish"], shop["subscribe"]), ([], ["shop:*", "motd", "news"]))
+        self.assertIn("channel prefixes", self.refused("add", "shop", "--publish", "a*b"))
+
+
 class Import(Access):
     def setUp(self):
         super().setUp()
@@ -295,7 +307,7 @@ class Import(Access):
         self.assertIn("1 user was added", out)
         self.assertIn("bob: is off, and was left out", err)
         self.assertEqual(self.users()["alice"], {"name": "alice", "write": ["shop:*"], "read": [], "may": [],
-                                                 "secrets": ["password"]})
+                                                 "secrets": ["password"], "publish": [], "subscribe": []})
         self.assertIn("has a user \"alice\" already", self.refused("import", "users.acl"))
 
     def test_nothing_is_added_when_one_rule_has_no_counterpart(self):

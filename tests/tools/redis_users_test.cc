@@ -60,6 +60,23 @@ TEST_CASE("redis users: later rules take back earlier ones", "[tools]") {
   CHECK(redis.users[1].secrets == Texts{region::password_secret("new")});
 }
 
+TEST_CASE("redis users: rules on channels, nobody gains a channel by its keys", "[tools]") {
+  const RedisUsers redis = users_from(
+      "user a on >s ~* resetchannels +@all\nuser b on >s ~b:* &old resetchannels &news &b:* &x?y +@all "
+      "-publish\n"
+      "user c on >s ~* &* +@read +@write\nuser d on >s allchannels +@pubsub\nuser e on >s ~* &* +@all");
+  const auto channels = [&](size_t user) {
+    return std::pair(values_of(redis.users.at(user), "publish"),
+                     values_of(redis.users.at(user), "subscribe"));
+  };
+  CHECK(channels(0) == std::pair(Texts{}, Texts{}));
+  CHECK(channels(1) == std::pair(Texts{}, Texts{"news", "b:*"}));
+  CHECK(channels(2) == std::pair(Texts{}, Texts{}));
+  CHECK(channels(3) == std::pair(Texts{"*"}, Texts{"*"}));
+  CHECK_FALSE(redis.users.at(4).channels);  // The file needs no entries for this user.
+  CHECK_THAT(redis.remarks.at(0), Catch::StartsWith("b: &x?y was left out"));
+}
+
 TEST_CASE("redis users: what differs from Redis is said", "[tools]") {
   const RedisUsers redis = users_from(
       "user a off nopass ~* +@all\nuser b >secret ~* +@all\nuser c on >secret\nuser d on >s %W~log:* +@all\n"

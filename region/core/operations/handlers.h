@@ -31,6 +31,7 @@ using PartitionWrite = Result<crdt::Mutation>(const NodeState& node, Partition& 
 #define ATOLL_HANDLER_coordinator(effect, handler)
 #define ATOLL_HANDLER_node(effect, handler)
 #define ATOLL_HANDLER_engine(effect, handler)
+#define ATOLL_HANDLER_broker(effect, handler)
 #define ATOLL_OPERATION(name, number, effect, right, site, handler, ...) ATOLL_HANDLER_##site(effect, handler)
 #include "region/request/operations.def"
 #undef ATOLL_OPERATION
@@ -39,5 +40,6 @@ using PartitionWrite = Result<crdt::Mutation>(const NodeState& node, Partition& 
 #undef ATOLL_HANDLER_coordinator
 #undef ATOLL_HANDLER_node
 #undef ATOLL_HANDLER_engine
+#undef ATOLL_HANDLER_broker
 
 }  // namespace atolldb::region

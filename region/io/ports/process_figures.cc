@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "region/io/ports/resp_server.h"
+#include "region/io/ports/resp_peer.h"
 
 namespace atolldb::region {
 namespace {
@@ -36,6 +36,14 @@ void add_process_figures(resp::NodeFigures& figures) {
       static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
   figures.cpu_user_seconds = seconds_of(usage.ru_utime);
   figures.cpu_system_seconds = seconds_of(usage.ru_stime);
+}
+
+std::vector<resp::ClientState> RespServer::clients() const {
+  std::vector<resp::ClientState> out;
+  for (const auto& peer : peers_)
+    if (peer && peer->is_open())
+      out.push_back({&peer->connection.session(), now_ - peer->heard, peer->input_bytes, peer->output_bytes});
+  return out;
 }
 
 resp::NodeFigures RespServer::figures() const {

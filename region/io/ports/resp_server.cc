@@ -64,6 +64,7 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
       scratch_(std::make_unique_for_overwrite<char[]>(kScratchBytes)) {
   ensure(epoll_ >= 0, "the system has a descriptor for an epoll set");
   node_.figures = [this] { return figures(); };
+  node_.clients = [this] { return clients(); };
   node_.wall_us = [] {
     timespec now{};
     clock_gettime(CLOCK_REALTIME, &now);
@@ -134,10 +135,11 @@ RespServer::Peer* RespServer::welcome(int fd, const std::string& from, std::uniq
   free_.pop_back();
   generation_ = (generation_ + 1) & kNumberMax;
   ++count_;
+  const Name name{number, generation_};
   peers_[number] = std::make_unique<Peer>(
-      fd, Name{number, generation_},
-      resp::Connection(++connections_, {from, local_address(fd), fd, stream != nullptr}, node_, random_,
-                       limits_.connection));
+      fd, name,
+      resp::Connection(++connections_, {from, local_address(fd), fd, stream != nullptr, name.packed()}, node_,
+                       random_, limits_.connection));
   Peer& peer = *peers_[number];
   peer.heard = peer.wrote = now_;
   peer.begun = stream != nullptr;
@@ -158,7 +160,7 @@ bool RespServer::watch(Peer& peer) {
   if (events == peer.watched) return true;
   epoll_event event{};
   event.events = events;
-  event.data.u64 = uint64_t{peer.name.generation} << 32 | peer.name.number;
+  event.data.u64 = peer.name.packed();
   const int how = peer.watched == 0 ? EPOLL_CTL_ADD : events == 0 ? EPOLL_CTL_DEL : EPOLL_CTL_MOD;
   if (epoll_ctl(epoll_, how, peer.fd, &event) != 0) return false;
   peer.watched = events;
@@ -186,7 +188,7 @@ void RespServer::receive(Instant now) {
       take_agreed();
       continue;
     }
-    const Name name{static_cast<uint32_t>(event.data.u64), static_cast<uint32_t>(event.data.u64 >> 32)};
+    const Name name = Name::unpack(event.data.u64);
     Peer* peer = find(name);
     if (peer == nullptr) continue;
     if (peer->waiting_to_write && (event.events & ~uint32_t{EPOLLIN}) != 0) {

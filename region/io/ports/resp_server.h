@@ -40,8 +40,9 @@ struct RespLimits {
   size_t connections_max = 10'000;
   // Waiting to be begun. A read that is pending when it is reached adds 64 KiB at most.
   size_t input_bytes_all_max = 128u << 20;
-  size_t input_bytes_small = 64u << 10;      // connections with no more than this are read from in any case
-  size_t output_bytes_all_max = 256u << 20;  // beyond, connections with more than a little of it wait
+  size_t input_bytes_small = 64u << 10;       // connections with no more than this are read from in any case
+  size_t output_bytes_all_max = 256u << 20;   // beyond, connections with more than a little of it wait
+  size_t message_bytes_all_max = 128u << 20;  // that subscribers have not read; beyond, the slowest must go
   Duration half_sent_max = Duration::seconds(30);  // a command that does not go on
   Duration unread_max = Duration::seconds(30);     // answers that are not taken
   Duration leave_max =
@@ -70,6 +71,8 @@ class RespServer {
   // `set_now`: how long commands took is measured up to there.
   void reply(const node::ClientId& to, Response&& response);
   void set_now(Instant now);
+  // Gives the message to its subscribers, and disconnects those that have too much unread.
+  void deliver(const pubsub::Message& message);
   // Writes what is there to be written.
   void flush(Instant now);
   // Resumes connections that have waited for their user's limits. Once a second, it ends stalled connections.
@@ -101,6 +104,10 @@ class RespServer {
   struct Name {  // of a connection: its place, which others will have, and which of them it is
     uint32_t number, generation;
     bool operator==(const Name&) const = default;
+    uint64_t packed() const { return uint64_t{generation} << 32 | number; }
+    static Name unpack(uint64_t both) {
+      return {static_cast<uint32_t>(both), static_cast<uint32_t>(both >> 32)};
+    }
   };
   using Slowed = std::multimap<Instant, Name>;
 
@@ -114,6 +121,11 @@ class RespServer {
   bool is_in_debt(const Peer& peer) const;
   void note_slowed(Peer& peer);
   void resume_slowed(Instant until);
+  void push(const Name& name, BytesView message);
+  void bound_unread_messages();
+  void dismiss_forbidden_subscribers();
+  void disconnect_subscriber(Peer& peer, const char* why);
+  std::vector<resp::ClientState> clients() const;
   void note_unknown(const resp::Session& session);
   void note_refused(const resp::Session& session, const char* command);
   std::optional<Who> sign_in(const resp::Session& session, BytesView user, BytesView password);
@@ -169,13 +181,14 @@ class RespServer {
   std::vector<Name> paused_;
   Slowed slowed_;                              // by the time at which their user's limits let them go on
   size_t input_bytes_ = 0, output_bytes_ = 0;  // that wait, of all connections
+  size_t pushed_bytes_ = 0;                    // since the unread messages were last added up
   std::optional<Name> favoured_;               // reads on although there is too much input
   Instant favoured_since_{INT64_MIN / 2};
   Instant now_, next_tick_, started_;
   bool draining_ = false, accepting_ = false;
   uint64_t connections_ = 0, refused_ = 0, commands_ = 0, input_total_ = 0, output_total_ = 0;
   uint64_t commands_before_ = 0, commands_a_second_ = 0;  // at the last tick, and between the last two
-  wan::LogLimit refused_log_, ended_log_, wrong_log_, forbidden_log_;
+  wan::LogLimit refused_log_, ended_log_, wrong_log_, forbidden_log_, subscriber_log_;
   wan::LogLimit unknown_log_{Duration::seconds(60)};
   std::unique_ptr<char[]> scratch_;
   std::unique_ptr<Handshakes> handshakes_;  // none: connections are unencrypted

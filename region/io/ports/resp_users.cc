@@ -17,6 +17,7 @@ void RespServer::set_access(std::shared_ptr<const Access> access) {
   node_.access = std::move(access);
   if (handshakes_) handshakes_->ask_for_certificates(node_.access->knows_certificates());
   resume_slowed(Instant::never());  // Their limits may have been raised.
+  dismiss_forbidden_subscribers();
 }
 
 // Whether the connection's next command would have to wait for its user's limits.

@@ -52,13 +52,14 @@ std::vector<std::string> read_rights(const Section& section, std::string_view ke
 }
 
 std::vector<KeyPattern> read_patterns(const Section& section, std::string_view key) {
-  constexpr std::string_view kForm =
-      "keys, or key prefixes followed by a star: \"shop:*\"; a star is allowed only at the end";
+  const bool of_keys = key == "write" || key == "read";
+  const std::string form = std::string(of_keys ? "keys, or key" : "channels, or channel") +
+                           " prefixes followed by a star: \"shop:*\"; a star is allowed only at the end";
   std::vector<KeyPattern> out;
-  for (std::string& text : read_rights(section, key, kForm)) {
+  for (std::string& text : read_rights(section, key, form)) {
     const bool open = text.ends_with('*');
     if (open) text.pop_back();
-    if (text.size() > kKeyBytesMax || text.find('*') != std::string::npos) section.fail_value(key, kForm);
+    if (text.size() > kKeyBytesMax || text.find('*') != std::string::npos) section.fail_value(key, form);
     out.push_back({std::move(text), open});
   }
   return out;
@@ -85,8 +86,8 @@ void read_secrets(const Section& section, User& user) {
 }
 
 User read_user(Section section) {
-  section.allow({"name", "write", "read", "may", "secrets", "requests_per_second_max", "bytes_per_second_max",
-                 "connections_max"});
+  section.allow({"name", "write", "read", "publish", "subscribe", "may", "secrets", "requests_per_second_max",
+                 "bytes_per_second_max", "connections_max"});
   User user;
   constexpr std::string_view kName = "a name without blanks and colons, of at most 128 characters";
   user.name = section.required_text("name", kName);
@@ -94,6 +95,8 @@ User read_user(Section section) {
   section.rename("[[user]] \"" + user.name + "\"");
   user.write = read_patterns(section, "write");
   user.read = read_patterns(section, "read");
+  if (section.find("publish") != nullptr || section.find("subscribe") != nullptr)
+    user.channels = ChannelRights{read_patterns(section, "publish"), read_patterns(section, "subscribe")};
   constexpr std::string_view kMay = "\"status\", \"operate\" or both";
   for (const std::string& right : read_rights(section, "may", kMay)) {
     if (right != "status" && right != "operate") section.fail_value("may", kMay);

@@ -1,5 +1,8 @@
 // CLIENT: what a connection says of itself, and is told.
 
+#include <algorithm>
+#include <set>
+
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
 
@@ -28,42 +31,87 @@ void set_info(Call& call) {
   call.reply.ok();
 }
 
-// The fields of Redis 7.0 in their order, which clients take apart by name, then those of 7.2. A connection
-// that asks has no other command in hand, no subscription and no transaction.
-void info(Call& call) {
-  const Session& session = call.session;
-  size_t argument_bytes = 0, command_bytes = 3 + std::to_string(call.words.size()).size();
-  for (const BytesView word : call.words) {
-    argument_bytes += word.size();
-    command_bytes += 5 + std::to_string(word.size()).size() + word.size();
+size_t subscriptions_of(const Session& session, pubsub::Kind kind) {
+  return session.subscriber ? session.subscriber->names(kind).size() : 0;
+}
+
+// The fields of Redis 7.0 in their order, which clients take apart by name, then those of 7.2. Only the
+// connection that asks has a known command.
+std::string describe(const Call& call, const ClientState& client) {
+  const Session& session = *client.session;
+  const bool asks = &session == &call.session;
+  size_t argument_bytes = 0, command_bytes = client.input_bytes;
+  if (asks) {
+    command_bytes = 3 + std::to_string(call.words.size()).size();
+    for (const BytesView word : call.words) {
+      argument_bytes += word.size();
+      command_bytes += 5 + std::to_string(word.size()).size() + word.size();
+    }
   }
   std::string out;
   const auto field = [&](const char* name, const std::string& value) {
     out += (out.empty() ? "" : " ") + std::string(name) + "=" + value;
   };
   const Duration age = call.node.statistics->now() - session.since;
+  const std::string flags = std::string(session.subscriber ? "P" : "") + (session.queued ? "x" : "");
   field("id", std::to_string(session.id));
   field("addr", session.endpoint.peer);
   field("laddr", session.endpoint.local);
   field("fd", std::to_string(session.endpoint.descriptor));
   field("name", session.name);
   field("age", std::to_string(age.as_millis() / 1000));
-  out += " idle=0 flags=N";
+  field("idle", std::to_string(client.idle.as_millis() / 1000));
+  field("flags", flags.empty() ? "N" : flags);
   field("db", std::to_string(session.database));
-  out += " sub=0 psub=0 ssub=0 multi=-1";
+  field("sub", std::to_string(subscriptions_of(session, pubsub::Kind::channel)));
+  field("psub", std::to_string(subscriptions_of(session, pubsub::Kind::pattern)));
+  field("ssub", std::to_string(subscriptions_of(session, pubsub::Kind::shard)));
+  field("multi", session.queued ? std::to_string(session.queued->commands().size()) : "-1");
   field("qbuf", std::to_string(command_bytes));
   field("qbuf-free", "0");
   field("argv-mem", std::to_string(argument_bytes));
-  out += " multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem=0";
-  field("tot-mem", std::to_string(command_bytes + argument_bytes));
+  out += " multi-mem=0 rbs=0 rbp=0 obl=0 oll=0";
+  field("omem", std::to_string(client.output_bytes));
+  field("tot-mem", std::to_string(command_bytes + argument_bytes + client.output_bytes));
   const region::User* user = call.node.access->user_of(session.who);
-  out += " events=r cmd=client|info";
+  field("events", "r");
+  field("cmd", asks ? "client|" + lower(call.words[1]) : "NULL");
   field("user", user != nullptr ? user->name : region::kDefaultUser);
   field("redir", "-1");
   field("resp", std::to_string(static_cast<int>(session.protocol)));
   field("lib-name", session.lib_name);
   field("lib-ver", session.lib_version);
-  call.reply.verbatim(out + "\n");
+  return out + "\n";
+}
+
+void info(Call& call) { call.reply.verbatim(describe(call, {&call.session, {}, 0, 0})); }
+
+// A user who may not see the node's state sees only its own connections.
+void list_clients(Call& call) {
+  const bool by_type = call.words.size() == 4 && equals(call.words[2], "type");
+  const bool by_id = call.words.size() > 3 && equals(call.words[2], "id");
+  if (call.words.size() > 2 && !by_type && !by_id) return call.reply.error(kSyntax);
+  const Bytes type = by_type ? lower(call.words[3]) : Bytes();
+  constexpr std::array<BytesView, 5> kTypes{"normal", "pubsub", "master", "replica", "slave"};
+  if (by_type && std::ranges::count(kTypes, type) == 0)
+    return call.reply.error("ERR Unknown client type '" + Bytes(call.words[3].substr(0, 128)) + "'");
+  std::set<uint64_t> ids;
+  for (const BytesView word : call.words.from(by_id ? 3 : call.words.size())) {
+    const auto number = parse_number(word);
+    if (!number) return call.reply.error("ERR Invalid client ID");
+    ids.insert(static_cast<uint64_t>(*number));
+  }
+  const region::Access& access = *call.node.access;
+  const bool sees_all = access.may(call.session.who, region::Need::status);
+  std::string out;
+  for (const ClientState& client : call.node.clients()) {
+    const Session& session = *client.session;
+    if (by_type && type != (session.subscriber ? "pubsub" : "normal")) continue;
+    if (by_id && !ids.contains(session.id)) continue;
+    if (sees_all || access.user_of(session.who) == access.user_of(call.session.who))
+      out += describe(call, client);
+  }
+  call.reply.verbatim(out);
 }
 
 // Nothing is evicted here, and nobody asks when a key was read.
@@ -93,13 +141,14 @@ constexpr Subcommand kSubcommands[] = {
     {"setinfo", 4, "lib-name|lib-ver <value>", set_info},
     {"info", 2, "", info},
     {"unblock", -3, "<id> [timeout|error]", unblock},
+    {"list", -2, "[TYPE normal|pubsub] | [ID <id> ...]", list_clients},
     {"no-evict", 3, "on|off", on_or_off},
     {"no-touch", 3, "on|off", on_or_off},
 };
 
 constexpr Command kClientCommands[] = {
     {"client", -2, Command::kConnection | Command::kFast, 0, 0, 0, "connection",
-     "Names or describes the connection.", run_subcommand, nullptr, kSubcommands},
+     "Names the connection, or describes connections.", run_subcommand, nullptr, kSubcommands},
 };
 
 }  // namespace

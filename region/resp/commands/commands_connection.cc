@@ -8,6 +8,11 @@ namespace {
 
 void ping(Call& call) {
   if (call.words.size() > 2) return call.reply.error("ERR wrong number of arguments for 'ping' command");
+  if (call.session.subscriber && !call.reply.three()) {  // Such a client reads every reply as a message.
+    call.reply.array(2);
+    call.reply.bulk(BytesView("pong"));
+    return call.reply.bulk(call.words.size() == 2 ? call.words[1] : BytesView());
+  }
   if (call.words.size() == 2) return call.reply.bulk(call.words[1]);
   call.reply.simple("PONG");
 }
@@ -24,6 +29,7 @@ void reset(Call& call) {
   call.session.who = call.session.shown;
   call.session.queued.reset();
   call.session.watched = {};
+  call.session.subscriber.reset();
   call.session.name.clear();
   call.session.r = call.session.w = call.session.database = 0;
   call.session.seen.clear();

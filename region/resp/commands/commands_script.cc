@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "region/request/request_script.h"
+#include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/protocol/script_digest.h"
@@ -33,6 +34,8 @@ Request script_request(const Conversation& c, BytesView text, bool read_only) {
   const Words arguments = c.words.from(has_key ? 4 : 3);
   request.args.assign(arguments.begin(), arguments.end());
   request.amount = c.reply.three() ? region::kScriptResp3 : 0;
+  if (read_only && !has_key) request.amount |= region::kScriptReadOnly;
+  c.grant.add_to(request);
   return request;
 }
 
@@ -46,6 +49,17 @@ void pass_on_reply(Conversation& c, Response&& ran) {
     c.output.append(std::move(ran.value));
 }
 
+// The requests that publish a script's messages, which are taken out of its reply. The script has taken
+// effect, so its reply stands even if they fail.
+std::vector<Request> publications_of(Conversation& c, Response& ran) {
+  std::vector<Request> requests;
+  if (!c.publishes) return requests;
+  for (pubsub::Message& message : pubsub::take_messages(ran.value))
+    requests.push_back(publish_request(std::move(message)));
+  c.awaits_turn = !requests.empty();
+  return requests;
+}
+
 // The text is known from now on: clients send EVALSHA behind an EVAL without waiting for its reply.
 template <bool read_only>
 Routine eval(Conversation& c, const Node& node) {
@@ -54,6 +68,8 @@ Routine eval(Conversation& c, const Node& node) {
   node.scripts->add(digest, c.words[1]);
   Response ran = co_await c.ask(script_request(c, c.words[1], read_only));
   if (is_new && ran.outcome == region::Outcome::done && !ran.found) node.scripts->forget(digest);
+  if (std::vector<Request> requests = publications_of(c, ran); !requests.empty())
+    co_await c.ask_all(std::move(requests));
   pass_on_reply(c, std::move(ran));
 }
 
@@ -75,10 +91,14 @@ Routine evalsha(Conversation& c, const Node& node) {
     co_await c.ask(std::move(lookup));
     text = node.scripts->find(digest);
   }
-  if (text == nullptr)
+  if (text == nullptr) {
     c.reply.error("NOSCRIPT No matching script. Please use EVAL.");
-  else
-    pass_on_reply(c, co_await c.ask(script_request(c, *text, read_only)));
+    co_return;
+  }
+  Response ran = co_await c.ask(script_request(c, *text, read_only));
+  if (std::vector<Request> requests = publications_of(c, ran); !requests.empty())
+    co_await c.ask_all(std::move(requests));
+  pass_on_reply(c, std::move(ran));
 }
 
 Routine load_script(Conversation& c, const Node& node) {

@@ -23,8 +23,7 @@ constexpr NotOffered kNotOffered[] = {
     {"xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid "
      "xtrim ",
      "streams need one global order of entries, which independent regions cannot provide"},
-    {"subscribe unsubscribe psubscribe punsubscribe publish pubsub ssubscribe sunsubscribe spublish monitor ",
-     "pub/sub and MONITOR are not implemented, because a node failure would lose messages"},
+    {"monitor ", "no node sees all commands; atoll hot shows which keys are used most"},
     {"fcall fcall_ro function ", "Redis functions are not implemented; use EVAL instead"},
     {"module debug lolwut ", "these commands are specific to redis-server"},
     {"wait ",
@@ -39,8 +38,7 @@ constexpr NotOffered kNotOffered[] = {
     {"acl|cat acl|deluser acl|dryrun acl|genpass acl|getuser acl|list acl|load acl|log acl|save acl|setuser "
      "acl|users ",
      "users are defined in a file; manage them with the command atoll access"},
-    {"client|kill client|list ",
-     "a client cannot list or close other connections; INFO clients counts the connections"},
+    {"client|kill ", "a client cannot close other connections; remove their password from the users file"},
     {"client|caching client|getredir client|tracking client|trackinginfo ",
      "client-side caching is not implemented"},
     {"client|pause client|unpause ", "a failover does not need clients to pause"},

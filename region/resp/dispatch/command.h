@@ -58,6 +58,8 @@ struct Command {
     kAdmin = 8,
     kOneStep = 16,  // a routine that asks once: the commands behind it need not wait
     kDangerous = 32,
+    kPublishes = 1U << 20,   // its first word is a channel, and its second a message
+    kSubscribes = 1U << 21,  // changes the connection's subscriptions
     kConnection = 64,
     kAtOnce = 128,           // inside a transaction, too
     kCountedKeys = 256,      // the first word says how many keys follow

@@ -19,6 +19,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/prng.h"
+#include "region/pubsub/script_messages.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/resp/dispatch/writer.h"
@@ -29,6 +30,7 @@
 namespace atolldb::resp {
 
 class Conversation;
+struct Session;
 struct WatchedKeys;
 
 // The coroutine of one command; destroying it ends it wherever it waits.
@@ -86,12 +88,17 @@ class Conversation {
   Writer reply;
   // Its requests say themselves in which database they look; otherwise in the connection's.
   bool names_databases = false;
-  bool asks_again = false;            // despite Command::kOneStep: the commands behind it have to wait
-  bool is_scripts_reply = false;      // whatever it says, the command was carried out
-  region::Who who;                    // who gave the command, or the node itself where that asks for them
-  bool has_read = false;              // it has asked for a read
-  bool writes = false;                // the command may write what it has read
-  WatchedKeys* watched = nullptr;     // of the connection; nullptr between MULTI and EXEC
+  bool asks_again = false;         // despite Command::kOneStep: the commands behind it have to wait
+  bool is_scripts_reply = false;   // whatever it says, the command was carried out
+  region::Who who;                 // who gave the command, or the node itself where that asks for them
+  bool has_read = false;           // it has asked for a read
+  bool writes = false;             // the command may write what it has read
+  WatchedKeys* watched = nullptr;  // of the connection; nullptr between MULTI and EXEC
+  Session* session = nullptr;      // of the connection; nullptr at a coordinator
+  pubsub::Grant grant;             // where a script may publish
+  // The routine publishes its script's messages. Otherwise it leaves them in its reply for its transaction.
+  bool publishes = false;
+  bool awaits_turn = false;           // what it asks next is sent when all commands before it are answered
   uint8_t database = 0;               // of the connection
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;

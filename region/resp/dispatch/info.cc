@@ -177,6 +177,9 @@ std::string info_text(const Node& node, const region::Response& response,
     out.line("rejected_connections", figures.refused_connections);
     out.line("expired_keys", number(status, "expired"));
     out.line("evicted_keys", uint64_t{0});
+    out.line("pubsub_channels", uint64_t{node.subscriptions->topics()[pubsub::Kind::channel].size()});
+    out.line("pubsub_patterns", uint64_t{node.subscriptions->topics()[pubsub::Kind::pattern].size()});
+    out.line("pubsubshard_channels", uint64_t{node.subscriptions->topics()[pubsub::Kind::shard].size()});
     out.line("total_error_replies", node.statistics->errors_total());
   }
   if (out.section("replication", "Replication")) {

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "region/resp/dispatch/channels.h"
+
 namespace atolldb::resp {
 namespace {
 
@@ -43,6 +45,7 @@ std::optional<std::string> why_forbidden(const region::Access& access, region::W
   if ((command.flags & Command::kAllKeys) != 0 && !access.may(who, all))
     return std::string("NOPERM this user has no permissions to run the '") + command.name + "' command";
   if (!may_touch_keys(access, who, command, words)) return kNoKey;
+  if (!may_use_channels(access, who, command, words)) return std::string("NOPERM ") + region::kNoChannel;
   return std::nullopt;
 }
 

@@ -6,14 +6,17 @@
 #include <memory>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
 #include "crdt/base/result.h"
+#include "region/pubsub/script_messages.h"
 #include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/resp/dispatch/statistics.h"
+#include "region/resp/dispatch/subscriber.h"
 #include "region/resp/dispatch/transaction.h"
 #include "region/resp/dispatch/writer.h"
 #include "region/resp/protocol/room.h"
@@ -25,6 +28,7 @@ struct Endpoint {
   std::string peer, local;  // address:port
   int descriptor = -1;
   bool encrypted = false;
+  uint64_t handle = 0;  // by which the owner of the socket finds a subscriber
 };
 
 struct Session {
@@ -42,11 +46,19 @@ struct Session {
   bool closing = false;                 // once what is written has left
   std::unique_ptr<Transaction> queued;  // behind MULTI
   WatchedKeys watched;
+  std::unique_ptr<Subscriber> subscriber;  // while it has subscriptions
   // What it was answered at, here and, where it has continued a token, in other regions before.
   region::Seen seen;
   bool continued = false;  // `seen` has other regions than this one: requests say so
   region::OnBehind on_behind = region::OnBehind::wait;
   std::optional<region::Behind> behind;  // of the last answer
+};
+
+// A connection as CLIENT LIST shows it.
+struct ClientState {
+  const Session* session = nullptr;
+  Duration idle;
+  size_t input_bytes = 0, output_bytes = 0;
 };
 
 // Figures that change, asked for when somebody wants to see them.
@@ -74,6 +86,9 @@ struct Node {
   std::shared_ptr<region::KnownScripts> scripts = std::make_shared<region::KnownScripts>();
   // Whether all nodes run a key's commands as one update, and keep watches.
   std::function<bool()> takes_transactions = [] { return false; };
+  std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
+  pubsub::Audience audience = [](pubsub::Kind, BytesView) { return Result<int64_t>(0); };
+  std::function<std::vector<ClientState>()> clients = [] { return std::vector<ClientState>(); };
   size_t lua_bytes = 0;  // between two scripts
   std::shared_ptr<Statistics> statistics = std::make_shared<Statistics>();
   std::shared_ptr<const region::Access> access = std::make_shared<region::Access>();

@@ -33,6 +33,8 @@ class Writer {
   // So many replies follow.
   void array(size_t count) { line('*', static_cast<int64_t>(count)); }
   void set(size_t count) { line(three() ? '~' : '*', static_cast<int64_t>(count)); }
+  void push(size_t count) { line(push_mark(protocol_), static_cast<int64_t>(count)); }
+  static char push_mark(Protocol protocol) { return protocol == Protocol::resp3 ? '>' : '*'; }
   void map(size_t pairs) { line(three() ? '%' : '*', static_cast<int64_t>(three() ? pairs : 2 * pairs)); }
 
   void set_protocol(Protocol protocol) { protocol_ = protocol; }

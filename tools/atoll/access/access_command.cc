@@ -46,6 +46,7 @@ constexpr std::string_view kHead =
 plain = "any"
 
 # `write` and `read` name keys; "shop:*" means all that begin so. Who may write may read.
+# `publish` and `subscribe` name channels. A user with neither has the channels that are named like its keys.
 # `may`: "status" shows the nodes' state and metrics, "operate" changes the cluster.
 [[user]]
 name = "ops"
@@ -64,13 +65,20 @@ secrets = ["none"]
 struct AccessOptions {
   std::string file = "access.toml";
   std::string name;
-  std::vector<std::string> write, read, may;
+  std::vector<std::string> write, read, publish, subscribe, may;
   std::string key_file, public_key, certificate, password_from, redis_file;
   size_t secret = 0;  // counts from 1
   bool open = false;
   GivenLimits limits;
 
-  bool has_rights() const { return !write.empty() || !read.empty() || !may.empty(); }
+  // By their keys in the file.
+  std::vector<std::pair<const char*, const std::vector<std::string>*>> rights() const {
+    return {
+        {"write", &write}, {"read", &read}, {"publish", &publish}, {"subscribe", &subscribe}, {"may", &may}};
+  }
+  bool has_rights() const {
+    return std::ranges::any_of(rights(), [](const auto& one) { return !one.second->empty(); });
+  }
 };
 
 std::string beside(const std::string& file, const std::string& name) {
@@ -233,9 +241,7 @@ Error no_such_user(const AccessText& access, const std::string& name, const std:
 }
 
 Status add_rights(AccessText& access, const AccessOptions& options) {
-  const std::vector<std::pair<const char*, const std::vector<std::string>*>> lists{
-      {"write", &options.write}, {"read", &options.read}, {"may", &options.may}};
-  for (const auto& [key, values] : lists)
+  for (const auto& [key, values] : options.rights())
     for (const std::string& value : *values) {
       const auto has = values_of(*access.find(options.name), key);
       if (std::ranges::count(has, value) > 0) continue;
@@ -314,9 +320,7 @@ int run_add(const AccessOptions& options, bool json) {
 }
 
 Status remove_rights(AccessText& access, const AccessOptions& options) {
-  const std::vector<std::pair<const char*, const std::vector<std::string>*>> lists{
-      {"write", &options.write}, {"read", &options.read}, {"may", &options.may}};
-  for (const auto& [key, values] : lists)
+  for (const auto& [key, values] : options.rights())
     for (const std::string& value : *values) {
       const auto has = values_of(*access.find(options.name), key);
       if (std::ranges::count(has, value) == 0)
@@ -397,6 +401,10 @@ int run_list(const AccessOptions& options, bool json) {
   const auto rules = region::parse_access(*text, options.file);
   if (!rules) return report("access list", rules.error());
   std::vector<Table::Column> columns{{"user"}, {"write"}, {"read"}, {"may"}, {"secrets"}};
+  const bool has_channels =
+      std::ranges::any_of(rules->users, [](const User& one) { return one.channels.has_value(); });
+  if (has_channels)
+    for (const char* key : {"publish", "subscribe"}) columns.push_back({key});
   const bool has_limits = std::ranges::any_of(rules->users, [](const User& one) { return one.limits.any(); });
   if (has_limits) columns.push_back({"limits on each node"});
   Table table(columns);
@@ -413,6 +421,10 @@ int run_list(const AccessOptions& options, bool json) {
       kinds[i].insert(0, std::to_string(i + 1) + " ");  // as `remove --secret` counts
     std::vector<std::string> cells{user.name, list_of_names(write), list_of_names(read), list_of_names(may),
                                    list_of_names(kinds)};
+    for (const char* key : {"publish", "subscribe"}) {
+      if (user.channels) users.back()[key] = values_of(user, key);
+      if (has_channels) cells.push_back(list_of_names(values_of(user, key)));
+    }
     if (has_limits) cells.push_back(user.limits.any() ? text_of_limits(user.limits) : "-");
     table.add(std::move(cells));
   }
@@ -479,6 +491,10 @@ void add_rights_options(CLI::App& command, AccessOptions& options) {
       "Keys that the user may read and write; 'shop:*' matches a prefix (repeatable)")
       ->type_name("PATTERN");
   add("--read", options.read, "Keys that the user may read (repeatable)")->type_name("PATTERN");
+  add("--publish", options.publish, "Channels on which the user may publish (repeatable)")
+      ->type_name("PATTERN");
+  add("--subscribe", options.subscribe, "Channels to which the user may subscribe (repeatable)")
+      ->type_name("PATTERN");
   add("--may", options.may,
       "An administrative permission: status shows node state and metrics, operate changes the cluster")
       ->type_name("RIGHT")

@@ -19,7 +19,9 @@ using topology::Value;
 
 constexpr auto kEnd = std::string::npos;
 constexpr std::string_view kBlanks = " \t";
-constexpr std::array<std::string_view, 4> kLists{"write", "read", "may", "secrets"};
+constexpr std::array<std::string_view, 6> kLists{"write", "read", "publish", "subscribe", "may", "secrets"};
+
+bool is_of_channels(std::string_view key) { return key == "publish" || key == "subscribe"; }
 
 // Where a place of the parser is, which counts characters. A byte-order mark is in line 1, which has no user.
 size_t offset_of(std::string_view text, Place place) {
@@ -178,7 +180,7 @@ std::string without_table(const std::string& text, const Value& table) {
 std::vector<std::vector<std::string>> meaning_of(const std::vector<User>& users) {
   std::vector<std::vector<std::string>> out;
   for (const User& user : users) {
-    out.push_back({user.name});
+    out.push_back({user.name, user.channels ? "channels" : ""});
     for (const std::string_view key : kLists) {
       const auto values = values_of(user, key);
       out.push_back(values);
@@ -194,14 +196,19 @@ void set_values(User& user, std::string_view key, const std::vector<std::string>
     user.status = std::ranges::count(values, "status") > 0;
     user.operate = std::ranges::count(values, "operate") > 0;
   }
-  if (key != "write" && key != "read") return;
-  auto& patterns = key == "write" ? user.write : user.read;
+  if (key == "secrets" || key == "may") return;
+  region::ChannelRights channels = user.channel_rights();
+  auto& patterns = key == "write"     ? user.write
+                   : key == "read"    ? user.read
+                   : key == "publish" ? channels.publish
+                                      : channels.subscribe;
   patterns.clear();
   for (std::string value : values) {
     const bool open = value.ends_with('*');
     if (open) value.pop_back();
     patterns.push_back({std::move(value), open});
   }
+  if (is_of_channels(key)) user.channels = std::move(channels);
 }
 
 std::string list_of(const std::vector<std::string>& values) {
@@ -226,7 +233,11 @@ std::vector<std::string> values_of(const User& user, std::string_view key) {
     if (user.operate) out.emplace_back("operate");
     return out;
   }
-  for (const KeyPattern& pattern : key == "write" ? user.write : user.read)
+  const region::ChannelRights channels = user.channel_rights();
+  for (const KeyPattern& pattern : key == "write"     ? user.write
+                                   : key == "read"    ? user.read
+                                   : key == "publish" ? channels.publish
+                                                      : channels.subscribe)
     out.push_back(pattern.text + (pattern.all_that_begin_so ? "*" : ""));
   return out;
 }
@@ -285,7 +296,8 @@ Status AccessText::add_users(const std::vector<User>& users) {
   for (const User& user : users) {
     added += feed + "[[user]]" + feed + "name = " + toml_text(user.name) + feed;
     for (const std::string_view key : kLists)
-      if (const auto values = values_of(user, key); !values.empty())
+      if (const auto values = values_of(user, key);
+          is_of_channels(key) ? user.channels.has_value() : !values.empty())
         added += std::string(key) + " = " + list_of(values) + feed;
     expected.push_back(user);
   }
@@ -300,7 +312,21 @@ Status AccessText::remove_user(const std::string& name) {
   return accept(without_table(text_, *table), expected);
 }
 
+Status AccessText::name_channels(const std::string& name) {
+  const Value* table = find_table(document_, name);
+  if (table == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
+  std::vector<User> expected = rules_.users;
+  User& user = *std::ranges::find(expected, name, &User::name);
+  if (user.channels) return ok();
+  user.channels = user.channel_rights();
+  // Both entries go to the same place, so the second one comes to stand first.
+  const std::string with_one = with_entry(text_, *table, "subscribe", list_of(values_of(user, "subscribe")));
+  return accept(with_entry(with_one, *table, "publish", list_of(values_of(user, "publish"))), expected);
+}
+
 Status AccessText::add_value(const std::string& name, std::string_view key, const std::string& value) {
+  if (is_of_channels(key))
+    if (Status named = name_channels(name); !named) return named;
   const Value* table = find_table(document_, name);
   if (table == nullptr) return {Errc::not_found, file_ + ": found no user \"" + name + "\""};
   std::vector<User> expected = rules_.users;
@@ -316,6 +342,8 @@ Status AccessText::add_value(const std::string& name, std::string_view key, cons
 }
 
 Status AccessText::remove_value(const std::string& name, std::string_view key, const std::string& value) {
+  if (is_of_channels(key))
+    if (Status named = name_channels(name); !named) return named;
   std::vector<User> expected = rules_.users;
   const auto user = std::ranges::find(expected, name, &User::name);
   auto values = user == expected.end() ? std::vector<std::string>() : values_of(*user, key);

@@ -22,11 +22,11 @@ class AccessText {
   const region::AccessRules& rules() const { return rules_; }
   const region::User* find(std::string_view name) const;
 
-  // All of these leave the text alone when they fail.
+  // All of these leave the meaning of the text alone when they fail.
   Status add_user(const region::User& user) { return add_users({user}); }
   Status add_users(const std::vector<region::User>& users);
   Status remove_user(const std::string& name);
-  // `key`: "write", "read", "may" or "secrets"; `value` as the file has it.
+  // `key`: "write", "read", "publish", "subscribe", "may" or "secrets"; `value` as the file has it.
   Status add_value(const std::string& name, std::string_view key, const std::string& value);
   Status remove_value(const std::string& name, std::string_view key, const std::string& value);
   // The value 0 removes the limit.
@@ -34,6 +34,8 @@ class AccessText {
 
  private:
   AccessText(std::string text, std::string file) : text_(std::move(text)), file_(std::move(file)) {}
+  // Writes the rights to channels into the file, if they follow from the user's keys so far.
+  Status name_channels(const std::string& name);
   Status accept(const std::string& changed, const std::vector<region::User>& expected);
 
   std::string text_, file_;
@@ -41,7 +43,7 @@ class AccessText {
   region::AccessRules rules_;
 };
 
-// The values of `key` as the file has them.
+// The values of `key` as the file has them. Those of channels may follow from the user's keys instead.
 std::vector<std::string> values_of(const region::User& user, std::string_view key);
 
 // As a text of TOML, with its quotes.

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <optional>
 #include <set>
 
 #include "crdt/base/edited_line.h"
@@ -27,6 +28,9 @@ struct Rules {
   std::vector<std::string> secrets;
   std::vector<Pattern> patterns;
   bool read = false, write = false, all = false;  // +@read, +@write, +@all
+  bool publish = false, subscribe = false;
+  std::vector<KeyPattern> channels;
+  std::string other_channels;  // the patterns of channels that Atoll has no form for
   // The first rule that allows single data commands. It has a counterpart only beside +@read and +@write.
   std::string_view narrow;
   std::string withheld;  // the rules that forbid commands which Atoll cannot forbid by themselves
@@ -39,11 +43,27 @@ std::string in_small_letters(std::string_view text) {
   return out;
 }
 
-// Rules that change nothing here: there are no channels or selectors, and RESTORE always checks what it gets.
+// Rules that change nothing here: there are no selectors, and RESTORE always checks what it gets.
 bool has_no_effect(std::string_view rule) {
-  constexpr std::array<std::string_view, 5> kSuch{"resetchannels", "allchannels", "sanitize-payload",
-                                                  "skip-sanitize-payload", "clearselectors"};
-  return rule.starts_with('&') || std::ranges::count(kSuch, rule) > 0;
+  constexpr std::array<std::string_view, 3> kSuch{"sanitize-payload", "skip-sanitize-payload",
+                                                  "clearselectors"};
+  return std::ranges::count(kSuch, rule) > 0;
+}
+
+// Returns nothing unless the glob pattern is a name, or a prefix followed by one star.
+std::optional<KeyPattern> simple_pattern(std::string_view glob) {
+  const bool is_prefix = glob.ends_with('*');
+  if (is_prefix) glob.remove_suffix(1);
+  if (glob.find_first_of("*?[\\") != std::string_view::npos) return std::nullopt;
+  return KeyPattern{Bytes(glob), is_prefix};
+}
+
+std::string take_channels(Rules& rules, std::string_view rule) {
+  if (const auto pattern = simple_pattern(rule.substr(1)))
+    rules.channels.push_back(*pattern);
+  else
+    rules.other_channels += (rules.other_channels.empty() ? "" : " ") + printable(rule);
+  return "";
 }
 
 // Empty: taken. Otherwise what was expected.
@@ -58,12 +78,9 @@ std::string take_pattern(Rules& rules, std::string_view rule) {
       return "%R~, %W~ or %RW~ and a pattern";
     rule.remove_prefix(tilde);
   }
-  rule.remove_prefix(1);
-  pattern.keys.all_that_begin_so = rule.ends_with('*');
-  if (pattern.keys.all_that_begin_so) rule.remove_suffix(1);
-  if (rule.find_first_of("*?[\\") != std::string_view::npos)
-    return "a key, or a key prefix followed by one star";
-  pattern.keys.text = rule;
+  const auto keys = simple_pattern(rule.substr(1));
+  if (!keys) return "a key, or a key prefix followed by one star";
+  pattern.keys = *keys;
   rules.patterns.push_back(std::move(pattern));
   return "";
 }
@@ -83,6 +100,7 @@ std::string take_secret(Rules& rules, std::string_view rule) {
 
 void set_commands(Rules& rules, bool read, bool write, bool all) {
   rules.read = read, rules.write = write, rules.all = all;
+  rules.publish = rules.subscribe = all;
   rules.narrow = {};
   rules.withheld.clear();
 }
@@ -109,11 +127,19 @@ std::string take_commands(Rules& rules, std::string_view word, std::string_view 
       "failover", "latency",  "migrate",      "module",  "monitor", "psync",  "replicaof",
       "save",     "shutdown", "slaveof",      "slowlog", "sync"};
   constexpr std::array<std::string_view, 4> kByKeys{"@dangerous", "flushall", "flushdb", "keys"};
+  constexpr std::array<std::string_view, 3> kPublishing{"@pubsub", "publish", "spublish"};
+  constexpr std::array<std::string_view, 4> kSubscribing{"@pubsub", "subscribe", "psubscribe", "ssubscribe"};
+  constexpr std::array<std::string_view, 4> kBesideSubscribing{"unsubscribe", "punsubscribe", "sunsubscribe",
+                                                               "pubsub"};
   const bool allows = rule.starts_with('+');
-  if (rule.substr(1) == "@read" || rule.substr(1) == "@write") {
+  if (names_one_of(rule, kPublishing) || names_one_of(rule, kSubscribing)) {
+    if (names_one_of(rule, kPublishing)) rules.publish = allows;
+    if (names_one_of(rule, kSubscribing)) rules.subscribe = allows;
+  } else if (rule.substr(1) == "@read" || rule.substr(1) == "@write") {
     (rule.substr(1) == "@read" ? rules.read : rules.write) = allows;
     rules.all = rules.all && allows;
-  } else if (names_one_of(rule, kForNoUser) || (allows && names_one_of(rule, kForEveryUser))) {
+  } else if (names_one_of(rule, kForNoUser) ||
+             (allows && (names_one_of(rule, kForEveryUser) || names_one_of(rule, kBesideSubscribing)))) {
     return "";
   } else if (allows) {
     if (rules.narrow.empty()) rules.narrow = word;
@@ -128,6 +154,7 @@ std::string take_commands(Rules& rules, std::string_view word, std::string_view 
 std::string take_rule(Rules& rules, std::string_view word) {
   if (word.starts_with('~') || word.starts_with('%')) return take_pattern(rules, word);
   if (word.starts_with('>') || word.starts_with('#')) return take_secret(rules, word);
+  if (word.starts_with('&')) return take_channels(rules, word);
   const std::string rule = in_small_letters(word);
   if (has_no_effect(rule)) return "";
   if (rule == "on" || rule == "off")
@@ -140,6 +167,10 @@ std::string take_rule(Rules& rules, std::string_view word) {
     return take_pattern(rules, "~*");
   else if (rule == "resetkeys")
     rules.patterns.clear();
+  else if (rule == "allchannels")
+    return take_channels(rules, "&*");
+  else if (rule == "resetchannels")
+    rules.channels.clear(), rules.other_channels.clear();
   else if (rule == "reset")
     rules = Rules{rules.name};
   else if (rule == "+@all" || rule == "allcommands")
@@ -173,6 +204,13 @@ User user_of(const Rules& rules, std::vector<std::string>& remarks) {
       user.read.push_back(pattern.keys);
     reads_more |= write && !read;
   }
+  region::ChannelRights channels;
+  if (rules.publish) channels.publish = rules.channels;
+  if (rules.subscribe) channels.subscribe = rules.channels;
+  if (channels != user.channel_rights()) user.channels = channels;
+  if (!rules.other_channels.empty())
+    remarks.push_back(user.name + ": " + rules.other_channels +
+                      " was left out, because a pattern of channels may have only one star, at its end");
   if (reads_more) remarks.push_back(user.name + ": may read what it may write, unlike in Redis");
   const auto is_every_key = [](const KeyPattern& keys) {
     return keys.all_that_begin_so && keys.text.empty();
@@ -183,7 +221,7 @@ User user_of(const Rules& rules, std::vector<std::string>& remarks) {
                       (std::ranges::any_of(user.write, is_every_key)
                            ? "and FLUSHALL and FLUSHDB, because it may write every key"
                            : "but not FLUSHALL or FLUSHDB"));
-  if (user.write.empty() && user.read.empty())
+  if (user.write.empty() && user.read.empty() && channels == region::ChannelRights())
     remarks.push_back(user.name + ": may authenticate, but has permission for no key");
   if (user.secrets.empty())
     remarks.push_back(user.name +

@@ -68,6 +68,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll access", "add shop --write 'shop:*'"},
     {"atoll access init", "--file /etc/atoll/access.toml"},
     {"atoll access add", "shop --write 'shop:*'"},
+    {"atoll access add", "chat --publish 'room:*' --subscribe 'room:*'"},
     {"atoll access add", "prometheus --may status"},
     {"atoll access remove", "shop --secret 1"},
     {"atoll access remove", "shop"},

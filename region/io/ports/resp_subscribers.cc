@@ -1,0 +1,80 @@
+// How the port for Redis clients gives published messages to its subscribers. A subscriber never misses a
+// message that has reached its node: a subscriber for which there is no room is disconnected.
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "region/io/log/log_line.h"
+#include "region/io/ports/resp_peer.h"
+#include "region/resp/dispatch/channels.h"
+
+namespace atolldb::region {
+
+// Writing and disconnecting change the subscriptions, so the subscribers are collected first.
+void RespServer::deliver(const pubsub::Message& message) {
+  std::vector<std::pair<std::optional<Bytes>, std::vector<uint64_t>>> matches;
+  node_.subscriptions->topics().each_match(
+      message.kind, message.channel, [&matches](const Bytes* pattern, const auto& subscribers) {
+        matches.emplace_back(pattern != nullptr ? std::optional(*pattern) : std::nullopt,
+                             std::vector<uint64_t>(subscribers.begin(), subscribers.end()));
+      });
+  for (const auto& [pattern, handles] : matches) {
+    const Bytes rendered = resp::render_message(message, pattern ? &*pattern : nullptr);
+    for (const uint64_t handle : handles) push(Name::unpack(handle), rendered);
+  }
+}
+
+void RespServer::push(const Name& name, BytesView message) {
+  Peer* peer = find(name);
+  if (peer == nullptr || peer->is_deaf) return;
+  if (peer->unwritten == 0) peer->wrote = now_;  // The time in which the client has to read begins now.
+  if (!peer->connection.push(message)) {
+    ++node_.subscriptions->counted.disconnected;
+    return disconnect_subscriber(*peer, "it has too many unread messages");
+  }
+  ++node_.subscriptions->counted.delivered;
+  took(*peer);
+  pushed_bytes_ += message.size();
+  if (pushed_bytes_ >= limits_.message_bytes_all_max / 8) bound_unread_messages();
+}
+
+// The sockets take what they can, and then the subscribers with the most unread messages have to go.
+void RespServer::bound_unread_messages() {
+  pushed_bytes_ = 0;
+  write();
+  std::vector<std::pair<size_t, uint64_t>> unread;  // bytes, and whose they are
+  size_t total = 0;
+  for (const auto& peer : peers_) {
+    const size_t bytes = peer && !peer->is_deaf ? peer->connection.unread_message_bytes() : 0;
+    if (bytes > 0) unread.emplace_back(bytes, peer->name.packed());
+    total += bytes;
+  }
+  if (total <= limits_.message_bytes_all_max) return;
+  std::ranges::sort(unread, std::greater<>());
+  for (auto next = unread.begin(); total > limits_.message_bytes_all_max; total -= next++->first) {
+    ++node_.subscriptions->counted.disconnected;
+    disconnect_subscriber(*find(Name::unpack(next->second)),
+                          "unread messages fill this node's memory for them");
+  }
+  write();  // frees their output
+}
+
+void RespServer::dismiss_forbidden_subscribers() {
+  for (const auto& peer : peers_)
+    if (peer && !peer->is_deaf && !resp::may_stay_subscribed(*node_.access, peer->connection.session()))
+      disconnect_subscriber(*peer, "its user has lost the permission for one of its channels");
+}
+
+// The client is not told why, since the reason would stand behind all that it has not read.
+void RespServer::disconnect_subscriber(Peer& peer, const char* why) {
+  if (const auto held_back = subscriber_log_.allow(now_))
+    log_.write(LogLevel::warn, "subscriber disconnected node=" + node_.name + " door=resp client=" +
+                                   peer.connection.session().endpoint.peer + log_field("reason", why) +
+                                   " unread_bytes=" + std::to_string(peer.connection.unread_message_bytes()) +
+                                   " held_back=" + std::to_string(*held_back));
+  peer.connection.stop();
+  close(peer);
+}
+
+}  // namespace atolldb::region

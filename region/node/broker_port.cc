@@ -1,0 +1,85 @@
+#include "region/node/broker_port.h"
+
+#include <nlohmann/json.hpp>
+#include <utility>
+
+#include "region/core/formats/forms.h"
+
+namespace atolldb::node {
+
+namespace {
+// Within this time after joining, a node has heard of the nodes of other regions that run.
+constexpr Duration kHearsAllWithin = Duration::seconds(3);
+
+uint64_t process_name(uint32_t start, uint32_t random) {
+  return random == 0 ? 0 : uint64_t{start} << 32 | random;
+}
+}  // namespace
+
+// Every program that reads this form has pub/sub.
+uint64_t BrokerPort::process() const {
+  const region::NodeState& state = node_.state();
+  if (state.own.joining || state.forms.agreed < region::kFormsOrderedTypes) return 0;
+  return process_name(state.own.start, state.own.random);
+}
+
+std::string BrokerPort::why_unavailable() const {
+  const region::NodeState& state = node_.state();
+  if (state.own.joining) return "this node is starting, and has not joined its region yet; use another node";
+  std::string why = "pub/sub works once every node of all regions runs version 0.4 or later";
+  for (const auto& [number, other] : state.peers.all())
+    if (other.forms < region::kFormsOrderedTypes)
+      return why + (other.heard_of() ? ": upgrade " : ": start ") + state.name_of(number);
+  return why;
+}
+
+bool BrokerPort::is_starting() const {
+  const region::NodeState& state = node_.state();
+  return state.own.joining || state.joined_at.ns == INT64_MIN ||
+         state.now.monotonic - state.joined_at < kHearsAllWithin;
+}
+
+pubsub::Port::Peer BrokerPort::describe(const region::Peer& peer) const {
+  const uint64_t name = process_name(peer.start, peer.random);
+  return {peer.node, name, peer.local, peer.up && !peer.joining && name != 0,
+          peer.delay.round_trip(node_.state().now.monotonic)};
+}
+
+std::vector<pubsub::Port::Peer> BrokerPort::peers() const {
+  std::vector<Peer> out;
+  out.reserve(node_.state().peers.all().size());
+  for (const auto& [number, other] : node_.state().peers.all()) out.push_back(describe(other));
+  return out;
+}
+
+std::optional<pubsub::Port::Peer> BrokerPort::peer(NodeNumber node) const {
+  const region::Peer* found = node_.state().peers.find(node);
+  return found == nullptr ? std::nullopt : std::optional(describe(*found));
+}
+
+void BrokerPort::reply(const pubsub::Caller& to, region::Response&& response) {
+  region::ReplyTo client;
+  client.client = to.client;
+  client.correlation = to.correlation;
+  response.node = node_.state().self;
+  node_.work().out.reply(client, std::move(response));
+}
+
+nlohmann::json pubsub_json(const pubsub::Broker& broker, Instant now) {
+  const pubsub::Subscriptions& own = broker.subscriptions();
+  const pubsub::Broker::Counted& counted = broker.counted();
+  const bool has_lost = counted.dropped + counted.missed > 0;
+  return {
+      {"channels", own.topics()[pubsub::Kind::channel].size()},
+      {"patterns", own.topics()[pubsub::Kind::pattern].size()},
+      {"shard_channels", own.topics()[pubsub::Kind::shard].size()},
+      {"subscriptions", own.count()},
+      {"published", counted.published},
+      {"delivered", own.counted.delivered},
+      {"disconnected", own.counted.disconnected},
+      {"dropped", counted.dropped},
+      {"missed", counted.missed},
+      {"last_loss_ms", has_lost ? nlohmann::json((now - counted.last_loss).as_millis()) : nlohmann::json()}};
+}
+
+}  // namespace atolldb::node

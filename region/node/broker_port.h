@@ -1,0 +1,33 @@
+#pragma once
+// Connects pubsub::Broker with the node. The broker's messages travel in the node's ordinary frames, so they
+// follow detours and cuts like all other traffic. Owned by the engine.
+
+#include <nlohmann/json_fwd.hpp>
+
+#include "region/core/node.h"
+#include "region/pubsub/broker.h"
+
+namespace atolldb::node {
+
+class BrokerPort final : public pubsub::Port {
+ public:
+  explicit BrokerPort(region::Node& node) : node_(node) {}
+
+  uint64_t process() const override;
+  std::string why_unavailable() const override;
+  bool is_starting() const override;
+  std::vector<Peer> peers() const override;
+  std::optional<Peer> peer(NodeNumber node) const override;
+  void send(NodeNumber to, BytesView message) override { node_.work().out.send_encoded(to, message); }
+  void reply(const pubsub::Caller& to, region::Response&& response) override;
+
+ private:
+  Peer describe(const region::Peer& peer) const;
+
+  region::Node& node_;
+};
+
+// The member `pubsub` of a node's status.
+nlohmann::json pubsub_json(const pubsub::Broker& broker, Instant now);
+
+}  // namespace atolldb::node

@@ -1,0 +1,259 @@
+#include "region/pubsub/broker.h"
+
+#include <algorithm>
+#include <set>
+#include <string>
+
+#include "crdt/base/canary.h"
+#include "region/request/dispatch.h"
+
+namespace atolldb::pubsub {
+
+namespace {
+
+constexpr Duration kLookEvery = Duration::millis(50);
+constexpr Duration kWaitMax = Duration::millis(region::kDeadlineDefaultMs);
+constexpr size_t kWaitingMax = 16'384, kWaitingBytesMax = 64U << 20;
+constexpr size_t kListedBytesMax = 24U << 20;  // A list of names has to fit a client's frame.
+constexpr size_t kListedNameBytes = 32;        // beside the name
+constexpr const char* kTooManyWait = "too many commands of pub/sub wait at this node; try again soon";
+
+Result<Kind> kind_of_request(const region::Request& request) {
+  if (request.amount >= 0 && request.amount < std::ssize(kKinds)) return static_cast<Kind>(request.amount);
+  return {Errc::invalid, "found the kind " + std::to_string(request.amount) +
+                             ", expected 0 for channels, 1 for patterns or 2 for shard channels"};
+}
+
+Status check_message(const region::Request& request) {
+  if (const auto kind = kind_of_request(request); !kind || *kind == Kind::pattern)
+    return {Errc::invalid, "a message is published to a channel or to a shard channel"};
+  if (request.value.size() > kPayloadBytesMax)
+    return {Errc::too_large, "found a message of " + std::to_string(request.value.size()) +
+                                 " bytes, expected at most " + std::to_string(kPayloadBytesMax)};
+  return check_name(request.key.bytes());
+}
+
+}  // namespace
+
+// -- peers
+
+// Peers keep their links with a process that takes no part for a while, so only a new process drops its own.
+void Broker::look(Instant now) {
+  now_ = now;
+  next_look_ = now + kLookEvery;
+  is_in_use_ = is_due_ = true;
+  const uint64_t process = port_.process();
+  if (process != 0 && std::exchange(process_, process) != process) links_.clear();
+  std::erase_if(links_, [this](const auto& link) { return !port_.peer(link.first); });
+  for (const Port::Peer& peer : port_.peers()) observe(peer);
+}
+
+Link& Broker::observe(const Port::Peer& peer) {
+  const auto known = links_.find(peer.node);
+  if (known != links_.end() && known->second.peer().process != peer.process &&
+      !canary(Canary::link_outlives_process))
+    links_.erase(known);
+  Link& link = links_.try_emplace(peer.node, peer, port_, own_, directory_).first->second;
+  link.observe(now_, peer);
+  return link;
+}
+
+bool Broker::is_up(NodeNumber node) const { return links_.at(node).peer().up; }
+
+Status Broker::handle_message(Instant now, NodeNumber from, BytesView message) {
+  const auto decoded = decode_peer_message(message);
+  if (!decoded) return decoded.error();
+  const std::optional<Port::Peer> peer = port_.peer(from);
+  if (!peer || peer->process == 0 || port_.process() == 0) return ok();
+  if (!is_in_use_ || port_.process() != process_) look(now);
+  now_ = now;
+  is_due_ = true;
+  Link& link = observe(*peer);
+  const auto* published = std::get_if<Published>(&*decoded);
+  const uint64_t missed_before = counted_.missed;
+  const Head head = std::visit([](const auto& one) { return one.head; }, *decoded);
+  if (!link.admit(head, published != nullptr, counted_.missed)) return ok();
+  if (counted_.missed != missed_before) counted_.last_loss = now;
+  if (const auto* interests = std::get_if<Interests>(&*decoded)) link.on_interests(now, *interests);
+  if (const auto* receipt = std::get_if<Receipt>(&*decoded)) link.on_receipt(now, *receipt);
+  if (published == nullptr || own_.count() == 0) return ok();
+  if (published->kind != Kind::channel && published->kind != Kind::shard)
+    return {Errc::corrupt, "a published message names no kind of channel"};
+  keep_for_subscribers({published->kind, Bytes(published->channel), Bytes(published->payload)});
+  return ok();
+}
+
+void Broker::keep_for_subscribers(Message&& message) {
+  message_bytes_ += sizeof message + message.channel.size() + message.payload.size();
+  messages_.push_back(std::move(message));
+}
+
+void Broker::flush_now(Instant now) {
+  if (!is_in_use_ || port_.process() != process_) look(now);
+  now_ = now;
+  flushed_version_ = own_.log().version();
+  serve_waiting();
+  if (port_.process() != 0)
+    for (auto& [node, link] : links_) link.flush(now, wants_copies_);
+  confirm_announcements();
+  is_due_ = false;
+}
+
+// -- requests
+
+// A new process that served at once would lose the messages for the nodes that it has not heard of yet.
+bool Broker::must_wait() const {
+  if (!port_.is_starting() || canary(Canary::new_process_publishes_at_once)) return false;
+  const auto is_known = [](const auto& link) { return link.second.peer().up && link.second.is_current(); };
+  return port_.process() == 0 || !std::ranges::all_of(links_, is_known);
+}
+
+void Broker::handle_request(Instant now, Caller&& caller, region::Request&& request) {
+  now_ = now;
+  is_due_ = wants_copies_ = true;
+  if (now >= next_look_ || port_.process() != process_ || request.op == region::Op::announce) look(now);
+  if (waiting_.empty() && !must_wait()) return serve(caller, std::move(request));
+  const size_t bytes = region::bytes_of(request);
+  if (waiting_.size() == kWaitingMax || waiting_bytes_ + bytes > kWaitingBytesMax)
+    return reject(caller, {Errc::busy, kTooManyWait});
+  waiting_bytes_ += bytes;
+  waiting_.push_back({std::move(caller), std::move(request), now + kWaitMax});
+}
+
+void Broker::serve_waiting() {
+  if (waiting_.empty()) return;
+  const bool waits = must_wait();
+  for (; !waiting_.empty() && (!waits || now_ >= waiting_.front().deadline); waiting_.pop_front()) {
+    Waiting& first = waiting_.front();
+    waiting_bytes_ -= region::bytes_of(first.request);
+    serve(first.caller, std::move(first.request));
+  }
+}
+
+void Broker::serve(const Caller& caller, region::Request&& request) {
+  if (port_.process() == 0) return reject(caller, {Errc::unavailable, port_.why_unavailable()});
+  const region::Op op = request.op;
+  region::call_member_handler<region::OpSite::broker>(op, *this, caller, std::move(request));
+}
+
+void Broker::reject(const Caller& caller, const Error& error) {
+  region::Response response;
+  response.outcome = region::Outcome::rejected;
+  response.code = error.code;
+  response.message = error.message;
+  port_.reply(caller, std::move(response));
+}
+
+// A peer that is down still gets the messages for its subscribers, since it may only have paused. They do not
+// count in the reply.
+void Broker::publish(const Caller& caller, region::Request&& request) {
+  if (const Status valid = check_message(request); !valid) return reject(caller, valid.error());
+  Message message{static_cast<Kind>(request.amount), std::move(request.key).bytes(),
+                  std::move(request.value)};
+  matches_.clear();
+  directory_.topics().each_match(message.kind, message.channel, [this](const Bytes*, const auto& holders) {
+    matches_.insert(matches_.end(), holders.begin(), holders.end());
+  });
+  std::ranges::sort(matches_, {}, &Directory::Holder::node);
+  region::Response response;
+  auto match = matches_.begin();
+  for (auto& [node, link] : links_) {
+    int64_t subscribers = 0;
+    for (; match != matches_.end() && match->node == node; ++match) subscribers += match->subscribers;
+    const bool may_have_others = link.peer().up && !link.is_current() && !canary(Canary::unknown_is_nobody);
+    if (subscribers == 0 && !may_have_others) continue;
+    if (link.publish(now_, message)) {
+      response.number += link.peer().up ? subscribers : 0;
+    } else {
+      ++counted_.dropped;
+      counted_.last_loss = now_;
+    }
+  }
+  ++counted_.published;
+  if (const int64_t subscribers = own_audience(message.kind, message.channel); subscribers > 0) {
+    response.number += subscribers;
+    keep_for_subscribers(std::move(message));
+  }
+  port_.reply(caller, std::move(response));
+}
+
+void Broker::announce(const Caller& caller, const region::Request& /*request*/) {
+  if (announcements_.size() == kWaitingMax) return reject(caller, {Errc::busy, kTooManyWait});
+  announcements_.push_back({caller, own_.log().version(), now_ + kWaitMax});
+}
+
+// A peer that is up and never answers is treated like a peer that is down.
+void Broker::confirm_announcements() {
+  for (; !announcements_.empty(); announcements_.pop_front()) {
+    const Announcement& first = announcements_.front();
+    const auto is_awaited = [&first](const auto& link) {
+      return link.second.peer().local && link.second.peer().up &&
+             !link.second.has_acknowledged(first.version);
+    };
+    const bool waits = first.version != ChangeLog::kUnchanged && now_ < first.deadline &&
+                       !canary(Canary::subscribed_before_known);
+    if (waits && std::ranges::any_of(links_, is_awaited)) return;
+    port_.reply(first.caller, {});
+  }
+}
+
+// -- questions
+
+int64_t Broker::own_audience(Kind kind, BytesView channel) const {
+  int64_t count = 0;
+  own_.topics().each_match(
+      kind, channel, [&count](const Bytes*, const auto& subscribers) { count += std::ssize(subscribers); });
+  return count;
+}
+
+int64_t Broker::reachable(const Directory::Holders& holders) const {
+  int64_t count = 0;
+  for (const Directory::Holder& holder : holders) count += is_up(holder.node) ? holder.subscribers : 0;
+  return count;
+}
+
+Result<int64_t> Broker::audience(Kind kind, BytesView channel) const {
+  if (port_.process() == 0) return {Errc::unavailable, port_.why_unavailable()};
+  int64_t count = own_audience(kind, channel);
+  directory_.topics().each_match(kind, channel,
+                                 [&](const Bytes*, const auto& holders) { count += reachable(holders); });
+  return count;
+}
+
+void Broker::list_names(const Caller& caller, const region::Request& request) {
+  const Result<Kind> kind = kind_of_request(request);
+  if (!kind) return reject(caller, kind.error());
+  const BytesView pattern = request.args.empty() ? BytesView("*") : BytesView(request.args.front());
+  if (const Status fits = check_name(pattern); !fits) return reject(caller, fits.error());
+  std::set<BytesView> names;
+  size_t bytes = 0;
+  const auto add = [&](BytesView name) {
+    if (bytes <= kListedBytesMax && matches(pattern, name) && names.insert(name).second)
+      bytes += kListedNameBytes + name.size();
+  };
+  for (const auto& [name, subscribers] : own_.topics()[*kind]) add(name);
+  for (const auto& [name, holders] : directory_.topics()[*kind])
+    if (reachable(holders) > 0) add(name);
+  if (bytes > kListedBytesMax)
+    return reject(caller,
+                  {Errc::too_large, "the names have more than " + std::to_string(kListedBytesMax >> 20) +
+                                        " MiB together; ask for those that match a pattern"});
+  region::Response response;
+  response.values.assign(names.begin(), names.end());
+  port_.reply(caller, std::move(response));
+}
+
+void Broker::count_subscribers(const Caller& caller, const region::Request& request) {
+  const Result<Kind> kind = kind_of_request(request);
+  if (!kind) return reject(caller, kind.error());
+  region::Response response;
+  for (const Bytes& name : request.args) {
+    const Subscriptions::Subscribers* here = own_.topics().find(*kind, name);
+    const Directory::Holders* elsewhere = directory_.topics().find(*kind, name);
+    response.values.push_back(std::to_string((here != nullptr ? std::ssize(*here) : 0) +
+                                             (elsewhere != nullptr ? reachable(*elsewhere) : 0)));
+  }
+  port_.reply(caller, std::move(response));
+}
+
+}  // namespace atolldb::pubsub

@@ -1,0 +1,79 @@
+#include "region/pubsub/script_messages.h"
+
+#include <utility>
+
+#include "crdt/encoding/fields.h"
+
+namespace atolldb::pubsub {
+
+template <typename Io>
+void fields(Io& io, Message& m) {
+  io(m.kind, m.channel, m.payload);
+}
+
+Grant::Grant(const std::vector<region::KeyPattern>& channels)
+    : flags_(channels.empty() ? 0 : kPublishesWhereListed) {
+  crdt::Writer writer(list_);
+  for (const region::KeyPattern& pattern : channels) {
+    writer.bin(pattern.text);
+    writer.boolean(pattern.all_that_begin_so);
+  }
+}
+
+Grant Grant::anywhere() {
+  Grant grant;
+  grant.flags_ = kPublishesAnywhere;
+  return grant;
+}
+
+Grant Grant::of(const region::Request& request) {
+  if ((request.amount & kPublishesAnywhere) != 0) return anywhere();
+  Grant grant;
+  if (arguments_of(request).size() == request.args.size()) return grant;
+  grant.flags_ = kPublishesWhereListed;
+  grant.list_ = request.args.back();
+  return grant;
+}
+
+void Grant::add_to(region::Request& request) const {
+  request.amount |= flags_;
+  if (flags_ == kPublishesWhereListed) request.args.push_back(list_);
+}
+
+bool Grant::allows(BytesView channel) const {
+  for (crdt::Reader reader(list_); reader.ok() && !reader.at_end();) {
+    const BytesView text = reader.bin();
+    const bool is_prefix = reader.boolean();
+    if (reader.ok() && (is_prefix ? channel.starts_with(text) : channel == text)) return true;
+  }
+  return flags_ == kPublishesAnywhere;
+}
+
+std::span<const Bytes> arguments_of(const region::Request& request) {
+  const bool has_list = (request.amount & kPublishesWhereListed) != 0 && !request.args.empty();
+  return std::span(request.args).first(request.args.size() - (has_list ? 1 : 0));
+}
+
+void put_messages_before(Bytes& reply, std::vector<Message>&& messages) {
+  if (messages.empty()) return;
+  Bytes whole(1, '>');
+  crdt::FieldsOut out(whole);
+  out(std::exchange(messages, {}));
+  reply = std::move(whole.append(reply));
+}
+
+std::vector<Message> take_messages(Bytes& reply) {
+  std::vector<Message> messages;
+  if (!has_messages(reply)) return messages;
+  crdt::Reader reader(BytesView(reply).substr(1));
+  crdt::FieldsIn in(reader, 0);
+  in(messages);
+  if (reader.ok() && !reader.at_end()) {
+    reply = Bytes(reader.rest());
+    return messages;
+  }
+  reply = "-UNKNOWN the script has run, but its messages and its reply cannot be read\r\n";
+  return {};
+}
+
+}  // namespace atolldb::pubsub

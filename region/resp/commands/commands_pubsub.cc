@@ -1,0 +1,188 @@
+// Pub/sub (docs/pubsub.md). The connection keeps its subscriptions, and the node's broker carries messages.
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/commands.h"
+#include "region/resp/dispatch/subcommands.h"
+
+namespace atolldb::resp {
+namespace {
+
+using region::Op;
+using region::Request;
+using region::Response;
+
+template <pubsub::Kind kKind>
+void publish(Call& call) {
+  call.ask(publish_request({kKind, Bytes(call.words[1]), Bytes(call.words[2])}), render_number);
+}
+
+// `name` is nullptr if there was nothing to unsubscribe from.
+void confirm_subscription(Conversation& c, const Bytes* name, int64_t count) {
+  c.reply.push(3);
+  c.reply.bulk(lower(c.words[0]));
+  if (name != nullptr)
+    c.reply.bulk(BytesView(*name));
+  else
+    c.reply.null();
+  c.reply.integer(count);
+}
+
+// The connection is no subscriber any more once it has no names.
+void drop_names(Session& session, pubsub::Kind kind, const std::vector<BytesView>& names) {
+  if (!session.subscriber) return;
+  for (const BytesView name : names) session.subscriber->remove(kind, name);
+  if (session.subscriber->empty()) session.subscriber.reset();
+}
+
+// The connection gets all of the names or none. It may be closing by the time that the other nodes answer.
+template <pubsub::Kind kKind>
+Routine subscribe(Conversation& c, const Node& node) {
+  Session& session = *c.session;
+  if (!session.subscriber)
+    session.subscriber = std::make_unique<Subscriber>(node.subscriptions, session.endpoint.handle);
+  std::vector<BytesView> added;
+  std::vector<int64_t> counts;
+  for (const Bytes& name : c.words.from(1)) {
+    const Result<bool> is_new = session.subscriber->add(kKind, name);
+    if (!is_new) {
+      drop_names(session, kKind, added);
+      c.reply.error(text_of(is_new.error()));
+      co_return;
+    }
+    if (*is_new) added.emplace_back(name);
+    counts.push_back(session.subscriber->count(kKind));
+  }
+  session.subscriber->is_confirming = true;
+  Request request = request_of(Op::announce, BytesView());
+  const Response announced = co_await c.ask(std::move(request));
+  if (session.subscriber) session.subscriber->is_confirming = false;
+  if (c.failed(announced)) {
+    drop_names(session, kKind, added);
+    co_return;
+  }
+  for (size_t i = 0; i < counts.size(); ++i) confirm_subscription(c, &c.words[i + 1], counts[i]);
+}
+
+// The reply waits for the other nodes only so that their counts are right. It is the same if they fail.
+template <pubsub::Kind kKind>
+Routine unsubscribe(Conversation& c, const Node& /*node*/) {
+  Session& session = *c.session;
+  Subscriber* subscriber = session.subscriber.get();
+  const auto count = [&subscriber] { return subscriber != nullptr ? subscriber->count(kKind) : 0; };
+  const int64_t before = count();
+  std::vector<Bytes> names(c.words.begin() + 1, c.words.end());
+  if (names.empty() && subscriber != nullptr)
+    names.assign(subscriber->names(kKind).begin(), subscriber->names(kKind).end());
+  if (names.empty()) confirm_subscription(c, nullptr, before);
+  for (const Bytes& name : names) {
+    if (subscriber != nullptr) subscriber->remove(kKind, name);
+    confirm_subscription(c, &name, count());
+  }
+  if (count() == before) co_return;
+  if (subscriber->empty()) session.subscriber.reset();
+  Request request = request_of(Op::announce, BytesView());
+  co_await c.ask(std::move(request));
+}
+
+Request question_about(Op op, pubsub::Kind kind, const Words<Bytes>& arguments) {
+  Request request = request_of(op, BytesView());
+  request.amount = static_cast<int64_t>(kind);
+  request.args.assign(arguments.begin(), arguments.end());
+  return request;
+}
+
+bool may_know_of(const Node& node, region::Who who, pubsub::Kind kind, BytesView name) {
+  return node.access->may_subscribe(who, name, kind == pubsub::Kind::pattern) ||
+         (kind != pubsub::Kind::pattern && node.access->may(who, region::Need::publish, name));
+}
+
+// CHANNELS and SHARDCHANNELS list the names that the user may use, and NUMPAT counts them.
+Routine list_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
+  if (c.words.size() > 3) {
+    c.reply.error("ERR unknown subcommand or wrong number of arguments for '" + c.words[1] +
+                  "'. Try PUBSUB HELP.");
+    co_return;
+  }
+  const region::Who who = std::exchange(c.who, region::kNodeItself);
+  Request request = question_about(Op::channels, kind, c.words.from(2));
+  Response listed = co_await c.ask(std::move(request));
+  if (c.failed(listed)) co_return;
+  std::erase_if(listed.values, [&](const Bytes& name) { return !may_know_of(node, who, kind, name); });
+  if (kind == pubsub::Kind::pattern) {
+    c.reply.integer(std::ssize(listed.values));
+    co_return;
+  }
+  c.reply.array(listed.values.size());
+  for (Bytes& name : listed.values) c.reply.bulk(std::move(name));
+}
+
+Routine count_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
+  const region::Who who = std::exchange(c.who, region::kNodeItself);
+  const Words names = c.words.from(2);
+  if (!std::ranges::all_of(names, [&](const Bytes& name) { return may_know_of(node, who, kind, name); })) {
+    c.reply.error(std::string("NOPERM ") + region::kNoChannel);
+    co_return;
+  }
+  Request request = question_about(Op::subscribers, kind, names);
+  Response counted = co_await c.ask(std::move(request));
+  if (c.failed(counted)) co_return;
+  counted.values.resize(names.size());
+  c.reply.array(2 * names.size());
+  for (size_t i = 0; i < names.size(); ++i) {
+    c.reply.bulk(BytesView(names[i]));
+    c.reply.integer(parse_number(counted.values[i]).value_or(0));
+  }
+}
+
+Routine help_on_pubsub(Conversation& c) {
+  write_help(c.reply, *find_command(c.words[0]));
+  co_return;
+}
+
+Routine about_subscriptions(Conversation& c, const Node& node) {
+  if (equals(c.words[1], "channels")) return list_subscribed(c, node, pubsub::Kind::channel);
+  if (equals(c.words[1], "shardchannels")) return list_subscribed(c, node, pubsub::Kind::shard);
+  if (equals(c.words[1], "numpat")) return list_subscribed(c, node, pubsub::Kind::pattern);
+  if (equals(c.words[1], "numsub")) return count_subscribed(c, node, pubsub::Kind::channel);
+  return equals(c.words[1], "shardnumsub") ? count_subscribed(c, node, pubsub::Kind::shard)
+                                           : help_on_pubsub(c);
+}
+
+constexpr Subcommand kOfPubsub[] = {{"channels", -2, "[<pattern>]", nullptr},
+                                    {"numpat", 2, "", nullptr},
+                                    {"numsub", -2, "[<channel> ...]", nullptr},
+                                    {"shardchannels", -2, "[<pattern>]", nullptr},
+                                    {"shardnumsub", -2, "[<channel> ...]", nullptr}};
+
+constexpr uint32_t kPublishing = Command::kPublishes | Command::kFast;
+
+constexpr Command kPubsubCommands[] = {
+    {"psubscribe", -2, Command::kSubscribes, 0, 0, 0, "pubsub",
+     "Subscribes to the channels that match patterns.", nullptr, subscribe<pubsub::Kind::pattern>},
+    {"publish", 3, kPublishing, 0, 0, 0, "pubsub",
+     "Sends a message to a channel's subscribers in all regions.", publish<pubsub::Kind::channel>, nullptr},
+    {"pubsub", -2, Command::kReadOnly, 0, 0, 0, "pubsub",
+     "Lists and counts the subscriptions of all regions.", nullptr, about_subscriptions, kOfPubsub},
+    {"punsubscribe", -1, Command::kSubscribes, 0, 0, 0, "pubsub", "Ends subscriptions to patterns.", nullptr,
+     unsubscribe<pubsub::Kind::pattern>},
+    {"spublish", 3, kPublishing, 0, 0, 0, "pubsub", "PUBLISH for a shard channel.",
+     publish<pubsub::Kind::shard>, nullptr},
+    {"ssubscribe", -2, Command::kSubscribes, 0, 0, 0, "pubsub", "Subscribes to shard channels.", nullptr,
+     subscribe<pubsub::Kind::shard>},
+    {"subscribe", -2, Command::kSubscribes, 0, 0, 0, "pubsub", "Subscribes to channels.", nullptr,
+     subscribe<pubsub::Kind::channel>},
+    {"sunsubscribe", -1, Command::kSubscribes, 0, 0, 0, "pubsub", "Ends subscriptions to shard channels.",
+     nullptr, unsubscribe<pubsub::Kind::shard>},
+    {"unsubscribe", -1, Command::kSubscribes, 0, 0, 0, "pubsub", "Ends subscriptions to channels.", nullptr,
+     unsubscribe<pubsub::Kind::channel>},
+};
+
+}  // namespace
+
+std::span<const Command> pubsub_commands() { return kPubsubCommands; }
+
+}  // namespace atolldb::resp

@@ -1,0 +1,79 @@
+#include "region/resp/dispatch/channels.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace atolldb::resp {
+
+pubsub::Kind kind_of(const Command& command) {
+  const BytesView name = command.name;
+  if (name == "psubscribe" || name == "punsubscribe") return pubsub::Kind::pattern;
+  const bool is_sharded = name == "ssubscribe" || name == "sunsubscribe" || name == "spublish";
+  return is_sharded ? pubsub::Kind::shard : pubsub::Kind::channel;
+}
+
+bool may_use_channels(const region::Access& access, region::Who who, const Command& command,
+                      const std::vector<BytesView>& words) {
+  if ((command.flags & Command::kPublishes) != 0) return access.may(who, region::Need::publish, words[1]);
+  if ((command.flags & Command::kSubscribes) == 0 || BytesView(command.name).ends_with("unsubscribe"))
+    return true;
+  const bool is_pattern = kind_of(command) == pubsub::Kind::pattern;
+  return std::all_of(words.begin() + 1, words.end(),
+                     [&](BytesView name) { return access.may_subscribe(who, name, is_pattern); });
+}
+
+bool may_stay_subscribed(const region::Access& access, const Session& session) {
+  if (!session.subscriber) return true;
+  for (const pubsub::Kind kind : pubsub::kKinds)
+    for (const Bytes& name : session.subscriber->names(kind))
+      if (!access.may_subscribe(session.who, name, kind == pubsub::Kind::pattern)) return false;
+  return true;
+}
+
+pubsub::Grant grant_of(const Node& node, region::Who who) {
+  if (node.access->is_open()) return pubsub::Grant::anywhere();
+  const region::User* user = node.access->user_of(who);
+  if (user == nullptr) return {};
+  if (std::ranges::count(user->may_publish(), region::KeyPattern{{}, true}) > 0)
+    return pubsub::Grant::anywhere();
+  // A node without pub/sub would take the list for an argument of the script.
+  return why_no_messages(node) ? pubsub::Grant() : pubsub::Grant(user->may_publish());
+}
+
+// No pattern is matched against a shard channel, so this question is cheap.
+std::optional<std::string> why_no_messages(const Node& node) {
+  const Result<int64_t> subscribers = node.audience(pubsub::Kind::shard, {});
+  return subscribers ? std::nullopt : std::optional(text_of(subscribers.error()));
+}
+
+std::string text_of(const Error& error) {
+  region::Response response;
+  response.outcome = region::Outcome::rejected;
+  response.code = error.code;
+  response.message = error.message;
+  return failure_text(response);
+}
+
+region::Request publish_request(pubsub::Message&& message) {
+  region::Request request = request_of(region::Op::publish, message.channel);
+  request.value = std::move(message.payload);
+  request.amount = static_cast<int64_t>(message.kind);
+  return request;
+}
+
+Bytes render_message(const pubsub::Message& message, const Bytes* pattern) {
+  Bytes out = pattern != nullptr ? "4\r\n" : "3\r\n";
+  const auto add = [&out](BytesView text) {
+    out.append("$").append(std::to_string(text.size())).append("\r\n").append(text).append("\r\n");
+  };
+  constexpr size_t kFramingBytes = 64;
+  out.reserve(kFramingBytes + (pattern != nullptr ? pattern->size() : 0) + message.channel.size() +
+              message.payload.size());
+  add(pattern != nullptr ? "pmessage" : message.kind == pubsub::Kind::shard ? "smessage" : "message");
+  if (pattern != nullptr) add(*pattern);
+  add(message.channel);
+  add(message.payload);
+  return out;
+}
+
+}  // namespace atolldb::resp
