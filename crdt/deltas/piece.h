@@ -69,6 +69,9 @@ enum class PutBackMode : uint8_t {
   beneath_increments = 1,
   // Makes the piece the key's whole content, unless it is that already.
   replace = 2,
+  // For a list whose ids are those of imported_list_id(). Works like `missing`, unless the key holds another
+  // list, which has items of its own under such ids or lacks the first one.
+  same_list = 3,
 };
 
 // On the wire: never renumber.
@@ -78,8 +81,9 @@ enum class PutBackResult : uint8_t {
   // Something was written, and siblings are still missing, because an update holds one value of a string or
   // field. Send the piece again, with the mode `missing` in place of `replace`.
   again = 2,
-  differs = 3,  // nothing was written, because the key has other content, which stays
-  expired = 4,  // nothing was written, because the piece has expired
+  differs = 3,     // nothing was written, because the key has other content, which stays
+  expired = 4,     // nothing was written, because the piece has expired
+  other_list = 5,  // nothing was written in the mode `same_list`, and no further piece of the key may be sent
 };
 
 struct PutBack {

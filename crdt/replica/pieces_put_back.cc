@@ -8,6 +8,7 @@
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
+#include "crdt/rows/list_ids.h"
 
 namespace atolldb::crdt {
 
@@ -91,6 +92,7 @@ class PutBackUpdate {
         key_(replica, put.piece.key, KeyState::to_write),
         type_(static_cast<Type>(put.piece.kind)),
         replaces_(put.mode == PutBackMode::replace && key_.type() != Type::none),
+        needs_same_list_(put.mode == PutBackMode::same_list && key_.type() == Type::list),
         wanted_(std::move(wanted)),
         dot_(wanted_.front().values.front().dot),
         hlc_(hlc),
@@ -99,6 +101,7 @@ class PutBackUpdate {
   Mutation make() {
     if (replaces_ && is_equal()) return with_result(PutBackResult::equal);
     if (!replaces_ && key_.is_other_than(type_)) return with_result(PutBackResult::differs);
+    if (needs_same_list_ && !is_same_list()) return with_result(PutBackResult::other_list);
     Delta delta = replaces_ ? replace() : add_missing();
     if (delta.parts.empty()) return with_result(is_equal() ? PutBackResult::equal : PutBackResult::differs);
     give_expiry_time(delta);
@@ -117,6 +120,14 @@ class PutBackUpdate {
     for (size_t i = 1; i < values.size() && type_ == Type::string; ++i)
       if (from_piece_time(values[i].until_ms) != wanted.values[i].until_ms) return false;
     return true;
+  }
+
+  bool is_same_list() const {
+    return std::ranges::all_of(wanted_, [this](const WantedItem& wanted) {
+      const Row row = piece_type(type_).held(key_, wanted.row);
+      if (row.live.empty()) return wanted.row.id != imported_list_id(0);
+      return std::ranges::count(row.live, wanted.values.front().value, &Live::value) > 0;
+    });
   }
 
   bool is_equal() const {
@@ -178,7 +189,7 @@ class PutBackUpdate {
   Replica& replica_;
   KeyState key_;
   const Type type_;
-  const bool replaces_;
+  const bool replaces_, needs_same_list_;
   std::vector<WantedItem> wanted_;
   const Dot dot_;
   const Hlc hlc_;

@@ -132,7 +132,7 @@ Request put_back_request(const crdt::PutBack& put_back) {
 Result<crdt::PutBack> put_back_of(const Request& request) {
   crdt::PutBack put;
   if (Status read = decode_versioned(request.value, "put-back", put); !read) return read.error();
-  if (!is_of_known_kind(put.piece) || put.mode > crdt::PutBackMode::replace)
+  if (!is_of_known_kind(put.piece) || put.mode > crdt::PutBackMode::same_list)
     return {Errc::version, "the put-back has a type or mode that this node does not know: upgrade the node"};
   const uint64_t latest = latest_expiry_of(put.piece);
   if (latest > kExpiryMsMax)
@@ -145,7 +145,7 @@ Result<crdt::PutBack> put_back_of(const Request& request) {
 }
 
 Result<crdt::PutBackResult> put_back_result_of(const Response& response) {
-  if (response.number < 0 || response.number > static_cast<int64_t>(crdt::PutBackResult::expired))
+  if (response.number < 0 || response.number > static_cast<int64_t>(crdt::PutBackResult::other_list))
     return {Errc::version, "a put-back has the result " + std::to_string(response.number) +
                                ", which this program does not know: upgrade it"};
   return static_cast<crdt::PutBackResult>(response.number);

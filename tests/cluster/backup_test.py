@@ -10,7 +10,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from backups import BackupTest, content, every_kind, write
+from backups import BackupTest, content, every_kind, ordered_kinds, write
 from cluster import Cluster, main, wait_until
 
 GOLDEN = Path(__file__).resolve().parents[1] / "tools/golden"
@@ -36,7 +36,7 @@ class OneNode(BackupTest):
         return sorted(name for name in os.listdir(self.folder) if not name.startswith("."))
 
     def test_a_chain_a_stream_and_an_export_each_bring_everything_back(self):
-        write(self.cluster, [*every_kind(1100), ("SET", "gone", 1)])
+        write(self.cluster, [*every_kind(1100), *ordered_kinds(1100), ("SET", "gone", 1)])
         self.assertTrue(self.back_up("--page-keys", "20")["full"])
         write(self.cluster, [("DEL", "gone"), ("SET", "new", 1), ("INCR", "counter")])
         increment = self.back_up()

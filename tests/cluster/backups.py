@@ -65,6 +65,10 @@ def content(cluster, node="eu-1", databases=(0, 3, 15)):
                     found[database, key] = (expiry, values(client.call("GET", key), key))
                 elif kind == "set":
                     found[database, key] = (expiry, set(client.call("SMEMBERS", key)))
+                elif kind == "list":
+                    found[database, key] = (expiry, tuple(client.call("LRANGE", key, 0, -1)))
+                elif kind == "zset":
+                    found[database, key] = (expiry, client.call("ZRANGE", key, 0, -1, "WITHSCORES"))
                 else:
                     pairs = client.call("HGETALL", key)
                     fields = dict(zip(pairs[::2], pairs[1::2]))
@@ -82,6 +86,16 @@ def every_kind(members):
             ("HSET", "hash", b"\xff", "", *(word for n in range(members) for word in (n, -n))),
             ("HINCRBY", "hash", "count", 7), ("SELECT", 3), ("SET", "string", "in 3"), ("SELECT", 15),
             ("SADD", "string", "in 15"), ("SELECT", 0)]
+
+
+def ordered_kinds(members):
+    """Returns commands that write sorted sets, lists and decimal sums, which release 0.3 does not have."""
+    return [("ZADD", "zset", "-inf", b"\xff", "1e30", "", *(word for n in range(members) for word in (n / 3, n))),
+            ("ZINCRBY", "zset", "0.1", 1), ("ZINCRBY", "zset", "2.5", "sum"), ("PEXPIREAT", "zset", YEAR_2200_MS + 2),
+            ("RPUSH", "list", b"\xff", "", *(n % 7 for n in range(members))), ("LPUSH", "list", "left"),
+            ("LINSERT", "list", "AFTER", "", "between"), ("PEXPIREAT", "list", YEAR_2200_MS + 3),
+            ("INCRBYFLOAT", "decimal", "0.1"), ("HINCRBYFLOAT", "decimals", "f", "-2.5"),
+            ("SELECT", 3), ("RPUSH", "list", "in 3"), ("ZADD", "zset", 3, "in 3"), ("SELECT", 0)]
 
 
 class BackupTest(ClusterTest):

@@ -70,15 +70,21 @@ Bytes random_bytes(Prng& dice) {
 }
 
 Piece random_piece(Prng& dice, const Place& place) {
-  Piece piece{place.key, place.hash, static_cast<Piece::Kind>(1 + dice.below(3)),
+  Piece piece{place.key, place.hash, static_cast<Piece::Kind>(1 + dice.below(5)),
               static_cast<Piece::State>(dice.below(3)), dice.below(2) * kNowMs};
   piece.items.resize(piece.kind == Piece::Kind::string ? 1 : 1 + dice.below(3));
   for (crdt::PieceItem& item : piece.items) {
     if (piece.kind != Piece::Kind::string) item.name = random_bytes(dice);
     if (piece.kind == Piece::Kind::set) continue;
+    if (piece.kind == Piece::Kind::list) item.name.resize(16, '\x80');
+    const auto value = [&] {
+      const std::array<Bytes, 7> scores = {
+          "0", "-3", "0.1", "1e+30", "-inf", "100000000000000000000", "0.1000000000000000000001"};
+      return piece.kind == Piece::Kind::zset ? scores[dice.below(scores.size())] : random_bytes(dice);
+    };
     item.context = random_bytes(dice);
-    item.values.push_back({random_bytes(dice), dice.next() * dice.below(2)});
-    if (dice.below(2) == 0) item.values.push_back({random_bytes(dice), dice.next(), dice.below(2) * kNowMs});
+    item.values.push_back({value(), dice.next() * dice.below(2)});
+    if (dice.below(2) == 0) item.values.push_back({value(), dice.next(), dice.below(2) * kNowMs});
   }
   return piece;
 }
@@ -195,17 +201,62 @@ TEST_CASE("backup: a second writer or a failed one, leaves the folder as it was"
   CHECK(std::distance(std::filesystem::directory_iterator(backups.path()), {}) == 1);  // the lock
 }
 
+// Returns the lines that an import of the text would write, or its error.
+std::string imported(const std::string& text) {
+  auto file = File::temporary({});
+  REQUIRE(file->write(text));
+  std::string lines;
+  const Status walked = walk_import_file(*file, [&lines](Line&& line) {
+    append_line(lines, line, LineForm::backup);
+    return ok();
+  });
+  return walked ? lines : walked.error().message;
+}
+
+TEST_CASE("import: scores and items in short forms, keep their meaning and their order") {
+  CHECK_THAT(
+      imported(R"({"key":"z","scores":{"b":1.50,"a":"+inf","c":"1e3"}})"),
+      Catch::EndsWith(
+          R"("scores":[{"member":"a","score":"inf"},{"member":"b","score":1.5},{"member":"c","score":1000}]})"));
+  CHECK_THAT(imported(R"({"key":"l","items":["b",1,{"base64":"YQ=="},)"
+                      R"({"position":"000102030405060708090a0b0c0d0e0f","value":"b"}]})"),
+             Catch::EndsWith(R"("items":[{"value":"b"},{"value":"1"},{"value":"a"},{"value":"b"}]})"));
+}
+
+TEST_CASE("import: a mistake in scores or items, is named") {
+  for (const auto& [content, message] : std::vector<std::pair<std::string, std::string>>{
+           {R"("scores":{"a":"nan"})", "expected a score"},
+           {R"("scores":{"a":null})", "expected a score"},
+           {R"("scores":{"a":{"base64":"MQ=="}})", "expected a score"},
+           {R"("scores":{"a":1,"a":2})", R"(the member "a" twice)"},
+           {R"("scores":["a"])", R"({"member":"a","score":1.5})"},
+           {R"("scores":[{"member":"a"}])", R"(without "score")"},
+           {R"("scores":[{"member":"a","value":1}])", R"(found the name "value")"},
+           {R"("scores":[{"member":"a","score":1,"siblings":[{"score":"x"}]}])", "expected a score"},
+           {R"("items":{"a":1})", "expected an array"},
+           {R"("items":[])", "an empty key cannot exist"},
+           {R"("items":[["a"]])", "found an array"},
+           {R"("items":[null])", "found null"},
+           {R"("items":[{"base64":"YQ==","value":"b"}])", "found an object"},
+           {R"("items":[{"position":"0x","value":"b"}])", "32 hexadecimal digits"},
+           {R"("items":["a"],"scores":{"a":1})", "exactly one of"}})
+    CHECK_THAT(imported(R"({"key":"k",)" + content + "}"), Catch::Contains(message));
+}
+
+TEST_CASE("restore plan: lists are compared by their order, and not by their positions") {
+  Plan plan(kNowMs, false);
+  for (const char* const json :
+       {R"({"key":"same","items":[{"position":"000102030405060708090a0b0c0d0e0f","value":"a"}],"more":true})",
+        R"({"key":"same","items":["b"]})", R"({"key":"swapped","items":["a","b"]})"})
+    plan.add_of_backup(*parse_line(json));
+  for (const char* const json :
+       {R"({"key":"same","items":["a","b"]})", R"({"key":"swapped","items":["b","a"]})"})
+    REQUIRE(plan.add_of_cluster(*parse_line(json)));
+  CHECK_FALSE(plan.must_send("same", true));
+  CHECK(plan.must_send("swapped", true));
+}
+
 TEST_CASE("import: a file as editors and jq save it, yields the same pieces") {
-  const auto imported = [](const std::string& text) {
-    auto file = File::temporary({});
-    REQUIRE(file->write(text));
-    std::string lines;
-    const Status walked = walk_import_file(*file, [&lines](Line&& line) {
-      append_line(lines, line, LineForm::backup);
-      return ok();
-    });
-    return walked ? lines : walked.error().message;
-  };
   const std::string a = R"({"key":"a}","value":"1"})",
                     b = R"({"key":"b","fields":[{"field":"\"","value":"2"}]})";
   const std::string expected = imported(a + "\n" + b + "\n");

@@ -12,6 +12,8 @@ namespace atolldb::tools::backup {
 namespace {
 
 constexpr size_t kProbesInFlightMax = 1024;
+// A cluster that has just started needs a moment to agree on its format version.
+constexpr uint32_t kTypeProbeMsMax = 10'000;
 
 // Removing no members changes nothing, and needs the right to write the key.
 region::Request write_probe(const Cluster& cluster, Key key) {
@@ -28,6 +30,16 @@ Status check_judged(const Cluster& cluster, const region::Response& response) {
 
 bool is_forbidden(const region::Response& response) {
   return response.outcome != region::Outcome::done && response.code == Errc::forbidden;
+}
+
+// Nodes refuse sorted sets and lists until every node of all regions reads them.
+Status check_ordered_types(const Cluster& cluster, const Key& key) {
+  const region::Response response =
+      cluster.client().call({.op = region::Op::zrem,
+                             .key = key,
+                             .deadline_ms = std::min(cluster.retry_limit_ms(), kTypeProbeMsMax)});
+  if (check_judged(cluster, response)) return ok();
+  return {response.code, "cannot write the sorted set or list " + key_text(key) + ": " + response.message};
 }
 
 void print_tally(const Tally& tally) {
@@ -70,6 +82,7 @@ bool Survey::add(const Line& line) {
                    return !item.context.empty();
                  });
   if (!is_first) return false;
+  if (!ordered_key && piece.kind >= crdt::Piece::Kind::zset) ordered_key = piece.key;
   if (keys() == 1) common_prefix = piece.key.bytes();
   common_prefix.erase(std::ranges::mismatch(common_prefix, piece.key.bytes()).in1, common_prefix.end());
   if (has_expired(piece, now_ms_)) ++expired;
@@ -91,6 +104,8 @@ Result<bool> may_write_prefix(const Cluster& cluster, const Bytes& prefix) {
 Status check_write_rights(const Cluster& cluster, const Survey& survey, const Source& source) {
   const auto may = may_write_prefix(cluster, survey.common_prefix);
   if (!may) return may.error();
+  if (survey.ordered_key)
+    if (Status stored = check_ordered_types(cluster, *survey.ordered_key); !stored) return stored;
   if (*may) return ok();
   Calls calls(cluster.client());
   Status walked = source([&](Line&& line) {

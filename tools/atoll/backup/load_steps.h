@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <string>
 
 #include "tools/atoll/backup/arguments.h"
@@ -30,6 +31,7 @@ class Survey {
   uint64_t expired = 0;
   uint64_t hidden = 0, lost = 0;  // The lines that cannot be written back.
   bool has_contexts = false;
+  std::optional<Key> ordered_key;  // The first sorted set or list.
   Bytes common_prefix;
   Witnesses witnesses;
 
@@ -40,7 +42,7 @@ class Survey {
 
 // Returns whether the user may write every key that begins with the prefix.
 Result<bool> may_write_prefix(const Cluster& cluster, const Bytes& prefix);
-// Fails with the name of a key that the user may not write.
+// Fails with the name of a key that the user may not write, or whose type the cluster cannot store yet.
 Status check_write_rights(const Cluster& cluster, const Survey& survey, const Source& source);
 
 // Warns of the values that the source holds and that are not written.

@@ -6,6 +6,7 @@
 
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/rows/list_ids.h"
 #include "region/request/request_backup.h"
 #include "tools/atoll/backup/format/line.h"
 #include "tools/atoll/base/times.h"
@@ -36,9 +37,21 @@ void repair_stamps(std::vector<crdt::PieceValue>& values, uint64_t time_ms, uint
   for (size_t i = 0; i < values.size(); ++i) values[i].stamp = crdt::Hlc::from_wall(time_ms).value - i;
 }
 
+// Gives the items of a list positions if they have none. `before` counts the items of the list's earlier
+// pieces. Returns that count for the next piece, or 0 if nothing was numbered.
+uint64_t number_items(crdt::Piece& piece, uint64_t before) {
+  if (piece.kind != crdt::Piece::Kind::list || piece.items.empty() || !piece.items.front().name.empty())
+    return 0;
+  for (crdt::PieceItem& item : piece.items) {
+    const crdt::RowId id = crdt::imported_list_id(before++);
+    item.name.assign(id.data(), id.size());
+  }
+  return before;
+}
+
 Fate fate_of(PutBackResult result) {
   if (result == PutBackResult::equal) return Fate::equal;
-  if (result == PutBackResult::differs) return Fate::kept;
+  if (result == PutBackResult::differs || result == PutBackResult::other_list) return Fate::kept;
   return result == PutBackResult::expired ? Fate::expired : Fate::written;
 }
 
@@ -61,13 +74,17 @@ Loader::Loader(const Cluster& cluster, Options options, Meter& meter)
       meter_(meter),
       calls_(cluster.client()) {}
 
-PutBackMode Loader::adding_mode() const {
+PutBackMode Loader::adding_mode(const Job& job) const {
+  if (job.numbered > 0) return PutBackMode::same_list;
   return options_.trusts_contexts ? PutBackMode::beneath_increments : PutBackMode::missing;
 }
 
 Status Loader::put(crdt::Piece&& piece) {
   const auto job = std::make_shared<Job>();
-  job->put = {std::move(piece), options_.replaces ? PutBackMode::replace : adding_mode(), options_.time_ms};
+  const bool continues = last_ && last_->put.piece.key == piece.key;
+  job->numbered = number_items(piece, continues ? last_->numbered : 0);
+  job->put = {std::move(piece), options_.replaces ? PutBackMode::replace : adding_mode(*job),
+              options_.time_ms};
   job->rows = job->put.piece.items.size();
   for (crdt::PieceItem& item : job->put.piece.items) {
     if (!options_.trusts_contexts) item.context.clear();
@@ -75,14 +92,16 @@ Status Loader::put(crdt::Piece&& piece) {
     job->has_context |= !item.context.empty();
     job->bytes += item.name.size() + value_bytes(item);
   }
-  if (last_ && last_->put.piece.key == job->put.piece.key) {
+  if (continues) {
     if (Status ran = calls_.run_until([this] { return last_->is_done; }); !ran) return ran;
+    // The items behind a refused piece would leave a gap in the list.
+    if (last_->is_other_list || (job->numbered > 0 && last_->counted == Fate::refused)) return ok();
     if (last_->may_replace_late)
       warn(*job,
            "was being replaced when a node stopped answering. If that node was only paused, its late write "
            "may still remove items of the key: run the command again when all nodes are up");
     job->counted = last_->counted;
-    job->put.mode = adding_mode();
+    job->put.mode = adding_mode(*job);
   }
   return start(job);
 }
@@ -131,9 +150,10 @@ Status Loader::take_result(const JobPointer& job, const region::Response& respon
   }
   const auto result = region::put_back_result_of(response);
   if (!result) return result.error();
+  job->is_other_list = *result == PutBackResult::other_list;
   if (*result == PutBackResult::again) {
     if (++job->sibling_rounds > 2 * crdt::kSiblingsMax) return refuse(*job, "clients keep overwriting it");
-    job->put.mode = adding_mode();
+    job->put.mode = adding_mode(*job);
   } else if (*result == PutBackResult::expired && job->put.mode == PutBackMode::replace) {
     job->put.piece.items.clear();  // The replacement of the key has expired, so the key must be gone.
   } else {

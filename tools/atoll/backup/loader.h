@@ -40,7 +40,8 @@ class Loader {
 
   Loader(const Cluster& cluster, Options options, Meter& meter);
 
-  // The pieces of one key must be consecutive. After an error, the loader must not be used again.
+  // The pieces of one key must be consecutive. If the items of a list have no names, the loader numbers them,
+  // and never adds them to a list with other items. After an error, the loader must not be used again.
   Status put(crdt::Piece&& piece);
   Status remove(KeyView key);
   // Waits for all requests in flight.
@@ -54,6 +55,8 @@ class Loader {
     bool has_context = false, is_done = false;
     bool may_replace_late = false;  // An attempt to replace the key has had no answer.
     uint32_t sibling_rounds = 0;
+    uint64_t numbered = 0;  // The items of the list that the loader has numbered, including this piece's.
+    bool is_other_list = false;   // The key holds a list with other items.
     std::optional<Fate> counted;  // The fate of the key's earlier pieces.
     Instant attempt_began, attempt_ends, gives_up = Instant::never();
 
@@ -61,7 +64,7 @@ class Loader {
   };
   using JobPointer = std::shared_ptr<Job>;
 
-  crdt::PutBackMode adding_mode() const;
+  crdt::PutBackMode adding_mode(const Job& job) const;
   Status start(const JobPointer& job);
   void send(const JobPointer& job);
   Status take_result(const JobPointer& job, const region::Response& response);

@@ -17,8 +17,7 @@ uint64_t chained_hash(uint64_t before, uint64_t number, BytesView bytes) {
 }
 
 // Siblings are summed, because a restore may order the siblings of a counter differently.
-uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t now_ms) {
-  const uint64_t of_name = chained_hash(0, 0, item.name);
+uint64_t hash_of_item(const crdt::PieceItem& item, uint64_t of_name, uint64_t now_ms) {
   if (item.values.empty()) return of_name;
   const uint64_t of_winner = chained_hash(of_name, 0, item.values.front().value);
   uint64_t sum = of_winner;
@@ -42,11 +41,15 @@ bool has_expired(const crdt::Piece& piece, uint64_t now_ms) {
 std::optional<Plan::Content> Plan::sum_up(const Line& line) {
   const crdt::Piece& piece = line.piece;
   if (line.is_shown()) {
+    if (!current_) list_index_ = 0;
     if (!current_)
       current_ = Content{chained_hash(0, piece.until_ms << 8 | static_cast<uint8_t>(piece.kind), {}), false,
                          has_expired(piece, now_ms_) ? State::expired : State::missing};
     for (const crdt::PieceItem& item : piece.items) {
-      current_->hash += hash_of_item(item, now_ms_);
+      // A list that was built again has other positions, and must not get its items a second time.
+      const uint64_t of_name = piece.kind == crdt::Piece::Kind::list ? chained_hash(0, list_index_++, {})
+                                                                     : chained_hash(0, 0, item.name);
+      current_->hash += hash_of_item(item, of_name, now_ms_);
       current_->has_counter |= !item.context.empty();
     }
   }

@@ -51,6 +51,7 @@ class Plan {
   const uint64_t now_ms_;
   const bool keeps_extra_keys_;
   std::optional<Content> current_;
+  uint64_t list_index_ = 0;  // The index of the current key's next item.
   KeyTable<Content> backup_;
   bool is_sorted_ = false;
   Spool extra_keys_;

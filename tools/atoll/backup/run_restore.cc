@@ -105,7 +105,7 @@ class Restore {
   Status check_rights() const {
     if (!arguments_.deletes) return check_write_rights(cluster_, survey_, source());
     const auto may = may_write_prefix(cluster_, selection_.prefix);
-    if (!may || *may) return may ? ok() : may.error();
+    if (!may || *may) return may ? check_write_rights(cluster_, survey_, source()) : may.error();
     return {Errc::forbidden,
             "this user may not write " + Selection{selection_.prefix}.text() +
                 ", which --delete requires: authenticate with another --key, or use --prefix"};
@@ -144,8 +144,8 @@ class Restore {
 
   const char* fate_of_different_keys() const {
     if (arguments_.replace) return "will be replaced";
-    return is_same_cluster() ? "keep their values, and get missing members, fields and counts back"
-                             : "keep their values, and get missing members and fields back";
+    return is_same_cluster() ? "keep their values, and get missing members, fields, items and counts back"
+                             : "keep their values, and get missing members, fields and items back";
   }
 
   void print_plan() const {

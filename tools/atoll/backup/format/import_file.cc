@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/base/edited_line.h"
+#include "crdt/base/score.h"
 #include "crdt/encoding/sizes.h"
 #include "region/request/request_own_keys.h"
 #include "tools/atoll/backup/format/line_parser.h"
@@ -117,23 +118,35 @@ class ObjectSplitter {
   size_t used_ = 0;
 };
 
-// Drops repeated members and all contexts. Returns the mistake in the piece, if it has one.
-std::optional<std::string> tidy_items(crdt::Piece& piece) {
+// Drops the repeated members of a set. In other collections, a repeated name is a mistake, which is returned.
+std::optional<std::string> drop_repeats(crdt::Piece& piece) {
   std::vector<crdt::PieceItem>& items = piece.items;
   std::ranges::sort(items, {}, &crdt::PieceItem::name);
   const auto twice = std::ranges::adjacent_find(items, {}, &crdt::PieceItem::name);
-  if (twice != items.end() && piece.kind == crdt::Piece::Kind::map)
-    return "found the field \"" + printable(twice->name) + "\" twice, expected it once";
+  if (twice != items.end() && piece.kind != crdt::Piece::Kind::set)
+    return (piece.kind == crdt::Piece::Kind::map ? "found the field \"" : "found the member \"") +
+           printable(twice->name) + "\" twice, expected it once";
   items.erase(std::unique(twice, items.end()), items.end());
-  for (crdt::PieceItem& item : items) {
+  return std::nullopt;
+}
+
+// Drops repeated members, contexts and positions. Returns the mistake in the piece, if it has one.
+std::optional<std::string> tidy_items(crdt::Piece& piece) {
+  const bool is_list = piece.kind == crdt::Piece::Kind::list;
+  if (auto mistake = is_list ? std::nullopt : drop_repeats(piece)) return mistake;
+  for (crdt::PieceItem& item : piece.items) {
     item.context.clear();
+    if (is_list) item.name.clear();
+    if (piece.kind == crdt::Piece::Kind::zset)
+      for (crdt::PieceValue& score : item.values)
+        score.value = score_text(parse_score(score.value).value_or(0));
     if (item.values.size() > 1 + crdt::kSiblingsMax || value_bytes(item) > crdt::kSiblingsBytesMax)
       return "found more siblings than a string or field can have, expected at most " +
              std::to_string(crdt::kSiblingsMax) + " siblings, and together " +
              std::to_string(crdt::kSiblingsBytesMax) + " bytes";
     const auto expires = [](const crdt::PieceValue& value) { return value.until_ms != 0; };
-    if (piece.kind == crdt::Piece::Kind::map && std::ranges::any_of(item.values, expires))
-      return R"(found "expires_ms" in a field, expected it beside "key": fields have no TTLs of their own)";
+    if (piece.kind != crdt::Piece::Kind::string && std::ranges::any_of(item.values, expires))
+      return R"(found "expires_ms" in a field, member or item, expected it beside "key": only keys have TTLs)";
   }
   return std::nullopt;
 }

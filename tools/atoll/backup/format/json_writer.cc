@@ -5,6 +5,8 @@
 #include <charconv>
 
 #include "crdt/base/base64.h"
+#include "crdt/base/score.h"
+#include "crdt/rows/row_key.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -91,39 +93,71 @@ void append_array(std::string& out, Iterator begin, Iterator end, const Append& 
   out += ']';
 }
 
+// JSON has no infinities, and a number would not keep the spelling of every score.
+void put_score(JsonObject& object, BytesView text) {
+  const std::optional<double> score = parse_score(text);
+  if (score && std::isfinite(*score) && score_text(*score) == text)
+    object.open("score").append(text);
+  else
+    object.bytes("score", text);
+}
+
+// A record of the conflict journal names its item in hexadecimal digits already.
+void put_position(JsonObject& object, BytesView name) {
+  if (name.size() != sizeof(crdt::RowId)) {
+    object.bytes("position", name);
+    return;
+  }
+  std::string& out = object.open("position") += '"';
+  for (const char byte : name) (out += kHexDigits[static_cast<uint8_t>(byte) >> 4]) += kHexDigits[byte & 15];
+  out += '"';
+}
+
 // A timestamp is a string, because tools such as jq round numbers of more than 53 bits.
-void put_value(JsonObject& object, const crdt::PieceValue& value) {
-  object.bytes("value", value.value);
+void put_value(JsonObject& object, const crdt::PieceValue& value, Piece::Kind kind) {
+  if (kind == Piece::Kind::zset)
+    put_score(object, value.value);
+  else
+    object.bytes("value", value.value);
   if (value.stamp == 0) return;
   std::string& out = object.open("stamp") += '"';
   append_number(out, value.stamp);
   out += '"';
 }
 
-void put_values(JsonObject& object, const crdt::PieceItem& item, LineForm form) {
+void put_values(JsonObject& object, const crdt::PieceItem& item, Piece::Kind kind, LineForm form) {
   if (item.values.empty()) return;
-  put_value(object, item.values.front());
+  put_value(object, item.values.front(), kind);
   if (form == LineForm::backup && !item.context.empty()) object.text("context", base64(item.context));
   if (item.values.size() == 1) return;
   std::string& out = object.open("siblings");
-  append_array(out, item.values.begin() + 1, item.values.end(), [&out](const crdt::PieceValue& value) {
+  append_array(out, item.values.begin() + 1, item.values.end(), [&](const crdt::PieceValue& value) {
     JsonObject sibling(out);
-    put_value(sibling, value);
+    put_value(sibling, value, kind);
     if (value.until_ms != 0) sibling.number("expires_ms", value.until_ms);
     sibling.close();
   });
 }
 
+const char* content_name(Piece::Kind kind) {
+  if (kind == Piece::Kind::set) return "members";
+  if (kind == Piece::Kind::map) return "fields";
+  return kind == Piece::Kind::zset ? "scores" : "items";
+}
+
 void put_content(JsonObject& object, const Piece& piece, LineForm form) {
   if (piece.items.empty()) return;
-  if (piece.kind == Piece::Kind::string) return put_values(object, piece.items.front(), form);
-  std::string& out = object.open(piece.kind == Piece::Kind::set ? "members" : "fields");
+  if (piece.kind == Piece::Kind::string) return put_values(object, piece.items.front(), piece.kind, form);
+  std::string& out = object.open(content_name(piece.kind));
   append_array(out, piece.items.begin(), piece.items.end(), [&](const crdt::PieceItem& item) {
     if (piece.kind == Piece::Kind::set) return append_bytes(out, item.name);
-    JsonObject field(out);
-    field.bytes("field", item.name);
-    put_values(field, item, form);
-    field.close();
+    JsonObject one(out);
+    if (piece.kind != Piece::Kind::list)
+      one.bytes(piece.kind == Piece::Kind::map ? "field" : "member", item.name);
+    else if (form == LineForm::backup && !item.name.empty())
+      put_position(one, item.name);
+    put_values(one, item, piece.kind, form);
+    one.close();
   });
 }
 

@@ -31,7 +31,8 @@ class JsonObject {
   bool empty_ = true;
 };
 
-// An export leaves out the hash and the contexts, which only mean something in the cluster that made them.
+// An export leaves out the hash, the contexts and the positions of a list's items, which only mean something
+// in the cluster that made them.
 enum class LineForm : uint8_t { backup, exported };
 
 // Appends the line without a line feed.

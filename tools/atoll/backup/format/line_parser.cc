@@ -7,7 +7,9 @@
 #include <utility>
 
 #include "crdt/base/base64.h"
+#include "crdt/base/score.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/rows/row_key.h"
 #include "region/request/request.h"
 
 namespace atolldb::tools::backup {
@@ -20,9 +22,14 @@ enum class Name : uint8_t {
   value,
   members,
   fields,
+  scores,
+  items,
   database,
   expires_ms,
   field,
+  member,
+  score,
+  position,
   stamp,
   siblings,
   context,
@@ -32,9 +39,10 @@ enum class Name : uint8_t {
   deleted,
   base64,
 };
-constexpr std::array<std::string_view, 15> kNames = {"key",        "value", "members", "fields",   "database",
-                                                     "expires_ms", "field", "stamp",   "siblings", "context",
-                                                     "more",       "state", "hash",    "deleted",  "base64"};
+constexpr auto kNames = std::to_array<std::string_view>(
+    {"key",        "value", "members", "fields", "scores",   "items", "database",
+     "expires_ms", "field", "member",  "score",  "position", "stamp", "siblings",
+     "context",    "more",  "state",   "hash",   "deleted",  "base64"});
 
 template <typename... Names>
 constexpr uint32_t bits(Names... names) {
@@ -42,16 +50,39 @@ constexpr uint32_t bits(Names... names) {
 }
 
 constexpr uint32_t kOfString = bits(Name::value, Name::stamp, Name::siblings, Name::context);
-constexpr uint32_t kOfContent = bits(Name::value, Name::members, Name::fields, Name::deleted);
+constexpr uint32_t kOfContent =
+    bits(Name::value, Name::members, Name::fields, Name::scores, Name::items, Name::deleted);
 constexpr uint32_t kOfHead = bits(Name::hash, Name::key, Name::database, Name::deleted);
 
-// The arrays and objects of a line. A `field_map` is the short form of fields, {"name":"Ada"}.
-enum class Within : uint8_t { line, members, field_list, field_map, field, siblings, sibling, base64 };
+// The arrays and objects of a line. An `entry` is a field of a hash, a member of a sorted set or an item of a
+// list. An `entry_map` is the short form of fields and scores, such as {"name":"Ada"}.
+enum class Within : uint8_t { line, members, entries, entry_map, entry, siblings, sibling, base64 };
 
-constexpr uint32_t names_within(Within within) {
-  if (within == Within::line) return ~bits(Name::field, Name::base64);
-  if (within == Within::field) return kOfString | bits(Name::field);
-  return within == Within::sibling ? bits(Name::value, Name::stamp, Name::expires_ms) : bits(Name::base64);
+// How the entries of a collection are written.
+struct EntryForm {
+  Name content;  // The name of all entries in the line.
+  Piece::Kind kind;
+  Name name, value;
+  const char* example;
+};
+constexpr std::array kEntryForms{EntryForm{Name::fields, Piece::Kind::map, Name::field, Name::value,
+                                           R"(an object such as {"field":"a","value":"1"})"},
+                                 EntryForm{Name::scores, Piece::Kind::zset, Name::member, Name::score,
+                                           R"(an object such as {"member":"a","score":1.5})"},
+                                 EntryForm{Name::items, Piece::Kind::list, Name::position, Name::value,
+                                           R"(an object such as {"value":"1"})"}};
+
+// Returns the 16 bytes that 32 hexadecimal digits stand for.
+std::optional<Bytes> position_of(std::string_view digits) {
+  if (digits.size() != 2 * sizeof(crdt::RowId)) return std::nullopt;
+  Bytes out;
+  for (; !digits.empty(); digits.remove_prefix(2)) {
+    uint8_t byte = 0;
+    if (std::from_chars(digits.data(), digits.data() + 2, byte, 16).ptr != digits.data() + 2)
+      return std::nullopt;
+    out += static_cast<char>(byte);
+  }
+  return out;
 }
 
 std::string in_quotes(std::string_view text) {
@@ -108,21 +139,22 @@ class LineBuilder {
 
   bool start_object(size_t) {
     if (depth_ == 0) return enter(Within::line);
-    if (top().within == Within::field_list) {
+    if (top().within == Within::entries) {
       line_.piece.items.emplace_back();
-      return enter(Within::field);
+      return enter(Within::entry);
     }
     if (top().within == Within::siblings) {
       item().values.emplace_back();
       return enter(Within::sibling);
     }
-    if (is_at(Name::fields)) return enter(Within::field_map);
+    if (is_at(Name::fields) || is_at(Name::scores)) return enter_entries(Within::entry_map);
     return wants_bytes() ? enter(Within::base64) : unexpected("an object");
   }
 
   bool start_array(size_t) {
     if (is_at(Name::members)) return enter(Within::members);
-    if (is_at(Name::fields)) return enter(Within::field_list);
+    if (is_at(Name::fields) || is_at(Name::scores) || is_at(Name::items))
+      return enter_entries(Within::entries);
     if (!is_at(Name::siblings)) return unexpected("an array");
     if (item().values.empty()) item().values.emplace_back();
     return enter(Within::siblings);
@@ -130,7 +162,11 @@ class LineBuilder {
 
   bool key(std::string& text) {
     Level& level = top();
-    if (level.within == Within::field_map) return add_item(std::move(text));
+    if (level.within == Within::entry_map) return add_item(std::move(text));
+    if (level.within == Within::entry && is_in(Name::items) && level.named == 0 && text == "base64") {
+      line_.piece.items.pop_back();  // The object is no entry, but the bytes of an item.
+      level.within = Within::base64;
+    }
     const auto index = static_cast<size_t>(std::ranges::find(kNames, text) - kNames.begin());
     const uint32_t bit = index < kNames.size() ? 1u << index : 0, allowed = names_within(level.within);
     if (head_only_ && depth_ == 1 && (bit & kOfHead) == 0) {
@@ -153,8 +189,9 @@ class LineBuilder {
   bool end_object() {
     const Level level = levels_[--depth_];
     if (level.within == Within::line) return finish_line(level) && !head_only_;
-    if (level.within == Within::field) return require(level, Name::field) && require(level, Name::value);
-    if (level.within == Within::sibling) return require(level, Name::value);
+    if (level.within == Within::entry)
+      return (is_in(Name::items) || require(level, form_->name)) && require(level, form_->value);
+    if (level.within == Within::sibling) return require(level, value_name());
     if (level.within != Within::base64) return true;
     return level.given == 0 ? unexpected("an empty object") : take({Scalar::Type::decoded, decoded_});
   }
@@ -186,22 +223,36 @@ class LineBuilder {
     levels_[depth_++] = {within};
     return true;
   }
+  bool enter_entries(Within within) {
+    form_ = &*std::ranges::find(kEntryForms, top().name, &EntryForm::content);
+    return enter(within);
+  }
+  // Whether the parser is within the value of this name of the line.
+  bool is_in(Name name) const { return depth_ > 1 && levels_[0].name == name; }
+  Name value_name() const { return is_in(Name::scores) ? Name::score : Name::value; }
+  uint32_t names_within(Within within) const {
+    if (within == Within::line)
+      return ~bits(Name::field, Name::member, Name::score, Name::position, Name::base64);
+    if (within == Within::entry)
+      return bits(form_->name, form_->value, Name::stamp, Name::siblings, Name::context);
+    return within == Within::sibling ? bits(value_name(), Name::stamp, Name::expires_ms) : bits(Name::base64);
+  }
   bool has_names() {
     return depth_ > 0 &&
-           (top().within == Within::line || top().within == Within::field || top().within == Within::sibling);
+           (top().within == Within::line || top().within == Within::entry || top().within == Within::sibling);
   }
   bool is_at(Name name) { return has_names() && top().name == name; }
   bool wants_bytes() {
-    return is_at(Name::key) || is_at(Name::value) || is_at(Name::field) ||
-           (depth_ > 0 && (top().within == Within::members || top().within == Within::field_map));
+    return is_at(Name::key) || is_at(Name::value) || is_at(Name::field) || is_at(Name::member) ||
+           (depth_ == 2 && (is_in(Name::members) || is_in(Name::items) ||
+                            (is_in(Name::fields) && top().within == Within::entry_map)));
+  }
+  bool wants_score() {
+    return is_at(Name::score) || (is_in(Name::scores) && top().within == Within::entry_map);
   }
 
-  // Returns the string or field that the parser is in.
-  crdt::PieceItem& item() {
-    const bool in_fields =
-        depth_ > 1 && (levels_[1].within == Within::field_list || levels_[1].within == Within::field_map);
-    return in_fields ? line_.piece.items.back() : string_;
-  }
+  // Returns the string or entry that the parser is in.
+  crdt::PieceItem& item() { return is_in(form_->content) ? line_.piece.items.back() : string_; }
   crdt::PieceValue& value() {
     std::vector<crdt::PieceValue>& values = item().values;
     if (values.empty()) values.emplace_back();
@@ -215,6 +266,7 @@ class LineBuilder {
   bool take(Scalar::Type type, std::string text) { return take({type, text}); }
   bool take(const Scalar& scalar) {
     if (wants_bytes()) return scalar.is_bytes() ? take_bytes(scalar.text) : unexpected(scalar.shown());
+    if (wants_score()) return take_score(scalar) || unexpected(scalar.shown());
     if (depth_ > 0 && top().within == Within::base64) return take_base64(scalar, decoded_);
     if (!has_names()) return unexpected(scalar.shown());
     if (scalar.type != Scalar::Type::null) return take_attribute(scalar) || unexpected(scalar.shown());
@@ -224,12 +276,20 @@ class LineBuilder {
 
   bool take_bytes(Bytes& bytes) {
     if (top().within == Within::members) return add_item(std::move(bytes));
+    if (top().within == Within::entries) line_.piece.items.emplace_back();
     if (is_at(Name::key))
       line_.piece.key = Key(std::move(bytes), line_.piece.key.database());
-    else if (is_at(Name::field))
+    else if (is_at(Name::field) || is_at(Name::member))
       item().name = std::move(bytes);
     else
       value().value = std::move(bytes);
+    return true;
+  }
+
+  bool take_score(const Scalar& scalar) {
+    if (scalar.text == "+inf") scalar.text = "inf";
+    if (!parse_score(scalar.text)) return false;
+    value().value = std::move(scalar.text);
     return true;
   }
 
@@ -262,6 +322,9 @@ class LineBuilder {
         return number(Scalar::Type::string, value().stamp);
       case Name::hash:
         return number(Scalar::Type::string, line_.piece.hash, 16);
+      case Name::position:
+        item().name = position_of(scalar.text).value_or(Bytes());
+        return !item().name.empty();
       case Name::context:
         return take_base64(scalar, item().context);
       case Name::state:
@@ -285,12 +348,12 @@ class LineBuilder {
     const uint32_t content = level.given & kOfContent;
     if (content == 0 || (content & (content - 1)) != 0)
       return fail("found " + (content == 0 ? "no content" : names_text(content)) +
-                  R"(, expected exactly one of "value", "members" and "fields")");
+                  R"(, expected exactly one of "value", "members", "fields", "scores" and "items")");
     if (content != bits(Name::value) && (level.given & kOfString) != 0)
       return fail("found " + names_text(level.given & kOfString) + R"( without "value", expected both)");
     if (content == bits(Name::value)) piece.items.push_back(std::move(string_));
     if (content == bits(Name::members)) piece.kind = Piece::Kind::set;
-    if (content == bits(Name::fields)) piece.kind = Piece::Kind::map;
+    if (content == bits(form_->content)) piece.kind = form_->kind;
     if (piece.items.empty() && !line_.deleted)
       return fail("found empty " + names_text(content) +
                   ", expected at least one: an empty key cannot exist");
@@ -321,7 +384,7 @@ class LineBuilder {
     }
     if (depth_ == 1 && text == "atoll")
       return fail("found the header of a backup, expected a key; `atoll restore` reads backups");
-    const uint32_t internal = bits(Name::context, Name::hash, Name::deleted);
+    const uint32_t internal = bits(Name::context, Name::position, Name::hash, Name::deleted);
     return fail("found the name " + in_quotes(text) + ", expected one of " +
                 names_text(names_within(top().within) & ~internal));
   }
@@ -330,13 +393,17 @@ class LineBuilder {
     if (depth_ == 0) return R"(an object such as {"key":"a","value":"1"})";
     if (wants_bytes()) return R"(a string, a number or {"base64":"..."})";
     if (top().within == Within::base64 || is_at(Name::context)) return "base64 with padding";
-    if (top().within == Within::field_list) return R"(an object such as {"field":"a","value":"1"})";
-    if (top().within == Within::siblings) return R"(an object such as {"value":"1"})";
+    if (wants_score()) return R"(a score such as 1.5, "inf" or "-inf")";
+    if (top().within == Within::entries) return form_->example;
+    if (top().within == Within::siblings)
+      return is_in(Name::scores) ? R"(an object such as {"score":1.5})"
+                                 : R"(an object such as {"value":"1"})";
+    if (is_at(Name::position)) return "32 hexadecimal digits in quotes";
     if (is_at(Name::database)) return "a number from 0 to 15, without quotes";
     if (is_at(Name::expires_ms)) return "a time in milliseconds since 1970, such as 1798300000000";
     if (is_at(Name::stamp) || is_at(Name::hash)) return "digits in quotes";
     if (is_at(Name::state)) return R"("hidden" or "lost")";
-    if (is_at(Name::fields)) return "an object or an array";
+    if (is_at(Name::fields) || is_at(Name::scores)) return "an object or an array";
     return is_at(Name::more) || is_at(Name::deleted) ? "true" : "an array";
   }
 
@@ -357,6 +424,7 @@ class LineBuilder {
   const bool head_only_;
   std::array<Level, 6> levels_;  // The deepest nesting is the base64 value of a field's sibling.
   size_t depth_ = 0;
+  const EntryForm* form_ = kEntryForms.data();  // The form of the entries that began last.
   Line line_;
   crdt::PieceItem string_;
   Bytes decoded_;
