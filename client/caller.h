@@ -83,9 +83,81 @@ class Caller {
   Reply<std::optional<int64_t>> hadd(BytesView key, BytesView field, int64_t amount) {
     return run(calls::hadd(key, field, amount));
   }
+  Reply<std::optional<Bytes>> add_decimal(BytesView key, BytesView amount) {
+    return run(calls::add_decimal(key, amount));
+  }
+  Reply<std::optional<Bytes>> hadd_decimal(BytesView key, BytesView field, BytesView amount) {
+    return run(calls::hadd_decimal(key, field, amount));
+  }
+
+  Reply<int64_t> zadd(BytesView key, const std::vector<ScoredMember>& members) {
+    return run(calls::zadd(key, members));
+  }
+  Reply<std::optional<double>> zincrby(BytesView key, BytesView member, double amount) {
+    return run(calls::zincrby(key, member, amount));
+  }
+  Reply<int64_t> zrem(BytesView key, std::vector<Bytes> members) {
+    return run(calls::zrem(key, std::move(members)));
+  }
+  Reply<int64_t> zremrange(BytesView key, const MemberRange& range) {
+    return run(calls::zremrange(key, range));
+  }
+  Reply<std::optional<double>> zscore(BytesView key, BytesView member) {
+    return run(calls::zscore(key, member));
+  }
+  Reply<std::optional<int64_t>> zrank(BytesView key, BytesView member, bool descending = false) {
+    return run(calls::zrank(key, member, descending));
+  }
+  Reply<int64_t> zcard(BytesView key) { return run(calls::zcard(key)); }
+  Reply<int64_t> zcount(BytesView key, const MemberRange& range) { return run(calls::zcount(key, range)); }
+  Reply<std::vector<ScoredMember>> zrange(BytesView key, const MemberRange& range = {},
+                                          const RangeOrder& order = {}) {
+    return run(calls::zrange(key, range, order));
+  }
+  Reply<std::vector<ScoredMember>> zpopmin(BytesView key, int64_t count = 1) {
+    return run(calls::zpopmin(key, count));
+  }
+  Reply<std::vector<ScoredMember>> zpopmax(BytesView key, int64_t count = 1) {
+    return run(calls::zpopmax(key, count));
+  }
+
+  Reply<int64_t> lpush(BytesView key, std::vector<Bytes> items) {
+    return run(calls::lpush(key, std::move(items)));
+  }
+  Reply<int64_t> rpush(BytesView key, std::vector<Bytes> items) {
+    return run(calls::rpush(key, std::move(items)));
+  }
+  Reply<std::vector<Bytes>> lpop(BytesView key, int64_t count = 1) { return run(calls::lpop(key, count)); }
+  Reply<std::vector<Bytes>> rpop(BytesView key, int64_t count = 1) { return run(calls::rpop(key, count)); }
+  Reply<int64_t> llen(BytesView key) { return run(calls::llen(key)); }
+  Reply<std::vector<Bytes>> lrange(BytesView key, int64_t first = 0, int64_t last = -1) {
+    return run(calls::lrange(key, first, last));
+  }
+  Reply<std::optional<Bytes>> lindex(BytesView key, int64_t index) { return run(calls::lindex(key, index)); }
+  Reply<Unit> lset(BytesView key, int64_t index, BytesView item) {
+    return run(calls::lset(key, index, item));
+  }
+  Reply<int64_t> linsert_before(BytesView key, BytesView pivot, BytesView item) {
+    return run(calls::linsert_before(key, pivot, item));
+  }
+  Reply<int64_t> linsert_after(BytesView key, BytesView pivot, BytesView item) {
+    return run(calls::linsert_after(key, pivot, item));
+  }
+  Reply<int64_t> lrem(BytesView key, BytesView item, int64_t count = 0) {
+    return run(calls::lrem(key, item, count));
+  }
+  Reply<int64_t> ltrim(BytesView key, int64_t first, int64_t last) {
+    return run(calls::ltrim(key, first, last));
+  }
 
   Reply<Unit> hset(BytesView key, BytesView field, BytesView value, BytesView context) {
     return run(calls::hset(key, field, value, context));
+  }
+  Reply<Unit> zadd(BytesView key, const ScoredMember& member, BytesView context) {
+    return run(calls::zadd(key, member, context));
+  }
+  Reply<Unit> lset(BytesView key, BytesView position, BytesView item, BytesView context) {
+    return run(calls::lset(key, position, item, context));
   }
   Reply<ConflictPage> conflicts(BytesView from = {}) { return run(calls::conflicts(from)); }
   Reply<std::vector<Conflict>> conflict(BytesView id);
@@ -135,6 +207,11 @@ class Caller {
   void take(const std::shared_ptr<Work<T>>& work, region::Response&& response);
   template <typename T>
   static Reply<T> busy();
+  // The arguments of a range are its bounds, so its cursor is the request's value.
+  static Bytes& cursor_of(region::Request& request) {
+    const bool is_range = request.op == region::Op::zrange || request.op == region::Op::lrange;
+    return is_range ? request.value : request.args[0];
+  }
 };
 
 // ---- how
@@ -156,7 +233,7 @@ void Caller::take(const std::shared_ptr<Work<T>>& work, region::Response&& respo
     Bytes cursor = work->call.paged ? std::move(response.value) : Bytes();
     work->call.take(response, work->value);
     if (!cursor.empty()) {
-      work->call.request.args[0] = std::move(cursor);
+      cursor_of(work->call.request) = std::move(cursor);
       if (!go(work)) work->then(busy<T>());
       return;
     }

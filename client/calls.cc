@@ -2,8 +2,8 @@
 
 #include <algorithm>
 #include <cstdlib>
-#include <iterator>
 
+#include "client/make_call.h"
 #include "crdt/causality/hlc.h"
 #include "crdt/encoding/codec.h"
 #include "region/request/request_conflict.h"
@@ -13,23 +13,6 @@ namespace {
 
 using region::Op;
 using region::Response;
-
-template <typename T>
-Call<T> make(Op op, BytesView key, void (*take)(Response&, T&)) {
-  Call<T> call;
-  call.request.op = op;
-  call.request.key = Key(key);
-  call.take = take;
-  return call;
-}
-
-Call<int64_t> count(Op op, BytesView key, std::vector<Bytes> args) {
-  auto call = make<int64_t>(op, key, [](Response& response, int64_t& value) { value = response.number; });
-  call.request.args = std::move(args);
-  return call;
-}
-
-void take_nothing(Response&, Unit&) {}
 
 void take_got(Response& response, Got& got) {
   if (response.found) got.value = std::move(response.value);
@@ -88,10 +71,6 @@ void take_conflicts(Response& response, std::vector<Conflict>& out) {
 
 void take_whether(Response& response, bool& any) { any = response.number > 0; }
 
-void take_members(Response& page, std::vector<Bytes>& members) {
-  std::move(page.values.begin(), page.values.end(), std::back_inserter(members));
-}
-
 void take_fields(Response& page, Fields& fields) {
   for (size_t i = 0; i + 1 < page.values.size(); i += 2)
     fields.emplace_back(std::move(page.values[i]), std::move(page.values[i + 1]));
@@ -142,7 +121,7 @@ Call<Unit> hset(BytesView key, BytesView field, BytesView value, BytesView conte
   return call;
 }
 
-Call<int64_t> del(BytesView key) { return count(Op::del, key, {}); }
+Call<int64_t> del(BytesView key) { return counted(Op::del, key, {}); }
 
 Call<std::optional<int64_t>> add(BytesView key, int64_t amount) {
   auto call = make(Op::add, key, take_sum);
@@ -151,15 +130,15 @@ Call<std::optional<int64_t>> add(BytesView key, int64_t amount) {
 }
 
 Call<int64_t> sadd(BytesView key, std::vector<Bytes> elements) {
-  return count(Op::sadd, key, std::move(elements));
+  return counted(Op::sadd, key, std::move(elements));
 }
 Call<int64_t> srem(BytesView key, std::vector<Bytes> elements) {
-  return count(Op::srem, key, std::move(elements));
+  return counted(Op::srem, key, std::move(elements));
 }
-Call<int64_t> scard(BytesView key) { return count(Op::scard, key, {}); }
+Call<int64_t> scard(BytesView key) { return counted(Op::scard, key, {}); }
 
 Call<std::vector<Bytes>> smembers(BytesView key) {
-  auto call = make(Op::smembers, key, take_members);
+  auto call = make(Op::smembers, key, take_values);
   call.request.args.emplace_back();
   call.paged = true;
   return call;
@@ -178,7 +157,7 @@ Call<int64_t> hset(BytesView key, const Fields& fields) {
     args.push_back(field);
     args.push_back(value);
   }
-  return count(Op::hset, key, std::move(args));
+  return counted(Op::hset, key, std::move(args));
 }
 
 Call<Got> hget(BytesView key, BytesView field) {
@@ -188,7 +167,7 @@ Call<Got> hget(BytesView key, BytesView field) {
 }
 
 Call<int64_t> hdel(BytesView key, std::vector<Bytes> fields) {
-  return count(Op::hdel, key, std::move(fields));
+  return counted(Op::hdel, key, std::move(fields));
 }
 
 Call<Fields> hgetall(BytesView key) {
@@ -198,7 +177,7 @@ Call<Fields> hgetall(BytesView key) {
   return call;
 }
 
-Call<int64_t> hlen(BytesView key) { return count(Op::hlen, key, {}); }
+Call<int64_t> hlen(BytesView key) { return counted(Op::hlen, key, {}); }
 
 Call<std::optional<int64_t>> hadd(BytesView key, BytesView field, int64_t amount) {
   auto call = make(Op::hadd, key, take_sum);

@@ -13,6 +13,7 @@
 #include <chrono>
 #include <cstdint>
 #include <optional>
+#include <string>
 #include <utility>
 #include <vector>
 
@@ -20,6 +21,7 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/result.h"
 #include "region/request/request.h"
+#include "region/request/request_zset.h"
 
 namespace atolldb::client {
 
@@ -41,7 +43,7 @@ struct Call {
   region::Request request = without_deadline();
   // Moves what a response that is done brings into the value.
   void (*take)(region::Response& response, T& value) = nullptr;
-  // The response is a page: the next one begins at its cursor, which goes into args[0], until there is none.
+  // The response is a page: the next one begins at its cursor, until there is none.
   bool paged = false;
 
   static region::Request without_deadline() {
@@ -49,6 +51,34 @@ struct Call {
     request.deadline_ms = 0;  // the caller's
     return request;
   }
+};
+
+// Some consecutive members of a sorted set, whose order is by score, and then by the member's bytes. The
+// default is all members.
+struct MemberRange {
+  enum class Bound : uint8_t { included, excluded };
+
+  // Both ranks are included. 0 is the first member, and -1 the last.
+  static MemberRange ranks(int64_t first, int64_t last) {
+    return {region::kByRank, std::to_string(first), std::to_string(last)};
+  }
+  // The bounds may be infinite.
+  static MemberRange scores(double min, double max, Bound of_min = Bound::included,
+                            Bound of_max = Bound::included) {
+    return {region::kByScore, (of_min == Bound::excluded ? "(" : "") + score_text(min),
+            (of_max == Bound::excluded ? "(" : "") + score_text(max)};
+  }
+  // The bounds are those of ZRANGEBYLEX, such as "[a", "(b", "-" and "+". All scores must be equal.
+  static MemberRange names(BytesView min, BytesView max) { return {region::kByLex, Bytes(min), Bytes(max)}; }
+
+  Bytes kind = region::kByRank, lower = "0", upper = "-1";
+};
+
+// Which members of a range are returned, and in which order.
+struct RangeOrder {
+  bool descending = false;  // The highest member comes first, and ranks count from that member.
+  int64_t offset = 0;       // The number of members to skip.
+  int64_t count = -1;       // The most members to return. A negative count means all.
 };
 
 }  // namespace atolldb::client
@@ -74,6 +104,10 @@ Call<Siblings> siblings(BytesView key);
 // Values of a map's field, as `set` and `siblings` above do it for a string.
 Call<Unit> hset(BytesView key, BytesView field, BytesView value, BytesView context);
 Call<Siblings> siblings(BytesView key, BytesView field);
+// The same for a member's score, and for an item of a list, whose position is the `field` of its conflict.
+// `siblings` reads both as fields. Errc::not_found: the item is gone.
+Call<Unit> zadd(BytesView key, const ScoredMember& member, BytesView context);
+Call<Unit> lset(BytesView key, BytesView position, BytesView item, BytesView context);
 // The key, whatever its type. Keys deleted: 0 or 1.
 Call<int64_t> del(BytesView key);
 
@@ -89,6 +123,8 @@ Call<Life> life(BytesView key);
 // Counts exactly once, however often it is sent. The sum; nothing when a retry found that it had counted
 // already: then the sum of that moment is not kept.
 Call<std::optional<int64_t>> add(BytesView key, int64_t amount);
+// Adds a decimal number such as "0.1" or "-2.5e3", and otherwise works like `add`. The sum is exact text.
+Call<std::optional<Bytes>> add_decimal(BytesView key, BytesView amount);
 
 // ---- sets
 Call<int64_t> sadd(BytesView key, std::vector<Bytes> elements);  // elements that were new
@@ -103,7 +139,44 @@ Call<Got> hget(BytesView key, BytesView field);
 Call<int64_t> hdel(BytesView key, std::vector<Bytes> fields);  // fields that were there
 Call<Fields> hgetall(BytesView key);                           // as smembers
 Call<int64_t> hlen(BytesView key);
-Call<std::optional<int64_t>> hadd(BytesView key, BytesView field, int64_t amount);  // as add
+Call<std::optional<int64_t>> hadd(BytesView key, BytesView field, int64_t amount);          // as add
+Call<std::optional<Bytes>> hadd_decimal(BytesView key, BytesView field, BytesView amount);  // as add_decimal
+
+// ---- sorted sets. A score may be infinite. Errc::invalid: a score is NaN.
+Call<int64_t> zadd(BytesView key, const std::vector<ScoredMember>& members);          // members that were new
+Call<std::optional<double>> zincrby(BytesView key, BytesView member, double amount);  // as add
+Call<int64_t> zrem(BytesView key, std::vector<Bytes> members);        // members that were there
+Call<int64_t> zremrange(BytesView key, const MemberRange& range);     // members that were removed
+Call<std::optional<double>> zscore(BytesView key, BytesView member);  // nothing: there is no such member
+Call<std::optional<int64_t>> zrank(BytesView key, BytesView member, bool descending = false);  // likewise
+Call<int64_t> zcard(BytesView key);
+Call<int64_t> zcount(BytesView key, const MemberRange& range);
+// A long range is read in pages, each as it stands then.
+Call<std::vector<ScoredMember>> zrange(BytesView key, const MemberRange& range = {},
+                                       const RangeOrder& order = {});
+// Removes and returns up to `count` members. After an unknown outcome, the members may be gone.
+Call<std::vector<ScoredMember>> zpopmin(BytesView key, int64_t count = 1);
+Call<std::vector<ScoredMember>> zpopmax(BytesView key, int64_t count = 1);
+
+// ---- lists. An index counts from 0 at the left end, or from -1 at the right end. The client never repeats a
+// write whose outcome is unknown.
+Call<int64_t> lpush(BytesView key, std::vector<Bytes> items);  // the new length
+Call<int64_t> rpush(BytesView key, std::vector<Bytes> items);  // the new length
+// Removes and returns up to `count` items, without waiting for any.
+Call<std::vector<Bytes>> lpop(BytesView key, int64_t count = 1);
+Call<std::vector<Bytes>> rpop(BytesView key, int64_t count = 1);
+Call<int64_t> llen(BytesView key);
+Call<std::vector<Bytes>> lrange(BytesView key, int64_t first = 0, int64_t last = -1);  // as zrange
+Call<std::optional<Bytes>> lindex(BytesView key, int64_t index);  // nothing: there is no such item
+Call<Unit> lset(BytesView key, int64_t index, BytesView item);    // Errc::not_found: there is no such item
+// Inserts beside the first item that equals `pivot`. The new length, 0 without the key, or -1 without the
+// pivot.
+Call<int64_t> linsert_before(BytesView key, BytesView pivot, BytesView item);
+Call<int64_t> linsert_after(BytesView key, BytesView pivot, BytesView item);
+// Removes the first `count` equal items, the last ones if `count` is negative, or all if it is 0. How many
+// went.
+Call<int64_t> lrem(BytesView key, BytesView item, int64_t count = 0);
+Call<int64_t> ltrim(BytesView key, int64_t first, int64_t last);  // keeps that range; how many items went
 
 // ---- conflicts, of all keys
 Call<ConflictPage> conflicts(BytesView from = {});  // a page; from: the `next` of the one before

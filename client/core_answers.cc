@@ -196,9 +196,12 @@ void Core::handle_refused_frame(Instant now, LinkId link, const Response& respon
 
 // ---- silence
 
+// A repeated push would add its items twice, and a repeated pop would drop items that nobody has received.
 bool Core::may_repeat(const Slot& slot) const {
-  return region::is_read(slot.request.op) || region::takes_request_id(slot.request.op) ||
-         config_.retry_unknown_writes;
+  const Op op = slot.request.op;
+  if (region::is_read(op) || region::takes_request_id(op)) return true;
+  const bool pops = region::has_trait(op, region::op_table::kReadsFirst) && region::removes(slot.request);
+  return config_.retry_unknown_writes && !region::is_batched(op) && !pops;
 }
 
 // What came of the attempt is open, except that no node carries out an increment whose id has no stamp: that

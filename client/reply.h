@@ -37,6 +37,13 @@ struct Got {
   uint32_t hidden = 0;         // siblings behind the value
 };
 
+// A member of a sorted set.
+struct ScoredMember {
+  Bytes member;
+  double score = 0;
+  friend bool operator==(const ScoredMember&, const ScoredMember&) = default;
+};
+
 struct Life {
   bool present = false;
   std::optional<std::chrono::milliseconds> left;  // nothing: it does not expire
@@ -46,7 +53,7 @@ struct Life {
 struct Siblings {
   std::vector<Bytes> values;   // as they were set; the first is the one that get shows
   std::optional<Bytes> added;  // decimal: what increments add to it, while the shown value is a number
-  std::vector<Bytes> behind;   // other types that were given to the key at the same time: "set", "map"
+  std::vector<Bytes> behind;   // other types that were given to the key at the same time, such as "set"
   Bytes context;               // names all this; opaque
 };
 
@@ -55,14 +62,16 @@ struct Conflict {
   std::string id;
   Bytes key;
   uint8_t database = 0;
-  std::optional<Bytes> field;  // of a map, that holds the value
+  std::optional<Bytes> field;  // that holds the value: a field, a sorted set's member, or an item's position
   bool lost = false;           // overwritten; otherwise it stands behind what is shown
-  std::string type;            // "string", "field", "sum", "field sum", "element", "set", "map"
-  Bytes value;                 // none of a whole set or map
-  uint64_t value_bytes = 0;    // as long as it is
-  uint64_t wall_ms = 0;        // when it was written; 0: not known
-  NodeNumber node{};           // that took the write
-  Bytes shown;                 // in its place
+  // "string", "field", "score", "item", "sum", "field sum", "score sum" or "element", or for a whole
+  // collection "set", "map", "zset" or "list".
+  std::string type;
+  Bytes value;               // none of a whole collection
+  uint64_t value_bytes = 0;  // as long as it is
+  uint64_t wall_ms = 0;      // when it was written; 0: not known
+  NodeNumber node{};         // that took the write
+  Bytes shown;               // in its place
   uint64_t shown_bytes = 0;
   Bytes over;  // names what is shown; opaque
 };

@@ -114,6 +114,18 @@ const char* kind_of(crdt::Hidden what, bool in_field) {
   return whole != nullptr ? whole->name : "?";
 }
 
+const char* kind_of(const ConflictEntry& entry) {
+  if (entry.item_of == crdt::Type::zset) return entry.what == crdt::Hidden::added ? "score sum" : "score";
+  return entry.item_of == crdt::Type::list ? "item" : kind_of(entry.what, entry.in_field);
+}
+
+// Only a string or a set can hide a map, and a string has a value or a time.
+crdt::Type shown_collection(const ConflictEntry& entry) {
+  if (entry.what == crdt::Hidden::map && entry.shown_bytes == 0 && entry.shown_ms == 0)
+    return crdt::Type::set;
+  return entry.shown_type == crdt::Type::string ? crdt::Type::none : entry.shown_type;
+}
+
 std::set<std::string> regions_of(const ConflictEntry& entry,
                                  const std::function<std::string(NodeNumber)>& region_of) {
   std::set<std::string> out;

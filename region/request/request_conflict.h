@@ -35,13 +35,19 @@ struct ConflictEntry {
   // Of an open conflict: names the values and increments that its key or field held when it was listed. Empty
   // if the key shows a set, or has more than kContextBytesMax of names.
   Bytes context;
+  // Type::zset if `field` is a member, Type::list if `field` is the position of an item, and else Type::none.
+  crdt::Type item_of = crdt::Type::none;
+  // The type of the key, if the conflict is a whole sorted set or list. Use shown_collection().
+  crdt::Type shown_type = crdt::Type::none;
 };
 
 template <typename Io>
 void fields(Io& io, ConflictEntry& e) {
   io(e.id, e.key, e.lost, e.what, e.in_field, e.field, e.value, e.value_bytes, e.dot, e.wall_ms, e.by,
      e.shown, e.shown_bytes, e.shown_dot, e.shown_ms);
-  io.behind(e.until_ms != 0 || !e.context.empty(), e.until_ms, e.context);
+  const bool has_types = e.item_of != crdt::Type::none || e.shown_type != crdt::Type::none;
+  io.behind(e.until_ms != 0 || !e.context.empty() || has_types, e.until_ms, e.context);
+  io.behind(has_types, e.item_of, e.shown_type);
 }
 
 inline constexpr uint8_t kConflictEntryVersion = 1;
@@ -77,7 +83,9 @@ Bytes with_added(const Bytes& value, const std::optional<Bytes>& added);
 
 // "string", "field", "sum", and so on.
 const char* kind_of(crdt::Hidden what, bool in_field);
-inline const char* kind_of(const ConflictEntry& entry) { return kind_of(entry.what, entry.in_field); }
+const char* kind_of(const ConflictEntry& entry);
+// Returns the type of the collection that hides the conflict's collection, or else Type::none.
+crdt::Type shown_collection(const ConflictEntry& entry);
 // The regions whose updates met; `region_of` names a node's region.
 std::set<std::string> regions_of(const ConflictEntry& entry,
                                  const std::function<std::string(NodeNumber)>& region_of);

@@ -12,8 +12,12 @@ namespace atolldb::region {
 inline constexpr int64_t kJournalLaterValues = 1;
 // The user may have read the conflict in another region, so the winning value counts as a later value too.
 inline constexpr int64_t kJournalWinner = 2;
-// For Op::set_context: the field is a member of a sorted set, even if the key has been deleted meanwhile.
-inline constexpr int64_t kOfSortedSet = 4;
+// For Op::set_context: the field is a member of a sorted set, or the position of a list's item, even if the
+// key has been deleted meanwhile.
+inline constexpr int64_t kOfSortedSet = 4, kOfList = 8;
+constexpr int64_t flag_of(crdt::Type type) {
+  return type == crdt::Type::zset ? kOfSortedSet : type == crdt::Type::list ? kOfList : 0;
+}
 
 // How much of what a read shows now is part of the resolution's value.
 enum class Kept : uint8_t { nothing, sibling, sibling_and_increments };

@@ -272,8 +272,9 @@ Does what(const http::Path& path, const http::Path::Method& method) {
 }
 
 TEST_CASE("access: every HTTP path and method", "[access]") {
-  for (const auto& paths : {http::value_paths(), http::expiry_paths(), http::collection_paths(),
-                            http::conflict_paths(), http::browsing_paths(), http::node_paths()})
+  for (const auto& paths :
+       {http::value_paths(), http::expiry_paths(), http::collection_paths(), http::sorted_set_paths(),
+        http::list_paths(), http::conflict_paths(), http::browsing_paths(), http::node_paths()})
     for (const http::Path& path : paths)
       for (const http::Path::Method& method : path.methods)
         for (const std::string& name : kUsers)

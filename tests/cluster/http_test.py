@@ -21,6 +21,7 @@ from cluster import LONG_RUN, WAIT_SECONDS_MAX, Cluster, ClusterTest, SharedClus
 from http_conflicts import ConflictCalls
 from http_console import ConsolePaths
 from http_metrics import MetricsPage
+from http_ordered import OrderedPaths
 from http_node import Node, status_of
 from resp_client import Client
 
@@ -44,7 +45,7 @@ def resident_bytes(pid):
         return int(file.read().split()[1]) * os.sysconf("SC_PAGESIZE")
 
 
-class HttpTest(ConflictCalls, ConsolePaths, MetricsPage, SharedClusterTest):
+class HttpTest(ConflictCalls, ConsolePaths, MetricsPage, OrderedPaths, SharedClusterTest):
     regions = "eu,us"
     seen = []  # The calls of all tests, whichever cluster they had.
 

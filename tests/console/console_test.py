@@ -243,6 +243,29 @@ class Acceptance(BrowserTest):
             self.browser.go("#/keys?key=large")
             self.browser.wait_for("The first 4.0 KiB of 16.0 MiB")
 
+    def test_4_sorted_sets_and_lists_show_in_order_and_a_score_is_restored(self):
+        with Cluster(regions="eu,us", nodes=1) as self.cluster:
+            self.redis("eu-1", "ZADD", "board", 10, "ten", 9, MARKUP, "-inf", "last")
+            self.redis("eu-1", "RPUSH", "jobs", "b", MARKUP, "a")
+            self.cluster.atoll("digest", "--wait", "100")
+            self.open("#/keys?key=board")
+            self.browser.wait_for("Sorted set", "h3")
+            self.assertEqual(self.browser.texts(".fields bdi"), ["last", MARKUP, "ten"])
+            self.browser.go("#/keys?key=jobs")
+            self.browser.wait_for("3 items", "h4")
+            self.assertEqual(self.browser.texts(".fields pre"), ["b", MARKUP, "a"])
+            self.cluster.cut("eu", "us")
+            for node, score in (("eu-1", 1), ("us-1", 2)):
+                self.redis(node, "ZADD", "board", score, "ten")
+            self.cluster.heal()
+            self.cluster.atoll("digest", "--wait", "100")
+            self.browser.go("#/conflicts")
+            self.browser.wait_for("Losing score")
+            self.browser.wait_for("board, member ten", "h2")
+            self.confirm("Restore", "Restore")
+            self.browser.wait_for("Overwritten score")
+            self.assertEqual(self.redis("eu-1", "ZSCORE", "board", "ten"), b"1")
+
     def sign_in(self, user, password, fragment):
         self.open(fragment)
         self.browser.wait_for("Sign in", "h2")

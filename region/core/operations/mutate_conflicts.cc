@@ -86,6 +86,7 @@ class LaterValues {
 }  // namespace
 
 crdt::RowTag tag_of_field(crdt::Replica& data, const Request& request) {
+  if ((request.amount & kOfList) != 0) return crdt::RowTag::item;
   const crdt::Type type = data.type(request.key);
   if ((request.amount & kOfSortedSet) != 0 || type == crdt::Type::zset) return crdt::RowTag::scored;
   return type == crdt::Type::list ? crdt::RowTag::item : crdt::RowTag::field;

@@ -40,7 +40,7 @@ Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition
     return crdt::sets::replace(partition.data(), request.key, {request.args.begin(), request.args.end()}, dot,
                                stamp, node.clears.merged_at_once_max);
   const auto of_value = [&] { return mutate_value(partition.data(), request, dot, stamp); };
-  if (request.op == Op::set_context && (request.amount & ~kOfSortedSet) != 0 &&
+  if (request.op == Op::set_context && (request.amount & ~(kOfSortedSet | kOfList)) != 0 &&
       has_right_arguments(request) && !has_condition(request))
     return resolve_without_context(partition, request, dot, stamp);
   if (info_of(request.op).site != OpSite::partition) return of_value();

@@ -31,11 +31,13 @@ Bytes shortened(Bytes&& value, size_t bytes_max) {
 struct AtPlace {
   std::vector<crdt::Conflict> conflicts;
   Bytes context;
+  crdt::Type shown_type = crdt::Type::none;  // of the key, if it hides a sorted set or list
 };
 
 AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& place) {
   AtPlace out{data.conflicts(key, place), {}};
   if (out.conflicts.empty() || out.conflicts.front().lost) return out;
+  if (out.conflicts.back().what >= crdt::Hidden::zset) out.shown_type = data.type(key);
   const std::optional<Bytes>& field = out.conflicts.front().field;
   if (const auto all = field ? crdt::fields::siblings(data, key, *field, out.conflicts.front().row)
                              : crdt::strings::siblings(data, key))
@@ -44,7 +46,7 @@ AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& p
   return out;
 }
 
-ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict, const Bytes& context,
+ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict, const AtPlace& place,
                        size_t bytes_max = ConflictEntry::kValueBytesMax) {
   ConflictEntry out;
   out.id = conflict_id(hash, key, conflict);
@@ -63,7 +65,11 @@ ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict,
   out.shown_dot = conflict.shown_dot;
   out.shown_ms = conflict.shown_hlc.wall_ms();
   out.until_ms = conflict.until_ms == crdt::kNever ? 0 : conflict.until_ms;
-  out.context = context;
+  out.context = place.context;
+  if (conflict.row >= crdt::RowTag::scored) {
+    out.item_of = out.in_field ? crdt::type_of(conflict.row) : crdt::Type::none;
+    out.shown_type = place.shown_type;
+  }
   return out;
 }
 
@@ -79,9 +85,9 @@ Bytes next_partition(const Placement& placement, PartitionId partition) {
 class WholeValues {
  public:
   explicit WholeValues(Response& response) : response_(response) {}
-  void add(uint64_t hash, const Key& key, crdt::Conflict&& conflict, const Bytes& context) {
+  void add(uint64_t hash, const Key& key, crdt::Conflict&& conflict, const AtPlace& place) {
     const size_t bytes_max = conflict.value.size() <= left_ ? left_ : ConflictEntry::kValueBytesMax;
-    response_.values.push_back(encode(entry_of(hash, key, std::move(conflict), context, bytes_max)));
+    response_.values.push_back(encode(entry_of(hash, key, std::move(conflict), place, bytes_max)));
     left_ -= std::min(left_, response_.values.back().size());
   }
 
@@ -97,8 +103,7 @@ Response conflicts_of_key(const Placement& placement, Partition& partition, cons
   const uint64_t hash = placement.place(key).hash;
   for (const crdt::RowName& place : partition.conflicts().places_of(key)) {
     AtPlace found = conflicts_at(partition.data(), key, place);
-    for (crdt::Conflict& conflict : found.conflicts)
-      values.add(hash, key, std::move(conflict), found.context);
+    for (crdt::Conflict& conflict : found.conflicts) values.add(hash, key, std::move(conflict), found);
   }
   return response;
 }
@@ -120,7 +125,7 @@ Response conflicts_of_id(const Placement& placement, Partition& partition, Bytes
       AtPlace found = conflicts_at(partition.data(), entry.key, entry.place);
       for (crdt::Conflict& conflict : found.conflicts)
         if (conflict_id(hash, entry.key, conflict).starts_with(id))
-          values.add(hash, entry.key, std::move(conflict), found.context);
+          values.add(hash, entry.key, std::move(conflict), found);
     }
     from = std::move(page.next);
   }
@@ -151,7 +156,7 @@ Result<Response> read_conflicts(const NodeState& node, Partition& partition, con
       const uint64_t hash = placement.place(entry.key).hash;
       AtPlace found = conflicts_at(partition.data(), entry.key, entry.place);
       for (crdt::Conflict& conflict : found.conflicts) {
-        response.values.push_back(encode(entry_of(hash, entry.key, std::move(conflict), found.context)));
+        response.values.push_back(encode(entry_of(hash, entry.key, std::move(conflict), found)));
         bytes += response.values.back().size();
       }
     }

@@ -66,26 +66,22 @@ function resolveConflict(conflict, value) {
 }
 
 /** @param {Conflict} conflict @returns {Child} */
-const placeView = ({ key, field: name }) => [
-  nameView(key, "key"),
-  name !== null && [", field ", nameView(name, "field")],
-];
+function placeView({ key, type, field: name }) {
+  const what = type.startsWith("score") ? "member" : type === "item" ? "position" : "field";
+  return [nameView(key, "key"), name !== null && [`, ${what} `, nameView(name, what)]];
+}
 
 /** @param {Conflict} conflict */
 function losingView({ type, value, value_bytes }) {
-  return type === "set" || type === "map"
+  return ["set", "map", "zset", "list"].includes(type)
     ? h("p.muted", null, `A whole ${typeText(type)}. Open the key to see it.`)
     : valueView(value, value_bytes);
 }
 
 /** @param {Conflict} conflict */
-function winningView({ state, type, shown, shown_bytes, shown_region, shown_time_ms }) {
+function winningView({ shown, shown_bytes, shown_time_ms, shown_type }) {
   if (shown_bytes || shown_time_ms) return valueView(shown, shown_bytes);
-  return h(
-    "p.muted",
-    null,
-    state === "open" && type === "map" && shown_region ? "A set. Open the key to see it." : "No string value",
-  );
+  return h("p.muted", null, shown_type ? `A ${typeText(shown_type)}. Open the key to see it.` : "No value");
 }
 
 const LATER_VALUES = "A value that has arrived since you loaded the list is kept.";
@@ -178,7 +174,9 @@ function conflictView([place, group]) {
     isOpen = first.state === "open",
     writes = mayWrite(first.key);
   const losers = group.map((conflict) => {
-    const kind = conflict.type.endsWith("sum") ? "increments" : conflict.type === "element" ? "member" : "value";
+    /** @type {Record<string, string>} */
+    const names = { element: "member", score: "score", item: "item" };
+    const kind = conflict.type.endsWith("sum") ? "increments" : names[conflict.type] || "value";
     return sideView(
       isOpen ? badge(`Losing ${kind}`, "warning") : badge(`Overwritten ${kind}`, "failure"),
       conflict.region,

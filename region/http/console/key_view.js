@@ -1,10 +1,10 @@
 // One key on all of its replicas. Replicas that hold the same are shown together.
 
 /**
- * The API calls a hash a map.
+ * The API calls a hash a map, and a sorted set a zset.
  * @param {string} type
  */
-const typeText = (type) => (type === "map" ? "hash" : type);
+const typeText = (type) => (type === "map" ? "hash" : type === "zset" ? "sorted set" : type);
 /** @param {Written} written */
 const writerText = (written) => (written.node ? `${written.region} (${written.node})` : written.region);
 
@@ -52,26 +52,54 @@ const itemName = (name, size, what) => [
 const itemsTitle = (shown, count, noun, more) =>
   h("h4", null, (more ? `${shown} of at least ` : shown < count ? `${shown} of ` : "") + plural(count, noun));
 
-/** @param {KeyVersion} version @returns {Child} */
-function itemsView({ elements, element_count, fields, field_count, more_items }) {
+/** @param {KeyVersion["elements"]} items */
+const listView = (items) =>
+  h(
+    "div.fields",
+    null,
+    table(
+      ["#Index", "Item"],
+      items.map((item, index) => [String(index), valueView(item.element, item.element_bytes)]),
+    ),
+  );
+
+/** @param {KeyVersion["fields"]} members */
+function byScore(members) {
+  const scores = members.map((member) => ({ member, score: Number(String(member.value).replace("inf", "Infinity")) }));
+  return scores.sort((a, b) => (a.score < b.score ? -1 : a.score > b.score ? 1 : 0)).map(({ member }) => member);
+}
+
+/**
+ * A node reports the items of a list as elements, and the members of a sorted set as fields.
+ * @param {KeyVersion} version @returns {Child}
+ */
+function itemsView({ type, elements, element_count, fields, field_count, more_items }) {
+  const isList = type === "list",
+    hasScores = type === "zset",
+    noun = hasScores ? "member" : "field";
   return [
     element_count > 0 && [
-      itemsTitle(elements.length, element_count, "member", more_items),
-      h(
-        "ul.members",
-        null,
-        elements.map((item) => h("li", null, itemName(item.element, item.element_bytes, "member"))),
-      ),
+      itemsTitle(elements.length, element_count, isList ? "item" : "member", more_items),
+      isList
+        ? listView(elements)
+        : h(
+            "ul.members",
+            null,
+            elements.map((item) => h("li", null, itemName(item.element, item.element_bytes, "member"))),
+          ),
     ],
     field_count > 0 && [
-      itemsTitle(fields.length, field_count, "field", more_items),
+      itemsTitle(fields.length, field_count, noun, more_items),
+      hasScores &&
+        (more_items || fields.length < field_count) &&
+        h("p.small.muted", null, "These members are a sample, and not those with the lowest scores."),
       h(
         "div.fields",
         null,
         table(
-          ["Field", "Value"],
-          fields.map((item) => [
-            itemName(item.field, item.field_bytes, "field"),
+          hasScores ? ["Member", "Score"] : ["Field", "Value"],
+          (hasScores ? byScore(fields) : fields).map((item) => [
+            itemName(item.field, item.field_bytes, noun),
             [
               item.value !== undefined && valueView(item.value, item.value_bytes),
               item.siblings.slice(1).map((sibling) => siblingView(sibling, badge("Sibling", "warning"))),
@@ -130,7 +158,7 @@ function versionView(version) {
     version.journal.map((lost) =>
       siblingView(lost, [
         badge("Overwritten", "failure"),
-        lost.field !== undefined && h("span", null, "field ", nameView(lost.field, "field")),
+        lost.field !== undefined && h("span", null, "in ", nameView(lost.field, "field")),
       ]),
     ),
   );

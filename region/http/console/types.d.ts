@@ -129,6 +129,7 @@ type Conflict = {
   time_ms: number | null;
   shown: Bytes;
   shown_bytes: number;
+  shown_type?: string;
   shown_region: string | null;
   shown_time_ms: number | null;
 };

@@ -1,12 +1,10 @@
-// /v1/set, /v1/counter and /v1/map.
+// /v1/set, /v1/counter, /v1/map and /v1/decimal.
 
-#include <algorithm>
 #include <array>
-#include <iterator>
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
-#include "crdt/base/errc_name.h"
+#include "region/http/paths/items.h"
 #include "region/http/protocol/encoding.h"
 #include "region/http/protocol/exchange.h"
 
@@ -19,7 +17,6 @@ using region::Op;
 using region::Request;
 using region::Response;
 
-constexpr size_t kMemberAt = 3;  // of /v1/set/{key}/{member}, and of a map's field
 constexpr int64_t kMost = INT64_MAX;
 
 // -- sets
@@ -28,13 +25,10 @@ constexpr int64_t kMost = INT64_MAX;
 template <typename Add>
 Answer page(const Exchange& exchange, Op op, const char* items, const char* type, Add&& add) {
   Request request = exchange.request(op);
-  const auto cursor = exchange.target.query.find("cursor");
-  const bool first = cursor == exchange.target.query.end();
-  if (!first) {
-    auto place = base64_decoded(cursor->second);
-    if (!place) return invalid("found a cursor that is not base64, expected the cursor of the previous page");
-    request.args.push_back(std::move(*place));
-  }
+  const auto cursor = cursor_of(exchange.target);
+  if (!cursor) return invalid(cursor.error().message);
+  const bool first = !exchange.target.query.contains("cursor");
+  if (!first) request.args.push_back(*cursor);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   if (response.values.empty() && first) return marked(not_found(type), response);
@@ -50,64 +44,10 @@ Answer members(const Exchange& exchange) {
   });
 }
 
-// The answer to a body that was not accepted; `expected` describes the body that the call needs.
-Answer wrong_body(const Call& call, const std::string& expected) {
-  if (!has_too_many_items(call.body)) return invalid(expected);
-  return failure(413, name_of(Errc::too_large),
-                 "found more than " + std::to_string(region::kElementsMax) +
-                     " members or fields, expected at most " + std::to_string(region::kElementsMax) +
-                     " in one request: send them in several");
-}
-
-// The body of a call that names several members: a JSON array.
-Result<std::vector<Bytes>> members_of(const Call& call) {
-  const Error wrong{
-      Errc::invalid,
-      "found another body, expected a JSON array of at least one member, each a string or {\"base64\": ...}"};
-  const json body = parse_body(call.body);
-  if (!body.is_array() || body.empty()) return wrong;
-  std::vector<Bytes> out;
-  for (const json& item : body) {
-    auto member = bytes_of(item);
-    if (!member) return wrong;
-    out.push_back(std::move(*member));
-  }
-  return out;
-}
-
-Answer change(const Exchange& exchange, Op op, const char* count, std::vector<Bytes>&& members) {
-  Request request = exchange.request(op);
-  request.args = std::move(members);
-  const Response response = exchange.door.ask(std::move(request));
-  if (failed(response)) return failure(response);
-  return json_answer({{count, response.number}});
-}
-
 Answer add_members(const Exchange& exchange) {
   auto members = members_of(exchange.call);
   if (!members) return wrong_body(exchange.call, members.error().message);
   return change(exchange, Op::sadd, "added", std::move(*members));
-}
-
-// The members or fields that the query or the body names, without either all of the key. Proxies may drop the
-// body of a DELETE, and never the query. `count` is a read that says when the key holds another type.
-Answer remove_some(const Exchange& exchange, Op remove, Op count, const char* parameter, const char* type) {
-  std::vector<Bytes> named;
-  const auto [begin, end] = exchange.target.query.equal_range(parameter);
-  std::transform(begin, end, std::back_inserter(named), [](const auto& one) { return one.second; });
-  if (!exchange.call.body.empty()) {
-    if (!named.empty())
-      return invalid(std::string("found ") + parameter + " in the query and a body, expected one of them");
-    auto names = members_of(exchange.call);
-    if (!names) return wrong_body(exchange.call, names.error().message);
-    named = std::move(*names);
-  }
-  if (!named.empty()) return change(exchange, remove, "removed", std::move(named));
-  const Response size = exchange.ask(count);
-  if (failed(size)) return failure(size);
-  const Response response = exchange.ask(Op::del);
-  if (failed(response)) return failure(response);
-  return response.number > 0 ? no_content() : not_found(type);
 }
 
 Answer remove_members(const Exchange& exchange) {
@@ -126,14 +66,6 @@ Answer add_member(const Exchange& exchange) {
   if (!exchange.call.body.empty())
     return invalid("found a body, expected the member in the path and nothing else");
   return change(exchange, Op::sadd, "added", {exchange.target.path[kMemberAt]});
-}
-
-Answer remove_one(const Exchange& exchange, Op op, const char* what) {
-  Request request = exchange.request(op);
-  request.args.push_back(exchange.target.path[kMemberAt]);
-  const Response response = exchange.door.ask(std::move(request));
-  if (failed(response)) return failure(response);
-  return response.number > 0 ? no_content() : not_found(what);
 }
 
 Answer remove_member(const Exchange& exchange) { return remove_one(exchange, Op::srem, "member"); }
@@ -243,6 +175,21 @@ Answer add_to_field(const Exchange& exchange) {
 
 Answer remove_field(const Exchange& exchange) { return remove_one(exchange, Op::hdel, "field"); }
 
+// -- decimal increments
+
+// The sum is a string, because parsers of JSON round long numbers.
+Answer add_decimal(const Exchange& exchange) {
+  auto amount = number_text(exchange, "amount");
+  if (!amount) return invalid(amount.error().message);
+  const bool of_field = exchange.target.path.size() > kMemberAt;
+  Request request = exchange.request(of_field ? Op::hadd_decimal : Op::add_decimal);
+  request.value = std::move(*amount);
+  if (of_field) request.args = {exchange.target.path[kMemberAt]};
+  const Response response = exchange.door.ask(std::move(request));
+  if (failed(response)) return failure(response);
+  return json_answer({{"value", response.value.empty() ? json() : json(response.value)}});
+}
+
 constexpr std::array<const char*, 1> kCursor{"cursor"}, kAmount{"amount"}, kMemberName{"member"},
     kFieldName{"field"};
 constexpr Path::Method kSet[] = {
@@ -256,11 +203,14 @@ constexpr Path::Method kField[] = {{"GET", field, {}},
                                    {"PUT", set_field, {}, true},
                                    {"POST", add_to_field, kAmount},
                                    {"DELETE", remove_field, {}}};
+constexpr Path::Method kDecimal[] = {{"POST", add_decimal, kAmount}};
 constexpr Path kCollectionPaths[] = {{"/v1/set/{key}", kSet},
                                      {"/v1/set/{key}/{member}", kMember},
                                      {"/v1/counter/{key}", kCounter},
                                      {"/v1/map/{key}", kMap},
-                                     {"/v1/map/{key}/{field}", kField}};
+                                     {"/v1/map/{key}/{field}", kField},
+                                     {"/v1/decimal/{key}", kDecimal},
+                                     {"/v1/decimal/{key}/{field}", kDecimal}};
 
 }  // namespace
 

@@ -45,6 +45,8 @@ json object_of(const ConflictEntry& entry, const Door& door) {
            {"value_bytes", entry.value_bytes},
            {"shown", json_of(entry.shown)},
            {"shown_bytes", entry.shown_bytes}};
+  if (const crdt::Type shown = shown_collection(entry); shown != crdt::Type::none)
+    out["shown_type"] = name_of(shown);
   if (entry.context.empty()) return out;
   out["context"] = base64(entry.context);
   with_listed(door, [&](ListedConflicts& listed) { listed.note(entry.id, entry.context); });
@@ -176,7 +178,7 @@ std::pair<Bytes, region::Kept> shown_of(const Response& siblings) {
     if (const auto sum = region::after_letter(region::kAdded, one)) added = *sum;
   }
   const Bytes winner = std::move(value).value_or("0");
-  return {region::with_added(winner, added), region::kept_by_shown(winner)};
+  return {region::with_added(winner, added), region::kept_by_shown(winner, added)};
 }
 
 // What the caller of `resolve` has sent.
@@ -209,13 +211,13 @@ Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict,
   write.expiry.kind = region::Expiry::Kind::keep;
   if (conflict.in_field) write.args.push_back(conflict.field);
   Request over_types = write;
-  write.amount = to_journal;
+  write.amount = to_journal | region::flag_of(conflict.item_of);
   const Response response = exchange.door.ask(std::move(write));
   if (failed(response)) return failure(response);
   with_listed(exchange.door, [&](ListedConflicts& listed) { listed.forget(conflict.id); });
   const bool types = std::ranges::any_of(
       siblings.values, [](const Bytes& one) { return one.starts_with(region::kTypeBehind); });
-  // Only a plain SET removes a hidden set or map, which it journals. It would replace newer values, too.
+  // Only a plain SET removes a hidden collection, which it journals. It would replace newer values, too.
   if (!types || !resolution.replaces_all) return no_content();
   over_types.op = Op::set;
   over_types.args.clear();

@@ -81,6 +81,8 @@ Answer hot_keys(const Exchange& exchange);
 std::span<const Path> value_paths();
 std::span<const Path> expiry_paths();
 std::span<const Path> collection_paths();
+std::span<const Path> sorted_set_paths();
+std::span<const Path> list_paths();
 std::span<const Path> conflict_paths();
 std::span<const Path> node_paths();
 

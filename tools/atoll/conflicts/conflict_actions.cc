@@ -275,7 +275,9 @@ int run_drop(const Globals& globals, const Chosen& args) {
     return report(name, {Errc::invalid,
                          "the conflict is open: its value is a sibling, not a journal record; remove it with "
                          "atoll conflicts resolve " +
-                             shell_word(entry->key.bytes()) + database_option(entry->key.database())});
+                             shell_word(entry->key.bytes()) +
+                             (entry->in_field ? " --field " + shell_word(entry->field) : "") +
+                             database_option(entry->key.database())});
   if (!agreed(globals, args, "removes the record of " + value_text(*entry) + " for good"))
     return kFailedStatus;
   const Response dropped = drop(*cluster->client, entry->key, {entry->id});
@@ -320,7 +322,7 @@ std::string contents_of(const client::Siblings& siblings) {
 bool is_settled(const client::Siblings& siblings) {
   if (siblings.values.size() > 1 || !siblings.behind.empty()) return false;
   return siblings.values.empty() || !siblings.added ||
-         region::with_added(siblings.values[0], "1") != siblings.values[0];
+         region::kept_by_shown(siblings.values[0], siblings.added) == region::Kept::sibling_and_increments;
 }
 
 // Which of the values go: those that --context names, or else all that were read.
@@ -328,9 +330,10 @@ Result<region::Resolution> resolution_of(const Chosen& args, const client::Sibli
   const std::optional<Bytes> seen = args.context ? base64_decoded(*args.context) : siblings.context;
   if (!seen)
     return {Errc::invalid, "--context: found no base64, expected the context from atoll conflicts --json"};
-  const region::Kept kept = args.value || !args.id.empty()
-                                ? region::Kept::nothing
-                                : region::kept_by_shown(siblings.values.empty() ? "0" : siblings.values[0]);
+  const region::Kept kept =
+      args.value || !args.id.empty()
+          ? region::Kept::nothing
+          : region::kept_by_shown(siblings.values.empty() ? "0" : siblings.values[0], siblings.added);
   return region::resolution(KeyView(args.key, args.database), siblings.context, *seen, kept);
 }
 
@@ -345,6 +348,15 @@ std::string plan_of(const std::string& place, const Bytes& value, const client::
   return out;
 }
 
+// Returns Type::none unless the key is a collection.
+Result<crdt::Type> type_of_key(Client& client, const Key& key) {
+  const Response type = client.call({.op = Op::type, .key = key});
+  if (type.outcome != Outcome::done) return Error{type.code, type.message};
+  for (const crdt::Collection& collection : crdt::kCollections)
+    if (type.value == collection.name) return collection.type;
+  return crdt::Type::none;
+}
+
 // Writes over the values that the user has seen. Any other value stays, or goes to the journal.
 int run_resolve(const Globals& globals, const Chosen& args) {
   const std::string name = "conflicts resolve";
@@ -353,11 +365,16 @@ int run_resolve(const Globals& globals, const Chosen& args) {
   Client& client = *cluster->client;
   const std::string place =
       shell_word(args.key) + (args.field.empty() ? "" : ", field " + shell_word(args.field));
+  // The key may be deleted while the user reads the plan, and must not come back as a hash then.
+  const auto type = args.field.empty() ? Result<crdt::Type>(crdt::Type::none)
+                                       : type_of_key(client, Key(args.key, args.database));
+  if (!type) return report(name, type.error());
   const auto told = args.field.empty() ? client.siblings(args.key) : client.siblings(args.key, args.field);
   if (!told.done()) return report(name, place, told.outcome, told.code, told.message);
   const client::Siblings& siblings = told.value;
   if (siblings.values.empty() && !siblings.added)
-    return report(name, {Errc::not_found, place + " holds no string"});
+    return report(name,
+                  {Errc::not_found, place + (args.field.empty() ? " holds no string" : " does not exist")});
   const auto choice = choose(globals, *cluster, args, siblings);
   if (!choice) return report(name, choice.error());
   if (is_settled(siblings) && !args.value)
@@ -378,7 +395,7 @@ int run_resolve(const Globals& globals, const Chosen& args) {
   const bool comes_back = choice->kept && choice->kept->what == Hidden::value;
   if (comes_back)
     write = region::restore(*choice->kept, region::names_shown(*choice->kept, resolution->context));
-  write.amount = to_journal(args);
+  write.amount = to_journal(args) | (comes_back ? 0 : region::flag_of(*type));
   Response set = client.call(std::move(write));
   // Other types have no context: a plain set writes down what nobody was shown of them.
   over_types.op = Op::set;
@@ -437,10 +454,12 @@ void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
   }
   {
     const auto [command, args] = add(
-        "resolve", "Replace all siblings of a string or field with one value (default: the winning value)",
+        "resolve",
+        "Replace all siblings of a string, field, score or item with one value (default: the winning value)",
         run_resolve);
     command->add_option("key", args->key, "The key")->required();
-    command->add_option("--field", args->field, "Resolve this field of a hash");
+    command->add_option("--field", args->field,
+                        "Resolve this field of a hash, member of a sorted set, or position in a list");
     command->add_option("--database", args->database, "The key's database number")
         ->check(CLI::Range(0, kDatabases - 1));
     CLI::Option* keep =

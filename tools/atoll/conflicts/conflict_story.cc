@@ -44,7 +44,8 @@ std::string loser_wrote(const Revision& cluster, const ConflictEntry& entry) {
 // A number may have grown since it was set.
 std::string shown_stands(const Revision& cluster, const ConflictEntry& entry) {
   if (entry.shown_dot.counter == 0) return "Increments of " + shown_text(entry) + " are shown there";
-  if (is_set_shown(entry)) return cluster.region_name_of(entry.shown_dot.actor.node) + " wrote a set";
+  if (shown_collection(entry) != crdt::Type::none)
+    return cluster.region_name_of(entry.shown_dot.actor.node) + " wrote " + shown_text(entry);
   return shown_text(entry) + " is shown there, set in " + cluster.region_name_of(entry.shown_dot.actor.node) +
          where(cluster, entry.shown_dot, entry.shown_ms);
 }
@@ -52,7 +53,7 @@ std::string shown_stands(const Revision& cluster, const ConflictEntry& entry) {
 const char* why_shown(const ConflictEntry& entry) {
   if (entry.what == Hidden::value) return "Every region shows the value with the later time";
   if (entry.what == Hidden::added) return "Increments apply only to numbers, so a text value wins over them";
-  return "A key shows a string before a set, and a set before a map";
+  return "A key shows the first of its types in the order string, set, map, zset, list";
 }
 
 std::string story_of_open(const Revision& cluster, const ConflictEntry& entry) {
@@ -88,21 +89,23 @@ std::string value_text(const ConflictEntry& entry) {
   if (is_collection(entry.what)) return "a " + std::string(kind_of(entry));
   const std::string value = word_of(entry.value, entry.value_bytes);
   if (entry.what == Hidden::added) return "increments of " + value;
+  if (entry.item_of == crdt::Type::zset) return "the score " + value;
   return entry.what == Hidden::element ? "the member " + value : value;
 }
 
-bool is_set_shown(const ConflictEntry& entry) {
-  return entry.what == Hidden::map && entry.shown_bytes == 0 && entry.shown_ms == 0;
-}
-
 std::string shown_text(const ConflictEntry& entry) {
-  return is_set_shown(entry) ? "a set" : word_of(entry.shown, entry.shown_bytes);
+  const crdt::Type collection = shown_collection(entry);
+  return collection == crdt::Type::none ? word_of(entry.shown, entry.shown_bytes)
+                                        : std::string("a ") + crdt::name_of(collection);
 }
 
 std::string place_text(const ConflictEntry& entry) {
   const uint8_t database = entry.key.database();
+  const char* const item = entry.item_of == crdt::Type::zset   ? ", member "
+                           : entry.item_of == crdt::Type::list ? ", item at position "
+                                                               : ", field ";
   return shell_word(entry.key.bytes()) + (database > 0 ? " of database " + std::to_string(database) : "") +
-         (entry.in_field ? ", field " + shell_word(entry.field) : "");
+         (entry.in_field ? item + shell_word(entry.field) : "");
 }
 
 std::string story_of(const Revision& cluster, const ConflictEntry& entry) {

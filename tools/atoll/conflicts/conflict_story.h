@@ -11,8 +11,6 @@ namespace atolldb::tools {
 // The value in a word or a few, as it can be pasted into a shell; long ones are cut.
 std::string value_text(const region::ConflictEntry& entry);
 std::string shown_text(const region::ConflictEntry& entry);
-// A map stands behind a set; `shown` is empty then.
-bool is_set_shown(const region::ConflictEntry& entry);
 // The key, and the field if there is one.
 std::string place_text(const region::ConflictEntry& entry);
 // Sentences, and a small drawing of the histories that met.

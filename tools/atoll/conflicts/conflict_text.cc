@@ -32,6 +32,8 @@ nlohmann::ordered_json conflict_json(const Revision& cluster, const ConflictEntr
     put_bytes(out, "shown", entry.shown);
     out["shown_bytes"] = entry.shown_bytes;
   }
+  if (const crdt::Type shown = shown_collection(entry); shown != crdt::Type::none)
+    out["shown_type"] = crdt::name_of(shown);
   if (!entry.context.empty()) out["context"] = base64(entry.context);
   return out;
 }

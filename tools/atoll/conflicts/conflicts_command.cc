@@ -122,7 +122,7 @@ std::string value_cell(const ConflictEntry& entry) {
 }
 
 std::string shown_cell(const ConflictEntry& entry) {
-  if (is_set_shown(entry)) return "(a set)";
+  if (shown_collection(entry) != crdt::Type::none) return "(" + shown_text(entry) + ")";
   if (entry.lost && entry.shown_dot.counter == 0) return "-";
   return shell_word(entry.shown) + (entry.shown_bytes > entry.shown.size() ? "…" : "");
 }

@@ -1,10 +1,8 @@
-// `atoll get|set|del|expire|persist|ttl|siblings|incr|decr|sadd|srem|smembers|hset|hget|hdel|hgetall` and
-// `hincrby`: one key at a time, for a quick look and for scripts.
+// `atoll get|set|del|expire|persist|ttl|siblings|incr|decr|sadd|srem|smembers|hset|hget|hdel|hgetall`,
+// `hincrby|incrbyfloat|hincrbyfloat`: one key at a time, for a quick look and for scripts.
 //
 // Exit status: 0 done; 1 rejected, or `get` of an absent key; 3 unknown: the write may or may not have
 // happened.
-
-#include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -23,120 +21,19 @@
 #include "crdt/base/utf8.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
-#include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
-#include "tools/atoll/connect/command_session.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/connect/value_argument.h"
+#include "tools/atoll/keys/key_command.h"
 
 namespace atolldb::tools {
 namespace {
 
 using client::Caller;
-using client::Client;
 using client::Reply;
 using Json = nlohmann::ordered_json;
-
-struct KeyArgs {
-  std::string key;
-  std::vector<std::string> keys, elements;
-  std::string value, field, context;
-  int64_t amount = 1;
-  uint64_t lives_ms = 0;  // 0: for ever
-  bool raw = false;       // a value's bytes and nothing else
-  Whom whom;
-};
-
-Bytes without_lines(Bytes text) {
-  std::erase_if(text, [](char c) { return c == '\n' || c == '\r' || c == '\t'; });
-  return text;
-}
-
-// A connected client, or the exit status after the error was told.
-std::shared_ptr<Client> connect(const std::string& command, const Globals& globals, const Whom& whom,
-                                int& status) {
-  const ShellState::Key key{topology_path(globals), key_file(),    whom.region,       whom.node,
-                            whom.any_region,        whom.local,    whom.database,     whom.deadline_ms,
-                            whom.quorum.r,          whom.quorum.w, whom.quorum.sloppy};
-  if (globals.shell != nullptr)
-    if (const auto open = globals.shell->clients.find(key); open != globals.shell->clients.end())
-      return open->second;
-  const auto topology = load_topology(globals);
-  if (!topology) {
-    status = report(command, topology.error());
-    return nullptr;
-  }
-  auto opened = Client::open(*topology, options_for(whom), whom.quorum);
-  if (!opened) {
-    status = report(command, opened.error());
-    return nullptr;
-  }
-  std::shared_ptr<Client> client = std::move(*opened);
-  if (globals.shell != nullptr) globals.shell->clients[key] = client;
-  return client;
-}
-
-template <typename T>
-void note_stale(const Reply<T>& reply) {
-  if (!reply.done() || !reply.stale) return;
-  if (reply.behind)
-    std::cerr << "note: stale, this region lacks "
-              << (reply.behind->ms == 0 ? std::string("some") : std::to_string(reply.behind->ms) + " ms")
-              << " of what the session has seen\n";
-  else
-    std::cerr << "note: read from one replica, which may be stale\n";
-}
-
-template <typename T>
-Json json_of(BytesView key, const Reply<T>& reply) {
-  Json out;
-  put_bytes(out, "key", key);
-  out["outcome"] = name_of(reply.outcome);
-  if (reply.behind) out["behind_ms"] = reply.behind->ms;
-  if (reply.done()) return out;
-  out["code"] = name_of(reply.code);
-  out["message"] = reply.message;
-  return out;
-}
-
-// Prints the reply: with --json whatever came of it, otherwise `text` on success. Returns the exit status.
-template <typename T>
-int tell(const std::string& command, const Globals& globals, BytesView key, const Reply<T>& reply,
-         const Json& more, const std::string& text) {
-  if (globals.json) {
-    Json out = json_of(key, reply);
-    if (reply.done()) out.update(more);
-    std::cout << out.dump() << "\n";
-  } else if (reply.done()) {
-    std::cout << text << "\n";
-    note_stale(reply);
-  }
-  return reply.done() ? 0 : report(command, printable(key), reply.outcome, reply.code, reply.message);
-}
-
-// A value as it is printed. Text ends as a line; other bytes are written as they are, so that a file or
-// another command gets them back. A terminal obeys none of them, and a shell's answers stay a line each.
-std::string shown_value(const Globals& globals, const KeyArgs& args, const std::optional<Bytes>& value) {
-  const bool at_terminal = isatty(STDOUT_FILENO) == 1;
-  // In a file or a pipe, "(nil)" could not be told from a value. The exit status says that the key is
-  // missing.
-  if (!value) return at_terminal || globals.shell != nullptr ? "(nil)\n" : "";
-  if (args.raw) return *value;
-  if (at_terminal) return printable(*value, "\n\t") + "\n";
-  if (globals.shell != nullptr) return escaped_line(*value) + "\n";
-  const bool is_text = !has_control(without_lines(*value)) && is_utf8(*value);
-  return *value + (is_text && !value->ends_with('\n') ? "\n" : "");
-}
-
-int tell_value(const std::string& command, const Globals& globals, const KeyArgs& args,
-               const Reply<client::Got>& reply, const Json& more) {
-  if (globals.json || !reply.done()) return tell(command, globals, args.key, reply, more, "");
-  std::cout << shown_value(globals, args, reply.value.value);
-  note_stale(reply);
-  return 0;
-}
 
 int run_get(Caller& client, const Globals& globals, const KeyArgs& args) {
   const Reply<client::Got> reply = client.get(args.key);
@@ -145,7 +42,7 @@ int run_get(Caller& client, const Globals& globals, const KeyArgs& args) {
   if (got.value) put_bytes(more, "value", *got.value);
   more["hidden"] = got.hidden;
   more["stale"] = reply.stale;
-  const int status = tell_value("get", globals, args, reply, more);
+  const int status = tell_value("get", globals, args, reply, got.value, more);
   if (status != 0) return status;
   if (got.hidden > 0)
     std::cerr << "note: " << got.hidden << (got.hidden == 1 ? " more sibling exists" : " more siblings exist")
@@ -197,16 +94,6 @@ int run_ttl(Caller& client, const Globals& globals, const KeyArgs& args) {
   return status != 0 || life.present ? status : kFailedStatus;
 }
 
-Json json_of_bytes(const std::vector<Bytes>& items) {
-  Json out = Json::array();
-  for (const Bytes& item : items) {
-    Json one;
-    put_bytes(one, "value", item);
-    out.push_back(one);
-  }
-  return out;
-}
-
 int run_siblings(Caller& client, const Globals& globals, const KeyArgs& args) {
   const Reply<client::Siblings> reply = client.siblings(args.key);
   const client::Siblings& all = reply.value;
@@ -245,15 +132,8 @@ int run_del(Caller& client, const Globals& globals, const KeyArgs& args) {
 
 int tell_sum(const std::string& command, const Globals& globals, const KeyArgs& args,
              const Reply<std::optional<int64_t>>& reply) {
-  Json more;
-  std::string text = "OK";
-  if (reply.value) {
-    more["value"] = *reply.value;
-    text = std::to_string(*reply.value);
-  } else if (reply.done()) {
-    std::cerr << "note: the increment was counted once, but its reply with the new value was lost\n";
-  }
-  return tell(command, globals, args.key, reply, more, text);
+  if (!reply.value) return tell_counted(command, globals, args, reply);
+  return tell(command, globals, args.key, reply, {{"value", *reply.value}}, std::to_string(*reply.value));
 }
 
 int run_hset(Caller& client, const Globals& globals, const KeyArgs& args) {
@@ -273,7 +153,7 @@ int run_hget(Caller& client, const Globals& globals, const KeyArgs& args) {
   Json more = {{"found", reply.value.value.has_value()}};
   if (reply.value.value) put_bytes(more, "value", *reply.value.value);
   more["stale"] = reply.stale;
-  const int status = tell_value("hget", globals, args, reply, more);
+  const int status = tell_value("hget", globals, args, reply, reply.value.value, more);
   return status != 0 || reply.value.value ? status : kFailedStatus;
 }
 
@@ -328,28 +208,6 @@ uint64_t parse_span(const std::string& text) {
   if (ms == 0)
     throw CLI::ValidationError("time", "found \"" + text + "\", expected more than 0, as 90s, 30m, 2h or 7d");
   return ms;
-}
-
-using Runner = std::function<int(Caller&, const Globals&, const KeyArgs&)>;
-
-// A subcommand whose callback connects and runs.
-CLI::App& add_command(CLI::App& app, Globals& globals, const std::string& name, const std::string& help,
-                      const std::shared_ptr<KeyArgs>& args, bool reads, const Runner& run) {
-  CLI::App& command = *app.add_subcommand(name, help);
-  add_common_options(command, globals);
-  add_whom_options(command, args->whom, reads);
-  command.callback([&globals, &command, name, args, run] {
-    if (globals.shell != nullptr) fill_from_shell(command, *globals.shell, args->whom);
-    const auto client = connect(name, globals, args->whom, globals.exit_status);
-    if (!client) return;
-    globals.exit_status = run_in_session(name, globals, args->whom, *client,
-                                         [&](Caller& caller) { return run(caller, globals, *args); });
-  });
-  return command;
-}
-
-void add_raw(CLI::App& command, KeyArgs& args) {
-  command.add_flag("--raw", args.raw, "Print only the value's bytes, without a trailing newline");
 }
 
 void register_strings(CLI::App& app, Globals& globals) {
@@ -426,6 +284,32 @@ void register_counters(CLI::App& app, Globals& globals) {
   };
   add_amount(incr_command, *incr);
   add_amount(decr_command, *decr);
+}
+
+int tell_decimal(const std::string& command, const Globals& globals, const KeyArgs& args,
+                 const Reply<std::optional<Bytes>>& reply) {
+  if (reply.value) return tell(command, globals, args.key, reply, {{"value", *reply.value}}, *reply.value);
+  return tell_counted(command, globals, args, reply);
+}
+
+void register_decimals(CLI::App& app, Globals& globals) {
+  auto of_key = std::make_shared<KeyArgs>(), of_field = std::make_shared<KeyArgs>();
+  CLI::App& key_command = add_command(
+      app, globals, "incrbyfloat", "Add a decimal number to a counter exactly once, and print the new value",
+      of_key, false, [](Caller& client, const Globals& g, const KeyArgs& args) {
+        return tell_decimal("incrbyfloat", g, args, client.add_decimal(args.key, args.value));
+      });
+  key_command.add_option("key", of_key->key, "The key")->required();
+  key_command.add_option("amount", of_key->value, "The amount, such as 0.1 or -2.5e3")->required();
+  CLI::App& field_command = add_command(
+      app, globals, "hincrbyfloat",
+      "Add a decimal number to a hash field exactly once, and print the new value", of_field, false,
+      [](Caller& client, const Globals& g, const KeyArgs& args) {
+        return tell_decimal("hincrbyfloat", g, args, client.hadd_decimal(args.key, args.field, args.value));
+      });
+  field_command.add_option("key", of_field->key, "The key")->required();
+  field_command.add_option("field", of_field->field, "The field")->required();
+  field_command.add_option("amount", of_field->value, "The amount, such as 0.1 or -2.5e3")->required();
 }
 
 void register_sets(CLI::App& app, Globals& globals) {
@@ -518,6 +402,9 @@ void register_keys(CLI::App& app, Globals& globals) {
   register_counters(app, globals);
   register_sets(app, globals);
   register_maps(app, globals);
+  register_decimals(app, globals);
+  register_sorted_sets(app, globals);
+  register_lists(app, globals);
 }
 
 }  // namespace atolldb::tools

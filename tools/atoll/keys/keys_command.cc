@@ -68,8 +68,9 @@ void register_key_list(CLI::App& app, Globals& globals) {
       .add_option("PATTERN", asked->pattern,
                   "Only keys that match this glob pattern, such as 'user:*'; supports *, ? and [a-z]")
       ->capture_default_str();
-  command.add_option("--type", asked->type, "Only keys of this type; map means hash")
-      ->check(CLI::IsMember({"string", "set", "map"}));
+  command
+      .add_option("--type", asked->type, "Only keys of this type; map means hash, and zset means sorted set")
+      ->check(CLI::IsMember({"string", "set", "map", "zset", "list"}));
   command.add_flag("--types", asked->types, "Print the type and a tab before each key");
   command.add_flag("--count", asked->count, "Print only the number of keys");
   command.add_option("--region", asked->whom.region,

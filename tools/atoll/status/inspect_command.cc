@@ -184,7 +184,9 @@ std::string element_text(const Json& element) {
 void print_elements(const Json& content) {
   const auto elements = content.find("elements");
   if (elements == content.end() || !elements->is_array() || elements->empty()) return;
-  std::cout << "  " << text_of(content, "element_count") << " elements, each with its dots:\n";
+  std::cout << "  " << text_of(content, "element_count")
+            << (text_of(content, "type") == "list" ? " items from left to right" : " elements")
+            << ", each with its dots:\n";
   for (size_t i = 0; i < std::min(kShownElementsMax, elements->size()); ++i)
     std::cout << "    " << element_text((*elements)[i]) << "\n";
   if (elements->size() > kShownElementsMax) std::cout << "    ... --json shows " << elements->size() << "\n";
@@ -193,10 +195,12 @@ void print_elements(const Json& content) {
 void print_fields(const Json& content) {
   const Json fields = content.value("fields", Json::array());
   if (!fields.is_array() || fields.empty()) return;
-  std::cout << "  " << text_of(content, "field_count") << " fields:\n";
+  const bool has_scores = text_of(content, "type") == "zset";
+  std::cout << "  " << text_of(content, "field_count") << (has_scores ? " members:\n" : " fields:\n");
   for (size_t i = 0; i < std::min(kShownElementsMax, fields.size()); ++i) {
-    std::cout << "  field " << bytes_text(fields[i], "field") << "\n";
-    print_siblings("value", fields[i].value("siblings", Json()));
+    std::cout << (has_scores ? "  member " : "  field ") << bytes_text(fields[i], "field");
+    std::cout << (has_scores ? ", score " + bytes_text(fields[i], "value") : "") << "\n";
+    print_siblings(has_scores ? "score" : "value", fields[i].value("siblings", Json()));
     print_totals(fields[i].value("totals", Json()));
   }
   if (fields.size() > kShownElementsMax) std::cout << "  ... --json shows " << fields.size() << "\n";

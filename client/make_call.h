@@ -1,0 +1,36 @@
+#pragma once
+// What the definitions of calls.h share. This header is not installed.
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+#include <vector>
+
+#include "client/calls.h"
+
+namespace atolldb::client::calls {
+
+template <typename T>
+Call<T> make(region::Op op, BytesView key, void (*take)(region::Response&, T&),
+             std::vector<Bytes> args = {}) {
+  Call<T> call;
+  call.request.op = op;
+  call.request.key = Key(key);
+  call.request.args = std::move(args);
+  call.take = take;
+  return call;
+}
+
+// Returns a call whose value is Response::number.
+inline Call<int64_t> counted(region::Op op, BytesView key, std::vector<Bytes> args) {
+  const auto take = [](region::Response& response, int64_t& value) { value = response.number; };
+  return make<int64_t>(op, key, take, std::move(args));
+}
+
+inline void take_nothing(region::Response&, Unit&) {}
+
+inline void take_values(region::Response& page, std::vector<Bytes>& values) {
+  std::ranges::move(page.values, std::back_inserter(values));
+}
+
+}  // namespace atolldb::client::calls

@@ -1,0 +1,289 @@
+// The commands of sorted sets and lists. Their arguments have the order that they have in Redis.
+
+#include <CLI/CLI.hpp>
+#include <cmath>
+
+#include "tools/atoll/base/words.h"
+#include "tools/atoll/connect/value_argument.h"
+#include "tools/atoll/keys/key_command.h"
+
+namespace atolldb::tools {
+namespace {
+
+using client::Caller;
+using client::Reply;
+using client::ScoredMember;
+using Json = nlohmann::ordered_json;
+
+// A subcommand whose first argument is the key. The functions add further arguments in their order.
+class OrderedCommand {
+ public:
+  enum Kind : uint8_t { reads, writes };
+
+  OrderedCommand(CLI::App& app, Globals& globals, const char* name, Kind kind, const char* help,
+                 const KeyRunner& run)
+      : command_(add_command(app, globals, name, help, args_, kind == reads, run)) {
+    required("key", &KeyArgs::key, "The key");
+  }
+
+  template <typename T>
+  OrderedCommand& required(const char* name, T KeyArgs::*member, const char* help) {
+    command_.add_option(name, (*args_).*member, help)->required();
+    return *this;
+  }
+  OrderedCommand& range() {
+    command_.add_option("start", args_->start, "The first position; 0 is the beginning (default: 0)");
+    command_.add_option("stop", args_->stop, "The last position; -1 is the end (default: -1)");
+    return *this;
+  }
+  OrderedCommand& count() {
+    command_.add_option("count", args_->amount, "The most to remove (default: 1)")
+        ->check(CLI::Range(int64_t{1}, INT64_MAX));
+    return *this;
+  }
+  OrderedCommand& reverse() {
+    command_.add_flag("--reverse", args_->order.descending, "Begin at the highest score");
+    return *this;
+  }
+  OrderedCommand& bounds() {
+    command_.add_option("--min", args_->min, "Select by score, from this one on; (5 leaves out 5")
+        ->type_name("SCORE")
+        ->excludes("start");
+    command_.add_option("--max", args_->max, "Select by score, up to this one; (5 leaves out 5")
+        ->type_name("SCORE")
+        ->excludes("start");
+    command_.add_option("--limit", args_->order.count, "Print at most this many members")
+        ->check(CLI::Range(int64_t{1}, INT64_MAX));
+    return *this;
+  }
+  void raw() { add_raw(command_, *args_); }
+
+ private:
+  std::shared_ptr<KeyArgs> args_ = std::make_shared<KeyArgs>();
+  CLI::App& command_;
+};
+
+// Prints the lines, which may be none, or `more` with --json.
+template <typename T>
+int tell_lines(const std::string& command, const Globals& globals, const KeyArgs& args, const Reply<T>& reply,
+               const Json& more, const std::string& lines) {
+  if (globals.json || !reply.done()) return tell(command, globals, args.key, reply, more, "");
+  std::cout << lines;
+  note_stale(reply);
+  return 0;
+}
+
+// Returns the exit status of a command that fails if it finds nothing.
+int if_found(int status, bool found) { return status != 0 || found ? status : kFailedStatus; }
+
+// ---- sorted sets
+
+Result<double> score_argument(const std::string& text) {
+  const bool has_plus = text.starts_with('+') && !text.starts_with("+-");
+  if (const auto score = parse_score(BytesView(text).substr(has_plus ? 1 : 0))) return *score;
+  return {Errc::invalid, "found \"" + text + "\", expected a score such as 1.5, inf or -inf"};
+}
+
+// JSON has no infinities, so these are the strings "inf" and "-inf".
+Json json_of_score(double score) { return std::isinf(score) ? Json(score_text(score)) : Json(score); }
+
+int tell_scored(const std::string& command, const Globals& globals, const KeyArgs& args,
+                const Reply<std::vector<ScoredMember>>& reply) {
+  Json members = Json::array();
+  std::string lines;
+  for (const ScoredMember& one : reply.value) {
+    if (!globals.json) {
+      lines.append(printable(one.member)).append("\t").append(score_text(one.score)) += '\n';
+      continue;
+    }
+    Json& member = members.emplace_back(Json::object());
+    put_bytes(member, "member", one.member);
+    member["score"] = json_of_score(one.score);
+  }
+  return tell_lines(command, globals, args, reply, {{"members", members}}, lines);
+}
+
+int run_zadd(Caller& client, const Globals& globals, const KeyArgs& args) {
+  if (args.elements.size() % 2 != 0)
+    return report("zadd",
+                  {Errc::invalid, "found " + std::to_string(args.elements.size()) +
+                                      " arguments after the key, expected scores and members in pairs"});
+  std::vector<ScoredMember> members;
+  for (size_t i = 0; i < args.elements.size(); i += 2) {
+    const auto score = score_argument(args.elements[i]);
+    if (!score) return report("zadd", score.error());
+    members.push_back({args.elements[i + 1], *score});
+  }
+  return tell_count("zadd", globals, args, client.zadd(args.key, members), "added");
+}
+
+int run_zincrby(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto amount = score_argument(args.value);
+  if (!amount) return report("zincrby", amount.error());
+  const auto reply = client.zincrby(args.key, args.field, *amount);
+  if (!reply.value) return tell_counted("zincrby", globals, args, reply);
+  return tell("zincrby", globals, args.key, reply, {{"score", json_of_score(*reply.value)}},
+              score_text(*reply.value));
+}
+
+int run_zrem(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_count("zrem", globals, args, client.zrem(args.key, args.elements), "removed");
+}
+
+int run_zscore(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto reply = client.zscore(args.key, args.field);
+  Json more = {{"found", reply.value.has_value()}, {"stale", reply.stale}};
+  if (reply.value) more["score"] = json_of_score(*reply.value);
+  const auto text = reply.value ? std::optional(score_text(*reply.value)) : std::nullopt;
+  return if_found(tell_value("zscore", globals, args, reply, text, more), text.has_value());
+}
+
+int run_zrank(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto reply = client.zrank(args.key, args.field, args.order.descending);
+  Json more = {{"found", reply.value.has_value()}, {"stale", reply.stale}};
+  if (reply.value) more["rank"] = *reply.value;
+  const auto text = reply.value ? std::optional(std::to_string(*reply.value)) : std::nullopt;
+  return if_found(tell_value("zrank", globals, args, reply, text, more), text.has_value());
+}
+
+int run_zcard(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_count("zcard", globals, args, client.zcard(args.key), "size");
+}
+
+int run_zrange(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto range = args.min || args.max ? client::MemberRange{region::kByScore, args.min.value_or("-inf"),
+                                                                args.max.value_or("inf")}
+                                          : client::MemberRange::ranks(args.start, args.stop);
+  return tell_scored("zrange", globals, args, client.zrange(args.key, range, args.order));
+}
+
+template <bool lowest>
+int run_zpop(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto reply = lowest ? client.zpopmin(args.key, args.amount) : client.zpopmax(args.key, args.amount);
+  return if_found(tell_scored(lowest ? "zpopmin" : "zpopmax", globals, args, reply), !reply.value.empty());
+}
+
+// ---- lists
+
+int tell_items(const std::string& command, const Globals& globals, const KeyArgs& args,
+               const Reply<std::vector<Bytes>>& reply) {
+  if (globals.json)
+    return tell(command, globals, args.key, reply, {{"items", json_of_bytes(reply.value)}}, "");
+  std::string lines;
+  for (const Bytes& item : reply.value) lines += item_line(item);
+  return tell_lines(command, globals, args, reply, {}, lines);
+}
+
+template <bool left>
+int run_push(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto reply = left ? client.lpush(args.key, args.elements) : client.rpush(args.key, args.elements);
+  return tell_count(left ? "lpush" : "rpush", globals, args, reply, "length");
+}
+
+template <bool left>
+int run_pop(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto reply = left ? client.lpop(args.key, args.amount) : client.rpop(args.key, args.amount);
+  return if_found(tell_items(left ? "lpop" : "rpop", globals, args, reply), !reply.value.empty());
+}
+
+int run_llen(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_count("llen", globals, args, client.llen(args.key), "length");
+}
+
+int run_lrange(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_items("lrange", globals, args, client.lrange(args.key, args.start, args.stop));
+}
+
+int run_lindex(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const auto reply = client.lindex(args.key, args.start);
+  Json more = {{"found", reply.value.has_value()}, {"stale", reply.stale}};
+  if (reply.value) put_bytes(more, "value", *reply.value);
+  return if_found(tell_value("lindex", globals, args, reply, reply.value, more), reply.value.has_value());
+}
+
+int run_lset(Caller& client, const Globals& globals, const KeyArgs& args) {
+  const Result<Bytes> item = value_of_argument(globals, args.value);
+  if (!item) return report("lset", item.error());
+  return tell("lset", globals, args.key, client.lset(args.key, args.start, *item), Json::object(), "OK");
+}
+
+int run_lrem(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_count("lrem", globals, args, client.lrem(args.key, args.value, args.amount), "removed");
+}
+
+int run_ltrim(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_count("ltrim", globals, args, client.ltrim(args.key, args.start, args.stop), "removed");
+}
+
+}  // namespace
+
+void register_sorted_sets(CLI::App& app, Globals& globals) {
+  using Added = OrderedCommand;
+  Added(app, globals, "zadd", Added::writes,
+        "Set scores in a sorted set, and print how many members were new", run_zadd)
+      .required("members", &KeyArgs::elements, "Pairs of a score and its member; write -- before -inf");
+  Added(app, globals, "zincrby", Added::writes,
+        "Increment a member's score exactly once, and print the new score", run_zincrby)
+      .required("amount", &KeyArgs::value, "The amount, such as 1 or -2.5")
+      .required("member", &KeyArgs::field, "The member");
+  Added(app, globals, "zrem", Added::writes, "Remove members from a sorted set, and print how many existed",
+        run_zrem)
+      .required("members", &KeyArgs::elements, "The members");
+  Added(app, globals, "zscore", Added::reads, "Print the score of a member of a sorted set", run_zscore)
+      .required("member", &KeyArgs::field, "The member");
+  Added(app, globals, "zrank", Added::reads, "Print the rank of a member of a sorted set, counted from 0",
+        run_zrank)
+      .required("member", &KeyArgs::field, "The member")
+      .reverse();
+  Added(app, globals, "zrange", Added::reads,
+        "Print members of a sorted set in order, with a tab before each score", run_zrange)
+      .range()
+      .bounds()
+      .reverse();
+  Added(app, globals, "zpopmin", Added::writes, "Remove and print the members with the lowest scores",
+        run_zpop<true>)
+      .count();
+  Added(app, globals, "zpopmax", Added::writes, "Remove and print the members with the highest scores",
+        run_zpop<false>)
+      .count();
+  const Added zcard(app, globals, "zcard", Added::reads, "Print the number of members of a sorted set",
+                    run_zcard);
+}
+
+void register_lists(CLI::App& app, Globals& globals) {
+  using Added = OrderedCommand;
+  const char* const index = "The index; 0 is the first item, and -1 the last";
+  Added(app, globals, "lpush", Added::writes, "Add items at the left end of a list, and print the new length",
+        run_push<true>)
+      .required("items", &KeyArgs::elements, "The items");
+  Added(app, globals, "rpush", Added::writes,
+        "Add items at the right end of a list, and print the new length", run_push<false>)
+      .required("items", &KeyArgs::elements, "The items");
+  Added(app, globals, "lpop", Added::writes, "Remove and print items from the left end of a list",
+        run_pop<true>)
+      .count();
+  Added(app, globals, "rpop", Added::writes, "Remove and print items from the right end of a list",
+        run_pop<false>)
+      .count();
+  Added(app, globals, "lrange", Added::reads,
+        "Print items of a list, one per line; a newline in an item appears as \\x0a", run_lrange)
+      .range();
+  Added(app, globals, "lindex", Added::reads, "Print one item of a list", run_lindex)
+      .required("index", &KeyArgs::start, index)
+      .raw();
+  Added(app, globals, "lset", Added::writes, "Replace one item of a list", run_lset)
+      .required("index", &KeyArgs::start, index)
+      .required("item", &KeyArgs::value, "The new item; - reads the item from standard input");
+  Added(app, globals, "lrem", Added::writes,
+        "Remove equal items from a list, and print how many were removed", run_lrem)
+      .required("count", &KeyArgs::amount,
+                "The most to remove; 0 means all, and a negative count begins at the right")
+      .required("item", &KeyArgs::value, "The item");
+  Added(app, globals, "ltrim", Added::writes,
+        "Keep only a range of a list, and print how many items were removed", run_ltrim)
+      .required("start", &KeyArgs::start, "The index of the first item to keep")
+      .required("stop", &KeyArgs::stop, "The index of the last item to keep; -1 is the last item");
+  const Added llen(app, globals, "llen", Added::reads, "Print the length of a list", run_llen);
+}
+
+}  // namespace atolldb::tools
