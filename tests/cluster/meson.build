@@ -135,6 +135,18 @@ foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactio
     timeout: 600)
 endforeach
 
+test('cluster queue programs', python, args: [files('queue_programs_test.py')], env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
+
+library_ordered = executable('library_ordered', 'library_ordered.cc', dependencies: [client_dep, unoptimized_dep])
+# The class Upgrade builds the last release, as the upgrade test does.
+foreach name, suite : {'Doors': 'cluster', 'Crossed': 'long', 'Upgrade': 'long'}
+  test('cluster ordered types ' + name, python, args: [files('ordered_types_test.py'), name],
+    env: {'ATOLL': atoll_exe.full_path(), 'LIBRARY_ORDERED': library_ordered.full_path(),
+          'ATOLL_RELEASE_DIR': meson.project_build_root()},
+    depends: [atoll_exe, atolld_exe, library_ordered], suite: suite, is_parallel: name != 'Upgrade', timeout: 1800)
+endforeach
+
 backup_environment = {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(),
                       'ATOLL_RELEASE_DIR': meson.project_build_root()}
 test('cluster backup', python, args: [files('backup_test.py'), '-k', 'bring_everything_back'],

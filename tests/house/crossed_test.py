@@ -9,7 +9,9 @@ import tree
 
 TABLE = "tests/cluster/CROSSED.md"
 FEATURES = ("databases", "deadlines", "conflicts", "sessions", "rings", "large values", "Redis", "HTTP", "command line",
-            "C++", "dead region", "scripts")
+            "C++", "dead region", "scripts", "ordered types")
+# A row may name one of these as its second feature, and no row has to.
+PARTNERS = ("rights", "backups")
 ROW = re.compile(r"\| ([^|]+), ([^|]+) \| ([^|]+) \| ([^|]*)\|")
 TEST = re.compile(r"`([\w/.]+): ([^`]+)`")
 
@@ -41,7 +43,7 @@ def check(root: str) -> list[str]:
         if row is None or row[1] not in FEATURES:
             continue
         pair = frozenset(row.groups()[:2])
-        if pair in seen or len(pair.intersection(FEATURES)) != 2:
+        if pair in seen or len(pair.intersection(FEATURES + PARTNERS)) != 2:
             findings.append("{}:{}: found {}, expected two features that no other row has".format(
                 TABLE, number, ", ".join(row.groups()[:2])))
         seen.add(pair)
