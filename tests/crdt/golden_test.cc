@@ -13,6 +13,7 @@
 
 #include "crdt/deltas/context_codec.h"
 #include "crdt/rows/units_codec.h"
+#include "crdt/types/lists/lists.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "tests/crdt/hex.h"
@@ -130,6 +131,16 @@ std::vector<Sample> golden_samples() {
   add_rows(i, "deadlines", out);
   add_rows(j, "journal-of-deadlines", out);
   out.push_back({"units", "deadlines", units_of(i)});
+
+  // A list, one of whose items has a sibling when it is popped.
+  Site k(11), l(12);
+  const auto of_list = [](Site& site) { return lists::Writing{"l", site.dot(), site.hlc()}; };
+  l.take(keep("rpush", k.run(lists::push(k.replica, of_list(k), lists::End::right, {"p", "q"}))));
+  keep("lset", k.run(lists::set(k.replica, of_list(k), 0, "x")));
+  k.take(l.run(lists::set(l.replica, of_list(l), 0, "y")));
+  add_rows(k, "list", out);
+  keep("lpop-that-journals", k.run(lists::pop(k.replica, of_list(k), lists::End::left, 1)));
+  out.push_back({"units", "list", units_of(k)});
 
   Delta behind = *set.delta;
   behind.after.insert(other.delta->dot());

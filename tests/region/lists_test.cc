@@ -131,7 +131,7 @@ TEST_CASE("blocking pops: they are part of a transaction, nothing waits", "[regi
   RedisClient& client = world.connect(world.other);
   CHECK(world.exec(client, {{"BLPOP", "q", "0"}}) == "*1\r\n" + Bytes(kNullReply));
   world.ask(client, {"RPUSH", "second", "a", "b", "c"});
-  CHECK(world.exec(client, {{"BLPOP", "first", "second", "0"}, {"LMPOP", "2", "first", "second", "RIGHT"}}) ==
+  CHECK(world.exec(client, {{"BLPOP", "none", "second", "0"}, {"LMPOP", "2", "none", "second", "RIGHT"}}) ==
         "*2\r\n" + bulks({"second", "a"}) + "*2\r\n$6\r\nsecond\r\n" + bulks({"c"}));
   CHECK(world.ask(client, {"LRANGE", "second", "0", "-1"}) == bulks({"b"}));
 }
