@@ -13,6 +13,9 @@ from pathlib import Path
 
 SOURCE = Path(__file__).resolve().parents[2]
 BASE = "localhost/atoll-base"
+# Debian's slim image leaves these files out, so the Containerfile must not need them.
+SLIM = (*("path-exclude=/usr/share/{}/*".format(name) for name in ("doc", "info", "locale", "man")),
+        "path-include=/usr/share/doc/*/copyright")
 PROGRAMS = ("buildah", "mmdebstrap")
 
 
@@ -50,14 +53,15 @@ class Image:
             settings = self.work / "apt.conf"
             settings.write_text("".join(line + "\n" for line in dumped.splitlines() if line.startswith(wanted)))
             subprocess.run(["mmdebstrap", "--mode=root", "--variant=apt", "--format=tar", f"--aptopt={settings}",
-                            "bookworm", self.work / "base.new"], check=True)
+                            *("--dpkgopt=" + option for option in SLIM), "bookworm", self.work / "base.new"],
+                           check=True)
             (self.work / "base.new").rename(archive)
         container = self.ask("from", "scratch")
         self.buildah("add", "--quiet", container, archive, "/")
         self.buildah("commit", "--quiet", "--rm", container, BASE)
 
     def build_stage(self, name, *options):
-        self.buildah("build", "--isolation", "chroot", "--pull-never", "--layers", "--format", "docker",
+        self.buildah("build", "--isolation", "chroot", "--pull-never", "--layers", "--force-rm", "--format", "docker",
                      "--build-arg", "BASE=" + BASE, "--tag", "localhost/" + name, *options, SOURCE)
 
     def plan_compilation(self):
