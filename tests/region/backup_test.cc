@@ -159,6 +159,32 @@ TEST_CASE("backup: the coordinator dies after a conditional write, its successor
   }));
 }
 
+TEST_CASE("backup: a put-back comes back with its failed coordinator, only a conditional one has no effect",
+          "[region]") {
+  const Op op = GENERATE(Op::put_back, Op::put_back_conditionally);
+  World world(one_region(1));
+  start(world);
+  const auto copy_of_set = [op](Bytes member) {
+    region::Request request =
+        region::put_back_request({{.key = "k", .kind = Piece::Kind::set, .items = {{std::move(member)}}},
+                                  crdt::PutBackMode::replace,
+                                  1});
+    request.op = op;
+    return request;
+  };
+  const NodeNumber first = world.call(world.node(0, 0), copy_of_set("first")).node;
+  const NodeNumber other = world.node(0, first == world.node(0, 0) ? 1 : 0);
+  world.loses = [first](NodeNumber from, NodeNumber, BytesView) { return from == first; };
+  world.send(first, copy_of_set("lost"));
+  world.run_for(Duration::millis(100));
+  world.kill(first);
+  world.loses = {};
+  REQUIRE(world.run_until([&] { return world.call(other, copy_of_set("last")).outcome == Outcome::done; }));
+  world.start(first);
+  require_converged(world);
+  CHECK(world.call(other, {.op = Op::scard, .key = "k"}).number == (op == Op::put_back ? 2 : 1));
+}
+
 TEST_CASE("backup: the scrub has found rows missing, a dump of their partition is refused", "[region]") {
   WorldOptions options = one_region(1);
   options.nodes = options.n = options.r = options.w = 1;
