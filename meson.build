@@ -71,6 +71,7 @@ json_dep = dependency('nlohmann_json')
 cli11_dep = dependency('CLI11')
 libedit_dep = dependency('libedit')
 zstd_dep = dependency('libzstd')
+lzf_dep = dependency('liblzf')
 uring_dep = dependency('liburing')
 lua_dep = dependency('lua5.1-c++')  # its errors are exceptions
 boost_dep = dependency('boost')  # headers alone

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Copies the strings, sets and hashes of one database, with their expiry times (docs/migrating.md).
+"""Copies the keys of one database, with their expiry times (docs/migrating.md).
 
     copy_keys.py redis://SOURCE:6379/0 redis://TARGET:7000/0
 
@@ -14,6 +14,19 @@ import redis  # type: ignore
 PAGE = 500
 
 
+def copy_members(source: Any, target: Any, key: bytes, kind: str) -> None:
+    scan = {"set": source.sscan, "hash": source.hscan, "zset": source.zscan}[kind]
+    cursor = None
+    while cursor != 0:
+        cursor, items = scan(key, cursor or 0, count=PAGE)
+        if items and kind == "set":
+            target.sadd(key, *items)
+        elif items and kind == "hash":
+            target.hset(key, mapping=items)
+        elif items:
+            target.zadd(key, dict(items))
+
+
 def copy_key(source: Any, target: Any, key: bytes) -> None:
     """Raises ValueError for a data type that Atoll does not have."""
     # The expiry time is read first: a key that expires during the copy must not arrive without its TTL.
@@ -26,17 +39,14 @@ def copy_key(source: Any, target: Any, key: bytes) -> None:
         if value is not None:
             target.set(key, value, pxat=expires_ms if expires_ms > 0 else None)
         return
-    if kind not in ("set", "hash"):
+    if kind not in ("set", "hash", "zset", "list"):
         raise ValueError(f"Atoll does not support the type {kind}")
     target.delete(key)
-    scan = source.sscan if kind == "set" else source.hscan
-    cursor = None
-    while cursor != 0:
-        cursor, items = scan(key, cursor or 0, count=PAGE)
-        if items and kind == "set":
-            target.sadd(key, *items)
-        elif items:
-            target.hset(key, mapping=items)
+    if kind == "list":
+        for first in range(0, source.llen(key), PAGE):
+            target.rpush(key, *source.lrange(key, first, first + PAGE - 1))
+    else:
+        copy_members(source, target, key, kind)
     if expires_ms > 0:
         target.pexpireat(key, expires_ms)
 

@@ -120,7 +120,9 @@ class MigrationTest(unittest.TestCase):
         source.sadd("set", *range(1200))
         source.hset("hash", mapping={field: -field for field in range(1200)})
         source.expire("hash", 3600)
-        source.rpush("list", "a")
+        source.rpush("list", *range(600))
+        source.zadd("zset", {member: member / 7 for member in range(600)})
+        source.xadd("stream", {"a": 1})
         source.set("k" * 481, "the key is too long")
         with Cluster(regions="eu", nodes=1) as cluster:
             port = cluster.base_port + 1
@@ -128,11 +130,13 @@ class MigrationTest(unittest.TestCase):
             target.sadd("set", "left by an interrupted copy")
             done = subprocess.run([sys.executable, os.path.join(SOURCE, "docs/examples/copy_keys.py"), url,
                                    "redis://127.0.0.1:{}".format(port)], capture_output=True, text=True, timeout=240)
-            self.assertEqual((done.returncode, done.stdout), (1, "4 keys copied, 2 skipped\n"), done.stderr)
-            self.assertIn("skipped b'list'", done.stderr)
+            self.assertEqual((done.returncode, done.stdout), (1, "6 keys copied, 2 skipped\n"), done.stderr)
+            self.assertIn("skipped b'stream'", done.stderr)
             self.assertEqual((target.get("string"), target.incr("counter")), (b"\xff\0", 42))
             self.assertEqual(target.smembers("set"), source.smembers("set"))
             self.assertEqual(target.hgetall("hash"), source.hgetall("hash"))
+            self.assertEqual(target.lrange("list", 0, -1), source.lrange("list", 0, -1))
+            self.assertEqual(*(server.zrange("zset", 0, -1, withscores=True) for server in (target, source)))
             for key in ("string", "counter", "set", "hash"):
                 self.assertEqual(*(server.execute_command("PEXPIRETIME", key) for server in (target, source)), key)
 

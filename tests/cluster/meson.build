@@ -147,6 +147,15 @@ foreach name, suite : {'Doors': 'cluster', 'Crossed': 'long', 'Upgrade': 'long'}
     depends: [atoll_exe, atolld_exe, library_ordered], suite: suite, is_parallel: name != 'Upgrade', timeout: 1800)
 endforeach
 
+foreach name : ['Files', 'Servers', 'Manual']
+  test('cluster import ' + name, python, args: [files('import_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
+    depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+endforeach
+# This test installs Redis and Valkey from conda-forge.
+test('cluster import faults', python, args: [files('import_faults_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 1800)
+
 backup_environment = {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(),
                       'ATOLL_RELEASE_DIR': meson.project_build_root()}
 test('cluster backup', python, args: [files('backup_test.py'), '-k', 'bring_everything_back'],

@@ -9,6 +9,7 @@ fuzz_targets = {
   'resp': [resp_dep],
   'messages': [request_dep, region_forms_dep, wan_forms_dep, crdt_dep],
   'http': [http_dep, json_dep],
+  'rdb': [rdb_dep],
   'lua': [script_dep],
   'users': [access_rules_dep],
   'certificate': [tls_dep],

@@ -49,7 +49,7 @@ SUB_FOLDERS = {
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],
     "tools/atoll": ["base", "connect", "access", "conflicts", "topology", "setup", "deploy", "keys", "status", "bench",
-                    "drill", "backup/format", "backup"],
+                    "drill", "backup/format", "backup", "import/rdb", "import/source", "import/follow", "import"],
 }
 
 # Library header -> files that may include it. Tests and benchmarks may include any.
@@ -62,6 +62,7 @@ LIBRARIES = [
     (r"openssl", r"(wan|region)/io/.*|tools/.*|region/resp/protocol/script_digest\.cc"),
     (r"lua", r"region/script/run\.h"),
     (r"zstd", r"tools/atoll/backup/format/backup_(file|writer)\.cc|wan/io/zstd_stream\.cc"),
+    (r"lzf", r"tools/atoll/import/rdb/input\.cc"),
     (r"CLI/", r"(region/io|tools)/.*"),
     (r"histedit", r"tools/atoll/base/line_editor\.cc"),
     (r"nlohmann", r"(region/node|region/io|region/resp|region/http|region/diagnosis|client|tools)/.*"),

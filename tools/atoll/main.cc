@@ -54,6 +54,7 @@ void register_all(CLI::App& app, Globals& globals) {
   register_drill(app, globals);
   if (globals.shell != nullptr) return;
   register_backup(app, globals);  // These commands use the standard streams, which belong to the shell.
+  register_import(app, globals);
   register_shell(app, globals);
 }
 

@@ -25,6 +25,7 @@ atoll_command_sources = files(
   'connect/value_argument.cc',
   'deploy/deploy_commands.cc',
   'drill/drill_command.cc',
+  'import/import_command.cc',
   'keys/key_command.cc',
   'keys/key_commands.cc',
   'keys/keys_command.cc',
@@ -129,8 +130,43 @@ backup_lib = static_library('backup',
   link_with: backup_format_lib,
   dependencies: dev_tools_dep)
 backup_dep = declare_dependency(link_with: backup_lib, dependencies: [dev_tools_dep, openssl_dep, zstd_dep])
+# The reader of RDB data. It is a library of its own, so that its fuzz target needs nothing else.
+rdb_lib = static_library('rdb',
+  'import/rdb/entry.cc',
+  'import/rdb/foreign.cc',
+  'import/rdb/input.cc',
+  'import/rdb/packed.cc',
+  'import/rdb/piece_builder.cc',
+  'import/rdb/rdb_file.cc',
+  'import/rdb/value.cc',
+  include_directories: root_inc,
+  override_options: batch_options,
+  dependencies: lzf_dep)
+rdb_dep = declare_dependency(link_with: rdb_lib, include_directories: root_inc)
+# The imports from Redis, apart from their command line.
+import_lib = static_library('import',
+  'import/command_check.cc',
+  'import/follow/comparison.cc',
+  'import/follow/console.cc',
+  'import/follow/copier.cc',
+  'import/follow/follower.cc',
+  'import/run_live_import.cc',
+  'import/run_rdb_import.cc',
+  'import/source/address.cc',
+  'import/source/backlog.cc',
+  'import/source/connection.cc',
+  'import/source/findings.cc',
+  'import/source/listener.cc',
+  'import/source/redis_source.cc',
+  'import/source/server.cc',
+  'import/source/socket.cc',
+  include_directories: root_inc,
+  override_options: command_options,
+  dependencies: [backup_dep, openssl_tls_dep, rdb_dep, resp_dep])
+import_dep = declare_dependency(link_with: import_lib, dependencies: [backup_dep, rdb_dep])
 atoll_command_deps = [
   backup_dep,
+  import_dep,
   cli11_dep,
   declare_dependency(link_with: deploy_lib),
   dev_tools_dep,

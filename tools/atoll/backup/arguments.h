@@ -45,7 +45,6 @@ Status run_list(const Arguments& arguments);
 Status run_verify(const Arguments& arguments);
 Status run_restore(const Arguments& arguments);
 Status run_export(const Arguments& arguments);
-Status run_import(const Arguments& arguments);
 
 // Returns "1 key" or "2 keys".
 inline std::string counted(uint64_t count, const std::string& noun) {

@@ -52,7 +52,8 @@ void print_tally(const Tally& tally) {
   std::cout << std::endl;
 }
 
-// Returns whether all regions are known to have the writes.
+}  // namespace
+
 bool await_other_regions(const Arguments& arguments, const Cluster& cluster, const Survey& survey) {
   if (cluster.topology().regions.size() == 1) return true;
   if (arguments.wait_seconds == 0) return false;
@@ -68,8 +69,6 @@ bool await_other_regions(const Arguments& arguments, const Cluster& cluster, con
   if (lagging->empty() && !arguments.json) std::cout << "all regions have the keys\n";
   return lagging->empty();
 }
-
-}  // namespace
 
 bool Survey::add(const Line& line) {
   const crdt::Piece& piece = line.piece;

@@ -58,6 +58,8 @@ Error unwritten(const Error& error);
 // Adds the advice to run the command again.
 Error interrupted(const Arguments& arguments, const Error& error);
 
+// Returns whether all regions are known to have the writes.
+bool await_other_regions(const Arguments& arguments, const Cluster& cluster, const Survey& survey);
 // Prints the tally, and waits for the other regions. With --json, completes and prints `json`, which `object`
 // writes. Fails if a key was refused.
 Status finish_load(const Arguments& arguments, const Cluster& cluster, const Survey& survey,

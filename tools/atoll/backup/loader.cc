@@ -60,12 +60,12 @@ bool concerns_one_key(Errc code) {
          code == Errc::too_large;
 }
 
+}  // namespace
+
 bool may_pass(Errc code) {
   return code == Errc::busy || code == Errc::full || code == Errc::unavailable || code == Errc::behind ||
          code == Errc::timeout;
 }
-
-}  // namespace
 
 Loader::Loader(const Cluster& cluster, Options options, Meter& meter)
     : cluster_(cluster),
@@ -132,6 +132,7 @@ Status Loader::start(const JobPointer& job) {
 void Loader::send(const JobPointer& job) {
   region::Request request = job->deletes() ? region::Request{.op = region::Op::del, .key = job->put.piece.key}
                                            : region::put_back_request(job->put);
+  if (options_.on_unanswered && !job->deletes()) request.op = region::Op::put_back_conditionally;
   if (job->has_context && !job->deletes()) request.token = options_.token;
   request.deadline_ms = region::default_deadline_ms(request);
   job->attempt_began = monotonic_now();
@@ -167,6 +168,7 @@ Status Loader::take_failure(const JobPointer& job, const region::Response& respo
   const Error error = cluster_.failure(response);
   const bool is_unknown = response.outcome == region::Outcome::unknown;
   if (!is_unknown && concerns_one_key(error.code)) return refuse(*job, error.message);
+  if (is_unknown && options_.on_unanswered) options_.on_unanswered(job->put.piece.key);
   const Instant now = monotonic_now();
   job->gives_up = std::min(job->gives_up, now + Duration::millis(cluster_.retry_limit_ms()));
   if ((!is_unknown && !may_pass(error.code)) || now >= job->gives_up)
@@ -175,7 +177,7 @@ Status Loader::take_failure(const JobPointer& job, const region::Response& respo
   // An unanswered replacement may still be waiting at some node. If it overtook the key's later pieces, it
   // would delete them. The retry therefore waits until the attempt has timed out.
   const bool may_come_late = is_unknown && job->put.mode == PutBackMode::replace;
-  job->may_replace_late |= may_come_late;
+  job->may_replace_late |= may_come_late && !options_.on_unanswered;
   const Instant due = may_come_late ? job->attempt_ends : job->attempt_began + kAttemptMin;
   if (due > now) std::this_thread::sleep_for(std::chrono::nanoseconds((due - now).ns));
   send(job);

@@ -5,6 +5,7 @@
 
 #include <array>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
 #include <string>
@@ -28,6 +29,9 @@ struct Tally {
   uint64_t operator[](Fate fate) const { return keys[static_cast<size_t>(fate)]; }
 };
 
+// Whether an error may go away by itself.
+bool may_pass(Errc code);
+
 class Loader {
  public:
   struct Options {
@@ -36,6 +40,9 @@ class Loader {
     bool trusts_contexts = false;
     Bytes token;           // The backup's session token, for which pieces with a context wait.
     uint64_t time_ms = 0;  // The timestamp of values that have none.
+    // For a caller that writes keys again and again. It learns of each attempt that has had no answer, and
+    // the pieces are written conditionally, so that an attempt that a failover has lost stays lost.
+    std::function<void(KeyView)> on_unanswered;
   };
 
   Loader(const Cluster& cluster, Options options, Meter& meter);
@@ -44,7 +51,7 @@ class Loader {
   // and never adds them to a list with other items. After an error, the loader must not be used again.
   Status put(crdt::Piece&& piece);
   Status remove(KeyView key);
-  // Waits for all requests in flight.
+  // Waits for all requests in flight. This may be called after an error, too, and then waits for the others.
   Status finish();
   const Tally& tally() const { return tally_; }
 

@@ -1,4 +1,4 @@
-// `atoll import`: checks a whole file of JSON lines, and then writes its keys.
+#include "tools/atoll/backup/run_import.h"
 
 #include <algorithm>
 #include <utility>
@@ -6,7 +6,6 @@
 #include "crdt/encoding/sizes.h"
 #include "tools/atoll/backup/format/import_file.h"
 #include "tools/atoll/backup/key_table.h"
-#include "tools/atoll/backup/load_steps.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -54,12 +53,8 @@ Status check_share(const File& file, const Cluster& cluster, std::pair<size_t, u
 }
 
 Status prepare_import(const Arguments& arguments, const Cluster& cluster, const Source& source,
-                      Survey& survey) {
-  Status status = source([&survey](Line&& line) {
-    survey.add(line);
-    return ok();
-  });
-  if (status) status = cluster.check_versions();
+                      const Survey& survey) {
+  Status status = cluster.check_versions();
   if (status) status = check_write_rights(cluster, survey, source);
   if (!status) return status;
   if (survey.keys() == 0) arguments.warn("found no key to import");
@@ -71,39 +66,60 @@ Status prepare_import(const Arguments& arguments, const Cluster& cluster, const 
   return confirm(arguments);
 }
 
+JsonObject begin_import_json(std::string& json, const std::string& name, uint64_t keys,
+                             std::optional<uint64_t> skipped) {
+  JsonObject object(json);
+  object.bytes("file", name).number("keys", keys);
+  if (skipped) object.number("skipped", *skipped);
+  return object;
+}
+
 }  // namespace
 
-Status run_import(const Arguments& arguments) {
-  const auto file = File::open(arguments.path);
-  if (!file) return unwritten(file.error());
-  const auto largest = check_file(*file, arguments.selection);
+Status run_import(const Arguments& arguments, const File& file) {
+  const auto largest = check_file(file, arguments.selection);
   if (!largest) return unwritten(largest.error());
   const auto cluster = arguments.connect();
   if (!cluster) return unwritten(cluster.error());
-  const Source source = [&](const LineVisitor& visit) {
-    return walk_import_file(*file, [&](Line&& line) {
+  if (Status fits = check_share(file, *cluster, *largest); !fits) return unwritten(fits.error());
+  return import_lines(arguments, *cluster, file.name(), [&](const LineVisitor& visit) {
+    return walk_import_file(file, [&](Line&& line) {
       return arguments.selection.has(line.piece.key) ? visit(std::move(line)) : ok();
     });
-  };
-  Survey survey(*cluster);
-  Status prepared = check_share(*file, *cluster, *largest);
-  if (prepared) prepared = prepare_import(arguments, *cluster, source, survey);
-  if (!prepared) return unwritten(prepared.error());
+  });
+}
 
+Status finish_dry_run(const Arguments& arguments, const std::string& name, uint64_t keys,
+                      std::optional<uint64_t> skipped) {
   std::string json;
-  JsonObject object(json);
-  object.bytes("file", file->name()).number("keys", survey.keys());
-  if (arguments.dry_run) {
-    object.close();
-    const std::string text = file->name() + " is valid, and has " + counted(survey.keys(), "selected key") +
-                             "\nnothing was written, because of --dry-run";
-    std::cout << (arguments.json ? json : text) << "\n";
+  begin_import_json(json, name, keys, skipped).close();
+  const std::string text = name + " is valid, and has " + counted(keys, "selected key") +
+                           "\nnothing was written, because of --dry-run";
+  std::cout << (arguments.json ? json : text) << "\n";
+  return ok();
+}
+
+Status import_lines(const Arguments& arguments, const Cluster& cluster, const std::string& name,
+                    const Source& source, const Judge& judge) {
+  Survey survey(cluster);
+  const Status surveyed = source([&survey](Line&& line) {
+    survey.add(line);
     return ok();
+  });
+  if (!surveyed) return unwritten(surveyed.error());
+  std::optional<uint64_t> skipped;
+  if (judge) {
+    const auto judged = judge();
+    if (!judged) return unwritten(judged.error());
+    skipped = *judged;
   }
+  if (Status prepared = prepare_import(arguments, cluster, source, survey); !prepared)
+    return unwritten(prepared.error());
+  if (arguments.dry_run) return finish_dry_run(arguments, name, survey.keys(), skipped);
   Tally tally;
   {
     Meter meter("importing", arguments.rate);
-    Loader loader(*cluster, {.replaces = arguments.replace, .time_ms = wall_now_ms()}, meter);
+    Loader loader(cluster, {.replaces = arguments.replace, .time_ms = wall_now_ms()}, meter);
     if (const auto loaded = load(source, survey, loader, meter, [](KeyView) { return true; }); !loaded)
       return interrupted(arguments, loaded.error());
     meter.finish();
@@ -112,7 +128,9 @@ Status run_import(const Arguments& arguments) {
   if (tally[Fate::kept] > 0)
     arguments.warn("the cluster has kept its own content of " + counted(tally[Fate::kept], "key") +
                    "; --replace overwrites such keys");
-  return finish_load(arguments, *cluster, survey, tally, object, json);
+  std::string json;
+  JsonObject object = begin_import_json(json, name, survey.keys(), skipped);
+  return finish_load(arguments, cluster, survey, tally, object, json);
 }
 
 }  // namespace atolldb::tools::backup

@@ -35,7 +35,8 @@ void register_cluster(CLI::App& app, Globals& globals);   // status, digest, ins
 void register_hot(CLI::App& app, Globals& globals);       // hot
 void register_bench(CLI::App& app, Globals& globals);     // bench
 void register_drill(CLI::App& app, Globals& globals);     // drill
-void register_backup(CLI::App& app, Globals& globals);    // backup, restore, export, import
+void register_backup(CLI::App& app, Globals& globals);    // backup, restore, export
+void register_import(CLI::App& app, Globals& globals);    // import
 void register_shell(CLI::App& app, Globals& globals);     // shell
 
 }  // namespace atolldb::tools

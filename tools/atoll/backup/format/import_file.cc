@@ -24,11 +24,6 @@ std::string instead_of_object(BytesView text) {
   if (text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff") ||
       text.substr(0, 2).find('\0') != BytesView::npos)
     return "found UTF-16 or binary data, expected JSON lines: save the file with the encoding UTF-8";
-  if (text.starts_with("\x28\xb5\x2f\xfd"))
-    return "found zstd data, expected JSON lines: `atoll restore` reads backups, and `zstd -dc` other files";
-  if (text.starts_with("\x1f\x8b")) return "found gzip data, expected JSON lines: decompress it with `zcat`";
-  if (text.starts_with("REDIS") || text.starts_with("VALKEY"))
-    return "found an RDB file, expected JSON lines: see docs/migrating.md for copying keys from Redis";
   if (text.starts_with('['))
     return "found a JSON array, expected one object for each key: convert the file with `jq -c '.[]'`";
   return "found \"" + printable(utf8_beginning(text.substr(0, text.find_first_of("\r\n")), 40)) +

@@ -1,0 +1,150 @@
+#!/usr/bin/env python3
+"""Imports from Redis beside faults, from a Redis Cluster, and from the Redis and Valkey of conda-forge."""
+
+import os
+import shutil
+import signal
+import subprocess
+import tempfile
+import unittest
+
+from backups import YEAR_2200_MS
+from cluster import SharedClusterTest, main, wait_until
+from imports import STREAM, ImportTest, content, every_encoding, unused_port
+from resp_client import Client
+
+
+@unittest.skipIf(shutil.which("redis-server") is None, "needs redis-server")
+class Faults(ImportTest, SharedClusterTest):
+    def setUp(self):
+        super().setUp()
+        self.flush()
+
+    def cut_over(self, follower):
+        follower.press_enter()
+        self.assertEqual(follower.end(), 0, follower.said)
+
+    def test_nodes_are_killed_and_paused_under_2000_writes_a_second(self):
+        self.overloads_cluster = True
+        server = self.redis()
+        writer, follower = self.writer(server.port, rate=2000), self.follow(server.url)
+        follower.hear("all keys are copied")
+        writer.wait(2000)
+        server.drop_import()
+        writer.wait(4000)
+        self.cluster.kill("eu-2")
+        writer.wait(10_000)
+        self.cluster.start("eu-2")
+        writer.wait(4000)
+        paused = self.cluster.processes()["eu-3"]["pid"]
+        os.kill(paused, signal.SIGSTOP)
+        try:
+            writer.wait(4000)
+            writer.stop()
+            follower.catch_up()
+        finally:
+            os.kill(paused, signal.SIGCONT)
+        self.cluster.atoll("digest", "--wait", "120")
+        expected = content(server.port)
+        wait_until("late writes are overwritten", lambda: self.held() == expected)
+        self.cut_over(follower)
+        self.assert_copied(server)
+
+    def test_the_region_and_the_source_are_away_for_longer_than_the_retry_limit(self):
+        self.overloads_cluster = True
+        server = self.redis()
+        server.run(*every_encoding())
+        follower = self.follow(server.url, "--retry-limit", 3)
+        follower.hear("all keys are copied")
+        self.cluster.kill("eu")
+        server.run(("INCR", "counter"), ("LPUSH", "large list", "first"))
+        follower.hear("cannot write the key")
+        self.cluster.start("eu")
+        server.run(("DEL", "small set"), ("SAVE",))
+        server.kill()
+        follower.hear("cannot connect to")
+        server.start()
+        follower.catch_up()
+        self.assert_copied(server)
+        server.run(("SELECT", 3), ("FLUSHDB",))
+        follower.hear("flushed")
+        self.cut_over(follower)
+        self.assert_copied(server)
+
+    def test_keys_that_expire_or_become_unsupported_do_not_hinder_the_cut_over(self):
+        server = self.redis()
+        server.run(("SET", "events", "a string at first"), ("SET", "lease", "v", "PX", 60_000))
+        follower = self.follow(server.url, "--skip-unsupported")
+        follower.hear("all keys are copied")
+        server.run(("DEL", "events"), *STREAM, ("PEXPIREAT", "lease", YEAR_2200_MS),
+                   *(("SET", "session:{}".format(n), "v", "PX", 20 * n + 1) for n in range(500)))
+        self.cut_over(follower)
+        self.assertEqual(follower.states[-1]["skipped"], 1)
+        self.assertEqual({key: value for key, value in self.held().items() if b":" not in key[1]},
+                         {(0, b"lease"): ("string", YEAR_2200_MS, b"v")})
+
+    def test_one_address_of_a_redis_cluster_brings_every_primary(self):
+        def write_everywhere(*command):
+            for server in servers:  # All but the key's primary reply MOVED.
+                with Client(server.port) as client:
+                    for key in ("{}a", "{b", "c{d}e{f}", b"\xff", *range(50)):
+                        client.call(command[0], key, *command[1:])
+
+        buses = [unused_port(), unused_port()]
+        servers = [self.redis("--cluster-enabled", "yes", "--cluster-port", bus) for bus in buses]
+        servers[0].run(("CLUSTER", "ADDSLOTSRANGE", 0, 8000))
+        self.assert_refused(servers[0].url, "8383 slots without a primary")
+        servers[1].run(("CLUSTER", "ADDSLOTSRANGE", 8001, 16383),
+                       ("CLUSTER", "MEET", "127.0.0.1", servers[0].port, buses[0]))
+        wait_until("the Redis Cluster is up",
+                   lambda: all(b"state:ok" in s.run(("CLUSTER", "INFO"))[0] for s in servers))
+        write_everywhere("RPUSH", "first")
+        follower = self.follow(servers[0].url)
+        follower.hear("all keys are copied")
+        write_everywhere("RPUSH", "second")
+        self.cut_over(follower)
+        self.assertEqual(list(self.held().values()), [("list", -1, [b"first", b"second"])] * 54)
+
+
+@unittest.skipIf(shutil.which("micromamba") is None, "needs micromamba to install Redis and Valkey from conda-forge")
+class OtherServers(ImportTest, SharedClusterTest):
+    nodes = 1
+
+    def check(self, package, more_unsupported=()):
+        folder = os.path.join(os.environ.get("ATOLL_RELEASE_DIR", tempfile.gettempdir()), package)
+        program = os.path.join(folder, "bin", package)
+        if not os.path.exists(program):
+            subprocess.run(["micromamba", "create", "-qy", "-p", folder, "-c", "conda-forge", package], check=True)
+        server = self.redis(program=program)
+        server.run(*every_encoding())
+        expected = content(server.port)
+        server.run(*STREAM, ("HSET", "small timed", 1, 2, 3, 4), ("HSET", "large timed", *range(2000)),
+                   ("HEXPIRE", "small timed", 3600, "FIELDS", 1, 1), ("HEXPIRE", "large timed", 3600, "FIELDS", 1, 0))
+        with Client(server.port) as client:
+            for command in more_unsupported:  # Older versions refuse these commands.
+                client.call(*command)
+        for source in (server.save(), server.url):
+            self.flush()
+            self.assert_refused(source, "streams: 1", "hashes whose fields have TTLs: 2")
+            self.imported(source, "--skip-unsupported")
+            self.assert_same(self.held(), expected)
+        server.run(("DEL", "small timed", "large timed"))
+        writer, follower = self.writer(server.port, rate=2000), self.follow(server.url, "--yes", "--skip-unsupported")
+        follower.hear("all keys are copied")
+        writer.wait(3000)
+        writer.stop()
+        follower.press_enter()
+        self.assertEqual(follower.end(), 0, follower.said)
+        self.assert_copied(server)
+
+    def test_redis(self):
+        self.check("redis-server", [("XNACK", "events", "g", "FAIL", "IDS", 1, "2-1"),
+                                    ("XADD", "events", "IDMP", "producer", "id", "*", "a", "b"),
+                                    ("ARSET", "array", 5, "a", 1, 1.5, "l" * 30), ("ARINSERT", "array", "b")])
+
+    def test_valkey(self):
+        self.check("valkey-server")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,236 @@
+"""What the tests of imports from Redis share: real servers, their content, and a running `atoll import --follow`."""
+
+import contextlib
+import json
+import os
+import random
+import re
+import socket
+import subprocess
+import tempfile
+import threading
+import time
+
+from backups import YEAR_2200_MS, BackupTest, pipeline, write
+from cluster import wait_until
+from resp_client import Client, Error
+
+READS = {"string": ("GET",), "set": ("SMEMBERS",), "hash": ("HGETALL",), "list": ("LRANGE", 0, -1),
+         "zset": ("ZRANGE", 0, -1, "WITHSCORES")}
+
+
+def unused_port():
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return probe.getsockname()[1]
+
+
+class Redis:
+    """A server that runs until close(). `data` is the RDB file with which it starts."""
+
+    def __init__(self, *options, program="redis-server", data=None):
+        self.folder, self.port = tempfile.TemporaryDirectory(), unused_port()
+        self.url, self.file = "redis://127.0.0.1:{}".format(self.port), os.path.join(self.folder.name, "dump.rdb")
+        self.command = [program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "", *map(str, options)]
+        if data is not None:
+            with open(self.file, "wb") as file:
+                file.write(data)
+        self.start()
+
+    def start(self):
+        def answers():
+            assert self.process.poll() is None, "redis-server has exited"
+            with contextlib.suppress(OSError), Client(self.port) as client:
+                return client.call("PING") == "PONG"
+
+        self.process = subprocess.Popen(self.command, cwd=self.folder.name, stdout=subprocess.DEVNULL)
+        wait_until("redis-server answers", answers)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def close(self):
+        self.kill()
+        self.folder.cleanup()
+
+    def run(self, *commands):
+        with Client(self.port) as client:
+            return pipeline(client, commands)
+
+    def drop_import(self, *commands):
+        """Closes the connections of the import, and runs the commands before it can reconnect."""
+        clients = re.findall(r"(?m)^id=(\d+) .*name=atoll-import", self.run(("CLIENT", "LIST"))[0].decode())
+        assert clients
+        self.run(*(("CLIENT", "KILL", "ID", client) for client in clients), *commands)
+
+    def save(self):
+        self.run(["SAVE"])
+        with open(self.file, "rb") as file:
+            return file.read()
+
+
+def content(port, databases=(0, 3, 15)):
+    """Returns {(database, key): (type, expiry time, value)}, without the types that Atoll lacks."""
+    found = {}
+    with Client(port) as client:
+        for database in databases:
+            if isinstance(client.call("SELECT", database), Error):
+                continue
+            keys = client.call("KEYS", "*")
+            types = pipeline(client, [("TYPE", key) for key in keys])
+            kinds = {key: kind for key, kind in zip(keys, types) if kind in READS}
+            times = pipeline(client, [("PEXPIRETIME", key) for key in kinds])
+            values = pipeline(client, [(READS[kind][0], key, *READS[kind][1:]) for key, kind in kinds.items()])
+            for (key, kind), until, value in zip(kinds.items(), times, values):
+                if kind in ("hash", "zset"):
+                    value = dict(zip(value[::2], value[1::2] if kind == "hash" else map(float, value[1::2])))
+                found[database, key] = (kind, until, set(value) if kind == "set" else value)
+    return found
+
+
+def every_encoding(large=1200):
+    """Returns commands that write each type in each of its encodings. The large collections have `large` items."""
+    numbers = [0, 127, 128, -1, 4095, -4096, 4096, -32768, 8388607, -2 ** 31, 2 ** 31, -2 ** 63]
+    texts = [b"", b"\xff\0", "007", "t" * 63, "u" * 64, "v" * 4096, "w" * 16377, "x" * 16378, "y" * 16379]
+    scores = ["-inf", "+inf", 0.1, -7, 1e300, 5e-324, 2 ** 53]
+    return [*(("SET", "string {}".format(n), value) for n, value in enumerate(numbers + texts)),
+            ("SET", "", "the empty key"), ("SET", 12345, "a numeric key"), ("SET", b"\xff" * 480, "the longest key"),
+            ("SET", "random", random.Random(1).randbytes(300_000)), ("INCRBY", "counter", 41),
+            *(("SADD", "intset {}".format(bits), -1, 2 ** (bits - 1) - 1) for bits in (16, 32, 64)),
+            ("SADD", "small set", "a", "", 1), ("SADD", "large set", "a", *range(large)),
+            ("HSET", "small hash", *numbers), ("HSET", "large hash", "", "", *range(2 * large)),
+            ("ZADD", "small zset", *(word for n, score in enumerate(scores) for word in (score, n))),
+            ("ZADD", "large zset", "inf", "top", *(word for n in range(large) for word in (n / 7, n))),
+            ("RPUSH", "small list", *numbers, *texts), ("RPUSH", "large list", *(n % 100 for n in range(large))),
+            ("PEXPIREAT", "large list", YEAR_2200_MS), ("PEXPIREAT", "small hash", YEAR_2200_MS + 1),
+            ("SELECT", 3), ("SET", "counter", "in 3", "PXAT", YEAR_2200_MS),
+            ("SELECT", 15), ("SADD", "counter", "in 15"), ("SELECT", 0)]
+
+
+STREAM = [("XADD", "events", "1-1", "a", "b"), ("XADD", "events", "2-1", "c", "d"),
+          ("XGROUP", "CREATE", "events", "g", 0), ("XREADGROUP", "GROUP", "g", "c", "STREAMS", "events", ">")]
+
+
+class Writer(threading.Thread):
+    """Sends about `rate` writes a second of all kinds, many of which would count twice if they were replayed."""
+
+    def __init__(self, port, rate, keys=200):
+        super().__init__(daemon=True)
+        self.port, self.rate, self.keys = port, rate, keys
+        self.count, self.stops, self.dice = 0, False, random.Random(7)
+        self.start()
+
+    def draw(self):
+        n, m = self.dice.randrange(self.keys), self.dice.randrange(self.keys)
+        name = {kind: "{}:{}".format(kind, n) for kind in "nsthlz"}
+        return self.dice.choice([
+            ("INCR", name["n"]), ("INCR", "total"), ("INCRBYFLOAT", "float", 0.25), ("APPEND", name["t"], "x"),
+            ("RENAME", name["t"], "t:{}".format(m)), ("MOVE", name["t"], 3), ("SET", name["t"], m, "EX", 7200 + m),
+            ("SADD", name["s"], m), ("SPOP", name["s"]), ("HINCRBY", name["h"], m % 5, 3), ("DEL", name["h"]),
+            ("RPUSH", name["l"], self.count), ("LPUSH", "queue", self.count),
+            ("RPOPLPUSH", name["l"], "l:{}".format(m)),
+            ("ZINCRBY", name["z"], 0.1, m % 7), ("ZPOPMIN", name["z"]), ("PEXPIRE", name["s"], 7_200_000 + m),
+            ("EVAL", "redis.call('INCR', KEYS[1]) redis.call('LPOP', KEYS[2])", 2, name["n"], name["l"])])
+
+    def run(self):
+        began = time.monotonic()
+        with Client(self.port) as client:
+            while not self.stops:
+                client.raw(b"".join(client.encode(*self.draw()) for _ in range(20)))
+                self.count += len([client.read() for _ in range(20)])
+                time.sleep(max(0, began + self.count / self.rate - time.monotonic()))
+
+    def wait(self, writes):
+        goal = self.count + writes
+        wait_until("the writer goes on", lambda: self.count >= goal)
+
+    def stop(self):
+        self.stops = True
+        self.join()
+
+
+class Follower:
+    """Runs a command with --follow --json, and collects what it prints."""
+
+    def __init__(self, command):
+        self.process = subprocess.Popen([*command, "--follow", "--json"], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                                        stderr=subprocess.STDOUT, text=True, bufsize=1)
+        self.states, self.said = [], ""
+        self.reader = threading.Thread(target=self.read, daemon=True)
+        self.reader.start()
+
+    def read(self):
+        for line in self.process.stdout:
+            if line.startswith("{"):
+                self.states.append({**json.loads(line), "at": time.monotonic()})
+            else:
+                self.said += line
+
+    def wait(self, what, holds):
+        wait_until(what, lambda: holds() or not self.reader.is_alive())
+        assert holds(), self.said
+
+    def hear(self, text):
+        self.wait("the import says " + text, lambda: text in self.said)
+
+    def catch_up(self):
+        """Waits for a state with no key behind, whose lag reaches back no further than to this call."""
+        def is_current(state):
+            return state.get("keys_behind") == 0 and state["at"] - state["lag_ms"] / 1000 > began
+
+        began, seen = time.monotonic(), len(self.states)
+        self.wait("the import has caught up", lambda: any(map(is_current, self.states[seen:])))
+
+    def press_enter(self):
+        self.process.stdin.write("\n")
+
+    def end(self):
+        """Waits until the command has ended, and returns its exit status."""
+        wait_until("the import has ended", lambda: not self.reader.is_alive())
+        return self.process.wait()
+
+    def close(self):
+        self.process.kill()
+        self.end()
+        self.process.stdin.close()
+        self.process.stdout.close()
+
+
+class ImportTest(BackupTest):
+    """The tests use `self.cluster`."""
+
+    def redis(self, *options, **more):
+        server = Redis(*options, **more)
+        self.addCleanup(server.close)
+        return server
+
+    def follow(self, *words):
+        follower = Follower(self.command(self.cluster, "import", *words))
+        self.addCleanup(follower.close)
+        return follower
+
+    def writer(self, *arguments, **more):
+        writer = Writer(*arguments, **more)
+        self.addCleanup(writer.stop)
+        return writer
+
+    def flush(self):
+        write(self.cluster, [("FLUSHALL",)])
+
+    def held(self, node="eu-1"):
+        return content(self.cluster.port(node))
+
+    def imported(self, source, *words, **options):
+        """Imports a URL, or the bytes of a file through a pipe. Returns standard error."""
+        if isinstance(source, bytes):
+            source, options["feed"] = "-", source
+        return self.atoll(self.cluster, "import", source, *words, **options)[1]
+
+    def assert_refused(self, source, *texts, words=()):
+        said = self.imported(source, *words, status=1)
+        for text in (*texts, "Nothing was written."):
+            self.assertIn(text, said)
+
+    def assert_copied(self, server, node="eu-1"):
+        self.assert_same(self.held(node), content(server.port))

@@ -1,0 +1,167 @@
+#include "tools/atoll/import/follow/comparison.h"
+
+#include <algorithm>
+#include <array>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/encoding/digest.h"
+#include "tools/atoll/backup/calls.h"
+#include "tools/atoll/backup/dump.h"
+#include "tools/atoll/import/follow/copier.h"
+#include "tools/atoll/import/rdb/value.h"
+
+namespace atolldb::tools::migration {
+namespace {
+
+constexpr size_t kComparedAtOnce = 500;
+// The clocks of both sides may differ this much. An expiry time that comes from a remaining TTL is no more
+// exact than that either.
+constexpr uint64_t kTimeSlackMs = 5'000;
+
+// What clients read from a key. The hash does not depend on how the key is cut into pieces.
+struct Fingerprint {
+  uint64_t hash = 0, items = 0, until_ms = 0;
+
+  void add(const crdt::Piece& piece) {
+    until_ms = piece.until_ms;
+    Bytes head;
+    for (const crdt::PieceItem& item : piece.items) {
+      const bool is_list = piece.kind == crdt::Piece::Kind::list;
+      head.assign(1, static_cast<char>(piece.kind));
+      append_big_endian(head, is_list ? items : item.name.size());
+      if (!is_list) head += item.name;
+      hash += crdt::hash_of(head, item.values.empty() ? BytesView() : item.values.front().value).low;
+      ++items;
+    }
+  }
+  bool exists() const { return items > 0; }
+  bool expires_by(uint64_t ms) const { return until_ms != 0 && until_ms <= ms; }
+};
+
+class Comparison {
+ public:
+  Comparison(const backup::Cluster& cluster, RedisSource& source, Purpose purpose,
+             const ComparisonVisitor& visitor)
+      : cluster_(cluster), source_(source), purpose_(purpose), visitor_(visitor) {}
+
+  Result<uint64_t> run() {
+    backup::Meter silent("comparing", 0, backup::Meter::Shown::no);
+    const auto token = backup::dump(cluster_, source_.selection(), silent,
+                                    [this](backup::Line&& line) { return take(line); });
+    if (!token) return token.error();
+    for (uint8_t database = 0; database < kDatabases; ++database)
+      if (Status judged = judge_held(database); !judged) return judged.error();
+    const bool lacks_all = handled_ == 0 && purpose_ == Purpose::copy;
+    const Status scanned = source_.scan([this, lacks_all](uint64_t database, Names names) {
+      return lacks_all ? report(database, names, names.size()) : find_missing(database, names);
+    });
+    if (!scanned) return scanned.error();
+    return equal_;
+  }
+
+ private:
+  // Keys of one database, with what the cluster holds of them.
+  struct Batch {
+    std::vector<Bytes> names;
+    std::vector<Fingerprint> held;
+  };
+
+  Status take(const backup::Line& line) {
+    if (line.is_shown()) current_.add(line.piece);
+    if (line.more || !current_.exists()) return ok();
+    const uint8_t database = line.piece.key.database();
+    Batch& batch = batches_[database];
+    batch.names.push_back(line.piece.key.bytes());
+    batch.held.push_back(std::exchange(current_, {}));
+    return batch.names.size() < kComparedAtOnce ? ok() : judge_held(database);
+  }
+
+  Status judge_held(uint8_t database) {
+    const Batch batch = std::exchange(batches_[database], {});
+    return batch.names.empty() ? ok() : judge(database, batch);
+  }
+
+  Status find_missing(uint64_t database, Names names) {
+    Batch missing;
+    backup::Calls calls(cluster_.client());
+    for (const Bytes& name : names) {
+      std::optional<Key> key = Entry{database, name}.key();
+      if (!key) {
+        missing.names.push_back(name);
+        continue;
+      }
+      calls.start({.op = region::Op::type, .key = std::move(*key), .deadline_ms = cluster_.retry_limit_ms()},
+                  cluster_.region().id, [this, &missing, &name](region::Response&& response) -> Status {
+                    if (response.outcome != region::Outcome::done) return cluster_.failure(response);
+                    if (!response.found) missing.names.push_back(name);
+                    return ok();
+                  });
+      if (Status ran = calls.run_until_at_most(kComparedAtOnce); !ran) return ran;
+    }
+    if (Status ran = calls.run_until_at_most(0); !ran) return ran;
+    missing.held.resize(missing.names.size());
+    return judge(database, missing);
+  }
+
+  Status judge(uint64_t database, const Batch& batch) {
+    std::vector<Bytes> different;
+    const Status fetched = source_.fetch(database, batch.names,
+                                         [&](size_t index, const Entry& entry, BytesView payload) -> Status {
+                                           const auto original = fingerprint_of(entry, payload);
+                                           if (!original) return original.error();
+                                           if (differ(*original, batch.held[index]))
+                                             different.push_back(entry.name);
+                                           else if (original->exists())
+                                             ++equal_;
+                                           return ok();
+                                         });
+    return fetched ? report(database, different, batch.names.size()) : fetched;
+  }
+
+  Result<Fingerprint> fingerprint_of(const Entry& entry, BytesView payload) const {
+    Fingerprint print;
+    if (payload.empty()) return print;
+    const auto unfit = read_dump(payload, entry, limits_of(cluster_), [&print](crdt::Piece&& piece, bool) {
+      print.add(piece);
+      return ok();
+    });
+    if (!unfit) return unfit.error();
+    if (const std::optional<Unfit>& reason = *unfit)
+      if (Status skipped = visitor_.unfit(entry, *reason); !skipped) return skipped.error();
+    return print;
+  }
+
+  bool differ(const Fingerprint& a, const Fingerprint& b) const {
+    const uint64_t soon_ms = wall_now_ms() + kTimeSlackMs;
+    if (purpose_ == Purpose::verify && a.exists() != b.exists() &&
+        (a.expires_by(soon_ms) || b.expires_by(soon_ms)))
+      return false;
+    const auto [earlier_ms, later_ms] = std::minmax(a.until_ms, b.until_ms);
+    const bool has_slack = purpose_ == Purpose::verify && !source_.has_exact_times();
+    return a.hash != b.hash || a.items != b.items || later_ms - earlier_ms > (has_slack ? kTimeSlackMs : 0);
+  }
+
+  Status report(uint64_t database, Names different, size_t handled) {
+    handled_ += handled;
+    const Status visited = different.empty() ? ok() : visitor_.different(database, different);
+    return visited ? visitor_.progress(handled_) : visited;
+  }
+
+  const backup::Cluster& cluster_;
+  RedisSource& source_;
+  const Purpose purpose_;
+  const ComparisonVisitor& visitor_;
+  Fingerprint current_;
+  std::array<Batch, kDatabases> batches_;
+  uint64_t handled_ = 0, equal_ = 0;
+};
+
+}  // namespace
+
+Result<uint64_t> compare(const backup::Cluster& cluster, RedisSource& source, Purpose purpose,
+                         const ComparisonVisitor& visitor) {
+  return Comparison(cluster, source, purpose, visitor).run();
+}
+
+}  // namespace atolldb::tools::migration

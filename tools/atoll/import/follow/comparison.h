@@ -1,0 +1,31 @@
+#pragma once
+// Finds the keys in which the cluster differs from the source, in memory that does not depend on the number
+// of keys. It first reads all keys of the cluster and looks each up at the source. It then scans the source
+// for keys that the cluster lacks. A key that changes meanwhile may or may not be reported.
+
+#include <cstdint>
+#include <functional>
+
+#include "tools/atoll/backup/cluster.h"
+#include "tools/atoll/import/source/redis_source.h"
+
+namespace atolldb::tools::migration {
+
+struct ComparisonVisitor {
+  NamesVisitor different;
+  // If this succeeds, the key counts as absent from the source.
+  std::function<Status(const Entry&, const Unfit&)> unfit;
+  // Comes after each batch, with the number of keys that have been handled so far. It may use the source.
+  std::function<Status(uint64_t keys)> progress;
+};
+
+enum class Purpose : uint8_t {
+  copy,    // If the cluster is empty, every key is reported without being read.
+  verify,  // A key that is about to expire is not reported, because each side drops it by its own clock.
+};
+
+// Returns the number of keys that are equal. A key may be reported more than once.
+Result<uint64_t> compare(const backup::Cluster& cluster, RedisSource& source, Purpose purpose,
+                         const ComparisonVisitor& visitor);
+
+}  // namespace atolldb::tools::migration

@@ -1,0 +1,90 @@
+#include "tools/atoll/import/follow/copier.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "tools/atoll/import/rdb/value.h"
+
+namespace atolldb::tools::migration {
+namespace {
+
+constexpr size_t kKeysBetweenFlushes = 20'000, kLargeKeyBytes = 1u << 20;
+// The loader does not wait for a key of one request, so the cost of a large value is estimated.
+constexpr int64_t kNanosPerByte = 50;
+
+}  // namespace
+
+Limits limits_of(const backup::Cluster& cluster) {
+  return {wall_now_ms(),
+          std::min(crdt::kValueBytesMax, crdt::kRowValuesBytesMax / cluster.topology().regions.size())};
+}
+
+Copier::Copier(const backup::Cluster& cluster, RedisSource& source, backup::Witnesses& witnesses,
+               uint64_t rate, Observer observer)
+    : cluster_(cluster),
+      source_(source),
+      witnesses_(witnesses),
+      observer_(std::move(observer)),
+      meter_("copying", rate, backup::Meter::Shown::no) {}
+
+backup::Loader& Copier::loader() {
+  if (loader_) return *loader_;
+  const backup::Loader::Options options{
+      .replaces = true, .time_ms = wall_now_ms(), .on_unanswered = observer_.unanswered};
+  return loader_.emplace(cluster_, options, meter_);
+}
+
+Status Copier::copy(uint64_t database, Names names) {
+  return source_.fetch(database, names, [this](size_t, const Entry& entry, BytesView payload) {
+    return copy_key(entry, payload);
+  });
+}
+
+Status Copier::admit(const Key& key) {
+  const size_t hash = KeyHash()(key);
+  if (sent_.contains(hash) || sent_.size() >= kKeysBetweenFlushes)
+    if (Status flushed = flush(); !flushed) return flushed;
+  sent_.insert(hash);
+  witnesses_.add(key);
+  return ok();
+}
+
+Status Copier::copy_key(const Entry& entry, BytesView payload) {
+  const std::optional<Key> key = entry.key();
+  if (Status admitted = key ? admit(*key) : ok(); !admitted) return admitted;
+  const Instant began = monotonic_now();
+  size_t pieces = 0;
+  if (!payload.empty()) {
+    const auto unfit = read_dump(payload, entry, limits_of(cluster_), [&](crdt::Piece&& piece, bool) {
+      ++pieces;
+      return loader().put(std::move(piece));
+    });
+    if (!unfit) return unfit.error();
+    if (const std::optional<Unfit>& reason = *unfit)
+      if (Status skipped = observer_.unfit(entry, *reason); !skipped) return skipped;
+  }
+  if (pieces > 1 || payload.size() > kLargeKeyBytes)
+    observer_.large(entry.name, std::max(monotonic_now() - began, Duration::nanos(kNanosPerByte) *
+                                                                      static_cast<int64_t>(payload.size())));
+  return pieces == 0 && key ? loader().remove(*key) : ok();
+}
+
+Status Copier::flush() {
+  if (!loader_) return ok();
+  if (Status finished = loader_->finish(); !finished) return finished;
+  const backup::Tally tally = loader_->tally();
+  abandon();
+  written_ += tally[backup::Fate::written];
+  for (const std::string& warning : tally.warnings) observer_.warn(warning);
+  if (tally[backup::Fate::refused] == 0) return ok();
+  return {Errc::refused,
+          "the nodes have refused " + std::to_string(tally[backup::Fate::refused]) + " of the keys"};
+}
+
+void Copier::abandon() {
+  while (loader_ && !loader_->finish()) continue;
+  loader_.reset();
+  sent_.clear();
+}
+
+}  // namespace atolldb::tools::migration

@@ -1,0 +1,67 @@
+#pragma once
+// Keeps the cluster equal to a running Redis until the cut-over (docs/internals/import.md).
+//
+// The follower works in sessions. A session first listens for changes, then copies every key that differs,
+// and then copies each key that the source reports. Every key is therefore read after its last change.
+// Whatever may pass, such as a broken connection or a flush, ends the session, and the next session starts
+// from the beginning.
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+
+#include "tools/atoll/import/follow/console.h"
+#include "tools/atoll/import/follow/copier.h"
+#include "tools/atoll/import/follow/doubts.h"
+#include "tools/atoll/import/follow/large_keys.h"
+#include "tools/atoll/import/rdb/repeats.h"
+#include "tools/atoll/import/source/findings.h"
+
+namespace atolldb::tools::migration {
+
+class Follower {
+ public:
+  struct Outcome {
+    uint64_t equal = 0;  // The last comparison has found this many keys, all equal.
+    Findings skipped;
+  };
+
+  Follower(const backup::Arguments& arguments, bool skips_unsupported, const backup::Cluster& cluster,
+           RedisSource& source, backup::Witnesses& witnesses);
+
+  // Returns after the cut-over, or with an error that waiting cannot cure.
+  Result<Outcome> run();
+
+ private:
+  Result<Outcome> run_session();
+  Status copy_differences();
+  // Returns nothing if the source is still being written.
+  Result<std::optional<Outcome>> try_cut_over();
+  Error unexplained_differences() const;
+
+  // Copies the keys that the source has reported.
+  Status copy_changes();
+  // Does so now and then, so that a comparison keeps at least half of the time.
+  Status copy_changes_in_between();
+  Status catch_up(Instant until);
+  Status meet_unfit(const Entry& entry, const Unfit& unfit);
+
+  const bool skips_unsupported_;
+  const backup::Cluster& cluster_;
+  RedisSource& source_;
+  Backlog backlog_;
+  Console console_;
+  Copier copier_;
+  LargeKeys large_keys_;
+  Doubts doubts_{cluster_};
+  Instant heard_until_, copied_until_, next_changes_at_, next_count_at_;
+  bool is_cutting_over_ = false, has_invited_ = false;
+  // Keys that the last comparison has found to differ, and that have not changed since it began.
+  std::map<Bytes, uint64_t> suspects_;  // the database of each name
+  Repeats changed_;                     // The names that the source has reported since then.
+  std::set<Obstacle> mentioned_;
+  std::string trouble_;  // The reason why the latest session has ended.
+};
+
+}  // namespace atolldb::tools::migration

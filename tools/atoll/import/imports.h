@@ -1,0 +1,29 @@
+#pragma once
+// The imports from Redis, apart from their command line (docs/migrating.md).
+
+#include <string>
+
+#include "tools/atoll/backup/arguments.h"
+#include "tools/atoll/backup/format/file.h"
+#include "tools/atoll/import/source/redis_source.h"
+
+namespace atolldb::tools::migration {
+
+struct ImportOptions {
+  bool skips_unsupported = false, follows = false, checks_commands = false;
+  std::string password_file;
+  TlsFiles tls;
+};
+
+Status run_rdb_import(const backup::Arguments& arguments, const ImportOptions& options,
+                      const backup::File& file);
+// Arguments::path is the server's URL.
+Status run_live_import(const backup::Arguments& arguments, const ImportOptions& options);
+
+// Prints the commands that the source has run and that this version of Atoll does not offer, or offers only
+// in part. Fails if an application has sent a command that is not offered.
+Status run_command_check(const backup::Arguments& arguments, RedisSource& source);
+// Warns of such commands in one line.
+void warn_of_commands(const backup::Arguments& arguments, RedisSource& source);
+
+}  // namespace atolldb::tools::migration

@@ -1,0 +1,73 @@
+#include "tools/atoll/import/rdb/piece_builder.h"
+
+#include <utility>
+
+#include "crdt/base/printable.h"
+#include "crdt/base/score.h"
+
+namespace atolldb::tools::migration {
+namespace {
+
+constexpr size_t kPieceBytes = 256u << 10, kShownNameBytesMax = 100;
+
+}  // namespace
+
+void PieceBuilder::add_value(crdt::Piece::Kind kind, Bytes&& value) { add(kind, {}, std::move(value)); }
+
+void PieceBuilder::add_member(Bytes&& name) {
+  add_named(crdt::Piece::Kind::set, std::move(name), std::nullopt);
+}
+
+void PieceBuilder::add_scored(Bytes&& name, std::optional<double> score) {
+  if (!score || std::isnan(*score)) return input_.fail_as_damaged("found a score that is not a number");
+  add_named(crdt::Piece::Kind::zset, std::move(name), score_text(*score));
+}
+
+void PieceBuilder::add_field(Bytes&& name, Bytes&& value, uint64_t until_ms) {
+  if (until_ms > limits_.now_ms) reject(Obstacle::field_ttl);
+  if (until_ms == 0) add_named(crdt::Piece::Kind::map, std::move(name), std::move(value));
+}
+
+void PieceBuilder::reject(Obstacle obstacle, std::string detail) {
+  if (!unfit_) unfit_ = Unfit{obstacle, std::move(detail)};
+}
+
+void PieceBuilder::reject_size(Obstacle obstacle, uint64_t bytes) {
+  reject(obstacle, std::to_string(bytes) + " bytes");
+}
+
+void PieceBuilder::add_named(crdt::Piece::Kind kind, Bytes&& name, std::optional<Bytes>&& value) {
+  if (name.size() > kElementBytesMax) reject_size(Obstacle::long_name, name.size());
+  if (!unfit_ && repeats_ != nullptr && repeats_->add(scope_, name))
+    input_.fail_as_damaged("found \"" + printable(utf8_beginning(name, kShownNameBytesMax)) +
+                           "\" twice in one collection");
+  add(kind, std::move(name), std::move(value));
+}
+
+void PieceBuilder::add(crdt::Piece::Kind kind, Bytes&& name, std::optional<Bytes>&& value) {
+  const size_t value_bytes = value ? value->size() : 0, bytes = name.size() + value_bytes;
+  if (value_bytes > limits_.value_bytes_max) reject_size(Obstacle::large_value, value_bytes);
+  if (unfit_ || !visit_) return;
+  if (piece_.items.size() == crdt::kPieceItemsMax || bytes_ + bytes > kPieceBytes) release(true);
+  piece_.kind = kind;
+  crdt::PieceItem& item = piece_.items.emplace_back();
+  item.name = std::move(name);
+  if (value) item.values.push_back({std::move(*value)});
+  bytes_ += bytes;
+}
+
+void PieceBuilder::release(bool more) {
+  crdt::Piece piece = std::exchange(piece_, {});
+  bytes_ = 0;
+  if (piece.items.empty() || !input_.is_ok()) return;
+  piece.key = Key(entry_.name, static_cast<uint8_t>(entry_.database));
+  piece.until_ms = entry_.until_ms;
+  if (const Status visited = visit_(std::move(piece), more); !visited) input_.fail(visited.error());
+}
+
+std::optional<Unfit> PieceBuilder::finish() {
+  if (!unfit_) release(false);
+  return unfit_;
+}
+
+}  // namespace atolldb::tools::migration

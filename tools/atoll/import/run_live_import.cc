@@ -1,0 +1,229 @@
+// `atoll import redis://HOST`: checks all keys of a running server, and then copies them once, or follows the
+// server until the cut-over.
+
+#include <utility>
+
+#include "crdt/base/edited_line.h"
+#include "tools/atoll/backup/dump.h"
+#include "tools/atoll/backup/run_import.h"
+#include "tools/atoll/import/follow/follower.h"
+#include "tools/atoll/import/imports.h"
+#include "tools/atoll/import/rdb/repeats.h"
+#include "tools/atoll/import/rdb/value.h"
+#include "tools/atoll/import/source/listener.h"
+
+namespace atolldb::tools::migration {
+namespace {
+
+constexpr uint64_t kPasswordFileBytesMax = 64u << 10;
+
+Result<std::optional<std::string>> read_password(const std::string& path) {
+  if (path.empty()) return std::optional<std::string>();
+  const auto file = backup::File::open(path);
+  if (!file) return file.error();
+  Bytes text;
+  if (Status read = file->read(0, std::min(file->size(), kPasswordFileBytesMax), text); !read)
+    return read.error();
+  text.resize(std::min(text.size(), text.find_first_of("\r\n")));
+  if (text.starts_with(kByteOrderMark)) text.erase(0, kByteOrderMark.size());
+  if (text.empty()) return {Errc::invalid, "found no password in the first line of " + file->name()};
+  return std::optional(std::move(text));
+}
+
+Result<RedisSource> open_source(const backup::Arguments& arguments, const ImportOptions& options) {
+  const auto password = read_password(options.password_file);
+  if (!password) return password.error();
+  auto address = parse_address(arguments.path, *password);
+  if (!address) return address.error();
+  address->tls = options.tls;
+  if (!address->uses_tls && !(options.tls.authorities + options.tls.certificate + options.tls.name).empty())
+    return {Errc::invalid, "found options for TLS, expected a URL that begins with rediss://"};
+  backup::Selection selection = arguments.selection;
+  if (address->database && selection.database && address->database != selection.database)
+    return {Errc::invalid, "found one database in the URL and another in --database, expected one"};
+  if (address->database) selection.database = address->database;
+  return RedisSource::open(*address, std::move(selection));
+}
+
+class LiveImport {
+ public:
+  LiveImport(const backup::Arguments& arguments, const ImportOptions& options, RedisSource& source,
+             const backup::Cluster& cluster)
+      : arguments_(arguments), options_(options), source_(source), cluster_(cluster) {
+    for (Server& server : source.servers()) server.retry_for(Duration::millis(cluster.retry_limit_ms()));
+  }
+
+  Status copy_once() {
+    const auto before = count_writes();
+    if (!before) return backup::unwritten(before.error());
+    Status status =
+        backup::import_lines(arguments_, cluster_, source_.name(), lines(), [this] { return judge(); });
+    if (!status || arguments_.dry_run) return status;
+    if (const auto after = count_writes(); after && after->have_happened_since(*before))
+      arguments_.warn("clients wrote to " + source_.name() +
+                      " during the import, and the cluster may lack these writes; --follow copies them too");
+    return status;
+  }
+
+  Status follow() {
+    backup::Survey survey(cluster_);
+    if (Status prepared = prepare_to_follow(survey); !prepared) return backup::unwritten(prepared.error());
+    if (arguments_.dry_run)
+      return backup::finish_dry_run(arguments_, source_.name(), survey.keys(), findings_.keys());
+    const auto outcome =
+        Follower(arguments_, options_.skips_unsupported, cluster_, source_, survey.witnesses).run();
+    if (!outcome)
+      return {outcome.error().code,
+              outcome.error().message +
+                  "\nThe import has stopped following, and the cluster is no complete copy."};
+    if (Status judged = outcome->skipped.judge(arguments_, source_.name(), true); !judged) return judged;
+    const bool replicated = backup::await_other_regions(arguments_, cluster_, survey);
+    std::string json;
+    backup::JsonObject object(json);
+    object.text("state", "done").number("keys", outcome->equal).number("skipped", outcome->skipped.keys());
+    object.flag("replicated", replicated).close();
+    const std::string text = "the cluster equals " + source_.name() + " in " +
+                             backup::counted(outcome->equal, "key") +
+                             "; switch your application to Atoll now";
+    std::cout << (arguments_.json ? json : text) << "\n";
+    return ok();
+  }
+
+ private:
+  // A server counts its writes from its latest snapshot on.
+  struct Writes {
+    uint64_t count = 0, snapshot_times = 0;
+
+    bool have_happened_since(const Writes& before) const {
+      return snapshot_times == before.snapshot_times ? count != before.count : count > 0;
+    }
+  };
+
+  Result<Writes> count_writes() {
+    Writes writes;
+    for (Server& server : source_.servers()) {
+      const auto info = server.ask_info("persistence");
+      if (!info) return info.error();
+      writes.count += info->number("rdb_changes_since_last_save");
+      writes.snapshot_times += info->number("rdb_last_save_time");
+    }
+    return writes;
+  }
+
+  backup::Source lines() {
+    return [this](const backup::LineVisitor& visit) { return walk(visit); };
+  }
+
+  // The first walk collects the findings. SCAN may return a key again soon after the first time.
+  Status walk(const backup::LineVisitor& visit) {
+    const auto all = source_.count_keys();
+    if (!all) return all.error();
+    backup::Meter meter("checking", 0, is_checked_ ? backup::Meter::Shown::no : backup::Meter::Shown::yes);
+    Repeats repeats;
+    uint64_t keys = 0;
+    Status walked = source_.scan([&](uint64_t database, Names names) {
+      return source_.fetch(database, names, [&](size_t, const Entry& entry, BytesView payload) {
+        if (payload.empty() || repeats.add(database, entry.name)) return ok();
+        meter.count_key();
+        meter.advance(++keys, *all);
+        return visit_key(entry, payload, visit);
+      });
+    });
+    if (walked) meter.finish();
+    return walked;
+  }
+
+  Status visit_key(const Entry& entry, BytesView payload, const backup::LineVisitor& visit) {
+    const auto unfit = read_dump(payload, entry, limits_of(cluster_), [&](crdt::Piece&& piece, bool more) {
+      if (!is_checked_) findings_.inspect(piece);
+      return visit({std::move(piece), more});
+    });
+    if (!unfit) return unfit.error();
+    const std::optional<Unfit>& reason = *unfit;
+    if (!reason) return ok();
+    if (!is_checked_) findings_.add(&entry, *reason);
+    return is_checked_ && !options_.skips_unsupported ? appeared_unfit(entry, *reason) : ok();
+  }
+
+  Result<uint64_t> judge() {
+    is_checked_ = true;
+    const uint64_t libraries = source_.servers().front().info().number("number_of_libraries");
+    for (uint64_t i = 0; i < libraries && source_.selection().is_everything(); ++i)
+      findings_.add(nullptr, {Obstacle::functions});
+    if (Status judged = findings_.judge(arguments_, source_.name(), options_.skips_unsupported); !judged)
+      return judged.error();
+    return findings_.keys();
+  }
+
+  Status check_tracking() {
+    Backlog backlog;
+    backlog.reset(1);
+    for (const Server& server : source_.servers())
+      if (const auto listener = Listener::start(server, source_.selection().prefix, backlog, 0); !listener)
+        return listener.error();
+    return ok();
+  }
+
+  Status check_right_to_delete() const {
+    const Bytes& prefix = source_.selection().prefix;
+    const auto may = backup::may_write_prefix(cluster_, prefix);
+    if (!may || *may) return may ? ok() : may.error();
+    return {Errc::forbidden,
+            "this user may not write " + backup::Selection{prefix}.text() +
+                ", which --follow requires: authenticate with another --key, or use --prefix"};
+  }
+
+  Status prepare_to_follow(backup::Survey& survey) {
+    const backup::Selection& selection = source_.selection();
+    Status status = check_tracking();
+    if (status) status = cluster_.check_versions();
+    if (status) status = check_right_to_delete();
+    if (status)
+      status = walk([&survey](backup::Line&& line) {
+        survey.add(line);
+        return ok();
+      });
+    if (!status) return status;
+    if (const auto judged = judge(); !judged) return judged.error();
+    if (status = backup::check_write_rights(cluster_, survey, lines()); !status) return status;
+    backup::Meter meter("looking for keys");
+    const auto occupied = backup::has_keys(cluster_, selection, meter);
+    if (!occupied) return occupied.error();
+    if (!arguments_.json)
+      std::cout << selection.text() << " of cluster " << cluster_.topology().cluster
+                << " will be kept equal to " << source_.name() << ", which has "
+                << backup::counted(survey.keys(), "key") << "\n"
+                << (*occupied
+                        ? "the keys that the cluster has now will be overwritten, or deleted if the source "
+                          "lacks them\n"
+                        : "")
+                << std::flush;
+    return *occupied && !arguments_.dry_run ? backup::confirm(arguments_) : ok();
+  }
+
+  const backup::Arguments& arguments_;
+  const ImportOptions& options_;
+  RedisSource& source_;
+  const backup::Cluster& cluster_;
+  Findings findings_;
+  bool is_checked_ = false;
+};
+
+}  // namespace
+
+Status run_live_import(const backup::Arguments& arguments, const ImportOptions& options) {
+  if (options.follows) await_cut_over_signal();
+  auto source = open_source(arguments, options);
+  if (options.checks_commands) return source ? run_command_check(arguments, *source) : source.error();
+  if (!source) return backup::unwritten(source.error());
+  warn_of_commands(arguments, *source);
+  if (source->servers().front().info().text("role") == "slave")
+    arguments.warn(source->name() +
+                   " is a replica; the import cannot see the writes that have not reached it yet");
+  const auto cluster = arguments.connect();
+  if (!cluster) return backup::unwritten(cluster.error());
+  LiveImport live(arguments, options, *source, *cluster);
+  return options.follows ? live.follow() : live.copy_once();
+}
+
+}  // namespace atolldb::tools::migration

@@ -1,0 +1,43 @@
+#pragma once
+// Where a Redis server is, and how to authenticate to it.
+
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "crdt/base/result.h"
+
+namespace atolldb::tools::migration {
+
+struct TlsFiles {
+  std::string authorities;       // Empty: The system's certificate authorities are trusted.
+  std::string certificate, key;  // of the client
+  std::string name;              // The name in the server's certificate. Empty: the host.
+};
+
+struct Address {
+  std::string host;  // Empty for a Unix socket.
+  uint16_t port = 6379;
+  std::string socket_path;
+  bool uses_tls = false;
+  TlsFiles tls;
+  std::string user;
+  std::optional<std::string> password;
+  std::optional<uint8_t> database;
+
+  // Returns "HOST:PORT" or the socket's path, and never the password.
+  std::string text() const;
+};
+
+// Whether the argument begins with a scheme and "://", and therefore is no file name.
+bool is_url(const std::string& argument);
+
+// Parses redis://[[USER]:PASSWORD@]HOST[:PORT][/DATABASE], its variants for TLS and Valkey, and unix://PATH.
+// A single word before "@" is the password, as for redis-cli, unless `password` is given. Errors never quote
+// the URL, because it may hold a password.
+Result<Address> parse_address(const std::string& url, const std::optional<std::string>& password);
+
+// Parses a whole text as a decimal number.
+std::optional<int64_t> parse_integer(std::string_view text);
+
+}  // namespace atolldb::tools::migration

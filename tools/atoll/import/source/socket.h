@@ -1,0 +1,44 @@
+#pragma once
+// A client's byte stream to a server, over TCP, TLS or a Unix socket. Every wait has a time limit. A failure
+// that a new connection may not have is Errc::unavailable.
+
+#include <memory>
+
+#include "crdt/base/bytes.h"
+#include "crdt/base/time.h"
+#include "tools/atoll/base/descriptor.h"
+#include "tools/atoll/import/source/address.h"
+
+struct ssl_st;
+
+namespace atolldb::tools::migration {
+
+class Socket {
+ public:
+  // With TLS, the server's certificate must be trusted and must name the server.
+  static Result<Socket> connect(const Address& address);
+
+  Status send(BytesView bytes, Duration patience);
+  // Appends what has arrived. Returns false if nothing arrives within the time.
+  Result<bool> receive(Bytes& out, Duration patience);
+  // Ends the waits of another thread.
+  void shut_down() const;
+
+ private:
+  struct FreeTls {
+    void operator()(ssl_st* tls) const;
+  };
+
+  Socket(Descriptor descriptor, std::string peer)
+      : descriptor_(std::move(descriptor)), peer_(std::move(peer)) {}
+  Status start_tls(const Address& address);
+  // Repeats a non-blocking call until it returns a positive count. Returns 0 after the time.
+  template <typename Call>
+  Result<size_t> repeat(short event, Duration patience, const Call& call);
+
+  Descriptor descriptor_;
+  std::string peer_;
+  std::unique_ptr<ssl_st, FreeTls> tls_;
+};
+
+}  // namespace atolldb::tools::migration
