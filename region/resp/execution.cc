@@ -61,7 +61,7 @@ Execution::Execution(Session& session, const Node& node, Prng& random)
       replies_(transaction_->commands(), *node.room),
       messages_(transaction_->commands()),
       grant_(grant_of(node, session.who)),
-      previews_(plan_, node, name_) {
+      previews_(plan_, node, name_, grant_) {
   if (!adopt(plan_.steps(node.takes_transactions() ? Grouping::whole : Grouping::none))) messages_.take();
   if (needs_name(steps_, watched_)) name_ = random_place(random);
 }
@@ -293,14 +293,12 @@ Routine Execution::fetch_replies(Conversation& c) {
 
 region::Request Execution::request_for(const Step& step, Protocol protocol) {
   GroupCommands commands;
-  bool has_script = false;
   for (const Piece& piece : step.pieces) {
     const QueuedCommand& queued = transaction_->commands()[piece.command];
     if (piece.previewed_keys > 0)
       commands.add(previews_.recorded(piece));
     else
       commands.add(queued, piece, step.key);
-    has_script = has_script || (queued.command->flags & Command::kScript) != 0;
   }
   region::Request request = request_of_group(step.key, step.writes, std::move(commands), name_);
   add_texts(request, plan_, step, node_);
@@ -309,7 +307,7 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
                    (step.is_continued ? region::kTransactionGoesOn : 0) |
                    (step.continues ? region::kTransactionContinues : 0);
   request.passes_holds = step.passes_holds;
-  if (has_script) grant_.add_to(request);
+  add_grant(request, plan_, step, grant_);
   return request;
 }
 

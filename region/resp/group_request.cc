@@ -117,4 +117,12 @@ void add_texts(region::Request& request, const TransactionPlan& plan, const Step
   }
 }
 
+void add_grant(region::Request& request, const TransactionPlan& plan, const Step& group,
+               const pubsub::Grant& grant) {
+  const auto is_script = [&plan](const Piece& piece) {
+    return (plan.commands()[piece.command].command->flags & Command::kScript) != 0;
+  };
+  if (std::ranges::any_of(group.pieces, is_script)) grant.add_to(request);
+}
+
 }  // namespace atolldb::resp

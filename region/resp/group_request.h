@@ -29,5 +29,8 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
 region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, const Node& node);
 // Adds the texts of the scripts that the group names by their digests.
 void add_texts(region::Request& request, const TransactionPlan& plan, const Step& group, const Node& node);
+// Lets the group's scripts publish. Requires: the request has its `amount` and all other arguments.
+void add_grant(region::Request& request, const TransactionPlan& plan, const Step& group,
+               const pubsub::Grant& grant);
 
 }  // namespace atolldb::resp

@@ -157,6 +157,8 @@ Previews::Round Previews::begin_round(Window& window) {
     if (preview.second.askers.empty()) continue;
     add_texts(round.requests.emplace_back(preview_of(key, std::move(preview.first.commands))), plan_,
               *held_.at(key).group, node_);
+    // A script has to do the same as in the update. Its messages are dropped with its reply.
+    add_grant(round.requests.back(), plan_, *held_.at(key).group, grant_);
     round.questions.push_back(std::move(preview.second));
   }
   for (region::Request& request : round.requests) request.passes_holds = true;

@@ -38,9 +38,9 @@ class Previews {
     std::vector<std::pair<uint32_t, Output>> replies;  // by command
   };
 
-  // All three arguments outlive the object. `name` names the transaction's holds.
-  Previews(const TransactionPlan& plan, const Node& node, const Bytes& name)
-      : plan_(plan), node_(node), name_(name) {}
+  // All arguments outlive the object. `name` names the transaction's holds.
+  Previews(const TransactionPlan& plan, const Node& node, const Bytes& name, const pubsub::Grant& grant)
+      : plan_(plan), node_(node), name_(name), grant_(grant) {}
 
   // Previews the commands of `step`, and marks the `later` steps that pass holds. It changes no key.
   Routine run(Conversation& c, const Step& step, std::deque<Step>& later);
@@ -86,6 +86,7 @@ class Previews {
   const TransactionPlan& plan_;
   const Node& node_;
   const Bytes& name_;
+  const pubsub::Grant& grant_;
   std::map<KeyView, Held, KeyLess> held_;                            // of the running step
   std::vector<KeyView> taken_;                                       // likewise
   size_t bytes_ = 0;                                                 // likewise

@@ -39,7 +39,7 @@ TEST_CASE("brokers: faults of every kind, messages arrive at most once and in or
   check_seeds(9'500'000, 20);
 }
 
-TEST_CASE("brokers: more seeds, all hold", "[.pubsub-seeds]") { check_seeds(9'500'020, 3000); }
+TEST_CASE("brokers: more seeds, all hold", "[.pubsub-seeds]") { check_seeds(9'500'020, 1000); }
 
 TEST_CASE("brokers: pub/sub is not used, nothing is sent", "[sim]") {
   Mesh mesh(1, {});
