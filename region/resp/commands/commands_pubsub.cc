@@ -67,22 +67,25 @@ Routine subscribe(Conversation& c, const Node& node) {
   for (size_t i = 0; i < counts.size(); ++i) confirm_subscription(c, &c.words[i + 1], counts[i]);
 }
 
+int64_t subscriptions_left(const Subscriber* subscriber, pubsub::Kind kind) {
+  return subscriber != nullptr ? subscriber->count(kind) : 0;
+}
+
 // The reply waits for the other nodes only so that their counts are right. It is the same if they fail.
 template <pubsub::Kind kKind>
 Routine unsubscribe(Conversation& c, const Node& /*node*/) {
   Session& session = *c.session;
   Subscriber* subscriber = session.subscriber.get();
-  const auto count = [&subscriber] { return subscriber != nullptr ? subscriber->count(kKind) : 0; };
-  const int64_t before = count();
+  const int64_t before = subscriptions_left(subscriber, kKind);
   std::vector<Bytes> names(c.words.begin() + 1, c.words.end());
   if (names.empty() && subscriber != nullptr)
     names.assign(subscriber->names(kKind).begin(), subscriber->names(kKind).end());
   if (names.empty()) confirm_subscription(c, nullptr, before);
   for (const Bytes& name : names) {
     if (subscriber != nullptr) subscriber->remove(kKind, name);
-    confirm_subscription(c, &name, count());
+    confirm_subscription(c, &name, subscriptions_left(subscriber, kKind));
   }
-  if (count() == before) co_return;
+  if (subscriptions_left(subscriber, kKind) == before) co_return;
   if (subscriber->empty()) session.subscriber.reset();
   Request request = request_of(Op::announce, BytesView());
   co_await c.ask(std::move(request));
