@@ -14,6 +14,8 @@ test('model ring, more runs', python, args: [files('ring_model.py'), '--runs', '
 test('model files', python, args: [files('files_model.py'), '--runs', '5000'], suite: specifications, timeout: 120)
 test('model regions', python, args: [files('regions_model.py'), '--runs', '1000'], suite: specifications, timeout: 120)
 test('model retirement', python, args: [files('retirement_model.py')], suite: specifications, timeout: 120)
+test('model folding', python, args: [files('folding_model.py'), '300'], suite: specifications, timeout: 240)
+test('model folded totals', python, args: [files('folded_totals_model.py')], suite: specifications, timeout: 120)
 test('model healing', python, args: [files('healing_model.py'), '--runs', '50'], suite: specifications, timeout: 120)
 test('model healing, more runs', python, args: [files('healing_model.py'), '--runs', '3000'], suite: ['long'], timeout: 900)
 test('model fitness', python, args: [files('fitness_model.py')], suite: specifications, timeout: 120)

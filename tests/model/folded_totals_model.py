@@ -1,0 +1,94 @@
+#!/usr/bin/env python3
+"""How the totals of finished starts are folded, as an executable specification: rule 40 of COORDINATOR.md.
+
+One node has left a total in a counter with each of its starts. Three regions learn of these totals and of the node's
+floor at different times. They delete the counter, remove the totals that an old context or backup names, and fold the
+totals. Updates arrive in any order. In the end, each region must show the sum of the totals that nobody has removed.
+
+    python3 folded_totals_model.py [RUNS]    runs, then the rule without each of its parts
+"""
+
+from __future__ import annotations
+
+import random
+import sys
+from dataclasses import dataclass, field
+from typing import Optional
+
+AMOUNTS = (1, 10, 100, 1000)  # by start
+PARTS = ("a horizon has passed the floor", "a context removes all or nothing", "a delete wins over a fold")
+
+
+@dataclass(frozen=True)
+class Update:
+    voids: frozenset[int]
+    folded: Optional[tuple[int, int]] = None  # a start, and the sum that its total stands for
+    saw_floor: bool = True
+
+
+@dataclass
+class Region:
+    starts: int = 1  # It has the totals of so many starts, and then the floor.
+    merged: set[Update] = field(default_factory=set)
+
+    def has_floor(self) -> bool:
+        return self.starts > len(AMOUNTS)
+
+    def totals(self, off: str) -> dict[int, int]:
+        folded = dict(update.folded for update in self.merged if update.folded)
+        void = set().union(*(update.voids for update in self.merged))
+        if off == "a delete wins over a fold":
+            void -= set(folded)
+        held = enumerate(AMOUNTS[:self.starts])
+        return {start: folded.get(start, amount) for start, amount in held if start not in void}
+
+
+def run(seed: int, off: str = "") -> Optional[str]:
+    dice = random.Random(seed)
+    regions = [Region(dice.randint(1, 5)) for _ in range(3)]
+    updates: list[Update] = []
+    removed: set[int] = set()
+    for _ in range(30):
+        region, chance = dice.choice(regions), dice.random()
+        totals, made = region.totals(off), None
+        if chance < 0.35:
+            region.starts += 1
+        elif chance < 0.6 and updates:
+            region.merged.add(dice.choice(updates))
+        elif chance < 0.68:  # A delete names all that its region has, and a context what it had earlier.
+            named = set(range(min(dice.randint(1, 6), region.starts, len(AMOUNTS))))
+            if not region.has_floor() or named >= set(totals) or off == "a context removes all or nothing":
+                held = frozenset().union(*(one.voids for one in region.merged))  # Updates pass baselines on.
+                made = Update(held | (named & set(totals)), saw_floor=region.has_floor())
+                removed |= named
+        elif region.has_floor() and len(totals) > 1:
+            is_stable = (all(one.has_floor() for one in regions)
+                         and all(one.saw_floor or one in region.merged for one in updates))
+            if is_stable or off == "a horizon has passed the floor":
+                made = Update(frozenset(totals) - {max(totals)}, (max(totals), sum(totals.values())))
+        if made is not None:
+            updates.append(made)
+            region.merged.add(made)
+    shown = sum(Region(len(AMOUNTS), set(updates)).totals(off).values())
+    expected = sum(amount for start, amount in enumerate(AMOUNTS) if start not in removed)
+    if len({update.folded for update in updates if update.folded}) > 1:
+        return "two regions have folded differently"
+    return None if shown == expected else "the counter shows %d instead of %d" % (shown, expected)
+
+
+def main(args: list[str]) -> int:
+    count, bad = int(args[0]) if args else 2000, 0
+    for seed in range(count):
+        if (wrong := run(seed)) is not None:
+            print("seed %d: %s" % (seed, wrong))
+            bad += 1
+    print("%d runs, %d wrong\n\nThe rule without one of its parts" % (count, bad))
+    for part in PARTS:
+        found = next((seed for seed in range(2000) if run(seed, part) is not None), None)
+        print("%-35s %s" % (part, "MISSED" if found is None else "seed %d: %s" % (found, run(found, part))))
+        bad += found is None
+    return bad
+
+
+if __name__ == "__main__":
+    sys.exit(1 if main(sys.argv[1:]) else 0)
