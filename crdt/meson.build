@@ -14,6 +14,7 @@ crdt_with_canaries = files(
   'types/counters/counter_type.cc',
   'types/lists/positions.cc',
   'types/maps/maps.cc',
+  'types/registers/folded_totals.cc',
   'types/registers/register.cc',
   'types/registers/register_conflicts.cc',
   'types/strings/plain_set.cc',

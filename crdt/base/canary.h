@@ -160,6 +160,20 @@ namespace atolldb {
   X(hint_dropped_early, "a hint is dropped before its update is committed")                                 \
   X(weak_writes_left_behind, "a replica that leaves the ring erases its weak writes")                       \
   X(filler_by_some, "an update is given up although a silent replica may have it")                          \
+  X(fold_of_running_start, "a start is folded while its process runs")                                      \
+  X(fold_without_the_silent, "a fold does not wait for a node that is down")                                \
+  X(fold_without_other_regions, "a fold does not ask the replicas of other regions")                        \
+  X(fold_over_differences, "a replica agrees to a fold although it has other updates")                      \
+  X(fold_over_hints, "a start is folded while a hint of it waits")                                          \
+  X(fold_during_change, "a start is folded while the topology changes")                                     \
+  X(fold_before_its_updates, "a replica takes a floor without the updates beneath it")                      \
+  X(fold_after_lost_disk, "a fold does not wait for the operator after a lost disk")                        \
+  X(strays_stay, "an outdated disk keeps updates that a fold has given up")                                 \
+  X(filler_was_counted, "the request id of a folded dot proves its increment")                              \
+  X(starts_in_clocks_unsaid, "a node that returns may start beneath its floor")                             \
+  X(unconfirmed_start_stays_low, "a region's cold copy may start beneath its floor")                        \
+  X(totals_fold_before_horizon, "totals are folded while a delete of some is on its way")                   \
+  X(context_splits_totals, "an old context or backup may name a part of folded totals")                     \
   X(promises_from_one_ring, "while two rings count, a takeover asks the new one alone")                     \
   X(writes_in_one_ring, "while two rings count, a write is in one of them")                                 \
   X(ring_begins_unlearned, "replicas that are to come count before they have anything")                     \

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "crdt/base/int128.h"
+
 namespace atolldb::crdt {
 
 namespace {
@@ -112,12 +114,85 @@ auto lower(std::vector<Entry>& entries, const Actor& actor) {
                           [](const Entry& e, const Actor& a) { return e.actor < a; });
 }
 
+// Requires: the entry's actor is not below `actor`.
+bool reaches_down_to(const Entry& entry, const Actor& actor) {
+  return entry.width != 0 && entry.actor.node == actor.node &&
+         rank_of(entry.actor) - rank_of(actor) <= entry.width;
+}
+
+bool is_endless(const Interval& span) { return span.last == kDotCounterMax && span.first < span.last; }
+
+// -- Sets with ranges
+
+enum class Combined : uint8_t { either, both, first_only };
+
+// Sets the counters of `out`. An entry without counters stands for an actor that a set lacks.
+void combine_counters(const Entry& a, const Entry& b, Combined how, Entry& out) {
+  const bool are_prefixes = a.above.empty() && b.above.empty();
+  switch (how) {
+    case Combined::either:
+      if (!are_prefixes) return assign(out, unite(spans_of(a), spans_of(b)));
+      out.base = std::max(a.base, b.base);
+      return;
+    case Combined::both:
+      if (!are_prefixes) return assign(out, common(spans_of(a), spans_of(b)));
+      out.base = std::min(a.base, b.base);
+      return;
+    case Combined::first_only:
+      if (!covers_entry(b, a)) assign(out, without(spans_of(a), spans_of(b)));
+      return;
+  }
+}
+
+// Neighbouring actors with all their counters become one range.
+void append_joined(std::vector<Entry>& entries, Entry&& entry) {
+  Entry* const before = entries.empty() ? nullptr : &entries.back();
+  if (before == nullptr || before->base != kDotCounterMax || entry.base != kDotCounterMax ||
+      before->actor.node != entry.actor.node || rank_of(before->actor) + 1 != rank_of(entry.first_actor()))
+    return entries.push_back(std::move(entry));
+  before->width += entry.width + 1;
+  before->actor = entry.actor;
+}
+
+// The position of an actor among the actors of all nodes.
+Uint128 position_of(const Actor& actor) { return Uint128{raw(actor.node)} << 64 | rank_of(actor); }
+
+// Sweeps over all actors, in stretches within which neither set changes.
+std::vector<Entry> combine(const std::vector<Entry>& a, const std::vector<Entry>& b, Combined how) {
+  constexpr Uint128 kEnd = ~Uint128{0};
+  const Entry none;
+  std::vector<Entry> out;
+  Uint128 from = 0;
+  for (auto i = a.begin(), j = b.begin(); i != a.end() || j != b.end();) {
+    const Uint128 next_a = i == a.end() ? kEnd : std::max(from, position_of(i->actor) - i->width);
+    const Uint128 next_b = j == b.end() ? kEnd : std::max(from, position_of(j->actor) - j->width);
+    const bool in_a = next_a <= next_b, in_b = next_b <= next_a;
+    const Uint128 last =
+        std::min(in_a ? position_of(i->actor) : next_a - 1, in_b ? position_of(j->actor) : next_b - 1);
+    Entry entry;
+    entry.actor = actor_of_rank((in_a ? i : j)->actor.node, static_cast<uint64_t>(last));
+    entry.width = static_cast<uint64_t>(last - std::min(next_a, next_b));
+    combine_counters(in_a ? *i : none, in_b ? *j : none, how, entry);
+    if (in_a && i->actor == entry.actor) ++i;
+    if (in_b && j->actor == entry.actor) ++j;
+    from = last + 1;
+    if (entry.last() == 0) continue;
+    if (out.empty()) out.reserve(std::max(a.size(), b.size()));
+    append_joined(out, std::move(entry));
+  }
+  return out;
+}
+
 }  // namespace
+
+bool DotSet::has_ranges() const {
+  return std::ranges::any_of(entries_, [](const Entry& entry) { return entry.width != 0; });
+}
 
 const Entry* DotSet::find(const Actor& actor) const {
   const auto it = std::lower_bound(entries_.begin(), entries_.end(), actor,
                                    [](const Entry& e, const Actor& a) { return e.actor < a; });
-  return it != entries_.end() && it->actor == actor ? &*it : nullptr;
+  return it != entries_.end() && (it->actor == actor || reaches_down_to(*it, actor)) ? &*it : nullptr;
 }
 
 bool DotSet::contains(const Dot& dot) const {
@@ -126,16 +201,19 @@ bool DotSet::contains(const Dot& dot) const {
 }
 
 bool DotSet::covers(const DotSet& other) const {
-  if (other.entries_.size() > entries_.size()) return false;
   auto i = entries_.begin();
   for (const Entry& want : other.entries_) {
     while (i != entries_.end() && i->actor < want.actor) ++i;
-    if (i == entries_.end() || i->actor != want.actor || !covers_entry(*i, want)) return false;
+    if (i == entries_.end() || (i->actor != want.actor && !reaches_down_to(*i, want.actor))) return false;
+    if (!covers_entry(*i, want)) return false;
+    if (want.width != 0 && !reaches_down_to(*i, want.first_actor()))  // Several entries may cover the range.
+      return combine(other.entries_, entries_, Combined::first_only).empty();
   }
   return true;
 }
 
 bool DotSet::intersects(const DotSet& other) const {
+  if (has_ranges() || other.has_ranges()) return !combine(entries_, other.entries_, Combined::both).empty();
   for (auto i = entries_.begin(), j = other.entries_.begin();
        i != entries_.end() && j != other.entries_.end();) {
     if (i->actor < j->actor) {
@@ -156,46 +234,62 @@ void DotSet::insert(const Dot& dot) { insert(dot.actor, dot.counter, dot.counter
 void DotSet::insert(const Actor& actor, uint64_t first, uint64_t last) {
   ensure(first >= 1 && first <= last && last <= kDotCounterMax, "counters run from 1 to kDotCounterMax");
   auto it = lower(entries_, actor);
-  if (it == entries_.end() || it->actor != actor) it = entries_.insert(it, Entry{actor, 0, {}});
+  if (it == entries_.end() || (it->actor != actor && !reaches_down_to(*it, actor)))
+    it = entries_.insert(it, Entry{actor, 0, {}});
   insert_span(*it, first, last);
 }
 
 void DotSet::erase(const Dot& dot) {
   if (!contains(dot)) return;
   const auto it = lower(entries_, dot.actor);
+  if (it->width != 0) {
+    DotSet one;
+    one.insert(dot);
+    return subtract(one);
+  }
   assign(*it, without(spans_of(*it), {{dot.counter, dot.counter}}));
   if (it->base == 0 && it->above.empty()) entries_.erase(it);
 }
 
+// Mostly this set has an entry for each of the other set's actors, and changes in place.
 void DotSet::join(const DotSet& other) {
   auto i = entries_.begin();
-  for (auto j = other.entries_.begin(); j != other.entries_.end(); ++j) {
-    while (i != entries_.end() && i->actor < j->actor) ++i;
-    if (i != entries_.end() && i->actor == j->actor) {
-      join_entry(*i, *j);
-      continue;
-    }
-    // An actor that is new here: from now on merge into a vector of its own.
+  for (const Entry& more : other.entries_) {
+    while (i != entries_.end() && i->actor < more.actor) ++i;
+    if (i == entries_.end() || i->actor != more.actor || more.width > i->width) return join_by_merging(other);
+    join_entry(*i, more);
+  }
+}
+
+void DotSet::join_by_merging(const DotSet& other) {
+  if (entries_.empty()) {
+    entries_ = other.entries_;
+  } else if (has_ranges() || other.has_ranges()) {
+    entries_ = combine(entries_, other.entries_, Combined::either);
+  } else {
     std::vector<Entry> out;
-    out.reserve(entries_.size() + static_cast<size_t>(other.entries_.end() - j));
-    std::move(entries_.begin(), i, std::back_inserter(out));
-    while (i != entries_.end() || j != other.entries_.end()) {
-      if (j == other.entries_.end() || (i != entries_.end() && i->actor < j->actor)) {
-        out.push_back(std::move(*i++));
-      } else if (i == entries_.end() || j->actor < i->actor) {
-        out.push_back(*j++);
-      } else {
-        join_entry(*i, *j++);
-        out.push_back(std::move(*i++));
+    out.reserve(entries_.size() + other.entries_.size());
+    auto i = entries_.begin();
+    for (const Entry& more : other.entries_) {
+      while (i != entries_.end() && i->actor < more.actor) out.push_back(std::move(*i++));
+      if (i == entries_.end() || i->actor != more.actor) {
+        out.push_back(more);
+        continue;
       }
+      join_entry(*i, more);
+      out.push_back(std::move(*i++));
     }
+    std::move(i, entries_.end(), std::back_inserter(out));
     entries_ = std::move(out);
-    return;
   }
 }
 
 void DotSet::subtract(const DotSet& other) {
   if (entries_.empty() || other.entries_.empty()) return;
+  if (has_ranges() || other.has_ranges()) {
+    entries_ = combine(entries_, other.entries_, Combined::first_only);
+    return;
+  }
   auto j = other.entries_.begin();
   std::erase_if(entries_, [&](Entry& entry) {
     while (j != other.entries_.end() && j->actor < entry.actor) ++j;
@@ -207,6 +301,10 @@ void DotSet::subtract(const DotSet& other) {
 }
 
 void DotSet::intersect(const DotSet& other) {
+  if (has_ranges() || other.has_ranges()) {
+    entries_ = combine(entries_, other.entries_, Combined::both);
+    return;
+  }
   auto j = other.entries_.begin();
   std::erase_if(entries_, [&](Entry& entry) {
     while (j != other.entries_.end() && j->actor < entry.actor) ++j;
@@ -226,16 +324,24 @@ uint64_t DotSet::size() const {
   uint64_t total = 0;
   const auto add = [&total](uint64_t n) { total = total > UINT64_MAX - n ? UINT64_MAX : total + n; };
   for (const Entry& entry : entries_) {
-    add(entry.base);
-    for (const Interval& i : entry.above) add(i.last - i.first + 1);
+    if (!is_endless({1, entry.base})) add(entry.base);
+    for (const Interval& i : entry.above)
+      if (!is_endless(i)) add(i.last - i.first + 1);
   }
   return total;
+}
+
+bool DotSet::is_one_dot() const {
+  if (entries_.size() != 1) return false;
+  const Entry& entry = entries_.front();
+  if (entry.above.empty()) return entry.base == 1;
+  return entry.base == 0 && entry.above.front().first == entry.above.back().last;
 }
 
 void DotSet::each(const std::function<bool(const Dot&)>& visit) const {
   for (const Entry& entry : entries_)
     for (const Interval& span : spans_of(entry))
-      for (uint64_t counter = span.first; counter <= span.last; ++counter)
+      for (uint64_t counter = span.first; counter <= span.last && !is_endless(span); ++counter)
         if (!visit({entry.actor, counter})) return;
 }
 

@@ -4,8 +4,13 @@
 // (what an update had seen) and the acknowledgements of streams. DVVs after Almeida et al., DAIS 2014, and
 // DottedDB (Gonçalves et al., SRDS 2017).
 //
-// Invariants: entries are sorted by actor and never empty; intervals are sorted, disjoint, not adjacent, and
-// above base + 1.
+// An entry may also stand for all possible dots of a *range* of one node's actors. A range that begins with
+// the node's first possible actor is a *floor* (floors.h). All operations are exact for ranges: what is left
+// of a floor without some dots consists of shorter ranges and ordinary entries.
+//
+// Invariants: entries are sorted by actor, disjoint and never empty; intervals are sorted, disjoint, not
+// adjacent, and above base + 1. The base of a range is kDotCounterMax. Joining a floor always yields that
+// floor, but filling the last gap between two ranges may leave them apart.
 
 #include <cstdint>
 #include <functional>
@@ -22,6 +27,12 @@ namespace atolldb::crdt {
 // (region/core/formats/forms.h).
 enum class DotForm : uint8_t { plain, packed };
 
+// The position of an actor among all possible actors of its node.
+constexpr uint64_t rank_of(const Actor& actor) { return uint64_t{actor.start} << 32 | actor.random; }
+constexpr Actor actor_of_rank(NodeNumber node, uint64_t rank) {
+  return {node, static_cast<uint32_t>(rank >> 32), static_cast<uint32_t>(rank)};
+}
+
 class DotSet {
  public:
   struct Interval {
@@ -32,6 +43,9 @@ class DotSet {
     Actor actor;
     uint64_t base = 0;  // 1..base are in
     std::vector<Interval> above;
+    uint64_t width = 0;  // The entry is a range that also has so many actors before `actor`.
+    Actor first_actor() const { return actor_of_rank(actor.node, rank_of(actor) - width); }
+    bool is_floor() const { return width != 0 && width == rank_of(actor); }
     uint64_t last() const { return above.empty() ? base : above.back().last; }
     friend bool operator==(const Entry&, const Entry&) = default;
   };
@@ -49,9 +63,11 @@ class DotSet {
   void join(const DotSet& other);
   void subtract(const DotSet& other);
   void intersect(const DotSet& other);
-  uint64_t last_of(const Actor& actor) const;  // the highest counter of an actor; 0: none
-  const Entry* find(const Actor& actor) const;
+  uint64_t last_of(const Actor& actor) const;   // the highest counter of an actor; 0: none
+  const Entry* find(const Actor& actor) const;  // its own entry, or the range that has it
+  // size() and each() leave out the endless runs of counters that floors and their remainders consist of.
   uint64_t size() const;  // dots; saturates
+  bool is_one_dot() const;
   const std::vector<Entry>& entries() const { return entries_; }
   // Every dot in order; false from the visitor stops.
   void each(const std::function<bool(const Dot&)>& visit) const;
@@ -59,6 +75,9 @@ class DotSet {
   friend bool operator==(const DotSet&, const DotSet&) = default;
 
  private:
+  bool has_ranges() const;
+  void join_by_merging(const DotSet& other);
+
   std::vector<Entry> entries_;
 };
 

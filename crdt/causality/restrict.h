@@ -1,5 +1,5 @@
 #pragma once
-// The part of a set of dots that some actors issued.
+// The part of a set of dots that some actors issued. A range is judged by its last actor.
 
 #include "crdt/causality/dot_set.h"
 
@@ -8,12 +8,8 @@ namespace atolldb::crdt {
 template <typename Keep>
 DotSet restrict_to(const DotSet& set, Keep&& keep) {
   DotSet out;
-  for (const DotSet::Entry& entry : set.entries()) {
-    if (!keep(entry.actor)) continue;
-    if (entry.base > 0) out.insert(entry.actor, 1, entry.base);
-    for (const DotSet::Interval& interval : entry.above)
-      out.insert(entry.actor, interval.first, interval.last);
-  }
+  for (const DotSet::Entry& entry : set.entries())
+    if (keep(entry.actor)) out.append(DotSet::Entry(entry));
   return out;
 }
 

@@ -113,13 +113,14 @@ uint64_t first_after_add(const std::vector<Part>& parts) {
 }
 
 Dot Delta::dot() const {
-  ensure(dots.size() == 1, "a coalesced delta has no dot of its own");
+  ensure(dots.is_one_dot(), "a coalesced delta has no dot of its own");
   const DotSet::Entry& entry = dots.entries().front();
   return {entry.actor, entry.last()};
 }
 
 Delta coalesce(const Delta& first, const Delta& second) {
   ensure(first.omitted + second.omitted == 0, "outlines are not coalesced");
+  ensure(!first.fold && !second.fold, "folds are not coalesced");
   ensure(first.key == second.key, "only deltas of one key are coalesced");
   Delta out;
   out.key = first.key;

@@ -4,6 +4,7 @@
 // alone.
 
 #include <cstdint>
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -13,6 +14,7 @@
 #include "crdt/base/key.h"
 #include "crdt/base/result.h"
 #include "crdt/causality/dot_set.h"
+#include "crdt/causality/floors.h"
 #include "crdt/causality/hlc.h"
 #include "crdt/deltas/part.h"
 
@@ -35,6 +37,8 @@ struct Delta {
   // Where a mutator has made the outline: the omitted elements, in row order. They are added just like the
   // one element in `parts`, and come behind it.
   std::vector<BytesView> more_elements = {};
+  // A fold has no parts, and its key only places it in its partition.
+  std::shared_ptr<const Fold> fold = {};
 
   size_t rows() const { return parts.size() + omitted; }
   // The update's own dot. Requires: not coalesced.

@@ -20,6 +20,19 @@ constexpr uint64_t kDeltaVersionPlain = 1, kDeltaVersionDatabase = 2, kDeltaVers
 constexpr size_t kDeltaFields =
     5;  // version, key, dots, contexts, parts; behind them `after`, where there is one
 
+constexpr size_t kFoldFields = 2;  // A fold has its floors and its issued dots in place of `after`.
+
+void read_fold(Reader& reader, Delta& delta) {
+  Fold fold;
+  fold.floors = read_packed(reader);
+  fold.issued = read_packed(reader);
+  if (fold.floors.empty() || floors_of(fold.floors) != fold.floors || !fold.floors.covers(fold.issued))
+    reader.fail("a fold has floors, and the dots that were issued beneath them");
+  if (delta.rows() > 0 || fold.floors.intersects(delta.dots))
+    reader.fail("a fold has no parts, and its own dot lies above its floors");
+  delta.fold = std::make_shared<const Fold>(std::move(fold));
+}
+
 bool has_deadlines(const Part& part) { return Deadlines(part.live, part.timers).any(); }
 
 // A delta adds only its own values: its dots name every value that it brings.
@@ -156,7 +169,7 @@ Bytes encode(const Delta& delta, DotForm contexts) {
   Writer writer(out);
   const bool dated = std::ranges::any_of(delta.parts, has_deadlines);
   const bool plain = delta.key.database() == 0 && !dated;
-  writer.array(kDeltaFields + (plain ? 0 : 1) + (delta.after.empty() ? 0 : 1));
+  writer.array(kDeltaFields + (plain ? 0 : 1) + (delta.fold ? kFoldFields : delta.after.empty() ? 0 : 1));
   writer.uint(dated ? kDeltaVersion : plain ? kDeltaVersionPlain : kDeltaVersionDatabase);
   writer.bin(delta.key.bytes());
   if (!plain) writer.uint(delta.key.database());
@@ -170,7 +183,12 @@ Bytes encode(const Delta& delta, DotForm contexts) {
     if (delta.omitted > 0 && part.name.tag == RowTag::element)
       write_more_elements(writer, part, delta.more_elements);
   }
-  if (!delta.after.empty()) write(writer, delta.after);
+  if (delta.fold) {
+    write_packed(writer, delta.fold->floors);
+    write_packed(writer, delta.fold->issued);
+  } else if (!delta.after.empty()) {
+    write(writer, delta.after);
+  }
   return out;
 }
 
@@ -183,7 +201,8 @@ Result<Delta> decode_with_parts(BytesView bytes, size_t parts_max) {
   if (reader.ok() && (version == 0 || version > kDeltaVersion))
     return {Errc::version, "delta: version " + std::to_string(version) + ", expected 1 to 3"};
   const size_t fields_min = kDeltaFields + (version == kDeltaVersionPlain ? 0 : 1);
-  if (fields != fields_min && fields != fields_min + 1) reader.fail("a delta of another number of fields");
+  if (fields < fields_min || fields > fields_min + kFoldFields)
+    reader.fail("a delta of another number of fields");
   Delta delta;
   const BytesView key = reader.bin();
   if (key.size() > kKeyBytesMax)
@@ -199,7 +218,9 @@ Result<Delta> decode_with_parts(BytesView bytes, size_t parts_max) {
   const size_t contexts = reader.array();
   for (size_t i = 0; i < contexts && reader.ok(); ++i) delta.contexts.push_back(read_any_form(reader));
   const bool dated = read_parts(reader, delta, parts_max);
-  if (fields > fields_min) {
+  if (fields == fields_min + kFoldFields) {
+    read_fold(reader, delta);
+  } else if (fields > fields_min) {
     delta.after = read_dot_set(reader);
     if (delta.after.empty()) reader.fail("a delta that comes behind no other one says nothing of that");
   }
@@ -220,7 +241,7 @@ Result<UpdateHead> decode_head(BytesView bytes) {
   Reader reader(bytes);
   Delta delta;
   read_head(reader, delta.dots);
-  if (reader.ok() && delta.dots.size() != 1) reader.fail("an update has one dot");
+  if (reader.ok() && !delta.dots.is_one_dot()) reader.fail("an update has one dot");
   const size_t rows = reader.array();
   if (!reader.ok()) return reader.error("delta");
   return UpdateHead{delta.dot(), rows};
@@ -247,7 +268,7 @@ std::vector<Part> EncodedItems::take(size_t count) {
 
 Result<Delta> decode_outline(BytesView bytes, size_t parts_max) {
   auto delta = decode_with_parts(bytes, parts_max);
-  if (delta && delta->dots.size() != 1)
+  if (delta && !delta->dots.is_one_dot())
     return {Errc::corrupt, "a delta of " + std::to_string(delta->dots.size()) + " updates, expected one"};
   return delta;
 }

@@ -32,10 +32,14 @@ Actor actor_at(const char* from) {
           static_cast<uint32_t>(get_big_endian<4>(from + 6))};
 }
 
-// The intervals of one entry, as its invariants want them.
+// The intervals of one entry, as its invariants want them, or the width of a range.
 void read_above(Reader& reader, DotSet::Entry& entry) {
   const size_t numbers = reader.array();
-  if (numbers % 2 != 0) reader.fail("an interval is a pair of counters");
+  if (numbers % 2 != 0) {
+    if (numbers == 1 && entry.base == kDotCounterMax) entry.width = reader.uint(rank_of(entry.actor));
+    if (entry.width == 0) reader.fail("an interval is a pair of counters");
+    return;
+  }
   if (entry.base == 0 && numbers == 0) reader.fail("an actor without dots");
   uint64_t last = entry.base;
   for (size_t i = 0; i < numbers && reader.ok(); i += 2) {
@@ -86,6 +90,11 @@ void write(Writer& writer, const DotSet& set) {
   for (const DotSet::Entry& entry : set.entries()) {
     write(writer, entry.actor);
     writer.uint(entry.base);
+    if (entry.width != 0) {
+      writer.array(1);
+      writer.uint(entry.width);
+      continue;
+    }
     writer.array(2 * entry.above.size());
     for (const DotSet::Interval& i : entry.above) {
       writer.uint(i.first);
@@ -120,9 +129,9 @@ DotSet read_dot_set(Reader& reader) {
   for (size_t i = 0; i < fields && reader.ok(); i += 3) {
     DotSet::Entry entry;
     entry.actor = read_actor(reader);
-    if (i > 0 && entry.actor <= set.entries().back().actor) reader.fail("actors out of order");
     entry.base = reader.uint(kDotCounterMax);
     read_above(reader, entry);
+    if (i > 0 && entry.first_actor() <= set.entries().back().actor) reader.fail("actors out of order");
     if (reader.ok()) set.append(std::move(entry));
   }
   return set;

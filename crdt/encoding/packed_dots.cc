@@ -5,6 +5,9 @@
 //                        are intervals; how much higher the start is, if not by one; its random part (4
 //                        bytes, big-endian); how many intervals follow, if any
 //       for each:        how many counters are missing before it, less one; how many it has, less one
+//
+// A range has the base 0 and no intervals, which no other entry has. In place of its random part comes 0 for
+// a floor that ends with its start; otherwise 1, the random part, and the two halves of the width.
 #include "crdt/encoding/packed_dots.h"
 
 #include <algorithm>
@@ -62,7 +65,32 @@ class Numbers {
   bool failed_ = false;
 };
 
+void put_range(Bytes& out, uint32_t start_before, const DotSet::Entry& range) {
+  put(out, 2);
+  put(out, range.actor.start - start_before);
+  const bool is_whole_floor = range.is_floor() && range.actor.random == UINT32_MAX;
+  put(out, is_whole_floor ? 0 : 1);
+  if (is_whole_floor) return;
+  append_big_endian(out, range.actor.random, 4);
+  put(out, range.width >> 32);
+  put(out, range.width & UINT32_MAX);
+}
+
+// The range is left without counters if its width is impossible.
+void read_range(Numbers& numbers, DotSet::Entry& range) {
+  if (numbers.next(1) == 0) {
+    range.actor.random = UINT32_MAX;
+    range.width = rank_of(range.actor);
+  } else {
+    range.actor.random = numbers.random();
+    range.width = numbers.next(UINT32_MAX) << 32;
+    range.width |= numbers.next(UINT32_MAX);
+  }
+  if (range.width != 0 && range.width <= rank_of(range.actor)) range.base = kDotCounterMax;
+}
+
 void put_entry(Bytes& out, uint32_t start_before, const DotSet::Entry& entry) {
+  if (entry.width != 0) return put_range(out, start_before, entry);
   const bool next = entry.actor.start == start_before + 1;
   put(out, entry.base << 2 | (next ? 0 : 2) | (entry.above.empty() ? 0 : 1));
   if (!next) put(out, entry.actor.start - start_before);
@@ -82,6 +110,10 @@ DotSet::Entry read_entry(Numbers& numbers, NodeNumber node, uint32_t start_befor
   const uint64_t head = numbers.next(4 * kDotCounterMax + 3);
   const uint64_t higher = (head & 2) == 0 ? 1 : numbers.next(UINT32_MAX - start_before);
   entry.actor.start = start_before + static_cast<uint32_t>(higher);
+  if (head == 2) {
+    read_range(numbers, entry);
+    return entry;
+  }
   entry.actor.random = numbers.random();
   uint64_t last = entry.base = head >> 2;
   uint64_t left = (head & 1) == 0 ? 0 : numbers.next(kDotCounterMax);
@@ -97,7 +129,7 @@ DotSet::Entry read_entry(Numbers& numbers, NodeNumber node, uint32_t start_befor
 
 void write_packed(Writer& writer, const DotSet& set) {
   Bytes out;
-  out.reserve(8 * set.entries().size());
+  out.reserve(12 * set.entries().size());
   for (auto at = set.entries().begin(); at != set.entries().end();) {
     const NodeNumber node = at->actor.node;
     const auto end =
@@ -118,7 +150,7 @@ DotSet read_packed(Reader& reader) {
     for (uint64_t left = numbers.next(UINT32_MAX); left > 0 && !numbers.failed(); --left) {
       DotSet::Entry entry = read_entry(numbers, node, start);
       start = entry.actor.start;
-      const bool in_order = out.entries().empty() || out.entries().back().actor < entry.actor;
+      const bool in_order = out.entries().empty() || out.entries().back().actor < entry.first_actor();
       if (!in_order || entry.last() == 0 || entry.last() > kDotCounterMax) {
         reader.fail("a packed dot set out of order");
         return out;

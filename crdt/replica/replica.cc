@@ -202,6 +202,7 @@ void Replica::reset() {
   idle_known_ = true;
   waiting_.clear();
   retired_.clear();
+  stable_floors_.clear();
   scans_.clear();
   check_ = {};
   pull_.reset();

@@ -166,6 +166,11 @@ class Replica {
   bool waits_for_retired() const;
   void strip_retired(size_t rows_max);
 
+  // -- floors (docs/internals/replication.md, rule 40). The totals beneath a *stable* floor may be folded,
+  // because every update that has not seen the floor is here. A restored replica has to be told again.
+  const DotSet& stable_floors() const { return stable_floors_; }
+  void note_stable_floors(const DotSet& floors) { stable_floors_.join(floors); }
+
   // -- merging
   // False: every dot of it was known and nothing changed. The caller has checked ready().
   bool apply(const Delta& delta);
@@ -338,6 +343,7 @@ class Replica {
   void account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
                const std::optional<Digest>& after);
   void note_item(BytesView prefix, const RowName& name, bool was_stored, const Row& row);
+  void apply_fold(const Delta& delta);
   void settle(const DotSet& covered);
   void strip_rows(const std::vector<Bytes>& row_keys);
 
@@ -389,6 +395,7 @@ class Replica {
   bool idle_known_ = true;
   WaitingRows waiting_;
   std::vector<NodeNumber> retired_;  // sorted
+  DotSet stable_floors_;
 
   const size_t cleared_at_once_max_;
   Sweeps sweeps_;

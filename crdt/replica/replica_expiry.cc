@@ -22,7 +22,7 @@ void leave_timers_of_rest(const KeyState& key, Delta& delta) {
   const bool counts = std::ranges::any_of(key.totals(), [&](const HeldRow& total) {
     if (total.row.live.empty()) return false;
     const std::optional<Baseline>& named = find_part(delta, total.name)->baseline;
-    return !named || named->counter < total.row.live.front().dot.counter;
+    return !named || !named->voids(total.row.live.front().dot);
   });
   const Lifetimes& of_key = key.lifetimes();
   for (const Timer& timer : of_key.timers())

@@ -372,8 +372,18 @@ void Replica::strip_retired(size_t rows_max) {
   }
 }
 
+void Replica::apply_fold(const Delta& delta) {
+  const DotSet dots = join(delta.fold->floors, delta.dots);
+  clock_.join(dots);
+  if (scans_.empty()) settle(dots);
+}
+
 bool Replica::apply(const Delta& delta) {
   if (clock_.covers(delta.dots)) return false;
+  if (delta.fold) {
+    apply_fold(delta);
+    return true;
+  }
   ensure(delta.omitted == 0 && !is_half_merged(delta.key), "an update is applied whole, and to whole keys");
   merge_key(delta.key, delta.contexts, delta.parts, &delta.dots);
   if (rows_.indexes_any() && !delta.parts.empty() && delta.parts.front().name.tag == RowTag::header &&
@@ -384,6 +394,7 @@ bool Replica::apply(const Delta& delta) {
 }
 
 bool Replica::ready(const Delta& delta) const {
+  if (delta.fold) return clock_.covers(delta.fold->issued) || canary(Canary::fold_before_its_updates);
   if (!delta.after.empty() && !clock_.covers(delta.after)) return false;
   if (canary(Canary::adds_in_any_order)) return true;
   for (const Part& part : delta.parts) {

@@ -44,6 +44,7 @@ std::optional<Baseline> later(const std::optional<Baseline>& a, const std::optio
   if (!a) return b;
   if (!b) return a;
   if (a->counter != b->counter) return a->counter > b->counter ? a : b;
+  if (a->since != b->since) return a->since < b->since ? a : b;
   return a->sum >= b->sum ? a : b;
 }
 

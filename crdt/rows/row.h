@@ -54,13 +54,21 @@ const Timer* find(const std::vector<Timer>& timers, const Dot& dot);
 void insert_sorted(std::vector<Timer>& timers, Timer timer);
 
 // What deletes and overwrites had observed of a total: its adds up to `counter`, with their sum.
+//
+// A *folded* baseline makes a total stand for the totals of its node's earlier starts, too
+// (crdt/types/registers/folded_totals.h). It has the total's last counter, but does not void the total.
 struct Baseline {
   uint64_t counter = 0;
   Int128 sum = 0;
+  Dot since = {};  // of a folded baseline: the first increment that the total stands for
+  bool is_folded() const { return since.counter != 0; }
+  bool voids(const Dot& total) const {
+    return total.counter < counter || (total.counter == counter && !is_folded());
+  }
   friend bool operator==(const Baseline&, const Baseline&) = default;
 };
 
-// Baselines join by the larger observed counter.
+// Baselines join by the larger observed counter. A delete wins over a folded baseline.
 std::optional<Baseline> later(const std::optional<Baseline>& a, const std::optional<Baseline>& b);
 
 // An item's row may hold the totals of all actors, and their baselines; sorted by actor.

@@ -22,17 +22,17 @@ void WaitingRows::remove(const Bytes& row_key) {
 std::vector<Bytes> WaitingRows::take(const DotSet& dots) {
   std::vector<Bytes> out;
   if (rows_.empty()) return out;
-  const auto take_span = [&](const Actor& actor, uint64_t first, uint64_t last) {
-    auto it = by_dot_.lower_bound({Dot{actor, first}, Bytes()});
-    while (it != by_dot_.end() && it->first <= Dot{actor, last}) {
+  const auto take_span = [&](const Dot& first, const Dot& last) {
+    auto it = by_dot_.lower_bound({first, Bytes()});
+    while (it != by_dot_.end() && it->first <= last) {
       out.push_back(it->second);
       rows_.erase(it->second);
       it = by_dot_.erase(it);
     }
   };
   for (const DotSet::Entry& entry : dots.entries()) {
-    if (entry.base > 0) take_span(entry.actor, 1, entry.base);
-    for (const DotSet::Interval& i : entry.above) take_span(entry.actor, i.first, i.last);
+    if (entry.base > 0) take_span({entry.first_actor(), 1}, {entry.actor, entry.base});
+    for (const DotSet::Interval& i : entry.above) take_span({entry.actor, i.first}, {entry.actor, i.last});
   }
   return out;
 }

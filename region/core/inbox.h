@@ -9,6 +9,7 @@
 #include "region/core/cluster_reports.h"
 #include "region/core/election/coordinators.h"
 #include "region/core/election/fitness.h"
+#include "region/core/folding/folding.h"
 #include "region/core/formats/message.h"
 #include "region/core/healing/steward.h"
 #include "region/core/hot_survey.h"
@@ -37,9 +38,10 @@ class Inbox final : private MessageHandler {
 
   // `hurry`: something is to be done soon.
   Inbox(const NodeState& node, Work& work, ClusterReports& reports, HeldPartitions& partitions,
-        Coordinators& coordinators, Moves& moves, Exchanges& exchanges, Hints& hints, Memory& memory,
-        Router& router, Versions& versions, Fitness& fitness, Upkeep& upkeep, ScriptLookups& lookups,
-        Waiters& waiters, HotSurvey& hot, Steward& steward, std::function<void()> hurry)
+        Coordinators& coordinators, Moves& moves, Exchanges& exchanges, Hints& hints, Folding& folding,
+        Memory& memory, Router& router, Versions& versions, Fitness& fitness, Upkeep& upkeep,
+        ScriptLookups& lookups, Waiters& waiters, HotSurvey& hot, Steward& steward,
+        std::function<void()> hurry)
       : node_(node),
         work_(work),
         reports_(reports),
@@ -48,6 +50,7 @@ class Inbox final : private MessageHandler {
         moves_(moves),
         exchanges_(exchanges),
         hints_(hints),
+        folding_(folding),
         memory_(memory),
         router_(router),
         versions_(versions),
@@ -106,6 +109,8 @@ class Inbox final : private MessageHandler {
   void on(const Hearing& m) override;
   void on(const AskHorizon& m) override;
   void on(const Horizon& m) override;
+  void on(const AskFold& m) override { folding_.on(from_, m); }
+  void on(const FoldAnswer& m) override { folding_.on(from_, m); }
   void on(const Revised& m) override;
   void on(const AskSurvey& m) override { steward_.on(from_, m); }
   void on(const Survey& m) override { steward_.on(from_, m); }
@@ -146,6 +151,7 @@ class Inbox final : private MessageHandler {
   Moves& moves_;
   Exchanges& exchanges_;
   Hints& hints_;
+  Folding& folding_;
   Memory& memory_;
   Router& router_;
   Versions& versions_;

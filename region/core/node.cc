@@ -58,8 +58,9 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       hot_(state_, state_.work, partitions_, seed),
       steward_(state_, state_.work, partitions_, coordinators_,
                [this](const topology::Revision& next) { return moves_.adopt(next); }),
-      inbox_(state_, state_.work, reports_, partitions_, coordinators_, moves_, exchanges_, hints_, memory_,
-             router_, versions_, fitness_, upkeep_, lookups_, waiters_, hot_, steward_, [this] { hurry(); }) {
+      inbox_(state_, state_.work, reports_, partitions_, coordinators_, moves_, exchanges_, hints_, folding_,
+             memory_, router_, versions_, fitness_, upkeep_, lookups_, waiters_, hot_, steward_,
+             [this] { hurry(); }) {
   partitions_.hold_own();
 }
 
@@ -345,6 +346,7 @@ void Node::tick_second() {
   state_.journal.store.release_log(keep_from);
   moves_.look(seconds_);
   steward_.tick();
+  folding_.tick_second();
   upkeep_.comparisons().gaps().tick_second(exchanges_);
   signs_.tell_hearing(true);
   coordinators_.tell_if_unserved();
@@ -430,6 +432,7 @@ void Node::exchanged(const Exchanges::Pulled& pulled) {
   if (pulled.lost) memory_.on_exchanged(pulled);
   const PartitionId id = pulled.partition;
   Partition& partition = *wake(id);
+  memory_.look_for_skipped_starts(partition);
   if (Coordinator* coordinator = wake_coordinator(id)) {
     coordinators_.count_own_log(id);
     // What its last chunk said is settled was settled without a word; the streams look for themselves.

@@ -13,6 +13,7 @@
 #include "region/core/election/disk_watch.h"
 #include "region/core/election/fitness.h"
 #include "region/core/election/signs_of_life.h"
+#include "region/core/folding/folding.h"
 #include "region/core/formats/message.h"
 #include "region/core/healing/steward.h"
 #include "region/core/hot_survey.h"
@@ -116,6 +117,8 @@ class Node {
   Steward& steward() { return steward_; }
   Exchanges& exchanges() { return exchanges_; }
   const HintStore& hints() const { return hints_.store(); }
+  const Folding& folding() const { return folding_; }
+  Status forget_earlier_disk() { return memory_.forget_earlier_disk(); }
   size_t in_work() const { return router_.in_work(); }
   // The latest frame came from a process beside which another one of that node is at work.
   bool runs_beside_another(NodeNumber from) const {
@@ -148,6 +151,7 @@ class Node {
   Coordinators coordinators_;
   Exchanges exchanges_;
   Hints hints_;
+  Folding folding_{state_, state_.work, partitions_, hints_.store()};
   Memory memory_;
   Router router_;
   Upkeep upkeep_;

@@ -5,6 +5,7 @@
 #include "region/diagnosis/access_remarks.h"
 #include "region/diagnosis/changes.h"
 #include "region/diagnosis/differing.h"
+#include "region/diagnosis/folding.h"
 #include "region/diagnosis/healing.h"
 #include "region/diagnosis/lost_messages.h"
 #include "region/diagnosis/remarks.h"
@@ -69,6 +70,7 @@ Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohman
 
   add(Severity::warning, find_healing(topology, nodes));
   add(Severity::note, find_orders(nodes));
+  add(Severity::note, find_fold_obstacles(nodes));
   add(Severity::warning, changes);
   add(Severity::warning, find_regions_apart(nodes));
   add(Severity::warning, find_access_remarks(nodes));

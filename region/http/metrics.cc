@@ -272,6 +272,19 @@ void add_healing(Families& families, const json& status) {
                 {{"reason", healing.value("reason", "none")}}, healing.contains("reason") ? 1 : 0);
 }
 
+void add_folding(Families& families, const json& folding) {
+  families.gauge("atoll_version_vector_entries",
+                 "Entries in the version vectors of all of this node's partitions.",
+                 number(folding, "entries"));
+  families.gauge("atoll_version_vector_entries_max", "Entries in this node's largest version vector.",
+                 number(folding, "entries_max"));
+  families.counter("atoll_folds_total",
+                   "Folds of finished starts that this node has written as a coordinator.",
+                   number(folding, "folds"));
+  families.gauge("atoll_folds_waiting", "Partitions that this node coordinates and that have starts to fold.",
+                 number(folding, "waiting"));
+}
+
 void add_weak(Families& families, const json& weak) {
   families.gauge("atoll_weak_writes",
                  "Writes that this node has acknowledged and that are not committed yet.",
@@ -322,6 +335,7 @@ void add_node(Families& families, const json& status) {
   gauge("unserved", "atoll_partitions_unserved",
         "Partitions of this node that, as far as it knows, no coordinator serves.");
   add_weak(families, status.value("weak", json::object()));
+  add_folding(families, status.value("folding", json::object()));
   gauge("partitions", "atoll_partitions", "Partitions of which this node holds a replica.");
   families.gauge("atoll_peers_other_topology",
                  "Other nodes whose topology file differs from this node's file.",

@@ -58,6 +58,7 @@ class Engine::Impl {
     if (config.fixed_timeouts) node.fix_timeouts();
     node.host().awaits_file = config.joins;
     node.host().walked_max = config.walked_max;
+    node.host().folds = config.folds;
     node.host().keep_file = config.keep_file;
     node.host().refuse_older = config.refuse_older;
     node.host().certificate_fault = config.certificate_fault;
@@ -221,6 +222,11 @@ class Engine::Impl {
     node.finish_merges();
     scan(request, response);
     refuse_if_damaged(response);
+  }
+  void forget_disk(const region::Request& /*request*/, region::Response& response) {
+    response.found = node.state().own.earlier_disk_may_return;
+    if (const Status forgotten = node.forget_earlier_disk(); !forgotten)
+      response = region::rejected(forgotten.error());
   }
   void cut_links(const region::Request& request, region::Response& response) {
     set_cut(request, true, response);

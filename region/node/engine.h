@@ -19,6 +19,7 @@
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
 #include "region/core/state/clear_steps.h"
+#include "region/core/state/fold_pace.h"
 #include "region/pubsub/subscriptions.h"
 #include "region/request/file_vote.h"
 #include "region/request/known_scripts.h"
@@ -107,6 +108,8 @@ struct EngineConfig {
   // Only the simulator sets this. It replaces wan::kBacklogSyncBytes, and 0 makes all backlogs travel as
   // streams.
   std::optional<uint64_t> backlog_sync_bytes = {};
+  // Only the simulator changes this. Without a pace, the node behaves like a version that knows no folds.
+  std::optional<region::FoldPace> folds = region::FoldPace{};
 };
 
 class Engine {

@@ -10,6 +10,7 @@
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
 #include "region/node/broker_port.h"
+#include "region/node/folding_report.h"
 #include "region/node/healing_report.h"
 #include "region/node/suspicions.h"
 #include "region/node/weak_report.h"
@@ -75,6 +76,10 @@ json field_json(const crdt::InspectedField& field, size_t bytes_max) {
 json clock_json(const crdt::DotSet& clock) {
   json out = json::object();
   for (const auto& entry : clock.entries()) {
+    if (entry.is_floor()) {
+      out[std::to_string(raw(entry.actor.node)) + ".1-" + std::to_string(entry.actor.start) + ".*"] = "all";
+      continue;
+    }
     std::string counters = entry.base > 0 ? "1-" + std::to_string(entry.base) : "";
     for (const auto& interval : entry.above)
       counters += (counters.empty() ? "" : ",") + std::to_string(interval.first) + "-" +
@@ -295,6 +300,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"unsettled", unsettled},
       {"weak", weak_json(node)},
       {"pubsub", pubsub_json(broker, state.now.monotonic)},
+      {"folding", folding_json(node)},
       {"expired", state.work.counted.expired},
       {"expired_waiting", expired_waiting},
       {"baselines_waiting", state.held.old_baselines.size()},

@@ -85,7 +85,16 @@ void Outbox::lose(const Entry& entry) {
   if (entry.conditional) again_.emplace(entry.dot, entry.at);
 }
 
+bool Outbox::can_deliver(const crdt::DotSet& lacks) const {
+  if (folds_.empty()) return dots_.covers(lacks);
+  crdt::DotSet rest = lacks;
+  for (const auto& [dot, fillers] : folds_)
+    if (lacks.contains(dot)) rest.subtract(fillers);
+  return dots_.covers(rest);
+}
+
 void Outbox::confirm(const crdt::DotSet& confirmed) {
+  std::erase_if(folds_, [&](const auto& fold) { return confirmed.contains(fold.first); });
   while (!empty() && confirmed.contains(at(first_).dot)) pop();
 }
 

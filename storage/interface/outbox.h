@@ -46,6 +46,9 @@ class Outbox {
   bool is_newest(const Entry& entry) const { return newest(entry.dot, entry.at) == entry.at; }
   // What can still be sent as deltas.
   const crdt::DotSet& dots() const { return dots_; }
+  // Whether deltas can bring all of `lacks`. The latest folds bring their fillers (crdt/causality/floors.h).
+  bool can_deliver(const crdt::DotSet& lacks) const;
+  void note_fold(const Dot& dot, crdt::DotSet&& fillers) { folds_.emplace_back(dot, std::move(fillers)); }
   uint64_t bytes() const { return empty() ? 0 : total_ - at(first_).before; }
   // Bytes of the entries from `first` up to `last`, exclusive.
   uint64_t bytes_between(uint64_t first, uint64_t last) const;
@@ -88,6 +91,7 @@ class Outbox {
   // Of those that were added more than once, or may be since they were lost: the newest.
   std::map<Dot, LogPosition> again_;
   uint64_t total_ = 0;
+  std::vector<std::pair<Dot, crdt::DotSet>> folds_;  // A restart forgets them, which may cost an exchange.
 };
 
 }  // namespace atolldb::storage

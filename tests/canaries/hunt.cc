@@ -8,6 +8,7 @@
 #include "tests/sim/backlog_runs.h"
 #include "tests/sim/detour_runs.h"
 #include "tests/sim/failover_runs.h"
+#include "tests/sim/fold_runs.h"
 #include "tests/sim/healing_runs.h"
 #include "tests/sim/planted.h"
 #include "tests/sim/pubsub/run.h"
@@ -213,6 +214,7 @@ std::vector<std::string> checkers() {
   out.emplace_back("backlogs");
   out.emplace_back("weak");
   out.emplace_back("pubsub");
+  out.emplace_back("folding");
   const sim::History history;
   sim::Probes probes;
   const sim::Facts facts(topology::Topology{}, {}, probes);
@@ -229,6 +231,10 @@ Catch hunt(Canary canary, const std::string& where, uint64_t seed) {
   if (where.starts_with("weak: ")) {
     const auto wrong = sim::run_weak(where, seed);
     return wrong ? Catch{"weak", *wrong} : Catch{};
+  }
+  if (where.starts_with("fold: ")) {
+    const auto wrong = sim::run_fold(where, seed);
+    return wrong ? Catch{"folding", *wrong} : Catch{};
   }
   if (where.starts_with("planted: ")) {
     const auto wrong = sim::run_planted(where, seed);

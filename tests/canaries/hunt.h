@@ -15,7 +15,7 @@ namespace atolldb::canaries {
 // lives of stores on virtual disks (tests/storage/lives.h). "twice": everything, each seed two times (G13).
 // "planted: ...": a run of tests/sim/planted.h. "detour: ...": a run of tests/sim/detour_runs.h.
 // "failover: ...": a run of tests/sim/failover_runs.h. "pubsub": a run of tests/sim/pubsub/run.h.
-// "weak: ...": a run of tests/sim/weak_runs.h.
+// "weak: ...": a run of tests/sim/weak_runs.h. "fold: ...": a run of tests/sim/fold_runs.h.
 // Else a scenario of tests/sim/scenarios or tests/canaries/scenarios; some have faults in an order of their
 // own.
 struct Hunt {

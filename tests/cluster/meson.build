@@ -125,6 +125,11 @@ test('cluster link bytes, beside the last release', python, args: [files('link_b
         'ATOLL_RELEASE_DIR': meson.project_build_root()},
   depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
 
+# This test builds the last release, as the upgrade test does.
+test('cluster folding', python, args: [files('folding_test.py')],
+  env: {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_load.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
+  depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 1800)
+
 # The referee kills nodes for a minute. The others install libraries from the npm registry.
 foreach name : ['referee', 'expiry_node', 'locks_node', 'locks_cut', 'transactions_long', 'transactions_node']
   test('cluster ' + name.replace('_', ' '), python,

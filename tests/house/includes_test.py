@@ -44,7 +44,7 @@ SUB_FOLDERS = {
              "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists", "types"],
     "storage": ["interface", "files", "log", "tables"],
     "region/core": ["formats", "cluster", "state", "replica", "operations", "coordinator", "election", "routing",
-                    "repair", "healing"],
+                    "repair", "folding", "healing"],
     "region/resp": ["protocol", "dispatch", "commands"],
     "region/http": ["protocol", "paths"],
     "region/io": ["os", "log", "security", "config", "net", "ring", "ports"],

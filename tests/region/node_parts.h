@@ -55,12 +55,15 @@ struct NodeParts {
                       [this](const topology::Revision& next) { node.adopt(next); },
                       [this] { node.leaving = true; }};
   region::ScriptLookups lookups{node, node.work};
+  region::Waiters waiters{node, node.work, held};
   region::HotSurvey hot{node, node.work, held, 1};
   region::Steward steward{node, node.work, held, coordinators,
                           [this](const topology::Revision& next) { return moves.adopt(next); }};
   region::ClusterReports reports{node, node.work};
-  region::Inbox inbox{node,   node.work, reports, held,   coordinators, moves, exchanges, hints, memory,
-                      router, versions,  fitness, upkeep, lookups,      hot,   steward,   [] {}};
+  region::Folding folding{node, node.work, held, hints.store()};
+  region::Inbox inbox{node,    node.work, reports, held,    coordinators, moves,   exchanges,
+                      hints,   folding,   memory,  router,  versions,     fitness, upkeep,
+                      lookups, waiters,   hot,     steward, [] {}};
 };
 
 }  // namespace atolldb::testing

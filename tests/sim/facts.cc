@@ -214,7 +214,11 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
     update.key = field_key(delta->key.bytes(), part.name).value_or(delta->key.bytes());
   }
   if (!is_judged_apart(update.key) || is_scripted(update.key)) classify(*delta, update);
-  if (is_judged_apart(update.key)) update.kind = UpdateKind::journal;
+  if (is_judged_apart(update.key) || delta->fold) update.kind = UpdateKind::journal;
+  if (delta->fold) {
+    folded_[record.partition].join(without_fillers(record.partition, delta->fold->issued));
+    probes_.hit(Probe::fold);
+  }
   if (update.kind != UpdateKind::add) {
     update.seen = machines_[machine].had[raw(record.partition)];
     for (const crdt::Part& part : delta->parts) {
@@ -362,6 +366,12 @@ void Facts::apply(Instant now, uint32_t machine, storage::LogPosition at, BytesV
   }
 }
 
+// A floor stands only for the updates that its folds have named. Checkers thus see any other update as lost.
+crdt::DotSet Facts::without_fillers(PartitionId partition, const crdt::DotSet& clock) {
+  const crdt::DotSet floors = crdt::floors_of(clock);
+  return crdt::join(crdt::minus(clock, floors), crdt::beneath(folded_[partition], floors));
+}
+
 // What the sender's clock claims is believed as far as somebody really issued it.
 void Facts::applied(Instant now, uint32_t machine, storage::LogPosition at, PartitionId partition,
                     bool fresh) {
@@ -370,8 +380,9 @@ void Facts::applied(Instant now, uint32_t machine, storage::LogPosition at, Part
   const uint32_t region = region_of_[machine];
   ++pull.applied;
   if (pull.applied == pull.rows) {
-    m.had[raw(partition)].join(pull.clock);
-    m.pending.push_back({at, partition, {}, pull.clock, false});
+    const crdt::DotSet updates = without_fillers(partition, pull.clock);
+    m.had[raw(partition)].join(updates);
+    m.pending.push_back({at, partition, {}, updates, false});
     if (const auto own = m.takeovers.find(partition); own != m.takeovers.end())
       begin_term(machine, partition, own->second);
   }

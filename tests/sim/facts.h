@@ -179,6 +179,7 @@ class Facts {
   void note_hint(uint32_t machine, storage::LogPosition at, const region::HintRecord& hint);
   void note_verdict(uint32_t machine, const region::DeltaRecord& record, uint32_t index);
   void decide(uint32_t index, bool superseded);
+  crdt::DotSet without_fillers(PartitionId partition, const crdt::DotSet& clock);
   void applied(Instant now, uint32_t machine, storage::LogPosition at, PartitionId partition, bool fresh);
 
   const topology::Topology& topology_;
@@ -189,7 +190,8 @@ class Facts {
   std::unordered_map<uint64_t, uint32_t> by_digest_;
   std::unordered_map<uint64_t, uint32_t> by_outcome_;  // of what is left of superseded ones
   std::unordered_map<uint64_t, uint32_t> by_filler_;
-  std::map<uint32_t, Instant> gone_;  // by machine: the last time
+  std::map<PartitionId, crdt::DotSet> folded_;  // the updates that folds have named
+  std::map<uint32_t, Instant> gone_;            // by machine: the last time
   std::unordered_map<Bytes, std::vector<uint32_t>> by_key_;
   std::vector<std::vector<uint32_t>> of_partition_;  // in the order of issue
   std::vector<Machine> machines_;

@@ -39,6 +39,7 @@ sim_lib = static_library('sim',
   'faults_rings.cc',
   'frame_probe.cc',
   'gone_load.cc',
+  'fold_runs.cc',
   'healing_runs.cc',
   'history.cc',
   'judge.cc',
@@ -84,7 +85,7 @@ scale_dep = declare_dependency(link_with: scale_lib, dependencies: [sim_dep])
 atoll_scale_sources = files('scale/main.cc')
 
 # One program, so that what its files have in common is compiled once and not for each of them.
-sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'failovers_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'scenario_test.cc',
+sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checkers_test.cc', 'deadlines_test.cc', 'detours_test.cc', 'facts_test.cc', 'failovers_test.cc', 'folding_test.cc', 'healing_test.cc', 'late_writes_test.cc', 'latency_test.cc', 'lists_test.cc', 'long_test.cc', 'scenario_test.cc',
   'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
@@ -101,6 +102,7 @@ test('simulator: lists', sim_test, args: only_file + '[#lists_test]', suite: ['s
 test('simulator: backups', sim_test, args: only_file + '[#backup_test]~[many-backups]', suite: ['sim'], timeout: 120)
 test('simulator: backups, more seeds', sim_test, args: '[many-backups]', suite: ['long'], timeout: 900)
 test('simulator: seeds', sim_test, args: only_file + '[#seeds_test]', suite: ['sim'], timeout: 600, priority: 1)
+test('simulator: folding', sim_test, args: only_file + '[#folding_test]', suite: ['sim'], timeout: 120)
 test('simulator: weak quorums', sim_test, args: only_file + '[#weak_quorums_test]~[weak-seeds]', suite: ['sim'], timeout: 120)
 test('simulator: weak quorums, more seeds', sim_test, args: '[weak-seeds]', suite: ['long'], timeout: 600)
 pubsub_test = executable('pubsub_test', 'pubsub/broker_test.cc', dependencies: [sim_dep, catch_main_dep])

@@ -59,6 +59,7 @@ WorldOptions draw_world(const Scenario& scenario, uint64_t seed, Prng& dice) {
   out.network.datagrams = dice.chance(1, 3);
   out.sync_time = Duration::micros(50 + static_cast<int64_t>(dice.below(dice.chance(1, 5) ? 20'000 : 500)));
   out.walked_max = scenario.walked_max;
+  out.folds = scenario.folds;
   if (scenario.link_bytes_per_second.most > 0)
     out.network.far_bytes_per_second = scenario.link_bytes_per_second.draw(dice);
   if (scenario.out_after_s.most > 0)

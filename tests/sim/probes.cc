@@ -40,6 +40,8 @@ std::string_view Probes::name(Probe probe) {
       return "ring changed by a steward";
     case Probe::partition_reset:
       return "partition began again after damage";
+    case Probe::fold:
+      return "finished starts folded";
     case Probe::checkpoint:
       return "checkpoint";
     case Probe::outbox_cut:

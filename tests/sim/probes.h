@@ -26,6 +26,7 @@ enum class Probe : uint8_t {
   passed_over_stopped,  // an original whose clone had taken over
   automatic_change,     // a steward began to change a ring
   partition_reset,
+  fold,  // a coordinator folded finished starts
   checkpoint,
   outbox_cut,
   write_refused_full,

@@ -53,6 +53,7 @@ class Runner {
   RunResult run() {
     world_.start_all();
     compare_later();
+    if (plan_.world.folds) forget_disks_later();
     if (plan_.backup) backup_.emplace(world_, plan_);
     world_.run_until(plan_.ends);
     faults_.heal();
@@ -69,7 +70,10 @@ class Runner {
     set_aside();
     if (converged && std::ranges::any_of(expiring_, [](const auto& o) { return expires_soon(o.key); }))
       see_off();
+    const std::string unfolded = converged ? await_folds() : "";
     judge(finished, converged && scrubbed());
+    if (!result_.violation && !unfolded.empty())
+      result_.violation = Violation{"folding", "finished starts are not folded: " + unfolded, {}};
     if (!result_.violation && !changes)
       result_.violation =
           Violation{"changes", "a minute after the last fault no other topology file can follow", {}};
@@ -86,6 +90,33 @@ class Runner {
     // Stewards bring nodes back one after the other.
     const Duration bound = kChangeBound * (plan_.world.out_after > Duration{} ? 2 : 1);
     return world_.run_until([this] { return world_.end_change(); }, bound, Duration::millis(500));
+  }
+
+  // The operator does not know whether an earlier disk will come back, and gives it up all the same.
+  void forget_disks_later() {
+    world_.at(world_.now() + Duration::seconds(4), [this] {
+      for (uint32_t i = 0; i < world_.machines(); ++i)
+        if (world_.serves(i)) world_.ask(i, region::Op::forget_disk);
+      forget_disks_later();
+    });
+  }
+
+  // Returns the report of a node that still has starts to fold after a minute, or an empty string.
+  std::string await_folds() {
+    for (uint32_t r = 0; r < plan_.world.regions; ++r)
+      if (faults_.lost(r) && world_.has_region(r)) return "";
+    std::string waiting;
+    const auto are_done = [&] {
+      waiting.clear();
+      for (uint32_t i = 0; i < world_.machines() && waiting.empty(); ++i) {
+        if (!world_.running(i)) continue;
+        const json report = json::parse(world_.ask(i, region::Op::status))["folding"];
+        if (report["waiting"] != 0) waiting = world_.name(i) + " " + report.dump();
+      }
+      return waiting.empty();
+    };
+    if (plan_.world.folds) world_.run_until(are_done, Duration::seconds(60), Duration::seconds(1));
+    return waiting;
   }
 
   // A damaged row is found when it is read: every replica looks at every key, and repairs what it finds.

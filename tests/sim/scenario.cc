@@ -114,7 +114,7 @@ Load read_load(const Section& section) {
 void read_cluster(const Section& section, Scenario& out) {
   section.allow({"adaptive", "regions", "nodes", "partitions", "spares", "spare_regions", "quorums",
                  "memtable_kib", "log_kib", "walked_max", "link_bytes_per_second", "detours", "out_after_s",
-                 "backlog_sync_bytes"});
+                 "backlog_sync_bytes", "folds"});
   span(section, "regions", 1, 7, out.regions);
   span(section, "nodes", 1, 9, out.nodes);
   span(section, "spares", 0, 8, out.spares);
@@ -127,6 +127,7 @@ void read_cluster(const Section& section, Scenario& out) {
   out.detours = section.flag("detours").value_or(out.detours);
   out.backlog_sync_bytes = section.number("backlog_sync_bytes", {0, 1 << 30}).value_or(0);
   span(section, "out_after_s", 1, 3'600, out.out_after_s);
+  out.folds = section.flag("folds").value_or(out.folds);
   read_quorums(section, out);
   out.adaptive = section.flag("adaptive").value_or(out.adaptive);
 }

@@ -69,6 +69,7 @@ struct Scenario {
   Span link_bytes_per_second{0, 0};  // of each connection between regions, which loses nothing; 0: no limit
   bool detours = false;              // see WorldOptions; seeds from 8,000,000 on always have them
   uint64_t backlog_sync_bytes = 0;   // see WorldOptions
+  bool folds = false;                // see WorldOptions
   Span out_after_s{0, 0};            // 0: there are no stewards
   // [run]
   Span seconds{10, 60}, operations_per_second{5, 60}, clients_per_region{1, 4};

@@ -60,6 +60,7 @@ struct WorldOptions {
   // ends.
   bool detours = false;
   uint64_t backlog_sync_bytes = 0;  // A larger backlog may travel as its result (rule 42); 0: none does.
+  bool folds = false;               // Coordinators fold every finished start after half a second (rule 38).
   Duration out_after;  // Of all nodes. If it is not zero, stewards change rings, and operators have to agree
                        // with them.
 };

@@ -22,6 +22,8 @@ struct World::Process final : EventLog {
     config.fixed_timeouts = !world.options_.adaptive;
     if (config.fixed_timeouts) config.clears.append_bytes_max = SIZE_MAX;
     config.backlog_sync_bytes = world.options_.backlog_sync_bytes;
+    config.folds = std::nullopt;
+    if (world.options_.folds) config.folds = region::FoldPace{Duration::millis(500), 1};
     config.walked_max = world.options_.walked_max;
     config.joins = world.machines_[machine].joins;
     config.interpreter = world.interpreter_;

@@ -37,6 +37,7 @@ atoll_command_sources = files(
   'status/cluster_commands.cc',
   'status/hot_command.cc',
   'status/inspect_command.cc',
+  'topology/forget_disk_command.cc',
   'topology/out_command.cc',
   'topology/topology_command.cc',
   'topology/topology_plan.cc',

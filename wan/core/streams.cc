@@ -152,7 +152,7 @@ void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
   sending.complete = offer_departed(partition, sending) && lacks.empty() && !has_lost;
   if (has_lost && port_.may_enter(partition) && !port_.pulls(partition))
     port_.pull(partition, sending.target, crdt::minus(sending.stream.acked(), port_.clock(partition)));
-  if (lacks.empty() || port_.outbox(partition).dots().covers(lacks)) return;
+  if (lacks.empty() || port_.outbox(partition).can_deliver(lacks)) return;
   if (canary(Canary::region_not_exchanged)) return;
   ++losses_[port_.region_of(sending.target)].exchanges;
   send(sending.target, Exchange{partition, lacks});

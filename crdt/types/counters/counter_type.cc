@@ -6,6 +6,7 @@
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/journal.h"
 #include "crdt/types/counters/counters.h"
+#include "crdt/types/registers/folded_totals.h"
 #include "crdt/types/registers/register_codec.h"
 #include "crdt/types/registers/register_conflicts.h"
 
@@ -29,7 +30,7 @@ void read_live_total(Reader& reader, const RowName& name, std::vector<Live>& liv
 }
 
 bool is_void(const std::vector<Live>& live, const std::optional<Baseline>& baseline) {
-  return baseline && !live.empty() && live.front().dot.counter <= baseline->counter;
+  return baseline && !live.empty() && baseline->voids(live.front().dot);
 }
 
 // Keeps the total with the largest counter, unless the baseline voids it (rule 4). Returns whether any total
@@ -141,7 +142,7 @@ class CounterType final : public DataType {
       if (!canary(Canary::set_leaves_totals))
         part.baseline = later(part.baseline, Baseline{l.dot.counter, l.sum});
       if (!register_of(key.string()).shows(l) && !register_of(key).shows(l))
-        journal.push_back(journal_part(dot, record_of(l, row.live)));
+        journal.push_back(journal_part(dot, record_of(as_journalled(l, row.baseline), row.live)));
     }
     return part;
   }

@@ -2,12 +2,34 @@
 
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/replica.h"
+#include "crdt/types/registers/folded_totals.h"
 
 namespace atolldb::crdt {
 
 RowName total_row(const Actor& actor) { return {RowTag::total, padded_id(pack(actor))}; }
 
 namespace counters {
+
+namespace {
+
+bool has_totals_to_fold(const KeyState& key, const DotSet& stable_floors) {
+  const Live* before = nullptr;
+  for (const HeldRow& total : key.totals())
+    for (const Live& l : total.row.live) {
+      if (before != nullptr && before->dot.actor.node == l.dot.actor.node && stable_floors.contains(l.dot))
+        return !key.altered();
+      before = &l;
+    }
+  return false;
+}
+
+void add_folded_totals(const KeyState& key, const DotSet& stable_floors, Delta& delta) {
+  for (const auto& [actor, baseline] : fold_totals(totals_of(key), stable_floors))
+    delta.parts.push_back({.name = total_row(actor), .baseline = baseline});
+  sort_parts(delta.parts);
+}
+
+}  // namespace
 
 // An increment needs no context. It carries the baseline that this replica holds of its total (rule 4).
 Result<Mutation> add(Replica& replica, KeyView name, const Amount& amount, const Dot& dot, Hlc) {
@@ -29,6 +51,8 @@ Result<Mutation> add(Replica& replica, KeyView name, const Amount& amount, const
   Delta delta = key.begin_delta(dot);
   delta.after_add = part.after_add;
   delta.parts.push_back(std::move(part));
+  if (const DotSet& stable = replica.stable_floors(); !stable.empty() && has_totals_to_fold(key, stable))
+    add_folded_totals(key, stable, delta);
   replica.remember(std::move(key));
   return Mutation{std::move(delta), 0, std::move(next->value)};
 }

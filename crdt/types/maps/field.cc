@@ -1,6 +1,7 @@
 #include "crdt/types/maps/field.h"
 
 #include "crdt/replica/journal.h"
+#include "crdt/types/registers/folded_totals.h"
 #include "crdt/types/registers/register_conflicts.h"
 
 namespace atolldb::crdt::maps {
@@ -16,6 +17,10 @@ JournalRecord field_record(RowTag tag, const Live& l, const std::vector<Live>& l
   return out;
 }
 
+JournalRecord field_record(RowTag tag, const Live& l, const Row& row) {
+  return field_record(tag, as_journalled(l, baseline_of(row.baselines, l.dot.actor)), row.live, row.subject);
+}
+
 // Contexts do not apply to totals, so the part records each total as a baseline (rule 4).
 Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool map_shown, const Dot& dot,
                   std::vector<Part>& journal) {
@@ -24,8 +29,7 @@ Part remove_field(const KeyState& key, const RowName& name, const Row& row, bool
   const Register shown = register_of(row);
   for (const Live& l : row.live) {
     if (l.is_total()) join_baseline(part.baselines, l.dot.actor, {l.dot.counter, l.sum});
-    if (!map_shown || !shown.shows(l))
-      journal.push_back(journal_part(dot, field_record(name.tag, l, row.live, row.subject)));
+    if (!map_shown || !shown.shows(l)) journal.push_back(journal_part(dot, field_record(name.tag, l, row)));
   }
   return part;
 }

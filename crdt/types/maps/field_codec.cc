@@ -45,7 +45,7 @@ void read_totals(Reader& reader, std::vector<Live>& live, Baselines* baselines) 
     previous = actor;
     if (baselines != nullptr) {
       const std::optional<Baseline> baseline = read_baseline(reader);
-      if (baseline && (!applies_to(total, *baseline) || total.dot.counter <= baseline->counter))
+      if (baseline && (!applies_to(total, *baseline) || baseline->voids(total.dot)))
         reader.fail("a baseline that does not bear on its total");
       if (baseline && reader.ok()) baselines->push_back({actor, *baseline});
     }
@@ -79,8 +79,7 @@ void write_baseline_list(Writer& writer, const Baselines& baselines) {
   writer.array(3 * baselines.size());
   for (const ActorBaseline& b : baselines) {
     write(writer, b.actor);
-    writer.uint(b.baseline.counter);
-    writer.int128(b.baseline.sum);
+    write_baseline_fields(writer, b.baseline);
   }
 }
 
@@ -91,9 +90,7 @@ Baselines read_baseline_list(Reader& reader) {
   for (size_t i = 0; i < fields && reader.ok(); i += 3) {
     ActorBaseline item;
     item.actor = read_actor(reader);
-    item.baseline.counter = reader.uint(kDotCounterMax);
-    item.baseline.sum = reader.int128();
-    if (item.baseline.counter == 0) reader.fail("a baseline observed at least one add");
+    item.baseline = read_baseline_fields(reader);
     if (!out.empty() && item.actor <= out.back().actor) reader.fail("baselines out of order");
     out.push_back(item);
   }

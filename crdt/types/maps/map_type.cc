@@ -20,7 +20,7 @@ namespace {
 bool join_totals(std::vector<Live>& live, const Baselines& baselines) {
   const auto is_void = [&](const Live& l) {
     const std::optional<Baseline> baseline = baseline_of(baselines, l.dot.actor);
-    if (baseline && l.dot.counter <= baseline->counter) return true;
+    if (baseline && baseline->voids(l.dot)) return true;
     return std::ranges::any_of(live, [&](const Live& other) {
       return other.is_total() && other.dot.actor == l.dot.actor && other.dot.counter > l.dot.counter;
     });
@@ -46,8 +46,7 @@ std::vector<Part> journal_unseen(const Row& row, const WriteBack& request) {
   const Register shown = register_of(row);
   if (has_seen_winner(request, shown)) return out;
   for (const Live& l : row.live)
-    if (shown.shows(l))
-      out.push_back(journal_part(request.dot, field_record(request.conflict.row, l, row.live, row.subject)));
+    if (shown.shows(l)) out.push_back(journal_part(request.dot, field_record(request.conflict.row, l, row)));
   return out;
 }
 
@@ -77,7 +76,7 @@ Result<Mutation> uncover_sum(const KeyState& key, const WriteBack& request) {
   const Register shown = register_of(*row);
   for (const Live& l : row->live)
     if (!l.is_total() && !shown.shows(l))
-      delta.parts.push_back(journal_part(request.dot, field_record(name.tag, l, row->live, row->subject)));
+      delta.parts.push_back(journal_part(request.dot, field_record(name.tag, l, *row)));
   sort_parts(delta.parts);
   return Mutation{std::move(delta), 1, {}};
 }

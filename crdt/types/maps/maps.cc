@@ -7,6 +7,7 @@
 #include "crdt/replica/replica.h"
 #include "crdt/types/maps/field.h"
 #include "crdt/types/maps/map_type.h"
+#include "crdt/types/registers/folded_totals.h"
 
 namespace atolldb::crdt {
 
@@ -167,6 +168,7 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldVal
   if (key.is_other_than(type_of(tag))) return wrong_type();
   const RowName item = field_row(value.first, tag);
   const Row row = key.get(item).value_or(Row{});
+  if (Status whole = check_folded_totals(row, named, key.clock()); !whole) return whole.error();
   Part part = remove_siblings(key, item, row);
   part.live.push_back(sibling(dot, hlc, value.second));
   part.subject = value.first;
@@ -178,8 +180,7 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, const FieldVal
   delta.contexts.push_back(key.clock());
   delta.parts.push_back(std::move(part));
   for (const Live& l : row.live)
-    if (goes_to_journal(l, named))
-      delta.parts.push_back(journal_part(dot, field_record(tag, l, row.live, row.subject)));
+    if (goes_to_journal(l, named)) delta.parts.push_back(journal_part(dot, field_record(tag, l, row)));
   sort_parts(delta.parts);
   replica.remember(std::move(key));
   return Mutation{std::move(delta), row.live.empty() ? 1 : 0, {}};
@@ -230,6 +231,8 @@ Result<Mutation> add(Replica& replica, KeyView name, BytesView field, const Amou
   if (const auto held = baseline_of(row.baselines, dot.actor)) part.baselines.push_back({dot.actor, *held});
   Result<Incremented> next = increment(register_of(row), previous, dot, amount, true);
   if (!next) return next.error();
+  if (row.live.size() > 1 && !replica.stable_floors().empty() && !key.altered())
+    join_baselines(part.baselines, fold_totals(row, replica.stable_floors()));
   part.live.push_back(std::move(next->total));
   part.subject = field;
   delta.parts.push_back(std::move(part));

@@ -119,6 +119,15 @@ Register register_of(const KeyState& key) {
   return out;
 }
 
+Row totals_of(const KeyState& key) {
+  Row out;
+  for (const HeldRow& total : key.totals()) {
+    out.live.insert(out.live.end(), total.row.live.begin(), total.row.live.end());
+    if (total.row.baseline) join_baseline(out.baselines, actor_of(total.name), *total.row.baseline);
+  }
+  return out;
+}
+
 // -- Numbers
 
 std::optional<int64_t> parse_integer(BytesView text) {

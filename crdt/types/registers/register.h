@@ -48,6 +48,8 @@ struct Register {
 Register register_of(const Row& row);
 // The register that is the key's value.
 Register register_of(const KeyState& key);
+// Returns the key's totals and their baselines in one row, as a field holds them.
+Row totals_of(const KeyState& key);
 
 // -- Numbers
 

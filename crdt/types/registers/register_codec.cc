@@ -57,21 +57,34 @@ Live read_total(Reader& reader, const Actor& actor) {
   return total;
 }
 
+void write_baseline_fields(Writer& writer, const Baseline& baseline) {
+  if (baseline.is_folded()) writer.array(2);
+  writer.uint(baseline.counter);
+  if (baseline.is_folded()) write(writer, baseline.since);
+  writer.int128(baseline.sum);
+}
+
+Baseline read_baseline_fields(Reader& reader) {
+  Baseline out;
+  const bool is_folded = reader.is_array();
+  if (is_folded) reader.array_of(2);
+  out.counter = reader.uint(kDotCounterMax);
+  if (is_folded) out.since = read_dot(reader);
+  out.sum = reader.int128();
+  if (out.counter == 0) reader.fail("a baseline observed at least one add");
+  return out;
+}
+
 void write_baseline(Writer& writer, const std::optional<Baseline>& baseline) {
   if (!baseline) return writer.nil();
   writer.array(2);
-  writer.uint(baseline->counter);
-  writer.int128(baseline->sum);
+  write_baseline_fields(writer, *baseline);
 }
 
 std::optional<Baseline> read_baseline(Reader& reader) {
   if (reader.try_nil()) return std::nullopt;
   reader.array_of(2);
-  Baseline out;
-  out.counter = reader.uint(kDotCounterMax);
-  out.sum = reader.int128();
-  if (out.counter == 0) reader.fail("a baseline observed at least one add");
-  return out;
+  return read_baseline_fields(reader);
 }
 
 void write_register_record(Writer& writer, const JournalRecord& record) {

@@ -19,6 +19,9 @@ void write_total(Writer& writer, const Live& total);
 Live read_total(Reader& reader, const Actor& actor);
 
 // Nil, or the counter and the sum.
+// The counter and the sum. A folded baseline has the pair of its counter and `since` in place of the counter.
+void write_baseline_fields(Writer& writer, const Baseline& baseline);
+Baseline read_baseline_fields(Reader& reader);
 void write_baseline(Writer& writer, const std::optional<Baseline>& baseline);
 std::optional<Baseline> read_baseline(Reader& reader);
 

@@ -7,6 +7,7 @@
 #include "crdt/encoding/codec.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
+#include "crdt/types/registers/folded_totals.h"
 
 namespace atolldb::crdt {
 
@@ -113,7 +114,8 @@ JournalRecord record_of(const Live& l, const std::vector<Live>& beside) {
 
 JournalRecord record_of(const Live& l, const KeyState& key) {
   for (const HeldRow& total : key.totals())
-    if (actor_of(total.name) == l.dot.actor) return record_of(l, total.row.live);
+    if (actor_of(total.name) == l.dot.actor)
+      return record_of(as_journalled(l, total.row.baseline), total.row.live);
   return record_of(l, std::vector<Live>());
 }
 

@@ -1,4 +1,5 @@
 // Dumps and put-backs of a key's string, together with its counter (crdt/replica/piece_type.h).
+#include "crdt/types/registers/folded_totals.h"
 #include "crdt/types/registers/register_pieces.h"
 #include "crdt/types/strings/strings.h"
 
@@ -16,11 +17,8 @@ class StringPieces final : public PieceType {
   RowName row_of(BytesView) const override { return string_row(); }
 
   Row held(const KeyState& key, const RowName&) const override {
-    Row out{.live = key.string().live};
-    for (const HeldRow& total : key.totals()) {
-      out.live.insert(out.live.end(), total.row.live.begin(), total.row.live.end());
-      if (total.row.baseline) join_baseline(out.baselines, actor_of(total.name), *total.row.baseline);
-    }
+    Row out = totals_of(key);
+    out.live.insert(out.live.begin(), key.string().live.begin(), key.string().live.end());
     return out;
   }
 
@@ -29,8 +27,9 @@ class StringPieces final : public PieceType {
   }
 
   size_t add_missing(const KeyState& key, WantedItem& wanted, std::vector<Part>& parts) const override {
-    const MissingValues missing = missing_values(held(key, wanted.row), wanted);
-    if (missing.count == 0) return 0;
+    const Row row = held(key, wanted.row);
+    const MissingValues missing = missing_values(row, wanted);
+    if (missing.count == 0 || !check_folded_totals(row, wanted.totals, key.clock())) return 0;
     Part& string = parts.emplace_back(key.seen_part(wanted.row, key.string()));
     add_beside_siblings(key.string(), std::move(wanted.values[missing.first]), string);
     for (const HeldRow& total : key.totals()) {  // rule 5

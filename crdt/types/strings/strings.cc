@@ -3,6 +3,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
+#include "crdt/types/registers/folded_totals.h"
 #include "crdt/types/registers/register_conflicts.h"
 
 namespace atolldb::crdt::strings {
@@ -59,6 +60,7 @@ Result<Mutation> set_with_context(Replica& replica, KeyView name, BytesView valu
   if (Status checked = check_key(name); !checked) return checked.error();
   if (Status checked = check_value(value); !checked) return checked.error();
   KeyState key(replica, name, KeyState::to_write);
+  if (Status whole = check_folded_totals(totals_of(key), named, key.clock()); !whole) return whole.error();
   Delta delta = key.begin_delta(dot);
   delta.contexts.push_back(key.clock());
   Part string = key.seen_part(string_row(), key.string());

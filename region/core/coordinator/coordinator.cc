@@ -255,10 +255,18 @@ void Coordinator::on_own_durable_all(const crdt::DotSet& clock) {
 // The caller runs serve() behind the last one.
 void Coordinator::on_own_durable(const Dot& dot) {
   quorum_.note_durable(dot);
+  if (!unsynced_floors_.empty()) count_own_floors(dot);
   progress_.note_acknowledged();
   if (!active_ || deposed()) return;
   if (partition_.is_unsettled(dot) && quorum_.holds(dot)) settle_one(dot);
   release_verdicts();
+}
+
+void Coordinator::count_own_floors(const Dot& dot) {
+  const auto fold = unsynced_floors_.extract(dot);
+  if (fold.empty()) return;
+  quorum_.note_durable(fold.mapped());
+  if (!deposed()) settle_bulk();
 }
 
 void Coordinator::on_room() {
@@ -425,7 +433,7 @@ void Coordinator::ask_for_exchange(Follower& follower) {
   if (follower.stream.acked().covers(partition_.data().clock())) return;
   follower.exchange_asked = now;
   const crdt::DotSet lacks = crdt::minus(partition_.data().clock(), follower.stream.acked());
-  if (partition_.outbox().dots().covers(lacks)) return;
+  if (partition_.outbox().can_deliver(lacks)) return;
   work_.out.send(follower.node, NeedExchange{partition_.id, epoch_});
 }
 
@@ -516,7 +524,7 @@ bool Coordinator::nearly_has_all(NodeNumber node) const {
   // Updates that this log has not synced were told to nobody. On a full disk they may stay so for long.
   const crdt::DotSet& acked = follower->stream.acked();
   const crdt::DotSet& needed = quorum_.own_durable();
-  return acked.covers(needed) || outbox.dots().covers(crdt::minus(needed, acked));
+  return acked.covers(needed) || outbox.can_deliver(crdt::minus(needed, acked));
 }
 
 void Coordinator::hand_over(NodeNumber to) {

@@ -190,6 +190,7 @@ class Coordinator {
   void settle_held();
   void settle_acked(const crdt::DotSet& dots);
   void settle_bulk();
+  void count_own_floors(const Dot& dot);
   void recount();
   void on_judged(Follower& follower, const crdt::DotSet& dots);
   void note_vote(Follower& follower) const;
@@ -305,7 +306,8 @@ class Coordinator {
   Horizons horizons_;
   WeakAnswers& weak_answers_;
   bool has_lone_clients_;
-  std::vector<uint64_t> sequences_;  // of pump(); kept for its capacity
+  std::vector<uint64_t> sequences_;              // of pump(); kept for its capacity
+  std::map<Dot, crdt::DotSet> unsynced_floors_;  // of the folds that this node's log has not synced
   Instant recounted_{INT64_MIN / 2};
   bool deferred_arrival_ = false;
   Dot too_large_for_disk_;    // The latest large update that the full disk has refused.

@@ -29,6 +29,11 @@ constexpr size_t kPartsMax = 300'000;  // rows of one update: its coordinator co
 constexpr size_t kUnsettledOfKeyMax = 16'384;
 constexpr uint64_t kIdAheadMaxMs = 24 * 3'600'000;  // a client cannot have been told a stamp that far ahead
 
+// A request id may have outlasted its increment, on an outdated disk or in an abandoned exchange.
+bool may_be_filler(const Partition& partition, const Dot& dot) {
+  return crdt::is_beneath_floor(partition.data().clock(), dot.actor) && !canary(Canary::filler_was_counted);
+}
+
 // Every answer but that of a plain set tells something of the row, and waits until the row is settled.
 bool tells_of_row(Op op) {
   return !has_trait(op, op_table::kBlindReply) && !canary(Canary::sum_before_settled);
@@ -438,6 +443,7 @@ bool Coordinator::enter(const Entry& entry) {
       if (!in.pending()) arrivals_.add(node_.now.monotonic, delta->dot(), in.delta.size());
       if (!canary(Canary::watch_misses_arrivals)) work_.watches.note_change(delta->key, node_.now.monotonic);
       work_.awaited.note_change(delta->key);
+      if (delta->fold) unsynced_floors_[delta->dot()] = delta->fold->floors;
       send_entered(delta->dot(), in);
       return true;
     case Merged::known:
@@ -466,7 +472,7 @@ bool Coordinator::nobody_else_can_bring(const RequestId& id) const {
 
 bool Coordinator::can_tell(const RequestId& id) const {
   if (const auto dot = partition_.request_ids().find(RequestIds::encode(id)))
-    return partition_.data().clock().contains(*dot);
+    return partition_.data().clock().contains(*dot) && !may_be_filler(partition_, *dot);
   return id.made_ms > partition_.request_ids().forgotten_ms() && nobody_else_can_bring(id);
 }
 
@@ -496,6 +502,9 @@ bool Coordinator::decide_by_id(const Request& request, const ReplyTo& to, Instan
             *dot))  // an exchange has brought the id, and not yet what it names
       return answer(Outcome::unknown, Errc::unavailable,
                     "the increment was counted, and this replica is still fetching it: try again soon");
+    if (may_be_filler(partition_, *dot))
+      return answer(Outcome::unknown, Errc::behind,
+                    "the request id is older than the ids that this node retains");
     PendingAnswer counted = answer_to(request, to, deadline, {});
     // A replica that leaves the ring hands off only the increments of its weak actors.
     const bool is_safe = dot->actor == partition_.weak_actor() || partition_.settled().contains(*dot);

@@ -83,6 +83,7 @@ void Horizons::finish() {
   if (!partition_.note_horizon(found.seen, found.issued, partition_.settled())) return;
   round_.reset();
   partition_.retire_given_up(found.revision, found.issued);
+  partition_.data().note_stable_floors(crdt::floors_of(found.seen));
   for (const Follower& follower : quorum_.followers())
     if (node_.peers.up(follower.node)) work_.out.send(follower.node, found);
 }

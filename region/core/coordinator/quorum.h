@@ -59,6 +59,7 @@ class Quorum {
 
   // The node's own log is synced with this update, or with the promise and all that it holds.
   void note_durable(const Dot& dot) { own_.insert(dot); }
+  void note_durable(const crdt::DotSet& dots) { own_.join(dots); }
   void note_own_promise(const crdt::DotSet& clock) {
     own_.join(clock);
     own_promise_ = true;

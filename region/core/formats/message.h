@@ -70,6 +70,8 @@ inline constexpr size_t kPeerFrameTargetBytes =
   X(31, horizon, Horizon)             \
   X(128, revised, Revised)            \
   X(129, compare, Compare)            \
+  X(190, ask_fold, AskFold)           \
+  X(191, fold_answer, FoldAnswer)     \
   X(173, ask_report, AskReport)       \
   X(174, report, Report)              \
   X(185, item_wait, ItemWait)         \
@@ -192,6 +194,7 @@ struct Position {
   bool running = false;   // another process of this node was heard of just now
   crdt::Hlc marked;       // the highest marker of its region that was heard: it issues stamps above that
   bool has_data = false;  // the sender is of another region, and holds updates
+  bool vouches = false;   // see OwnStart::vouches
 };
 struct NeedExchange {
   PartitionId partition{};
@@ -317,6 +320,34 @@ struct Horizon {  // of what is issued from now on, all that `issued` lacks has 
   // 30).
   uint64_t revision = 0;
 };
+// A coordinator asks whether anything at the receiver stands in the way of these floors (rule 38).
+struct AskFold {
+  PartitionId partition{};
+  uint64_t round = 0;
+  Epoch epoch;
+  uint64_t revision = 0;
+  crdt::DotSet floors;
+  uint64_t issued = 0;  // the hash of the dots that the coordinator has beneath the floors
+};
+
+// What keeps a node from agreeing to a fold. The numbers are sent, and never reused.
+enum class FoldObstacle : uint8_t {
+  none = 0,
+  silent = 1,      // The node does not answer.
+  older = 2,       // The node runs a program that cannot read floors.
+  recovering = 3,  // The node has no vote, or repairs the partition.
+  topology = 4,    // A topology change is in progress.
+  lost_disk = 5,   // An earlier disk of the node may come back.
+  hints = 6,       // The node keeps hints beneath the floors.
+  behind = 7,      // The node has other updates beneath the floors, or has not heard of a start or an epoch.
+};
+
+struct FoldAnswer {
+  PartitionId partition{};
+  uint64_t round = 0;
+  FoldObstacle obstacle = FoldObstacle::none;
+};
+
 struct Handover {  // nobody serves under this epoch or has anything in work: take the partition over
   PartitionId partition{};
   Epoch epoch;

@@ -66,8 +66,9 @@ void fields(Io& io, Hello& m) {
 template <typename Io>
 void fields(Io& io, Position& m) {
   io(m.start, m.random, m.known_start, m.known_position.value, m.highest_start, m.running);
-  io.behind(m.marked != crdt::Hlc{} || m.has_data, m.marked);
-  io.behind(m.has_data, m.has_data);
+  io.behind(m.marked != crdt::Hlc{} || m.has_data || m.vouches, m.marked);
+  io.behind(m.has_data || m.vouches, m.has_data);
+  io.behind(m.vouches, m.vouches);
 }
 template <typename Io>
 void fields(Io& io, NeedExchange& m) {
@@ -160,6 +161,14 @@ template <typename Io>
 void fields(Io& io, Hearing& m) {
   io(m.troubles);
   io.behind(!m.padding.empty(), m.padding);
+}
+template <typename Io>
+void fields(Io& io, AskFold& m) {
+  io(m.partition, m.round, m.epoch, m.revision, m.floors, m.issued);
+}
+template <typename Io>
+void fields(Io& io, FoldAnswer& m) {
+  io(m.partition, m.round, m.obstacle);
 }
 template <typename Io>
 void fields(Io& io, AskHorizon& m) {

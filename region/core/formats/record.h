@@ -72,9 +72,13 @@ struct ForgotRecord {  // rule 16
   NodeNumber node{};
   uint32_t start = 0;
 };
+// Whether a disk that this node used before its present one may come back (rule 39).
+enum class EarlierDisk : uint8_t { unsaid = 0, may_return = 1, forgotten = 2 };
+
 struct StandingRecord {
   uint8_t standing = 0;
   uint32_t forms = 0;  // that the cluster has agreed to write (forms.h); 0: the record says nothing of it
+  EarlierDisk earlier_disk = EarlierDisk::unsaid;
 };
 struct PullBeginRecord {
   PartitionId partition{};

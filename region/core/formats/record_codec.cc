@@ -35,7 +35,8 @@ void fields(Io& io, ForgotRecord& r) {
 template <typename Io>
 void fields(Io& io, StandingRecord& r) {
   io(r.standing);
-  io.behind(r.forms > 0, r.forms);
+  io.behind(r.forms > 0 || r.earlier_disk != EarlierDisk::unsaid, r.forms);
+  io.behind(r.earlier_disk != EarlierDisk::unsaid, r.earlier_disk);
 }
 template <typename Io>
 void fields(Io& io, PullBeginRecord& r) {

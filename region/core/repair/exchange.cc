@@ -198,6 +198,9 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   // Asked for again.
   if (!running.begun && !is_near(from) && begun() >= kPullsMax * kSmallPulls) return;
   Partition& partition = *wake_(chunk.partition);
+  if (!running.begun && running.lost && node_.own.earlier_disk_may_return &&
+      partition.reset_if_outdated(chunk.clock))
+    return;
   PullChunkRecord record{
       chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.settled,
       chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered, chunk.stamp, chunk.journalled};

@@ -54,6 +54,10 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
   answer.known_start = peer.start;
   answer.known_position = peer.synced;
   answer.highest_start = std::max(peer.start, peer.forgot);
+  if (node_.host.folds) {
+    answer.highest_start = std::max(answer.highest_start, highest_start_in_clocks(from));
+    answer.vouches = own_.vouches;
+  }
   answer.running = peer.runs_beside(hello.random, node_.now.monotonic);
   if (!peer.local) {
     answer.marked = highest_marker(peer.region);
@@ -62,6 +66,57 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
   }
   work_.out.send(from, node_.configuration());  // first: the answer counts only where both agree
   work_.out.send(from, answer);
+}
+
+// Peers forget a node that has left, and that node may return under its number.
+uint32_t Memory::highest_start_in_clocks(NodeNumber node) const {
+  uint32_t highest = 0;
+  if (canary(Canary::starts_in_clocks_unsaid)) return highest;
+  for (const Partition* partition : partitions_())
+    for (const auto& entry : partition->data().clock().entries())
+      if (entry.actor.node == node) highest = std::max(highest, entry.actor.start);
+  return highest;
+}
+
+// A region whose disks are all outdated cannot tell that by itself. Its next start could lie beneath a floor
+// in the other regions, which would then ignore its writes (rule 39).
+void Memory::start_above_floors() {
+  own_.start = std::max(own_.start, highest_start_in_clocks(node_.self) + 1);
+  const bool is_confirmed = is_vouched_for_ || regions_answered();
+  own_.vouches = is_confirmed && !lost_;
+  if (!is_confirmed && !canary(Canary::unconfirmed_start_stays_low))
+    own_.start = jumped_to_ = std::max(own_.start, start_by_time(node_.now.wall_ms));
+}
+
+void Memory::log_earlier_disk(EarlierDisk earlier) {
+  storage::Batch batch;
+  batch.records.push_back(to_bytes(StandingRecord{static_cast<uint8_t>(own_.logged.standing), 0, earlier}));
+  journal_.commit_from_reserve(std::move(batch));
+  own_.earlier_disk_may_return = earlier == EarlierDisk::may_return;
+}
+
+void Memory::look_for_skipped_starts(const Partition& partition) {
+  const auto is_skipped = [this](const crdt::DotSet::Entry& entry) {
+    return entry.actor.node == node_.self && entry.actor.start > disk_start_ &&
+           entry.actor.start < jumped_to_;
+  };
+  if (!node_.store.has_reserve() || std::ranges::none_of(partition.data().clock().entries(), is_skipped))
+    return;
+  jumped_to_ = 0;
+  log_earlier_disk(EarlierDisk::may_return);
+  node_.note(LogLevel::warn, "this node has started from an outdated disk, and fetches its later writes");
+}
+
+Status Memory::forget_earlier_disk() {
+  if (!own_.earlier_disk_may_return) return ok();
+  if (own_.joining || own_.standing != Standing::vote)
+    return {Errc::unavailable,
+            "the node is still fetching its data, and may yet need its earlier disk; try again when `atoll "
+            "status` shows the state vote"};
+  if (!node_.store.has_reserve()) return {Errc::full, "the node's disk is full; give the disk more space"};
+  log_earlier_disk(EarlierDisk::forgotten);
+  node_.note(LogLevel::info, "an operator has ruled out that an earlier disk of this node comes back");
+  return ok();
 }
 
 // Covered is also what another coordinator here has told.
@@ -85,6 +140,7 @@ void Memory::on_position(NodeNumber from, const Position& position) {
   }
   const auto known = std::pair(position.known_start, position.known_position);
   const bool older = known > std::pair(disk_start_, disk_position_) && !canary(Canary::old_disk_votes);
+  is_outdated_ = is_outdated_ || older;
   if (!lost_ && older) {
     lost_ = true;
     node_.note(LogLevel::warn,
@@ -100,6 +156,8 @@ void Memory::on_position(NodeNumber from, const Position& position) {
   agreed_.insert(from);
   const Peer& peer = *peers_.find(from);
   regions_.insert(peer.region);
+  // No floors exist while a program runs that cannot read them.
+  if (peer.local && (position.vouches || peer.forms < kFormsOrderedTypes)) is_vouched_for_ = true;
   // Older versions do not say whether they have data.
   if (position.has_data || (!peer.local && peer.vote && peer.forms < kFormsRegions)) others_have_data_ = true;
   try_join();
@@ -209,6 +267,10 @@ void Memory::try_join() {
     if (lost_)
       node_.note(LogLevel::info, "this node is of a new region, and fetches the data before it serves");
   }
+  if (node_.host.folds) {
+    start_above_floors();
+    own_.earlier_disk_may_return = own_.earlier_disk_may_return || is_outdated_;
+  }
   join(std::exchange(on_joining_, {}));
 }
 
@@ -218,7 +280,9 @@ void Memory::join(storage::Batch&& batch) {
   ensure(own_.joining, "a node joins once for each start");
   joined_ = true;
   const Standing standing = lost_ ? Standing::lost : Standing::vote;
-  batch.records.insert(batch.records.begin(), to_bytes(StandingRecord{static_cast<uint8_t>(standing)}));
+  const EarlierDisk earlier = own_.earlier_disk_may_return ? EarlierDisk::may_return : EarlierDisk::unsaid;
+  batch.records.insert(batch.records.begin(),
+                       to_bytes(StandingRecord{static_cast<uint8_t>(standing), 0, earlier}));
   own_.logged.placement = node_.configurations.own().placement;
   batch.records.push_back(to_bytes(StartRecord{own_.start, own_.random, own_.logged.placement}));
   journal_.commit_from_reserve(std::move(batch));

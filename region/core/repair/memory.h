@@ -54,6 +54,11 @@ class Memory {
   bool regaining() const { return own_.standing == Standing::lost && !regaining_done_; }
   // More damaged rows were found while regaining(): these partitions are fetched from the beginning.
   void fetch_again(const std::set<PartitionId>& partitions, storage::Batch&& batch);
+  // An operator has ruled out that an earlier disk of this node comes back. Errc::unavailable, Errc::full.
+  Status forget_earlier_disk();
+  // After a jump of its start, a node learns of an outdated disk only by the updates of starts that it
+  // skipped.
+  void look_for_skipped_starts(const Partition& partition);
   // This process's start has been logged.
   bool joined() const { return joined_; }
   // The reason why this node does not join yet, in words; empty if it only needs more time.
@@ -83,6 +88,9 @@ class Memory {
   bool awaits_word_of_data() const;
   std::vector<NodeNumber> missing_at_first_start() const;
   void tell_if_waiting();
+  uint32_t highest_start_in_clocks(NodeNumber node) const;
+  void start_above_floors();
+  void log_earlier_disk(EarlierDisk earlier);
   void join(storage::Batch&& batch);
   void regain();
   static uint32_t needed(const RingMembers& ring, NodeNumber self);
@@ -109,6 +117,9 @@ class Memory {
   storage::LogPosition disk_position_;
   storage::Batch on_joining_;
   bool lost_ = false;
+  bool is_outdated_ = false;  // A peer knows more of this node than its disk does.
+  bool is_vouched_for_ = false;
+  uint32_t jumped_to_ = 0;
   bool others_have_data_ = false;  // another region has said so
   bool is_of_new_region_ = false;  // it has lost nothing, but fetches the data in the same way (rule 27)
   bool joined_ = false;            // the start has been logged

@@ -29,11 +29,13 @@ struct NodeImage {
   crdt::Hlc hlc;
   std::vector<KnownPeer> known;
   topology::RegionPlacements placement;
+  bool earlier_disk_may_return = false;
 };
 template <typename Io>
 void fields(Io& io, NodeImage& n) {
   io(n.start, n.random, n.standing, n.hlc, n.known);
-  io.behind(!n.placement.empty(), n.placement);
+  io.behind(!n.placement.empty() || n.earlier_disk_may_return, n.placement);
+  io.behind(n.earlier_disk_may_return, n.earlier_disk_may_return);
 }
 
 Bytes partition_key(PartitionId id) {
@@ -201,6 +203,7 @@ Status NodeDisk::restore_node(BytesView value) {
   if (!crdt::decode_typed(reader, elements, image) || !reader.done()) return reader.error("node state");
   if (auto same = check_placement(image.placement); !same) return same;
   start_ = image.start;
+  own_.earlier_disk_may_return = image.earlier_disk_may_return;
   standing_ = static_cast<Standing>(image.standing);
   work_.hlc.restore(image.hlc);
   for (const KnownPeer& known : image.known) {
@@ -224,6 +227,7 @@ Bytes NodeDisk::encode_node() const {
   for (const auto& [node, peer] : peers_.all())
     image.known.push_back({node, peer.start, peer.random, peer.synced.value, peer.forgot});
   image.placement = own_.logged.placement;
+  image.earlier_disk_may_return = own_.earlier_disk_may_return;
   Bytes out;
   crdt::encode_typed(kNodeStateVersion, image, out);
   return out;
@@ -266,6 +270,8 @@ Status NodeDisk::replay(storage::LogPosition, const StartRecord& r) {
 }
 Status NodeDisk::replay(storage::LogPosition, const StandingRecord& r) {
   standing_ = static_cast<Standing>(r.standing);
+  if (r.earlier_disk != EarlierDisk::unsaid)
+    own_.earlier_disk_may_return = r.earlier_disk == EarlierDisk::may_return;
   forms_.logged = std::max(forms_.logged, r.forms);
   forms_.agreed = std::max(forms_.agreed, r.forms);
   return ok();

@@ -36,6 +36,7 @@ void Acceptor::append(NodeNumber from, const Append& m) {
     auto delta = partition_.decode(entry.delta);
     if (!delta || entry.epoch > m.epoch) break;
     const Merged merged = partition_.merge(m.epoch, entry, *delta);
+    if (merged == Merged::damaged && delta->fold) return;
     if (merged == Merged::no_room) {  // a remove behind it may find room all the same
       missed_.dropped(partition_, {m.epoch, delta->dot()});
       continue;
@@ -65,10 +66,11 @@ void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dot
   crdt::DotSet whole;
   for (const auto& touched : dots.entries()) {
     const auto* entry = partition_.data().clock().find(touched.actor);
-    if (entry == nullptr) continue;
-    if (entry->base > 0) whole.insert(entry->actor, 1, entry->base);
-    for (const auto& interval : entry->above) whole.insert(entry->actor, interval.first, interval.last);
+    if (entry != nullptr && (whole.empty() || whole.entries().back().actor != entry->actor))
+      whole.append(crdt::DotSet::Entry(*entry));
   }
+  // No append names the fillers of a fold.
+  if (!partition_.unsettled_bulk().empty()) whole.join(crdt::floors_of(partition_.data().clock()));
   if (!whole.empty() || !judged.empty())
     out_.ack_when(store_.log_end(), to, partition_.id, epoch, std::move(whole), std::move(judged));
 }
@@ -105,7 +107,7 @@ void Acceptor::prepare(NodeNumber from, const Prepare& m) {
     promise.pending.emplace_back(dot, pending.judged);
     if (!m.clock.contains(dot)) lacks.insert(dot);
   }
-  promise.needs_exchange = !partition_.outbox().dots().covers(lacks);
+  promise.needs_exchange = !partition_.outbox().can_deliver(lacks);
   out_.send_when(after, from, promise);
 }
 

@@ -53,6 +53,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   const bool is_held = held != conditional_.end();
   if (is_held && waits && held->second.judged >= entry.judged) return Merged::known;
   if (!waits && (!data_.ready(delta) || data_.is_half_merged(delta.key))) return Merged::not_ready;
+  if (delta.fold && reset_for_strays(crdt::strays_of(data_.clock(), *delta.fold))) return Merged::damaged;
   work_.large_updates.note(node_.now.monotonic, delta.rows());
   const bool removes = crdt::only_removes(delta);
   if (!(removes ? node_.store.has_reserve() : node_.store.has_room())) return Merged::no_room;
@@ -215,6 +216,7 @@ void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView
     request_ids_.remember(request_id, dot, batch);
   settling_.enter(dot, delta.key, entry_stamp);
   note_journalled(delta);
+  if (delta.fold) note_fold(delta);
 }
 
 // Notes an update that writes down what it overwrites, if it is of this region. One of another region stands
@@ -390,6 +392,7 @@ void Partition::reset(storage::Batch& batch) {
                      Dot{node_.hinting_actor(), last_of(node_.hinting_actor())}};
   ++resets_;
   batch.records.push_back(to_bytes(ResetRecord{id}));
+  was_reset_ = true;
   erase_all(batch);
 }
 
@@ -428,6 +431,7 @@ void Partition::recount() {
   progress_order_.restart();
   conditional_.remove_known(data_.clock());
   settling_.recount(data_.clock());
+  check_own_start();
 }
 
 std::optional<Partition::Sendable> Partition::read(const storage::Outbox::Entry& entry) const {

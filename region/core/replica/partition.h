@@ -209,6 +209,12 @@ class Partition {
   // The unsettled updates of this node that it has acknowledged, or may have before a restart.
   WeakWrites weak_writes() const;
 
+  // -- folds (partition_folds.cc)
+  // Whether the partition has to be emptied and fetched again before it takes the floors of `clock`.
+  bool reset_if_outdated(const crdt::DotSet& clock);
+  // Stops the node if a floor covers its own start: other replicas would ignore its writes.
+  void check_own_start();
+
   // -- conditional writes (conditional_writes.h)
 
   using Pending = ConditionalWrites::Pending;
@@ -384,6 +390,8 @@ class Partition {
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch);
   void apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
              storage::Batch& batch, BytesView encoded = {});
+  bool reset_for_strays(const crdt::DotSet& strays);
+  void note_fold(const crdt::Delta& delta);
   bool needs_half_merged(const Request& request) const;
   void note_journalled(const crdt::Delta& delta);
   bool may_enter_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key) const;
@@ -438,6 +446,7 @@ class Partition {
   crdt::DotSet regions_have_;
   bool regions_news_ = false;
   bool dirty_ = true;
+  bool was_reset_ = false;  // by this process
   bool half_merged_is_fresh_ = false;
   bool awake_ = false;
   Coordinator* coordinator_ = nullptr;

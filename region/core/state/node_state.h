@@ -17,6 +17,7 @@
 #include "region/core/cluster/rings.h"
 #include "region/core/formats/record.h"
 #include "region/core/state/clear_steps.h"
+#include "region/core/state/fold_pace.h"
 #include "region/core/state/journal.h"
 #include "region/core/state/old_baselines.h"
 #include "region/core/state/store_rows.h"
@@ -54,6 +55,10 @@ struct OwnStart {
   uint32_t start = 0, random = 0;
   Standing standing = Standing::unsure;
   bool joining = true;  // this process has not settled on its start yet
+  // Every other region, or a node that vouches, has confirmed that this disk is current. This node therefore
+  // knows all starts that a floor can cover (rule 39).
+  bool vouches = false;
+  bool earlier_disk_may_return = false;  // Nothing is folded until an operator rules that out (rule 39).
   // This node's start, standing and placement as its log has them.
   struct Logged {
     uint32_t start = 0;
@@ -77,6 +82,7 @@ struct AgreedForms {
 // The process around the node, as it says itself.
 struct Host {
   size_t walked_max = kWalkedMax;
+  std::optional<FoldPace> folds;  // Nothing: the node behaves like a version that knows no folds.
   // It comes to a cluster that runs already: until a file is applied that has it, it begins nothing.
   bool awaits_file = false;
   // Makes a topology file durable; Errc::full: it is to be told again.

@@ -105,6 +105,7 @@ constexpr auto kExamples = std::to_array<Example>({
     {"atoll node out", "eu-3"},
     {"atoll node in", "eu-3 --rate 50"},
     {"atoll node hold", "eu-3 --for 2h"},
+    {"atoll node forget-disk", "eu-3"},
     {"atoll dev", "up"},
     {"atoll dev", "kill ap"},
     {"atoll dev", "down --wipe"},

@@ -319,6 +319,7 @@ void register_node(CLI::App& app, Globals& globals) {
       ->capture_default_str();
   command->callback([&globals, options] { globals.exit_status = init(*options); });
   register_node_orders(*node, globals);
+  register_forget_disk(*node, globals);
 }
 
 }  // namespace atolldb::tools

@@ -1,0 +1,31 @@
+#pragma once
+// Each start of a node leaves a total in every counter that it has incremented. An increment folds the totals
+// beneath a node's floor into the last of them (docs/internals/replication.md, rule 40): it voids the others,
+// and gives the last one a folded baseline that adds their sums.
+//
+// The sum stays under an old dot, so a concurrent delete still removes it. That is right only if every
+// concurrent update removes all of these totals or none. Updates that have not seen the floor must therefore
+// have arrived, and later updates must pass check_folded_totals(). All regions then fold alike.
+//
+// tests/model/folded_totals_model.py is the executable specification.
+
+#include <optional>
+
+#include "crdt/base/result.h"
+#include "crdt/deltas/delta.h"
+#include "crdt/rows/row.h"
+
+namespace atolldb::crdt {
+
+// Returns the baselines that fold the row's totals. A node's totals stay as they are if one of them is
+// decimal, or if their expiry times differ. Requires: the key has no timer.
+Baselines fold_totals(const Row& row, const DotSet& stable_floors);
+
+// Errc::invalid if the context would remove only a part of the increments beneath one floor of `clock`.
+Status check_folded_totals(const Row& row, const NamedContext& named, const DotSet& clock);
+
+// Returns what the conflict journal records of a sibling or total. A folded total is recorded with all that
+// it stands for, under an actor that has issued nothing: another region may record it as it was before.
+Live as_journalled(const Live& l, const std::optional<Baseline>& baseline);
+
+}  // namespace atolldb::crdt

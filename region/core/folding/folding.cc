@@ -1,0 +1,195 @@
+#include "region/core/folding/folding.h"
+
+#include <algorithm>
+#include <string>
+
+#include "crdt/base/canary.h"
+#include "crdt/causality/floors.h"
+#include "crdt/deltas/difference.h"
+#include "region/core/coordinator/coordinator.h"
+#include "region/core/folding/obstacles.h"
+#include "region/core/repair/clock_gaps.h"
+
+namespace atolldb::region {
+namespace {
+
+// Every update has a key of its partition. A fold does not change that key.
+Key key_of_fold(const Placement& placement, PartitionId partition) {
+  for (uint64_t number = 0;; ++number)
+    if (Key key = "atoll:fold:" + std::to_string(number); placement.place(key).partition == partition)
+      return key;
+}
+
+}  // namespace
+
+// -- What to fold
+
+// The first region also folds the nodes of regions that are gone.
+bool Folding::is_to_fold(const Actor& actor) const {
+  const RegionId region = node_.region_of(actor.node);
+  const bool is_inherited =
+      node_.region == node_.present.front() && node_.revision.step_of(region) == topology::RegionStep::gone;
+  return (region == node_.region || is_inherited) && is_over(node_, actor) &&
+         actor.start < start_by_time(node_.now.wall_ms);
+}
+
+// A floor ends with a start that has an update here, so every replica can tell the node a higher start.
+crdt::DotSet Folding::choose_floors(const Partition& partition) const {
+  const crdt::DotSet& clock = partition.data().clock();
+  std::map<NodeNumber, uint32_t> last_starts;
+  size_t entries = 0;
+  bool is_old = false;
+  for (const crdt::DotSet::Entry& entry : clock.entries()) {
+    is_old = is_old || entry.is_floor() || node_.revision.has_left(entry.actor.node);
+    if (entry.is_floor() || !is_to_fold(entry.actor)) continue;
+    last_starts[entry.actor.node] = entry.actor.start;
+    ++entries;
+  }
+  crdt::DotSet floors;
+  if (!is_old && entries < node_.host.folds->first_entries) return floors;
+  for (const auto& [node, start] : last_starts) crdt::append_floor(floors, node, start);
+  return floors;
+}
+
+std::set<NodeNumber> Folding::whom_to_ask(PartitionId partition, bool replicas) const {
+  std::set<NodeNumber> out;
+  for (const auto& [number, peer] : node_.peers.all()) {
+    if (!peer.up && canary(Canary::fold_without_the_silent)) continue;
+    if (!peer.local && canary(Canary::fold_without_other_regions)) continue;
+    if (replicas ? std::ranges::count(node_.rings.replicas(peer.region, partition), number) > 0 : peer.local)
+      out.insert(number);
+  }
+  return out;
+}
+
+// -- Rounds
+
+void Folding::tick_second() {
+  if (!node_.host.folds) return;
+  const Partitions& all = partitions_.all();
+  size_t rounds_left = kRoundsASecond;
+  auto at = all.upper_bound(last_);
+  for (size_t left = all.size(); left > 0; --left, ++at) {
+    if (at == all.end()) at = all.begin();
+    if (!leads(*at->second) || !node_.region_serves()) {
+      wanted_.erase(at->first);
+      continue;
+    }
+    if (rounds_left > 0) last_ = at->first;
+    look_at(*at->second, rounds_left);
+    ask_for_horizon(*at->second, rounds_left);
+  }
+}
+
+void Folding::look_at(const Partition& partition, size_t& rounds_left) {
+  const auto at = wanted_.find(partition.id);
+  if (at == wanted_.end()) {
+    if (crdt::DotSet floors = choose_floors(partition); !floors.empty())
+      wanted_[partition.id] = {std::move(floors), node_.now.monotonic + node_.host.folds->delay, {}};
+    return;
+  }
+  Wanted& wanted = at->second;
+  if (wanted.round && node_.now.monotonic - wanted.round->began > kAnswersWithin) {
+    postpone(partition, wanted, *wanted.round->unanswered.begin(), FoldObstacle::silent);
+  } else if (wanted.round) {
+    ask(*wanted.round);
+  } else if (partition.data().clock().covers(wanted.floors)) {
+    wanted_.erase(at);
+  } else if (node_.now.monotonic >= wanted.due && rounds_left > 0) {
+    --rounds_left;
+    begin_round(partition, wanted);
+  }
+}
+
+void Folding::begin_round(const Partition& partition, Wanted& wanted) {
+  const uint64_t issued = crdt::hash_of_clock(crdt::beneath(partition.data().clock(), wanted.floors));
+  const AskFold question{partition.id,          work_.prng.next(), partition.coordinator()->epoch(),
+                         node_.revision.number, wanted.floors,     issued};
+  if (const FoldObstacle own = find_obstacle(node_, &partition, hints_, question); own != FoldObstacle::none)
+    return postpone(partition, wanted, node_.self, own);
+  for (const bool replicas : {false, true})
+    for (const NodeNumber node : whom_to_ask(partition.id, replicas))
+      if (!node_.peers.up(node)) return postpone(partition, wanted, node, FoldObstacle::silent);
+  wanted.round = Round{question, false, whom_to_ask(partition.id, false), node_.now.monotonic};
+  ask(*wanted.round);
+  go_on(partition, wanted);
+}
+
+// The replicas are asked last. A hint that has left its node before that node's answer is then at a replica.
+void Folding::go_on(const Partition& partition, Wanted& wanted) {
+  Round& round = wanted.round.value();
+  if (round.unanswered.empty() && !std::exchange(round.asks_replicas, true)) {
+    ++round.question.round;
+    round.unanswered = whom_to_ask(partition.id, true);
+    ask(round);
+  }
+  if (!round.unanswered.empty()) return;
+  const FoldObstacle own = find_obstacle(node_, &partition, hints_, round.question);
+  if (own != FoldObstacle::none) return postpone(partition, wanted, node_.self, own);
+  if (!write_fold(partition, wanted.floors))
+    return postpone(partition, wanted, node_.self, FoldObstacle::behind);
+  wanted_.erase(partition.id);
+}
+
+void Folding::ask(const Round& round) {
+  for (const NodeNumber node : round.unanswered)
+    if (node_.peers.up(node)) work_.out.send(node, round.question);
+}
+
+void Folding::postpone(const Partition& partition, Wanted& wanted, NodeNumber at, FoldObstacle obstacle) {
+  wanted = {choose_floors(partition), node_.now.monotonic + node_.host.folds->delay, {}, obstacle, at};
+}
+
+bool Folding::write_fold(const Partition& partition, const crdt::DotSet& floors) {
+  crdt::Fold fold{floors, crdt::beneath(partition.data().clock(), floors)};
+  if (!leads(partition) || !node_.region_serves() || !partition.settled().covers(fold.issued)) return false;
+  crdt::Delta delta;
+  delta.key = key_of_fold(node_.topology.placement, partition.id);
+  delta.dots.insert({node_.actor(), partition.last_of(node_.actor()) + 1});
+  delta.fold = std::make_shared<const crdt::Fold>(std::move(fold));
+  const Bytes bytes = crdt::encode(delta);
+  if (!partitions_.wake(partition.id)->coordinator()->enter(Entry{{}, {}, bytes})) return false;
+  ++folds_;
+  return true;
+}
+
+// Increments fold the old totals of their keys once a horizon has passed the floors (rule 40).
+void Folding::ask_for_horizon(const Partition& partition, size_t& rounds_left) {
+  const crdt::Replica& data = partition.data();
+  const auto is_unstable = [&](const crdt::DotSet::Entry& entry) {
+    return entry.is_floor() && !crdt::is_beneath_floor(data.stable_floors(), entry.actor);
+  };
+  if (rounds_left == 0 || std::ranges::none_of(data.clock().entries(), is_unstable)) return;
+  if (canary(Canary::totals_fold_before_horizon))
+    partitions_.wake(partition.id)->data().note_stable_floors(crdt::floors_of(data.clock()));
+  --rounds_left;
+  partition.coordinator()->horizons().advance();
+}
+
+// -- Messages
+
+// An agreement speaks for this node's disk, so it leaves once the log is synced.
+void Folding::on(NodeNumber from, const AskFold& m) {
+  if (raw(m.partition) >= node_.topology.placement.partitions || !node_.host.folds) return;
+  const FoldAnswer answer{m.partition, m.round,
+                          find_obstacle(node_, partitions_.peek(m.partition), hints_, m)};
+  if (answer.obstacle == FoldObstacle::none)
+    work_.out.send_when(node_.store.log_end(), from, answer);
+  else
+    work_.out.send(from, answer);
+}
+
+void Folding::on(NodeNumber from, const FoldAnswer& m) {
+  const auto at = wanted_.find(m.partition);
+  if (at == wanted_.end()) return;
+  Wanted& wanted = at->second;
+  if (!wanted.round || wanted.round->question.round != m.round || wanted.round->unanswered.erase(from) == 0)
+    return;
+  const Partition& partition = *partitions_.peek(m.partition);
+  if (m.obstacle == FoldObstacle::none)
+    go_on(partition, wanted);
+  else
+    postpone(partition, wanted, from, m.obstacle);
+}
+
+}  // namespace atolldb::region

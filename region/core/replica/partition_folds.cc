@@ -1,0 +1,41 @@
+// What a replica does about floors (rules 38 and 39 of docs/internals/replication.md). A fold is merged like
+// any other update. Its fillers have no keys, so they are settled in bulk, like the updates of an exchange.
+
+#include "crdt/base/canary.h"
+#include "crdt/causality/floors.h"
+#include "region/core/replica/partition.h"
+
+namespace atolldb::region {
+
+void Partition::note_fold(const crdt::Delta& delta) {
+  outbox_.note_fold(delta.dot(), crdt::minus(delta.fold->floors, delta.fold->issued));
+  conditional_.remove_known(data_.clock());
+  settling_.recount(data_.clock());
+  check_own_start();
+}
+
+// A stray has overwritten values that all other replicas keep. A merge would spread their removal.
+bool Partition::reset_for_strays(const crdt::DotSet& strays) {
+  if (strays.empty() || canary(Canary::strays_stay)) return false;
+  if (held_.damaged.insert(id).second)
+    node_.note(LogLevel::warn,
+               "this disk is older than a fold, and may hold writes that the cluster has given up: the "
+               "partition is fetched again as if it were damaged partition=" +
+                   std::to_string(raw(id)) + " updates=" + std::to_string(strays.size()));
+  return true;
+}
+
+// An exchange does not say which dots of a floor were issued. Those that were committed here certainly were.
+bool Partition::reset_if_outdated(const crdt::DotSet& clock) {
+  return !was_reset_ && reset_for_strays(crdt::strays_of(data_.clock(), {crdt::floors_of(clock), settled()}));
+}
+
+void Partition::check_own_start() {
+  if (node_.own.joining || !crdt::is_beneath_floor(data_.clock(), node_.actor())) return;
+  work_.fatal =
+      "the cluster has folded start " + std::to_string(node_.own.start) +
+      " of this node, so this process began on an outdated disk that no peer could recognize. The "
+      "writes that it has coordinated may be lost. Start the node again, and check the machine's clock";
+}
+
+}  // namespace atolldb::region
