@@ -184,6 +184,17 @@ TEST_CASE("blocking pops: the client closes its connection, nothing is popped fo
   CHECK(!world.get(world.other, "behind").found);
 }
 
+TEST_CASE("LMPOP: the client closes its side, this and later commands are carried out", "[region]") {
+  QueueWorld world;
+  world.ask_at(world.other, {"RPUSH", "q", "a"});
+  RedisClient& client = world.connect(world.other);
+  client.send({"LMPOP", "2", "none", "q", "LEFT"});
+  client.send({"SET", "behind", "v"});
+  client.close();
+  REQUIRE(world.answered(client, Duration::seconds(3)));
+  CHECK(client.take_reply() == "*2\r\n$1\r\nq\r\n" + bulks({"a"}) + "+OK\r\n");
+}
+
 TEST_CASE("blocking pops: a node's clients wait for too many keys, the next one is refused", "[region]") {
   QueueWorld world(WorldOptions{.regions = 1, .nodes = 2, .n = 1, .r = 1, .w = 1, .partitions = 1});
   region::Request wait;

@@ -166,10 +166,12 @@ class BlockedPop {
   const Instant began_;
 };
 
-// Replies and returns true if the connection is closed or closing.
+// Replies and returns true if the connection is closed or closing. A pop that cannot wait is carried out
+// nevertheless, like any other command that the client has sent.
 bool gives_up(Conversation& c) {
-  if (c.blocking.is_abandoned) c.reply.error(kPopAbandoned);
-  return c.blocking.gave_up = c.blocking.is_abandoned;
+  c.blocking.gave_up = c.blocking.is_abandoned && c.blocking.connection != 0;
+  if (c.blocking.gave_up) c.reply.error(kPopAbandoned);
+  return c.blocking.gave_up;
 }
 
 Request pop_of_key(const PopCommand& command, BytesView key) {
