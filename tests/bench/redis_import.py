@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import json
 import os
 import subprocess
 import sys
@@ -37,16 +38,16 @@ def measure(atoll: str, source: str, keys: int) -> tuple[float, float]:
     """Returns the seconds of one import, and the peak of its resident memory in megabytes."""
     with contextlib.closing(Redis()) as server, Cluster(regions="eu", program=atoll) as cluster:
         server.run(("EVAL", FILL, 0, keys, source), ("SAVE",))
-        command = [atoll, "import", "-t", cluster.topology, server.file if source == "file" else server.url]
+        command = [atoll, "import", "--json", "-t", cluster.topology, server.file if source == "file" else server.url]
         began, peak = time.perf_counter(), 0.0
-        with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
             # The peak that wait4() reports would include this script's own memory from before the exec.
             while process.poll() is None:
                 with contextlib.suppress(OSError), open("/proc/%d/status" % process.pid) as status:
                     peak = max([peak, *(int(line.split()[1]) / 1024 for line in status if line.startswith("VmHWM"))])
                 time.sleep(0.01)
             seconds, said = time.perf_counter() - began, process.communicate()[0]
-        assert process.returncode == 0 and "%d keys written" % (keys + 2 * (source == "file")) in said, said
+        assert process.returncode == 0 and json.loads(said)["keys"] == keys + 2 * (source == "file"), said
         return seconds, peak
 
 

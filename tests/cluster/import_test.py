@@ -35,7 +35,8 @@ class Files(OneNode):
         data, keys = server.save(), len(content(server.port))
         self.assertEqual(self.result(self.cluster, "import", server.file, "--dry-run")["keys"], keys)
         self.assertEqual(self.held(), {})
-        self.assertEqual(self.result(self.cluster, "import", server.file)["written"], keys)
+        self.imported(server.file)
+        self.assert_copied(server)
         # `redis-cli --rdb -` leaves the mark that ends the transfer.
         self.assertEqual(self.result(self.cluster, "import", "-", feed=data + b"0a" * 20)["written"], 0)
         self.assert_copied(server)
