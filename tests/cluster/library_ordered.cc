@@ -49,6 +49,13 @@ bool resolve_late(Caller& caller) {
          caller.zadd(key, {"m", 2}, context).done() && yields("score", caller.zscore(key, "m"), 2);
 }
 
+// The names ascend with the scores, which differ.
+bool select_by_name(SortedSet words) {
+  return yields("add", words.add({{"a", 1}, {"b", 2}, {"c", 3}, {"d", 4}}), 4) &&
+         yields("names", words.members(MemberRange::names("(b", "[c")), {{"c", 3}}) &&
+         yields("no names", words.count(MemberRange::names("[f", "[g")), 0);
+}
+
 bool use_list(List jobs) {
   std::vector<Bytes> all;
   all.reserve(kMany);
@@ -67,7 +74,8 @@ int main(int argc, char** argv) {
   const auto client = atolldb::client::Client::open(std::string(argv[1]), {.deadline_ms = 120'000});
   if (!client) return std::cerr << client.error().message << "\n", 1;
   atolldb::client::Session session(**client);
-  const bool passed = atolldb::client::use_sorted_set({session, "library:board"}) &&
+  const bool passed = atolldb::client::select_by_name({session, "library:words"}) &&
+                      atolldb::client::use_sorted_set({session, "library:board"}) &&
                       atolldb::client::use_list({**client, "library:jobs"});
   return passed && atolldb::client::resolve_late(session) ? 0 : 1;
 }

@@ -25,6 +25,21 @@ Member member_in(BytesView sort_key) {
           std::bit_cast<double>((bits & kScoreSignBit) != 0 ? bits ^ kScoreSignBit : ~bits)};
 }
 
+// Finds the place of a name among members with different scores. As in Redis, the result is right if their
+// names ascend with their scores.
+uint64_t bisect_names(Ranking& ranking, BytesView name, bool lies_behind) {
+  uint64_t first = 0;
+  for (uint64_t end = ranking.size(); first < end;) {
+    const uint64_t middle = first + (end - first) / 2;
+    const std::vector<Member> found = ranking.take({middle, middle + 1}, false, 0);
+    if (!found.empty() && (lies_behind ? found.front().name <= name : found.front().name < name))
+      first = middle + 1;
+    else
+      end = middle;
+  }
+  return first;
+}
+
 }  // namespace
 
 double score_in(BytesView shown) {
@@ -93,8 +108,10 @@ uint64_t Ranking::rank_at(Range::By by, const Range::Bound& bound, bool is_high)
   double score = bound.score;
   if (by == Range::By::lex) {
     if (bound.beyond != 0) return bound.beyond < 0 ? 0 : size_;
-    const std::vector<Member> outermost = take({0, size_}, is_high, 0);
-    if (!outermost.empty()) score = outermost.front().score;
+    const std::vector<Member> lowest = take({0, size_}, false, 0), highest = take({0, size_}, true, 0);
+    if (lowest.empty() || highest.empty()) return 0;
+    score = lowest.front().score;
+    if (highest.front().score != score) return bisect_names(*this, bound.member, lies_behind);
   }
   Bytes place = sort_key_of(score, bound.member);
   if (lies_behind) place.push_back('\0');
