@@ -160,20 +160,24 @@ class Crossed(TwoRegions):
 
     def test_a_restore_adds_items_and_increments_once(self):
         self.eu(("RPUSH", "jobs", "a", "b"), ("RPUSH", "rebuilt", "a", "b"), ("ZINCRBY", "board", "1.5", "m"),
-                ("INCRBYFLOAT", "balance", "0.1"), ("HINCRBYFLOAT", "account", "f", "0.1"))
+                ("INCRBYFLOAT", "balance", "0.1"), ("HINCRBYFLOAT", "account", "f", "0.1"),
+                ("INCRBYFLOAT", "mixed", "0.1"))
         folder = self.back_up("once")
         self.eu(("FLUSHALL",), ("RPUSH", "jobs", "c"), ("LPUSH", "jobs", "first"), ("RPUSH", "rebuilt", "a", "b"),
-                ("ZINCRBY", "board", 2, "m"), ("INCRBYFLOAT", "balance", "0.2"), ("HINCRBY", "account", "f", 1))
+                ("ZINCRBY", "board", 2, "m"), ("INCRBYFLOAT", "balance", "0.2"), ("HINCRBYFLOAT", "account", "f", 1),
+                ("INCR", "mixed"))
         reads = [("LRANGE", "jobs", 0, -1), ("LLEN", "rebuilt"), ("ZSCORE", "board", "m"), ("GET", "balance"),
-                 ("HGET", "account", "f")]
+                 ("HGET", "account", "f"), ("GET", "mixed")]
         self.settle()
+        self.restore(folder, "--dry-run", region="us")  # This waits until us knows that it has the increments.
         self.cluster.cut("eu", "us")
         for region in ("eu", "us", "eu"):
             self.restore(folder, "--wait", 0, region=region)
         self.cluster.heal()
-        self.assertEqual(self.everywhere(*reads), [[b"first", b"a", b"b", b"c"], 2, b"3.5", b"0.3", b"1.1"])
+        # Integer increments cannot count on top of a fraction, so "mixed" stays as it is.
+        self.assertEqual(self.everywhere(*reads), [[b"first", b"a", b"b", b"c"], 2, b"3.5", b"0.3", b"1.1", b"1"])
         self.restore(folder, "--replace")
-        self.assertEqual(self.everywhere(*reads), [[b"a", b"b"], 2, b"1.5", b"0.1", b"0.1"])
+        self.assertEqual(self.everywhere(*reads), [[b"a", b"b"], 2, b"1.5", b"0.1", b"0.1", b"0.1"])
 
     def test_large_collections_are_replaced_and_keep_ttls_databases_and_siblings(self):
         self.eu(*ordered_kinds(2100))
