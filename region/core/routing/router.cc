@@ -250,7 +250,7 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   if (const auto& window = windows_[index_of(channel_of(job))];
       !job.request.forwarded && window && !window->try_turn(node_.now.monotonic))
     return Placed::nobody;
-  // The only node of a region keeps a connection's writes in their order across keys, too.
+  // With N = 1, programs may count on the order of writes across keys, so a write does not wait by itself.
   if ((reads || node_.home().n > 1) && prefetch_rows(node_, job)) return Placed::on_disk;
   if (job.unsure) unsure_.note_decided(job);  // if it is handed back, it is undecided anew
   job.to.unsure = job.unsure;
