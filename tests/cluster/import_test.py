@@ -47,6 +47,15 @@ class Files(OneNode):
         self.imported(data, "--replace", "--yes")
         self.assert_copied(server)
 
+    def test_a_collection_that_stays_different_is_not_imported_silently(self):
+        server = self.redis()
+        server.run(("HSET", "hash", "a", 1), ("RPUSH", "list", "a", "b"))
+        self.assertNotIn("already has keys", self.imported(server.save()))
+        server.run(("HSET", "hash", "a", 2, "b", 3), ("RPOP", "list"))
+        self.assertIn("already has keys", self.imported(server.save()))
+        self.assertNotIn("already has keys", self.imported(server.save(), "--replace", "--yes"))
+        self.assert_copied(server)
+
     def test_old_encodings_give_what_the_server_loads(self):
         self.assertIn("has no checksum", self.imported(rdb.old_encodings()))
         self.assert_copied(self.redis(data=rdb.old_encodings()))

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/encoding/sizes.h"
+#include "tools/atoll/backup/dump.h"
 #include "tools/atoll/backup/format/import_file.h"
 #include "tools/atoll/backup/key_table.h"
 
@@ -66,6 +67,16 @@ Status prepare_import(const Arguments& arguments, const Cluster& cluster, const 
   return confirm(arguments);
 }
 
+// The tally does not show every difference from the source: a collection that keeps a field or further
+// members counts as written or equal. A user who may not read all selected keys gets no warning.
+void warn_of_present_keys(const Arguments& arguments, const Cluster& cluster) {
+  Meter meter("checking");
+  if (const auto occupied = has_keys(cluster, arguments.selection, meter); occupied && *occupied)
+    arguments.warn(
+        "the cluster already has keys, and the import only adds what they lack, so they may still differ "
+        "from the source afterwards; --replace overwrites the keys that the source has");
+}
+
 JsonObject begin_import_json(std::string& json, const std::string& name, uint64_t keys,
                              std::optional<uint64_t> skipped) {
   JsonObject object(json);
@@ -115,6 +126,7 @@ Status import_lines(const Arguments& arguments, const Cluster& cluster, const st
   }
   if (Status prepared = prepare_import(arguments, cluster, source, survey); !prepared)
     return unwritten(prepared.error());
+  if (judge && !arguments.replace) warn_of_present_keys(arguments, cluster);
   if (arguments.dry_run) return finish_dry_run(arguments, name, survey.keys(), skipped);
   Tally tally;
   {
