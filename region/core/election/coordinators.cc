@@ -221,6 +221,7 @@ bool Coordinators::enter(PartitionId id, const Entry& entry) {
   const Merged merged = partition.merge(partition.entered_epoch(), in, *delta);
   if (merged == Merged::merged && coordinator != nullptr && !in.pending())
     work_.effects.logged(node_.store.log_end(), id, delta->dot());
+  if (merged == Merged::merged && delta->fold) count_own_log(id);  // The log now has the fillers, too.
   return merged == Merged::merged || merged == Merged::known;
 }
 
