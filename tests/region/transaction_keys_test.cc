@@ -244,6 +244,29 @@ TEST_CASE("transactions: a context is read between two writes, no other client g
   CHECK(client.splits == (hold_ends ? "" : "atoll.context"));
 }
 
+TEST_CASE("transactions: a key's commands are split, the reads of another transaction's previews wait",
+          "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  region::Request read;
+  read.op = region::Op::get;
+  read.key = Key("a");
+  read.passes_holds = true;
+  std::optional<uint64_t> sent;
+  client.on_request = [&](const region::Request& request) {
+    if ((request.amount & region::kTransactionContinues) == 0 || sent) return;
+    sent = world.send(world.coordinator, region::Request(read), "cli2000");
+    world.run_for(Duration::millis(100));
+  };
+  CHECK_THAT(world.exec(client, {{"SET", "a", "v"}, {"ATOLL.CONTEXT", "a"}, {"APPEND", "a", "w"}}),
+             Catch::EndsWith("\r\n:2\r\n"));
+  world.run_for(Duration::millis(100));
+  REQUIRE(sent);
+  const auto response = world.response(*sent);
+  REQUIRE(response);
+  CHECK(response->value == "vw");
+}
+
 TEST_CASE("transactions: commands cannot be one update and a key is watched, nothing is done", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);

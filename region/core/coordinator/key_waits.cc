@@ -18,7 +18,21 @@ constexpr const char* kLongTransaction =
 constexpr const char* kLongMerge = "the request timed out while a large update of its key was being merged";
 constexpr const char* kLongHold = "the request timed out while transactions on several keys held its key";
 
-bool goes_first(const KeyWaits::Waiter& waiter) { return waiter.begun || waiter.request.passes_holds; }
+// Whether the request's key is held, and the request may run nevertheless. A hold between the parts of a
+// split transaction admits only its holder. That cannot close a cycle, since the next part waits for no other
+// key.
+bool passes_hold(const auto& holds, const Request& request) {
+  if (!request.passes_holds) return false;
+  const auto at = holds.find(request.key);
+  if (at == holds.end()) return false;
+  return !at->second.blocks_reads ||
+         (is_transaction(request.op) && at->second.holder == name_of_transaction(request));
+}
+
+auto goes_first(const auto& holds) {
+  return
+      [&holds](const KeyWaits::Waiter& waiter) { return waiter.begun || passes_hold(holds, waiter.request); };
+}
 }  // namespace
 
 bool KeyWaits::try_open() {
@@ -39,8 +53,9 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   if (free && !paused && !runs_on_draft(request.op)) return false;
   if (!admit(request, to)) return true;
   Queue& queue = waiting_[request.key];
-  const bool passes = request.passes_holds && is_held(request.key);
-  queue.insert(passes ? std::ranges::find_if_not(queue, goes_first) : queue.end(), {request, to, deadline});
+  const auto place =
+      passes_hold(holds_, request) ? std::ranges::find_if_not(queue, goes_first(holds_)) : queue.end();
+  queue.insert(place, {request, to, deadline});
   if (held_back) held_back_.insert(request.key);
   if (paused)
     released_.push_back(request.key);
@@ -114,11 +129,11 @@ bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
   if (stale) return is_in_transaction(request.key);
   const auto at = waiting_.find(request.key);
   if (at == waiting_.end()) return false;
-  return !request.passes_holds || !is_held(request.key) || goes_first(at->second.front());
+  return !passes_hold(holds_, request) || goes_first(holds_)(at->second.front());
 }
 
 bool KeyWaits::waits_for_hold(const Request& request) const {
-  return is_held(request.key) && !request.passes_holds &&
+  return is_held(request.key) && !passes_hold(holds_, request) &&
          (!reads_key(request.op) || holds_.at(request.key).blocks_reads);
 }
 
@@ -133,7 +148,7 @@ void KeyWaits::begin_hold(const Request& preview) {
   hold.until = node_.now.monotonic + kHeldFor;
   hold.blocks_reads = !is_preview(preview);
   if (const auto at = waiting_.find(preview.key); at != waiting_.end())
-    std::stable_partition(at->second.begin(), at->second.end(), goes_first);
+    std::stable_partition(at->second.begin(), at->second.end(), goes_first(holds_));
 }
 
 // The router holds back new reads in the same way. It has let these pass before they began to wait.
