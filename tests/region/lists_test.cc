@@ -1,9 +1,13 @@
 // Lists and blocking pops from the Redis port down to the replicas of a simulated cluster (rule 43).
 
+#include "crdt/types/lists/lists.h"
+
 #include <catch2/catch.hpp>
 #include <set>
 
+#include "region/core/operations/write_batch.h"
 #include "region/core/routing/waiters.h"
+#include "tests/crdt/site.h"
 #include "tests/region/transaction_world.h"
 
 namespace atolldb::testing::list_tests {
@@ -74,6 +78,30 @@ TEST_CASE("lists: one connection pipelines pushes and other writes, they take ef
                                      {"LRANGE", "q", "0", "-1"}})
     client.send(words);
   CHECK(world.reply(client) == ":1\r\n:2\r\n:1\r\n:1\r\n:1\r\n:2\r\n$1\r\nc\r\n" + bulks({"d"}));
+}
+
+TEST_CASE("lists: writes search a long list in vain, their batch is full early", "[region]") {
+  crdt::Site site(1);
+  const std::vector<BytesView> items(1'024, "item");
+  site.run(crdt::lists::push(site.replica, {"q", site.dot(), site.hlc()}, crdt::lists::End::right, items));
+  region::Request search;
+  search.op = Op::lrem;
+  search.key = Key("q");
+  search.value = "missing";
+  region::WriteBatch batch(site.replica, site.dot(), site.hlc(), crdt::DotSharing::within_rows);
+  size_t searches = 0;
+  for (; !batch.is_full(); ++searches) REQUIRE(batch.run(search).has_value());
+  CHECK(searches == 64);
+}
+
+TEST_CASE("lists: full batches write nothing, the requests behind them run in later turns", "[region]") {
+  QueueWorld world;
+  RedisClient& client = world.connect(world.other);
+  client.send({"RPUSH", "q", "a"});
+  for (int i = 0; i < 3; ++i) client.send({"LSET", "q", "1000000", "b"});
+  client.send({"LLEN", "q"});
+  client.send({"LPOP", "q"});
+  CHECK_THAT(world.reply(client), Catch::EndsWith("index out of range\r\n:1\r\n$1\r\na\r\n"));
 }
 
 TEST_CASE("lists: a list has a TTL, pushes keep it and the list expires whole", "[region]") {

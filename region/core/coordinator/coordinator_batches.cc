@@ -33,7 +33,10 @@ void Coordinator::run_batch(const Key& key) {
   } while (next != nullptr && !batch.is_full() && node_.store.has_room() && !has_seen_later(next->request));
   partition_.data().note_passed(batch.passed());
   std::optional<crdt::Delta> update = batch.take_update();
+  // The next batch waits until this one's update is settled. Without an update, it would run in this event.
+  const bool yields = !update && batch.is_full();
   end_batch(std::move(ran), update, stamp);
+  if (yields) return key_waits_.pause(key);
   key_waits_.end_turn(key);
 }
 
