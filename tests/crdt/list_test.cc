@@ -385,6 +385,15 @@ TEST_CASE("lists: a backup is restored twice and in two sites, the order is kept
   for (const Conflict& twin : both.eu.conflicts()) REQUIRE(twin.value == twin.shown);
 }
 
+TEST_CASE("lists: a push has more items than one update may have, the error says what to do") {
+  ListSite site(1);
+  const auto pushed =
+      lists::push(site.replica, site.next(), End::right, std::vector<BytesView>(300'001, "x"));
+  REQUIRE(!pushed);
+  CHECK(pushed.error().code == Errc::too_large);
+  CHECK(pushed.error().message.ends_with("push them in several steps"));
+}
+
 TEST_CASE("lists: items are imported by their indexes, later pushes and insertions find room") {
   ListSite site(1);
   Piece piece{.key = "k", .kind = Piece::Kind::list};

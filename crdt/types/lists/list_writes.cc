@@ -116,7 +116,7 @@ ListPlace place_beside(const KeyRows& key, End side, BytesView pivot) {
 
 Result<Mutation> push(Replica& replica, const Writing& by, End end, const std::vector<BytesView>& values,
                       bool only_if_exists) {
-  if (values.size() > kItemsMax) return too_many_items("push", kItemsMax);
+  if (values.size() > kChangedMax) return too_many_items("push", kChangedMax);
   for (const BytesView value : values)
     if (Status checked = check_value(value); !checked) return checked.error();
   return write_list(replica, by, [&](ListUpdate& update) -> Result<Mutation> {
@@ -213,9 +213,9 @@ Result<Mutation> remove(Replica& replica, const Writing& by, End from, uint64_t 
     walk(update.key(), from, [&](const Item& item) {
       if (item.value != value) return true;
       update.remove(item);
-      return ++removed < wanted && removed <= kItemsMax;
+      return ++removed < wanted && removed <= kChangedMax;
     });
-    if (removed > kItemsMax) return too_many_items("remove", kItemsMax);
+    if (removed > kChangedMax) return too_many_items("remove", kChangedMax);
     return Mutation{.count = static_cast<int64_t>(removed)};
   });
 }
@@ -226,8 +226,8 @@ Result<Mutation> trim(Replica& replica, const Writing& by, const Range& kept) {
     const Span span = span_of(kept, length);
     if (span.size == 0) {
       if (length > 0) update.remove_all();
-    } else if (length - span.size > kItemsMax) {
-      return too_many_items("remove", kItemsMax);
+    } else if (length - span.size > kChangedMax) {
+      return too_many_items("remove", kChangedMax);
     } else {
       update.remove_from(End::left, span.first);
       update.remove_from(End::right, length - span.first - span.size);

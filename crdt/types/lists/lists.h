@@ -21,7 +21,9 @@ extern const PieceType& kPieces;
 
 enum class End : uint8_t { left, right };
 
-// The most items that one call pushes, removes without returning them, or finds.
+// The most items that one call pushes, or removes without returning them. Their update is made in one event.
+inline constexpr size_t kChangedMax = 300'000;
+// The most items that one call finds.
 inline constexpr size_t kItemsMax = 1U << 20;
 // The most items that one call returns. A page also ends with the item that takes it to kPageBytes.
 inline constexpr size_t kReturnedMax = 65'536, kPageBytes = 8U << 20;
