@@ -52,13 +52,14 @@ class PubsubFaults(PubsubTest):
 
     def test_a_message_for_very_many_subscribers_takes_bounded_memory_g9(self):
         with Cluster(regions="eu", nodes=1) as self.cluster:
-            for _ in range(40):
+            for _ in range(70):
                 self.subscriber("eu-1", "much")
             reading, publisher = self.subscriber("eu-1", "little"), self.client("eu-1")
-            self.assertEqual(publisher.call("PUBLISH", "much", "x" * (16 << 20)), 40)
+            self.assertEqual(publisher.call("PUBLISH", "much", "x" * (16 << 20)), 70)
             self.assertEqual(publisher.call("PUBLISH", "little", "next"), 1)
             self.assert_receives(reading, "next")
-            self.assertGreater(self.figure("eu-1", "disconnected"), 20)
+            self.assertGreater(self.figure("eu-1", "disconnected"), 50)
+            self.assertLessEqual(self.figure("eu-1", "delivered"), 64 + 1)  # 1 GiB of copies, and "next"
 
     def test_it_is_refused_until_the_last_node_is_upgraded_g14(self):
         with Cluster(regions="eu,us", nodes=1, program=released_atoll()) as self.cluster:

@@ -11,6 +11,11 @@
 
 namespace atolldb::region {
 
+namespace {
+// One event makes all copies of a message. They may have this many times the node's room for unread messages.
+constexpr size_t kCopiedByUnreadBytes = 8;
+}  // namespace
+
 // Writing and disconnecting change the subscriptions, so the subscribers are collected first.
 void RespServer::deliver(const pubsub::Message& message) {
   std::vector<std::pair<std::optional<Bytes>, std::vector<uint64_t>>> matches;
@@ -19,9 +24,22 @@ void RespServer::deliver(const pubsub::Message& message) {
         matches.emplace_back(pattern != nullptr ? std::optional(*pattern) : std::nullopt,
                              std::vector<uint64_t>(subscribers.begin(), subscribers.end()));
       });
+  size_t copied_bytes = 0;
   for (const auto& [pattern, handles] : matches) {
-    const Bytes rendered = resp::render_message(message, pattern ? &*pattern : nullptr);
-    for (const uint64_t handle : handles) push(Name::unpack(handle), rendered);
+    Bytes rendered;
+    for (const uint64_t handle : handles) {
+      const Name name = Name::unpack(handle);
+      Peer* peer = find(name);
+      if (peer == nullptr || peer->is_deaf) continue;
+      if (copied_bytes >= kCopiedByUnreadBytes * limits_.message_bytes_all_max) {
+        ++node_.subscriptions->counted.disconnected;
+        disconnect_subscriber(*peer, "a message is too large for so many subscribers");
+        continue;
+      }
+      if (rendered.empty()) rendered = resp::render_message(message, pattern ? &*pattern : nullptr);
+      copied_bytes += rendered.size();
+      push(name, rendered);
+    }
   }
 }
 
