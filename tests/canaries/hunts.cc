@@ -25,8 +25,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::takeover_settles_all, "restarts", 1, 60},       // hazard 45
       {Canary::read_without_confirming, "epochs", 1, 150},     // hazard 19
       {Canary::confirmed_before_the_read, "epochs", 1, 150},
-      {Canary::promise_of_any_epoch_confirms, "epochs", 1, 150},
-      {Canary::promise_confirms_later_reads, "epochs", 1, 150},
+      {Canary::promise_of_any_epoch_confirms, "weak: deposed coordinator", 1, 1},
+      {Canary::promise_confirms_later_reads, "weak: deposed coordinator", 1, 1},
       {Canary::late_message_delivered, "pubsub", 9'500'000, 9'500'200},
       {Canary::unknown_is_nobody, "pubsub", 9'500'000, 9'500'200},
       {Canary::outdated_copy_is_current, "pubsub", 9'500'000, 9'500'200},

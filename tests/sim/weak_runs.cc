@@ -1,7 +1,10 @@
 #include "tests/sim/weak_runs.h"
 
+#include <array>
 #include <map>
 
+#include "region/core/formats/message.h"
+#include "tests/region/frames.h"
 #include "tests/sim/stage.h"
 
 namespace atolldb::sim {
@@ -458,9 +461,38 @@ void fill_gaps_with_all_promises(uint64_t seed) {
   expect(s.get(s.x, "counter") == "1", "an increment that a replica has kept is lost");
 }
 
+// -- rule 37
+
+// x is deposed without learning of it. Neither the promise that came with an earlier read, nor a forwarding
+// replica that has promised x's successor, may confirm x's epoch.
+void read_at_a_deposed_coordinator(uint64_t seed) {
+  OnePartition s(seed, 3);
+  const auto shows_old = [&](uint32_t machine) {
+    const region::Response read = s.ask(machine, weak_request(region::Op::get, "key", 0, 0));
+    return read.outcome == region::Outcome::done && read.value == "old";
+  };
+  expect(s.put(s.x, "key", "old", 3) && shows_old(s.y) && shows_old(s.z), "a forwarded read fails");
+  s.isolate(s.x);
+  expect(s.put(s.y, "key", "new", 0), "the other replicas do not take over");
+  expect(!shows_old(s.x), "an earlier read has confirmed a later one");
+  s.world.network().loses = [&](uint32_t, uint32_t to, BytesView frame) {
+    using region::MessageType;
+    return to == s.x &&
+           std::ranges::any_of(std::array{MessageType::fenced, MessageType::handover, MessageType::prepare},
+                               [&](MessageType type) { return testing::has(frame, type); });
+  };
+  s.world.cut(s.y, s.z);
+  s.world.join(s.x, s.z);
+  for (int i = 0; i < 3; ++i) {
+    s.world.run_for(Duration::seconds(1));
+    expect(!shows_old(s.z), "a replica has confirmed an epoch below its promise");
+  }
+}
+
 const std::map<std::string, void (*)(uint64_t), std::less<>>& weak_scripts() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> kRuns{
       {"weak: read repair", repair_on_read},
+      {"weak: deposed coordinator", read_at_a_deposed_coordinator},
       {"weak: order", keep_a_connections_order},
       {"weak: last replica", serve_at_the_last_replica},
       {"weak: syncs", reply_after_syncs},

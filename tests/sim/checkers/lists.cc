@@ -53,13 +53,18 @@ class ListJudge {
     for (const Operation* sight : sights_) check_none_missing(*sight);
   }
 
-  void check_end(const HeldKey& held) {
+  // The last pushes and pops of a region that was lost for good may not have reached the others.
+  void check_end(const HeldKey& held, const Evidence& e) {
     if (held.element_count != held.elements.size()) return;  // An inspection shortens a long list.
     int64_t missing = 0;
     for (const auto& [name, item] : items_) {
-      if (held.elements.contains(name) && !item.pops.empty())
-        fail("'" + name + "' is there in the end although it was popped", *item.pops.front());
-      if (!held.elements.contains(name) && item.pops.empty() && !item.known.empty() &&
+      const auto pop =
+          std::ranges::find_if(item.pops, [&](const Operation* o) { return !e.is_lost(o->region); });
+      if (held.elements.contains(name) && pop != item.pops.end())
+        fail("'" + name + "' is there in the end although it was popped", **pop);
+      const bool survives =
+          std::ranges::any_of(item.known, [&](const auto& in) { return !e.is_lost(in.first); });
+      if (!held.elements.contains(name) && item.pops.empty() && survives &&
           ++missing > taken_unseen(Instant::never()))
         fail("'" + name + "' is gone in the end although nobody has popped it", *item.push);
     }
@@ -163,7 +168,7 @@ Verdict check_lists(const Evidence& e) {
     if (!judge.check_origins()) break;
     judge.check_sights();
     if (const auto held = e.scripted.find(key); e.converged && held != e.scripted.end())
-      judge.check_end(held->second);
+      judge.check_end(held->second, e);
   }
   return verdict;
 }
