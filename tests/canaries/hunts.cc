@@ -36,7 +36,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::subscribed_before_known, "pubsub", 9'500'000, 9'500'200},
       {Canary::new_process_publishes_at_once, "pubsub", 9'500'000, 9'500'200},
       {Canary::read_before_settled, "restarts", 63, 600},  // hazard 45
-      {Canary::sum_before_settled, "sums", 385, 1000},
+      {Canary::sum_before_settled, "weak: uncommitted sum", 1, 5},
       {Canary::deposed_is_rejected, "epochs", 1, 150},       // hazard 20
       {Canary::adds_in_any_order, "retries", 140, 600},      // hazard 51
       {Canary::request_id_not_kept, "everything", 1, 20},    // hazard 8

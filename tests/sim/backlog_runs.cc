@@ -157,6 +157,7 @@ void stream_distinct_keys(uint64_t seed) {
   s.cut();
   s.overwrite(0, 1'000, 1'200);
   s.heal();
+  s.world.run_for(Duration::seconds(2));  // A sync is counted when it is acknowledged.
   expect(s.syncs() == 0, "distinct keys have travelled as a sync");
 }
 
@@ -170,6 +171,7 @@ void stream_beside_large_leaves(uint64_t seed) {
   s.cut();
   s.repeat(0, 1'200, [](int) { return CutRegions::request_of(region::Op::sadd, "set", {"again"}); });
   s.heal();
+  s.world.run_for(Duration::seconds(2));
   expect(s.syncs() == 0, "a large set was listed for a small backlog");
 }
 
