@@ -12,7 +12,7 @@ std::string fold_obstacle_text(const std::string& node, const std::string& reaso
   if (reason == "older") return "a node runs an older version of Atoll; finish the upgrade";
   if (reason == "recovering") return node + " is still fetching its data";
   if (reason == "topology") return "a topology change is in progress";
-  if (reason == "hints") return node + " keeps hints of earlier starts";
+  if (reason == "hints") return node + " keeps hints or uncommitted writes";
   if (reason == "lost_disk")
     return node +
            " has lost a disk, which may hold writes that no other node has; if that disk will never be " +

@@ -3,7 +3,8 @@
 
 One node has left a total in a counter with each of its starts. Three regions learn of these totals and of the node's
 floor at different times. They delete the counter, remove the totals that an old context or backup names, and fold the
-totals. Updates arrive in any order. In the end, each region must show the sum of the totals that nobody has removed.
+totals. Updates arrive in any order, and a horizon does not see those that a former replica or a stand-in still keeps.
+In the end, each region must show the sum of the totals that nobody has removed.
 
     python3 folded_totals_model.py [RUNS]    runs, then the rule without each of its parts
 """
@@ -16,7 +17,8 @@ from dataclasses import dataclass, field
 from typing import Optional
 
 AMOUNTS = (1, 10, 100, 1000)  # by start
-PARTS = ("a horizon has passed the floor", "a context removes all or nothing", "a delete wins over a fold")
+PARTS = ("a horizon has passed the floor", "a context removes all or nothing", "a delete wins over a fold",
+         "the floor awaits kept updates", "kept updates are sought in a second pass")
 
 
 @dataclass(frozen=True)
@@ -45,25 +47,39 @@ class Region:
 
 def run(seed: int, off: str = "") -> Optional[str]:
     dice = random.Random(seed)
-    regions = [Region(dice.randint(1, 5)) for _ in range(3)]
+    regions = [Region(dice.randint(1, len(AMOUNTS))) for _ in range(3)]
     updates: list[Update] = []
     removed: set[int] = set()
-    for _ in range(30):
+    kept: set[Update] = set()
+    passes = 0  # that the round for the floor has completed
+    for _ in range(60):
         region, chance = dice.choice(regions), dice.random()
         totals, made = region.totals(off), None
-        if chance < 0.35:
+        if chance < 0.35 and (region.starts < len(AMOUNTS) or passes == 2):
             region.starts += 1
+        elif chance < 0.35:
+            awaits_kept = passes == (0 if off == "kept updates are sought in a second pass" else 1)
+            is_held_up = awaits_kept and kept and off != "the floor awaits kept updates"
+            has_totals = passes == 0 and awaits_kept or all(one.starts >= len(AMOUNTS) for one in regions)
+            passes += has_totals and not is_held_up
         elif chance < 0.6 and updates:
-            region.merged.add(dice.choice(updates))
+            arrives = dice.choice(updates)
+            if arrives not in kept or dice.random() < 0.3:
+                kept.discard(arrives)
+                region.merged.add(arrives)
         elif chance < 0.68:  # A delete names all that its region has, and a context what it had earlier.
             named = set(range(min(dice.randint(1, 6), region.starts, len(AMOUNTS))))
             if not region.has_floor() or named >= set(totals) or off == "a context removes all or nothing":
                 held = frozenset().union(*(one.voids for one in region.merged))  # Updates pass baselines on.
                 made = Update(held | (named & set(totals)), saw_floor=region.has_floor())
                 removed |= named
+                if region.starts < len(AMOUNTS) and made not in updates and dice.random() < 0.5:
+                    kept.add(made)
+                    updates.append(made)
+                    continue
         elif region.has_floor() and len(totals) > 1:
             is_stable = (all(one.has_floor() for one in regions)
-                         and all(one.saw_floor or one in region.merged for one in updates))
+                         and all(one.saw_floor or one in kept or one in region.merged for one in updates))
             if is_stable or off == "a horizon has passed the floor":
                 made = Update(frozenset(totals) - {max(totals)}, (max(totals), sum(totals.values())))
         if made is not None:
@@ -85,7 +101,7 @@ def main(args: list[str]) -> int:
     print("%d runs, %d wrong\n\nThe rule without one of its parts" % (count, bad))
     for part in PARTS:
         found = next((seed for seed in range(2000) if run(seed, part) is not None), None)
-        print("%-35s %s" % (part, "MISSED" if found is None else "seed %d: %s" % (found, run(found, part))))
+        print("%-42s %s" % (part, "MISSED" if found is None else "seed %d: %s" % (found, run(found, part))))
         bad += found is None
     return bad
 

@@ -376,6 +376,35 @@ void await_a_delete_of_some_totals(uint64_t seed) {
   s.expect_everywhere("counter", "3");
 }
 
+// A replica of the other region deletes the first increment alone, and is down when it loses its place in the
+// ring.
+void await_a_delete_of_a_former_replica(uint64_t seed) {
+  FoldStage s(seed, 2, 3);
+  const uint32_t former = s.world.machine(s.world.ring(1).replicas(PartitionId{}).back());
+  increment_at(s, s.x);
+  s.world.run_for(Duration::seconds(3));
+  s.isolate(former, true);
+  s.world.run_for(Duration::seconds(3));
+  s.call(former, s.request_for(region::Op::del, "counter", 1));
+  s.world.kill(former, false);
+  topology::Topology file = s.world.revision().file;
+  file.regions[1].n = file.regions[1].w = 2;
+  file.regions[1].r = 1;
+  expect(s.world.apply(file, 0), "the smaller ring is refused");
+  s.world.apply_again();
+  s.soon([&] { return s.world.end_change(); }, "the change does not end");
+  count_in_two_more_starts(s);
+  s.expect_no_fold("silent");
+  increment_at(s, s.x);
+  s.isolate(former, false);
+  s.world.start(former);
+  s.await_fold(s.x);
+  s.world.run_for(Duration::seconds(10));
+  increment_at(s, s.x);
+  s.soon([&] { return s.world.serving() && s.world.converged(); }, "the replicas do not converge");
+  expect(s.holders("counter", "4") == 5, "a deleted increment still counts");
+}
+
 void refuse_an_old_context(uint64_t seed) {
   FoldStage s(seed, 1, 1);
   increment_at(s, s.x);
@@ -407,6 +436,7 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& fold_scripts() {
       {"fold: forgotten id", distrust_ids_of_a_forgotten_disk},
       {"fold: totals", delete_beside_folding_totals},
       {"fold: late delete", await_a_delete_of_some_totals},
+      {"fold: former replica", await_a_delete_of_a_former_replica},
       {"fold: old context", refuse_an_old_context},
       {"fold: cold copy", keep_writes_after_a_cold_copy}};
   return kRuns;

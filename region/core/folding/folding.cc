@@ -20,6 +20,8 @@ Key key_of_fold(const Placement& placement, PartitionId partition) {
       return key;
 }
 
+bool is_second_pass(const AskFold& question) { return question.round % 2 == 1; }
+
 }  // namespace
 
 // -- What to fold
@@ -51,15 +53,30 @@ crdt::DotSet Folding::choose_floors(const Partition& partition) const {
   return floors;
 }
 
-std::set<NodeNumber> Folding::whom_to_ask(PartitionId partition, bool replicas) const {
+std::set<NodeNumber> Folding::whom_to_ask() const {
   std::set<NodeNumber> out;
   for (const auto& [number, peer] : node_.peers.all()) {
     if (!peer.up && canary(Canary::fold_without_the_silent)) continue;
     if (!peer.local && canary(Canary::fold_without_other_regions)) continue;
-    if (replicas ? std::ranges::count(node_.rings.replicas(peer.region, partition), number) > 0 : peer.local)
-      out.insert(number);
+    out.insert(number);
   }
   return out;
+}
+
+// An update that was made before its replica had all the folded updates may remove only some of their totals.
+// It must be committed before the fold, because a horizon does not wait for a replica that has left the ring
+// (rule 40). Later updates are no obstacle, so a partition that is always being written folds, too.
+FoldObstacle Folding::judge(const AskFold& question) {
+  const Partition* partition = partitions_.peek(question.partition);
+  const FoldObstacle obstacle = find_obstacle(node_, partition, hints_, question);
+  if (obstacle != FoldObstacle::none || partition == nullptr) return obstacle;
+  const Mark present{question.revision, question.issued, partition->last_entered()};
+  const std::pair<PartitionId, RegionId> asker{question.partition, node_.region_of(question.epoch.node)};
+  Mark& mark = marks_.try_emplace(asker, present).first->second;
+  if (mark.revision != present.revision || mark.issued != present.issued) mark = present;
+  return is_second_pass(question) && has_uncommitted_up_to(*partition, mark.last_entered)
+             ? FoldObstacle::hints
+             : FoldObstacle::none;
 }
 
 // -- Rounds
@@ -103,28 +120,33 @@ void Folding::look_at(const Partition& partition, size_t& rounds_left) {
 
 void Folding::begin_round(const Partition& partition, Wanted& wanted) {
   const uint64_t issued = crdt::hash_of_clock(crdt::beneath(partition.data().clock(), wanted.floors));
-  const AskFold question{partition.id,          work_.prng.next(), partition.coordinator()->epoch(),
-                         node_.revision.number, wanted.floors,     issued};
-  if (const FoldObstacle own = find_obstacle(node_, &partition, hints_, question); own != FoldObstacle::none)
+  const AskFold question{partition.id,
+                         work_.prng.next() & ~uint64_t{1},
+                         partition.coordinator()->epoch(),
+                         node_.revision.number,
+                         wanted.floors,
+                         issued};
+  if (const FoldObstacle own = judge(question); own != FoldObstacle::none)
     return postpone(partition, wanted, node_.self, own);
-  for (const bool replicas : {false, true})
-    for (const NodeNumber node : whom_to_ask(partition.id, replicas))
-      if (!node_.peers.up(node)) return postpone(partition, wanted, node, FoldObstacle::silent);
-  wanted.round = Round{question, false, whom_to_ask(partition.id, false), node_.now.monotonic};
+  std::set<NodeNumber> asked = whom_to_ask();
+  for (const NodeNumber node : asked)
+    if (!node_.peers.up(node)) return postpone(partition, wanted, node, FoldObstacle::silent);
+  wanted.round = Round{question, std::move(asked), node_.now.monotonic};
   ask(*wanted.round);
   go_on(partition, wanted);
 }
 
-// The replicas are asked last. A hint that has left its node before that node's answer is then at a replica.
+// A hint that has left its node before the first pass is at a replica in the second pass. A write that a
+// replica has made before it answered the first pass is committed by the second pass, or that pass finds it.
 void Folding::go_on(const Partition& partition, Wanted& wanted) {
   Round& round = wanted.round.value();
-  if (round.unanswered.empty() && !std::exchange(round.asks_replicas, true)) {
+  if (round.unanswered.empty() && !is_second_pass(round.question)) {
     ++round.question.round;
-    round.unanswered = whom_to_ask(partition.id, true);
+    round.unanswered = whom_to_ask();
     ask(round);
   }
   if (!round.unanswered.empty()) return;
-  const FoldObstacle own = find_obstacle(node_, &partition, hints_, round.question);
+  const FoldObstacle own = judge(round.question);
   if (own != FoldObstacle::none) return postpone(partition, wanted, node_.self, own);
   if (!write_fold(partition, wanted.floors))
     return postpone(partition, wanted, node_.self, FoldObstacle::behind);
@@ -171,8 +193,7 @@ void Folding::ask_for_horizon(const Partition& partition, size_t& rounds_left) {
 // An agreement speaks for this node's disk, so it leaves once the log is synced.
 void Folding::on(NodeNumber from, const AskFold& m) {
   if (raw(m.partition) >= node_.topology.placement.partitions || !node_.host.folds) return;
-  const FoldAnswer answer{m.partition, m.round,
-                          find_obstacle(node_, partitions_.peek(m.partition), hints_, m)};
+  const FoldAnswer answer{m.partition, m.round, judge(m)};
   if (answer.obstacle == FoldObstacle::none)
     work_.out.send_when(node_.store.log_end(), from, answer);
   else

@@ -1,13 +1,14 @@
 #pragma once
 // Replaces the entries of finished starts in a partition's version vector by floors
 // (docs/internals/replication.md, rule 38). Each coordinator folds the starts of its own region's nodes. It
-// asks all nodes of its region, then all replicas of all regions, and writes the fold if none has an obstacle
-// (obstacles.h). Nothing here is durable: a new coordinator begins again. Owned by Node.
+// asks all nodes of all regions in two passes, and writes the fold if none has an obstacle (obstacles.h).
+// Nothing here is durable: a new coordinator begins again. Owned by Node.
 
 #include <cstdint>
 #include <map>
 #include <optional>
 #include <set>
+#include <utility>
 
 #include "region/core/formats/message.h"
 #include "region/core/repair/hint_store.h"
@@ -29,8 +30,7 @@ class Folding {
   void on(NodeNumber from, const FoldAnswer& m);
 
   struct Round {
-    AskFold question;
-    bool asks_replicas = false;  // The nodes of this region have agreed.
+    AskFold question;  // Its number is even in the first pass, and odd in the second pass.
     std::set<NodeNumber> unanswered;
     Instant began;
   };
@@ -46,9 +46,16 @@ class Folding {
   uint64_t folds() const { return folds_; }  // that this process has written
 
  private:
+  // When this node first found that it had all the updates that a region wants to fold.
+  struct Mark {
+    uint64_t revision = 0, issued = 0;  // of the question
+    uint64_t last_entered = 0;          // of the partition
+  };
+
   bool is_to_fold(const Actor& actor) const;
   crdt::DotSet choose_floors(const Partition& partition) const;
-  std::set<NodeNumber> whom_to_ask(PartitionId partition, bool replicas) const;
+  std::set<NodeNumber> whom_to_ask() const;
+  FoldObstacle judge(const AskFold& question);
   void look_at(const Partition& partition, size_t& rounds_left);
   void begin_round(const Partition& partition, Wanted& wanted);
   void go_on(const Partition& partition, Wanted& wanted);
@@ -62,6 +69,7 @@ class Folding {
   HeldPartitions& partitions_;
   const HintStore& hints_;
   std::map<PartitionId, Wanted> wanted_;
+  std::map<std::pair<PartitionId, RegionId>, Mark> marks_;
   PartitionId last_{};  // The partitions take turns.
   uint64_t folds_ = 0;
 };

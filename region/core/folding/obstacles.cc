@@ -16,10 +16,9 @@ bool has_other_topology(const NodeState& node, const AskFold& question) {
          !canary(Canary::fold_during_change);
 }
 
-bool has_hints_beneath(const HintStore& hints, const AskFold& question) {
-  const auto held = hints.all().find(question.partition);
-  return held != hints.all().end() && held->second.dots.intersects(question.floors) &&
-         !canary(Canary::fold_over_hints);
+// A hint may lie beneath the floors, or may remove only some of the totals there (rule 40).
+bool has_hints(const HintStore& hints, const AskFold& question) {
+  return hints.count(question.partition) > 0 && !canary(Canary::fold_over_hints);
 }
 
 // A conditional write that waits for its verdict is in no version vector, and neither is a staged exchange.
@@ -54,13 +53,19 @@ FoldObstacle find_obstacle(const NodeState& node, const Partition* partition, co
   if (has_other_topology(node, question)) return FoldObstacle::topology;
   if (node.own.earlier_disk_may_return && !canary(Canary::fold_after_lost_disk))
     return FoldObstacle::lost_disk;
-  if (has_hints_beneath(hints, question)) return FoldObstacle::hints;
+  if (has_hints(hints, question)) return FoldObstacle::hints;
   if (partition != nullptr && !has_same_updates(*partition, question) &&
       !canary(Canary::fold_over_differences))
     return FoldObstacle::behind;
   const bool is_home = node.region_of(question.epoch.node) == node.region;
   return !is_home || refuses_stragglers(node, partition, question) ? FoldObstacle::none
                                                                    : FoldObstacle::behind;
+}
+
+// Updates that came in bulk, or that a restart has recovered in bulk, have no numbers.
+bool has_uncommitted_up_to(const Partition& partition, uint64_t last_entered) {
+  const auto is_earlier = [&](const auto& update) { return update.second.number <= last_entered; };
+  return !partition.unsettled_bulk().empty() || std::ranges::any_of(partition.unsettled(), is_earlier);
 }
 
 const char* to_string(FoldObstacle obstacle) {
