@@ -16,6 +16,7 @@ sim::WorldOptions options_of(const WorldOptions& options) {
   out.w = options.w;
   out.partitions = options.partitions;
   out.clears = options.clears;
+  out.adaptive = options.adaptive;
   out.disk.memtable_bytes = options.memtable_bytes;
   out.disk.log_bytes_max = options.log_bytes_max;
   out.disk.log_segment_bytes = 128u << 10;

@@ -24,6 +24,7 @@ struct WorldOptions {
   int64_t local_delay_us = 200, wan_delay_us = 20'000;
   int64_t jitter_max_us = 0;
   region::ClearSteps clears;
+  bool adaptive = false;   // see sim::WorldOptions
   bool datagrams = false;  // frames may be doubled; see rates()
   bool clones = false;     // see start_clone()
 };
