@@ -46,18 +46,18 @@ def with_text(script, text):
 
 def calls_of(library, key):
     """Each call, and how its answer begins."""
-    append, pfadd = ["append", key, "x"], ["pfadd", "visitors", "ada"]
+    append, pfcount = ["append", key, "x"], ["pfcount", "visitors"]
     return [
         (library.script, "1$"),
         (with_text(library.script, "while true do end"), "raised .*TOOLARGE"),
-        (pfadd, "raised .*NOTOFFERED"),
+        (pfcount, "raised .*NOTOFFERED"),
         (["rename", "old", "new"], "raised .*NOTOFFERED"),
         (["set", "large", LARGE], "raised .*TOOLARGE"),
         (["get", "k" * 481], "raised .*TOOLARGE"),
         (append, "1$"),
         (["sadd", key, "x"], "false" if library.false else "raised .*WRONGTYPE"),
         (library.typo, "false" if library.false else ".*unknown command 'GETT'"),
-        (["pipeline", append, pfadd, append], "raised .*NOTOFFERED"),
+        (["pipeline", append, pfcount, append], "raised .*NOTOFFERED"),
         (["pipeline", append, ["set", "large", LARGE], append], "raised .*TOOLARGE"),
         (["strlen", key], "5$"),
     ]
