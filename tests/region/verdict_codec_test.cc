@@ -64,8 +64,8 @@ TEST_CASE("log records: with a verdict or without, read back", "[region]") {
     Bytes bytes = to_bytes(written);
     for (const bool newer : {false, true}) {
       if (newer) {  // a field more than this version knows
-        bytes[0] = static_cast<char>(bytes[0] + 1);
-        bytes.push_back('\x2a');
+        bytes[0] = static_cast<char>(bytes[0] + 2);
+        bytes.append("\xc4\x00\x2a", 3);  // behind an empty `sum_before`
         if (written.verdict == Verdict::none) continue;
       }
       const auto decoded = decode_record(bytes);
