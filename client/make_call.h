@@ -12,7 +12,7 @@ namespace atolldb::client::calls {
 
 template <typename T>
 Call<T> make(region::Op op, BytesView key, void (*take)(region::Response&, T&),
-             std::vector<Bytes> args = {}) {
+             std::vector<Bytes> args = {}) {  // NOLINT(performance-unnecessary-value-param): it is moved.
   Call<T> call;
   call.request.op = op;
   call.request.key = Key(key);

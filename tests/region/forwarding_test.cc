@@ -38,7 +38,8 @@ struct ForwardingRegion : testing::World {
     request.op = region::Op::get;
     request.key = "key";
     request.r = r;
-    CHECK(call(at, std::move(request)).value == "old");
+    const region::Response response = call(at, std::move(request));
+    CHECK(response.value == "old");
     loses = nullptr;
     return asked;
   }

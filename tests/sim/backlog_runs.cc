@@ -25,7 +25,7 @@ class CutRegions : public Stage {
     world.network().loses = [this](uint32_t from, uint32_t to, BytesView frame) {
       if (world.region_of(from) == world.region_of(to)) return false;
       bytes += frame.size();
-      return loses_pulls && frame.size() > 8 * kTreeLeaves && from >= far;
+      return loses_pulls && frame.size() > size_t{8} * kTreeLeaves && from >= far;
     };
   }
 
@@ -165,6 +165,7 @@ void stream_distinct_keys(uint64_t seed) {
 void stream_beside_large_leaves(uint64_t seed) {
   CutRegions s(seed, 1);
   std::vector<Bytes> members;
+  members.reserve(3'000);
   for (int i = 0; i < 3'000; ++i) members.push_back(std::to_string(i));
   s.call(0, CutRegions::request_of(region::Op::sadd, "set", std::move(members)));
   s.world.run_for(Duration::seconds(1));

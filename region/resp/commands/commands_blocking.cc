@@ -188,6 +188,7 @@ bool answers_pop(Conversation& c, const PopCommand& command, BytesView key, Resp
   return true;
 }
 
+// NOLINTNEXTLINE(performance-unnecessary-value-param): a coroutine outlives the arguments of its caller.
 Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command) {
   if (command.fault != nullptr) co_return c.reply.error(command.fault);
   for (size_t i = command.first_key; i < command.first_key + command.keys; ++i) {

@@ -112,7 +112,7 @@ void Console::tick() {
   const bool has_settled =
       std::exchange(seen_, state) == state && state.phase == Phase::following && lag.keys == 0;
   const Duration pause = state == printed_ ? kSameLineEvery
-                         : has_settled     ? Duration::millis(3 * kTickMs)
+                         : has_settled     ? Duration::millis(int64_t{3} * kTickMs)
                                            : kChangedLineEvery;
   if (!on_terminal_ && now - printed_at_ < pause) return;
   printed_ = state;
