@@ -36,7 +36,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::subscribed_before_known, "pubsub", 9'500'000, 9'500'200},
       {Canary::new_process_publishes_at_once, "pubsub", 9'500'000, 9'500'200},
       {Canary::read_before_settled, "restarts", 63, 600},  // hazard 45
-      {Canary::sum_before_settled, "weak: uncommitted sum", 1, 5},
+      {Canary::sum_before_settled, "sums", 385, 1000},
       {Canary::deposed_is_rejected, "epochs", 1, 150},       // hazard 20
       {Canary::adds_in_any_order, "retries", 140, 600},      // hazard 51
       {Canary::request_id_not_kept, "everything", 1, 20},    // hazard 8
@@ -219,7 +219,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::watch_on_unsettled_rows, "transactions", 7'001'308, 7'001'400},
       {Canary::failed_script_writes, "scripts", 1, 20},
       {Canary::script_sum_in_value, "scripts", 1, 100},
-      {Canary::batch_without_verdict, "lists", 9'500'000, 9'500'200},
+      {Canary::batch_without_verdict, "late_pushes", 1, 40},
       {Canary::batch_on_stored_rows, "lists", 9'500'000, 9'500'010},
       {Canary::push_by_clock_alone, "lists", 9'500'000, 9'500'020},
       {Canary::put_back_without_baselines, "backups", 1, 40},

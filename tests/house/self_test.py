@@ -150,7 +150,7 @@ class Includes(HouseTest):
         def include(path, header):
             return self.including(path, '#include "{}"'.format(header), header)
         for parent, folders in includes_test.SUB_FOLDERS.items():
-            low, high = ("{}/{}/a.h".format(parent, folder) for folder in folders[1:3])
+            low, high = ("{}/{}/a.h".format(parent, folder) for folder in folders[:3][-2:])
             top = parent + "/a.h"
             for above, below in ((high, low), (top, high)):
                 self.accepted(includes_test.check, include(above, below))

@@ -461,29 +461,7 @@ void fill_gaps_with_all_promises(uint64_t seed) {
   expect(s.get(s.x, "counter") == "1", "an increment that a replica has kept is lost");
 }
 
-// -- rules 10 and 37
-
-// Only x has the first increment. Its next process makes a second one, which the others can commit alone.
-void tell_only_committed_sums(uint64_t seed) {
-  using region::MessageType;
-  OnePartition s(seed, 3);
-  bool may_append = false;
-  s.world.network().loses = [&](uint32_t from, uint32_t, BytesView frame) {
-    return from == s.x &&
-           (testing::has(frame, MessageType::late) || testing::has(frame, MessageType::chunk) ||
-            (!may_append && testing::has(frame, MessageType::append)));
-  };
-  expect(!s.adds(s.x, 0), "an increment is acknowledged by one replica");
-  s.world.kill(s.x, false);
-  s.world.start(s.x);
-  expect(s.soon([&] { return s.coordinator(s.x) == s.x; }), "the first replica does not take over again");
-  may_append = true;
-  const region::Response sum = s.add(s.x, 0);
-  s.world.kill(s.x, false);
-  s.world.run_for(Duration::seconds(3));
-  expect(sum.outcome != region::Outcome::done || s.get(s.y, "counter") == sum.value,
-         "a sum has shown an increment that was lost");
-}
+// -- rule 37
 
 // x is deposed without learning of it. Neither the promise that came with an earlier read, nor a forwarding
 // replica that has promised x's successor, may confirm x's epoch.
@@ -515,7 +493,6 @@ const std::map<std::string, void (*)(uint64_t), std::less<>>& weak_scripts() {
   static const std::map<std::string, void (*)(uint64_t), std::less<>> kRuns{
       {"weak: read repair", repair_on_read},
       {"weak: deposed coordinator", read_at_a_deposed_coordinator},
-      {"weak: uncommitted sum", tell_only_committed_sums},
       {"weak: order", keep_a_connections_order},
       {"weak: last replica", serve_at_the_last_replica},
       {"weak: syncs", reply_after_syncs},
