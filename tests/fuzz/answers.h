@@ -5,6 +5,7 @@
 #include <string>
 
 #include "region/request/request_conflict.h"
+#include "region/request/request_list.h"
 #include "tests/fuzz/input.h"
 
 namespace atolldb::fuzz {
@@ -46,6 +47,9 @@ inline region::Response some_response(Input& input, const region::Request& reque
   response.code = static_cast<Errc>(input.below(12));
   response.found = input.below(4) != 1;
   response.number = static_cast<int64_t>(input.below(1 << 16));
+  // Time does not pass here, so a blocking pop that is woken in vain again and again would never end.
+  if (request.op == region::Op::await_items && input.at_end())
+    response.number = static_cast<int64_t>(region::WaitEnd::timed_out);
   response.seen = static_cast<uint64_t>(response.number);
   response.hidden = static_cast<uint32_t>(input.below(3));
   response.value = request.op == region::Op::type ? kTypes[input.below(3)] : input.text(20);
