@@ -44,7 +44,7 @@ inline void pass_reply(BytesView& rest) {
     int64_t number = 0;
     std::from_chars(rest.data() + 1, rest.data() + end, number);
     rest.remove_prefix(end + 2);
-    if (BytesView("+-_#:").find(kind) != BytesView::npos || number < 0) continue;
+    if (BytesView("+-_#:,").find(kind) != BytesView::npos || number < 0) continue;
     const auto size = static_cast<size_t>(number);
     if (kind == '$' || kind == '=') {
       check(rest.size() >= size + 2 && rest.substr(size, 2) == "\r\n",

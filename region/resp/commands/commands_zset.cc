@@ -156,7 +156,10 @@ void zpopmax(Call& call) { pop_from_end(call, "max"); }
 // -- Reading single members and counts
 
 void render_scores(Writer& reply, Response&& response, int64_t as_array) {
-  if (as_array != 0) reply.array(response.values.size());
+  if (as_array != 0)
+    reply.array(response.values.size());
+  else
+    response.values.resize(1);  // The command has one reply, whatever a node has sent.
   for (const Bytes& score : response.values) score.empty() ? reply.null() : write_score(reply, score);
 }
 
