@@ -102,6 +102,8 @@ void render_indexes(Writer& reply, Response&& response, int64_t has_count) {
     reply.array(response.values.size());
   else if (response.values.empty())
     reply.null();
+  else
+    response.values.resize(1);
   for (const Bytes& index : response.values) reply.integer(parse_number(index).value_or(0));
 }
 
