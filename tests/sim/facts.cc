@@ -223,6 +223,8 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
     update.seen = machines_[machine].had[raw(record.partition)];
     for (const crdt::Part& part : delta->parts) {
       if (part.extra.empty()) continue;
+      // A field is judged as a string, but what the string row of its map has seen says nothing about it.
+      if (part.name == crdt::string_row() && update.key != delta->key.bytes()) continue;
       if (part.name.tag != crdt::RowTag::field)
         update.seen_ahead[part.name] = part.extra;
       else if (field_key(delta->key.bytes(), part.name) == update.key)

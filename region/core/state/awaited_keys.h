@@ -24,6 +24,7 @@ class AwaitedKeys {
     NodeNumber node{};
     uint64_t connection = 0;
     bool for_sorted_set = false;
+    // NOLINTNEXTLINE(modernize-use-nullptr): clang-tidy 14 mistakes the generated comparison with 0.
     friend auto operator<=>(const Place&, const Place&) = default;
   };
 
