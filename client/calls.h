@@ -104,8 +104,8 @@ Call<Siblings> siblings(BytesView key);
 // Values of a map's field, as `set` and `siblings` above do it for a string.
 Call<Unit> hset(BytesView key, BytesView field, BytesView value, BytesView context);
 Call<Siblings> siblings(BytesView key, BytesView field);
-// The same for a member's score, and for an item of a list, whose position is the `field` of its conflict.
-// `siblings` reads both as fields. Errc::not_found: the item is gone.
+// These calls resolve a conflict of a member's score, or of a list's item, whose position is the `field` of
+// its conflict. `siblings` reads both as fields. Errc::not_found: the item is gone.
 Call<Unit> zadd(BytesView key, const ScoredMember& member, BytesView context);
 Call<Unit> lset(BytesView key, BytesView position, BytesView item, BytesView context);
 // The key, whatever its type. Keys deleted: 0 or 1.

@@ -1,5 +1,5 @@
 #pragma once
-// What the definitions of calls.h share. This header is not installed.
+// Helpers that the definitions of calls.h share. This header is not installed.
 
 #include <algorithm>
 #include <iterator>

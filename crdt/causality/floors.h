@@ -3,8 +3,9 @@
 // DotSet, however many starts it has. A *fold* is the update that adds floors to a partition's version vector
 // (docs/internals/replication.md, rules 38 to 40).
 //
-// Of a floor's dots, only those in Fold::issued name updates. The others are *fillers*: they count as updates
-// without effect. A replica that has all issued dots may therefore add the whole floor to its version vector.
+// A dot of a floor names an update only if it is in Fold::issued. The other dots are *fillers*, which count
+// as updates without effect. A replica that has all issued dots may therefore add the whole floor to its
+// version vector.
 
 #include <cstdint>
 

@@ -42,8 +42,8 @@ class RowType {
   // Returns false if the encoded row certainly has no baseline that has outlived its total (rule 13).
   virtual bool may_hold_old_baselines(BytesView /*row*/) const { return false; }
 
-  // Of a sorted collection: a string that no other item of the key has, and that compares as the items are
-  // ordered. Requires: the row has a live dot.
+  // Returns the sort key of an item of a sorted collection. No other item of the key has the same sort key,
+  // and sort keys compare as the items are ordered. Requires: the row has a live dot.
   virtual Bytes sort_key(const Row& /*row*/) const { return {}; }
 
   // -- Parts of deltas: the fields between the tag and the deadlines (crdt/deltas/delta_codec.h).

@@ -26,7 +26,7 @@ class Rows {
   // from <= key < to in order; the visitor returns false to stop and must not change rows.
   virtual void walk(BytesView from, BytesView to,
                     const std::function<bool(BytesView key, BytesView row)>& visit) = 0;
-  // The same rows in descending order.
+  // Visits the same rows as walk(), in descending order.
   virtual void walk_back(BytesView from, BytesView to, const Visitor& visit) = 0;
   // Something of the key with this prefix expires then, or has to be looked at.
   virtual void note_deadline(BytesView, uint64_t) {}

@@ -14,7 +14,7 @@ constexpr size_t kNodeHeadBytes = 1 + kNodeNumberBytes, kLinkBytes = size_t{2} *
 constexpr size_t kEntriesToSplit = 4;
 constexpr uint64_t kRootId = 0;
 
-// What an inner node says about one of its children. No string of the child is less than `bound`, unless the
+// An inner node's entry for one of its children. No string of the child is less than `bound`, unless the
 // child is the first. The entries of a leaf have the bound alone.
 struct TreeLink {
   Bytes bound;

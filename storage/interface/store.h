@@ -142,7 +142,7 @@ class Store {
   // when a damaged row was met (it is skipped and the walk goes on). `steps`: nullptr for as many as it
   // takes.
   virtual bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) = 0;
-  // The same rows in descending order.
+  // Visits the same rows as walk(), in descending order.
   virtual bool walk_back(BytesView from, BytesView to, const RowVisitor& visit) = 0;
   virtual Found get_meta(BytesView key, Bytes& value) = 0;
   virtual bool walk_meta(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps) = 0;

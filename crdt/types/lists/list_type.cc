@@ -1,5 +1,5 @@
-// What the common code asks of lists (crdt/replica/data_type.h and piece_type.h). The common rules merge
-// their rows completely.
+// Implements the interfaces of crdt/replica/data_type.h and piece_type.h for lists. The common rules merge
+// the rows of lists completely.
 //
 // A superseded write journals nothing. Its client was told that the outcome is unknown, and may have pushed
 // the item again.

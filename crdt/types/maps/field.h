@@ -30,7 +30,7 @@ void read_field_part(Reader& reader, Part& part);
 Status check_fields(const std::vector<BytesView>& names, RowTag tag);
 // Returns the journal record of `l`, which is one of the field's live dots `live`.
 JournalRecord field_record(RowTag tag, const Live& l, const std::vector<Live>& live, const Bytes& field);
-// The same for a stored row, whose totals may be folded.
+// Returns the journal record for a stored row, whose totals may be folded.
 JournalRecord field_record(RowTag tag, const Live& l, const Row& row);
 // Returns the part that removes everything from the field, and journals what a read does not show (rule 6).
 // A read shows nothing of the field unless `map_shown`.
