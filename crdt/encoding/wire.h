@@ -81,6 +81,12 @@ class Reader {
     ++at_;
     return true;
   }
+  // Takes these bytes of MessagePack and returns true if they come next. Otherwise nothing is taken.
+  bool try_raw(BytesView encoded) {
+    if (!ok() || !rest().starts_with(encoded)) return false;
+    at_ += encoded.size();
+    return true;
+  }
   BytesView bin() {
     if (end_ - at_ >= 2 && byte_at(at_) == 0xc4 && byte_at(at_ + 1) <= end_ - at_ - 2) {
       const BytesView out(at_ + 2, byte_at(at_ + 1));

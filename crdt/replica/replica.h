@@ -200,6 +200,7 @@ class Replica {
   void walk_stored(BytesView from, BytesView to, const Rows::Visitor& visit) const {
     rows_.walk(from, to, visit);
   }
+  bool get_stored(BytesView row_key, Bytes& row) const { return rows_.get(row_key, row); }
   // Merges the update `dot`, which changes one row's digest from `before` to `after`. The caller stores the
   // row. Requires: is_quiet(), and the row is no item, and has neither deadlines nor baselines.
   void apply_row(const KeyPlace& key, BytesView row_key, const std::optional<Digest>& before,

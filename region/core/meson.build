@@ -48,6 +48,7 @@ region_core_with_canaries = files(
   'replica/acceptor.cc',
   'replica/conflict_index.cc',
   'replica/partition.cc',
+  'replica/partition_plain.cc',
   'replica/partition_folds.cc',
   'replica/partition_recovery.cc',
   'replica/partition_steps.cc',

@@ -1,10 +1,11 @@
-// The short way of a SET (crdt/types/strings/plain_set.h) beside the long one: the same bytes in deltas and
-// rows, the same clocks and digests, whatever the key was before.
+// The short paths of SET, INCR and GET (crdt/types/registers/plain_rows.h) beside the long ones: the same
+// replies, the same bytes in deltas and rows, and the same clocks and digests, whatever the key was before.
 
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
 #include "crdt/encoding/codec.h"
+#include "crdt/types/counters/plain_add.h"
 #include "crdt/types/strings/plain_set.h"
 #include "crdt/types/strings/strings.h"
 #include "tests/crdt/site.h"
@@ -41,7 +42,7 @@ struct Ways {
     }
     ++plain;
     const std::optional<Digest> before = at->before;
-    strings::PlainRow row;
+    PlainRow row;
     const Bytes delta =
         strings::set_plain(shorter.replica, std::move(*at), key, value, dot, stamp, form, row);
     shorter.rows.put(row.key, std::move(row.row), false);
@@ -58,6 +59,39 @@ struct Ways {
     ++followed;
     row = strings::enter_plain(follower.replica, std::move(*there), read->live, read->dot);
     follower.rows.put(row.key, std::move(row.row), false);
+  }
+  void add(KeyView key, int64_t amount) {
+    const Dot dot{longer.actor, longer.counter + 1};
+    const auto mutation = counters::add(longer.replica, key, amount, dot, longer.hlc());
+    int64_t sum = 0;
+    auto add = counters::prepare_plain(shorter.replica, {key, dot}, amount, sum);
+    if (!mutation) {
+      REQUIRE_FALSE(add);
+      return;
+    }
+    shorter.counter = ++longer.counter;
+    REQUIRE(longer.replica.apply(*mutation->delta));
+    const Bytes expected = encode(*mutation->delta);
+    if (add) {
+      REQUIRE(std::to_string(sum) == mutation->value);
+      REQUIRE(to_hex_of(counters::encode(*add)) == to_hex_of(expected));
+    }
+    plain += enter(shorter, std::move(add), *mutation->delta);
+    followed += enter(follower, counters::prepare_plain(follower.replica, expected), *mutation->delta);
+    REQUIRE_FALSE(counters::prepare_plain(follower.replica, expected));  // It has the update now.
+  }
+  // Returns 1 if the site has taken the short path.
+  static int enter(Site& site, std::optional<counters::PlainAdd>&& add, const Delta& delta) {
+    if (!add) {
+      REQUIRE(site.replica.apply(delta));
+      return 0;
+    }
+    PlainRow row = counters::enter_plain(site.replica, std::move(*add));
+    site.rows.put(row.key, std::move(row.row), false);
+    return 1;
+  }
+  void take(const Mutation& mutation) {
+    for (Site* site : {&shorter, &follower, &longer}) REQUIRE(site->take(mutation));
   }
   static std::string to_hex_of(BytesView bytes) {
     std::string out;
@@ -139,7 +173,7 @@ TEST_CASE("plain set: its follower has seen something else, it looks for itself"
   auto at = strings::plain_place(one.replica, "k");
   REQUIRE(at);
   const Dot dot = one.dot();
-  strings::PlainRow row;
+  PlainRow row;
   const Bytes delta =
       strings::set_plain(one.replica, std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
   const auto read = strings::read_plain(delta);
@@ -157,7 +191,7 @@ TEST_CASE("plain set: the coordinator has lost the row unnoticed, its follower l
   REQUIRE(at);
   REQUIRE_FALSE(at->before);
   const Dot dot = one.dot();
-  strings::PlainRow row;
+  PlainRow row;
   const Bytes delta =
       strings::set_plain(one.replica, std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
   const auto there = strings::plain_place(other.replica, *strings::read_plain(delta), std::nullopt);
@@ -175,4 +209,93 @@ TEST_CASE("plain set: deltas of other updates, cut short and foreign bytes, are 
   CHECK_FALSE(strings::read_plain(encode(*one.add("n", 1).delta)));
   CHECK_FALSE(strings::read_plain(encode(*one.sadd("s", {"a"}).delta)));
   CHECK_FALSE(strings::read_plain(encode(*one.del("k").delta)));
+}
+
+TEST_CASE("plain increment: any key before, the result equals that of the long path", "[crdt]") {
+  constexpr std::array<int64_t, 6> kAmounts{0, 1, -300, 70'000, INT64_MAX / 2, INT64_MIN / 2};
+  int plain = 0, followed = 0;
+  for (uint64_t seed = 1; seed <= 30; ++seed) {
+    Ways ways;
+    Site elsewhere(2);
+    Prng dice(seed);
+    for (int i = 0; i < 200; ++i) {
+      const Bytes key = "n" + std::to_string(dice.below(8));
+      switch (dice.below(40)) {
+        case 0:
+          ways.write([&](Site& site) { return site.del(key); });
+          break;
+        case 1:
+          ways.set(key, dice.chance(1, 2) ? "7" : "text");
+          break;
+        case 2:
+          ways.take(elsewhere.sadd("s", {"x"}));
+          ways.add("s", 1);
+          break;
+        case 3:
+        case 4:
+          ways.take(elsewhere.add(key, -5));
+          break;
+        case 5:
+          ways.take(elsewhere.run(counters::add(elsewhere.replica, "decimal", *Decimal::parse("2"),
+                                                elsewhere.dot(), elsewhere.hlc())));
+          ways.add("decimal", 1);
+          break;
+        default:
+          ways.add(KeyView(key, dice.chance(1, 4) ? 3 : 0), kAmounts[dice.below(kAmounts.size())]);
+      }
+    }
+    ways.require_same();
+    plain += ways.plain;
+    followed += ways.followed;
+  }
+  CHECK(plain > 2000);
+  CHECK(followed > plain);  // A follower looks only at the total that changes.
+}
+
+TEST_CASE("plain increment: totals of finished starts, the long path folds them", "[crdt]") {
+  Site before(1), later(1), now(1);
+  later.actor.start = 2;
+  now.actor.start = 3;
+  for (Site* site : {&before, &later}) REQUIRE(now.take(site->add("n", 1)));
+  const PlainHead head{"n", now.dot()};
+  int64_t sum = 0;
+  CHECK(counters::prepare_plain(now.replica, head, 1, sum));
+  CHECK(sum == 3);
+  now.replica.note_stable_floors(now.replica.clock());
+  CHECK_FALSE(counters::prepare_plain(now.replica, head, 1, sum));
+}
+
+TEST_CASE("plain increment: out of order, cut short or of another kind, the follower takes the long path",
+          "[crdt]") {
+  Site one(1), other(2);
+  const Bytes first = encode(*one.add("n", 1).delta), second = encode(*one.add("n", 1).delta);
+  REQUIRE(counters::prepare_plain(other.replica, first));
+  CHECK_FALSE(counters::prepare_plain(other.replica, second));
+  for (size_t size = 0; size < first.size(); ++size)
+    CHECK_FALSE(counters::prepare_plain(other.replica, BytesView(first).substr(0, size)));
+  CHECK_FALSE(counters::prepare_plain(other.replica, first + '\0'));
+  CHECK_FALSE(counters::prepare_plain(other.replica, encode(*one.del("n").delta)));
+  CHECK_FALSE(counters::prepare_plain(other.replica, encode(*one.set("k", "v").delta)));
+  CHECK_FALSE(counters::prepare_plain(other.replica, encode(*one.hadd("m", "f", 1).delta)));
+}
+
+TEST_CASE("plain read: any key, the reply equals that of the long path", "[crdt]") {
+  Site plain(1), dated(2), one(3), other(4);
+  dated.dated(strings::set(dated.replica, "dated", "v", dated.dot(), dated.hlc()), 5'000);
+  REQUIRE(dated.replica.dated());  // It never takes the short path.
+  for (const Mutation& update :
+       {one.set("string", "v"), one.set("empty", ""), one.add("counter", 4), other.add("counter", -9),
+        one.add("too large", INT64_MAX), other.add("too large", 1), one.set("both", "5"), one.add("both", 1),
+        one.set("siblings", "a"), other.set("siblings", "b"), one.set("hiding", "v"),
+        other.sadd("hiding", {"x"}), one.add("reset", 3), one.del("reset"), one.add("reset", 2)})
+    REQUIRE((plain.take(update) && dated.take(update)));
+  for (const BytesView key :
+       {"absent", "string", "empty", "counter", "too large", "both", "siblings", "hiding", "reset"}) {
+    CAPTURE(key);
+    const auto found = strings::read(plain.replica, key), expected = strings::read(dated.replica, key);
+    REQUIRE(found.has_value() == expected.has_value());
+    if (found)
+      CHECK(std::tie(found->type, found->value, found->hidden, found->until_ms) ==
+            std::tie(expected->type, expected->value, expected->hidden, expected->until_ms));
+  }
 }

@@ -6,7 +6,7 @@
 
 #include <optional>
 
-#include "crdt/replica/replica.h"
+#include "crdt/types/registers/plain_rows.h"
 
 namespace atolldb::crdt::strings {
 
@@ -15,11 +15,6 @@ struct PlainPlace {
   KeyPlace key;
   Bytes prefix;                  // of the key's rows
   std::optional<Digest> before;  // of the row that is there, if there is one
-};
-
-// The row that a plain SET leaves. The caller stores it together with the update.
-struct PlainRow {
-  Bytes key, row;
 };
 
 // The update of a plain SET that another replica has made. The views borrow from the encoded delta.

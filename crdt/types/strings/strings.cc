@@ -4,12 +4,46 @@
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/registers/folded_totals.h"
+#include "crdt/types/registers/plain_rows.h"
 #include "crdt/types/registers/register_conflicts.h"
 
 namespace atolldb::crdt::strings {
 
+namespace {
+
+// The short path of a read, for a key that is absent, one plain string, or plain totals. Returns nothing for
+// any other key. A dated replica has many other keys, which would be read twice.
+std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
+  if (replica.dated() || !replica.is_quiet()) return std::nullopt;
+  const Bytes prefix = key_prefix(replica.place_of(name), name);
+  Shown out;
+  std::optional<Int128> sum;
+  bool plain = true;
+  const auto visit = [&](BytesView row_key, BytesView row) {
+    const auto tag = static_cast<RowTag>(row_key[prefix.size()]);
+    if (const auto value = tag == RowTag::string ? read_plain_string(row) : std::nullopt) {
+      out.type = Type::string;
+      out.value = *value;
+      return true;
+    }
+    const auto total = tag == RowTag::total && out.type == Type::none ? read_plain_total(row) : std::nullopt;
+    if (total) sum = sum.value_or(0) + total->sum;
+    return plain = total.has_value();
+  };
+  replica.walk_stored(prefix, key_end(prefix), std::cref(visit));
+  if (!plain || (sum && !fits_64_bits(*sum))) return std::nullopt;
+  if (sum) {
+    out.type = Type::string;
+    out.value = to_decimal(*sum);
+  }
+  return out;
+}
+
+}  // namespace
+
 Result<Shown> read(Replica& replica, KeyView name) {
   if (Status checked = check_key(name); !checked) return checked.error();
+  if (std::optional<Shown> plain = show_plain(replica, name)) return std::move(*plain);
   KeyState key(replica, name, KeyState::to_read);
   Shown out;
   out.type = key.type();

@@ -222,6 +222,13 @@ class Coordinator {
   void write(const Request& request, const ReplyTo& to, Instant deadline);
   bool set_plain(const Request& request, const ReplyTo& to, Instant deadline, const Dot& dot,
                  crdt::Hlc stamp);
+  struct NewUpdate {
+    Dot dot;
+    crdt::Hlc stamp;
+    BytesView request_id;
+  };
+  bool add_plain(const Request& request, const ReplyTo& to, Instant deadline, const NewUpdate& update,
+                 const std::shared_ptr<const KeyUnsettled>& in_flight);
   void wait_for_copies(const Request& request, PendingAnswer&& answer, const Dot& dot, crdt::Hlc stamp);
   PendingAnswer answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                           Response&& response) const;

@@ -301,6 +301,7 @@ void Coordinator::write(const Request& request, const ReplyTo& from, Instant dea
   const crdt::Hlc stamp = next_stamp();
   partition_.data().set_time(stamp.wall_ms());
   if (request_id.empty() && !is_hinted && !is_lone && set_plain(request, to, deadline, dot, stamp)) return;
+  if (add_plain(request, to, deadline, {dot, stamp, request_id}, in_flight)) return;
   auto mutation = execute_write(node_, partition_, request, dot, stamp);
   if (node_.held.damaged.contains(partition_.id))
     return replies_.reject(to, Errc::unavailable, kBeingRepaired);
@@ -357,7 +358,7 @@ bool Coordinator::set_plain(const Request& request, const ReplyTo& to, Instant d
   if (request.op != Op::set || request.expiry.kind != Expiry::Kind::none || is_conditional(request))
     return false;
   if (request.value.size() > value_share(node_)) return false;  // the ordinary path refuses it
-  const auto set = partition_.set_plain(epoch_, request.key, request.value, dot, stamp);
+  const auto set = partition_.set_plain(epoch_, {request.key, dot}, request.value, stamp);
   if (!set) return false;
   if (!canary(Canary::watch_misses_plain_set)) work_.watches.note_change(request.key, node_.now.monotonic);
   Response response;
@@ -369,6 +370,25 @@ bool Coordinator::set_plain(const Request& request, const ReplyTo& to, Instant d
                      .forward = holds_value(request, to) ? &to : nullptr,
                      .value_bytes = request.value.size()});
   wait_for_copies(request, answer_to(request, to, deadline, std::move(response)), dot, stamp);
+  return true;
+}
+
+// Returns false, and changes nothing, if the request is no plain increment. `in_flight` holds the key's
+// earlier unsettled updates, which the sum reveals.
+bool Coordinator::add_plain(const Request& request, const ReplyTo& to, Instant deadline,
+                            const NewUpdate& update, const std::shared_ptr<const KeyUnsettled>& in_flight) {
+  if (request.op != Op::add || to.weak || request.expiry.kind != Expiry::Kind::none ||
+      is_conditional(request) || !has_right_arguments(request))
+    return false;
+  const auto added = partition_.add_plain(epoch_, {request.key, update.dot}, request.amount, update.stamp,
+                                          update.request_id);
+  if (!added) return false;
+  work_.watches.note_change(request.key, node_.now.monotonic);
+  PendingAnswer answer =
+      answer_to(request, to, deadline, {.found = true, .value = std::to_string(added->sum)});
+  if (tells_of_row(request.op)) wait_for_row(answer, in_flight);
+  send_entered(update.dot, Entry{update.stamp, update.request_id, added->delta});
+  wait_for_copies(request, std::move(answer), update.dot, update.stamp);
   return true;
 }
 

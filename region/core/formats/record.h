@@ -43,6 +43,8 @@ struct StartRecord {  // a process began; nothing of it is older
   uint32_t start = 0, random = 0;
   topology::RegionPlacements placement = {};  // that its data belongs to; none: written before there was one
 };
+// Room for the fields of a DeltaRecord beside its delta and its request id.
+inline constexpr size_t kRecordFixedBytes = 80;
 struct DeltaRecord {  // logging under an epoch promises it (rule 6)
   PartitionId partition{};
   Epoch epoch;

@@ -17,11 +17,11 @@ bool Acceptor::refuse_if_outdated(NodeNumber from, const Epoch& epoch) {
   return true;
 }
 
-// The append says which row its coordinator has replaced, so that this replica need not look.
+// The append of a plain SET says which row its coordinator has replaced, so that this replica need not look.
 std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
-  if (m.over == Append::Over::unsaid) return std::nullopt;
-  return partition_.merge_plain(m.epoch, entry,
-                                m.over == Append::Over::string ? std::optional(m.replaced) : std::nullopt);
+  if (m.over == Append::Over::unsaid) return partition_.merge_plain_add(m.epoch, entry);
+  return partition_.merge_plain_set(
+      m.epoch, entry, m.over == Append::Over::string ? std::optional(m.replaced) : std::nullopt);
 }
 
 void Acceptor::append(NodeNumber from, const Append& m) {

@@ -11,7 +11,6 @@
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kRecordFixedBytes = 80;  // of a delta's record, beside the delta and its request id
 constexpr uint64_t kLookAgainMs = 60'000;
 
 // An outcome enters under the epoch of its verdict: that takeover carried out nothing before W replicas had
@@ -94,61 +93,9 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   return Merged::merged;
 }
 
-// Nothing is to be noted of it but that it has entered.
 bool Partition::secure_space(size_t bytes) {
   constexpr size_t kMarginBytes = 2u << 10;  // for the key, the contexts and the record's own fields
   return journal_.store.secure_space(bytes + kMarginBytes, storage::IfNoSpace::refuse);
-}
-
-bool Partition::may_enter_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key) const {
-  return promised() == epoch && pending().empty() && is_fresh(dot, epoch, stamp) &&
-         !conflicts_.is_listed(key) && node_.store.has_room() && !held_.damaged.contains(id);
-}
-
-void Partition::log_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key, BytesView delta,
-                          crdt::strings::PlainRow&& row) {
-  storage::Batch batch;
-  batch.records.emplace_back().reserve(kRecordFixedBytes + delta.size());
-  encode(DeltaRecord{id, epoch, stamp, {}, delta}, batch.records.back());
-  const auto bytes = static_cast<uint32_t>(batch.records.back().size());
-  held_.rows.write(std::move(row), key.database() != 0, batch);
-  raise_stamp(stamp);
-  dirty_ = true;
-  if (coordinator_ == nullptr)
-    settling_.enter_unindexed(dot, key, stamp);
-  else
-    settling_.enter(dot, key, stamp);
-  const storage::LogPosition at = journal_.commit(std::move(batch));
-  logged_stamp_ = std::max(logged_stamp_, stamp);
-  outbox_.add({dot, at, bytes, false, 0});
-  entered_.note(at);
-}
-
-std::optional<Partition::PlainSet> Partition::set_plain(const Epoch& epoch, KeyView key, BytesView value,
-                                                        const Dot& dot, crdt::Hlc stamp) {
-  if (!may_enter_plain(epoch, dot, stamp, key) || prune_journalled(key) != nullptr ||
-      !secure_space(value.size()))
-    return std::nullopt;
-  auto at = crdt::strings::plain_place(data_, key);
-  if (!at || held_.damaged.contains(id)) return std::nullopt;
-  PlainSet out{{}, at->before};
-  crdt::strings::PlainRow row;
-  out.delta = crdt::strings::set_plain(data_, std::move(*at), key, value, dot, stamp, node_.dot_form(), row);
-  log_plain(epoch, dot, stamp, key, out.delta, std::move(row));
-  return out;
-}
-
-std::optional<Dot> Partition::merge_plain(const Epoch& epoch, const Entry& entry,
-                                          const std::optional<crdt::Digest>& before) {
-  const auto delta = crdt::strings::read_plain(entry.delta);
-  if (!delta || !may_enter_plain(epoch, delta->dot, entry.stamp, delta->key) ||
-      !secure_space(entry.delta.size()))
-    return std::nullopt;
-  auto at = crdt::strings::plain_place(data_, *delta, before);
-  if (!at || held_.damaged.contains(id)) return std::nullopt;
-  log_plain(epoch, delta->dot, entry.stamp, delta->key, entry.delta,
-            crdt::strings::enter_plain(data_, std::move(*at), delta->live, delta->dot));
-  return delta->dot;
 }
 
 bool Partition::log_stamp(crdt::Hlc to) {

@@ -1,8 +1,8 @@
 #pragma once
 // One replica of one partition: the data with its clock, and what the protocol knows of it, each part in a
 // class of its own. An update enters through merge(), whoever brings it: a write, an append, another region,
-// a leader election or a replay. The exception is an unconditional SET of a plain string, which takes the
-// fast path set_plain() or merge_plain() to the same result. Owned by Node.
+// a leader election or a replay. The exceptions are plain SETs and increments, whose short paths
+// (partition_plain.cc) lead to the same result. Owned by Node.
 
 #include <algorithm>
 #include <array>
@@ -16,7 +16,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/deltas/delta.h"
 #include "crdt/replica/replica.h"
-#include "crdt/types/strings/plain_set.h"
+#include "crdt/types/registers/plain_rows.h"
 #include "region/core/formats/record.h"
 #include "region/core/replica/conditional_writes.h"
 #include "region/core/replica/conflict_index.h"
@@ -100,17 +100,23 @@ class Partition {
   void finish_merge();
   // Secures the log's space for a write of about `bytes`, which merge() then finds. False: the disk has none.
   bool secure_space(size_t bytes);
-  // The same for a SET without conditions, where it is plain what becomes of it (crdt::Replica::set_plain).
-  // Nothing: it is to be merged as ever.
+  // The short paths of merge(). Each returns nothing, and changes nothing, if the update needs the long path.
+  // The coordinator calls set_plain() and add_plain(), which return the encoded update.
   struct PlainSet {
     Bytes delta;
     std::optional<crdt::Digest> before;  // of the row that it replaces
   };
-  std::optional<PlainSet> set_plain(const Epoch& epoch, KeyView key, BytesView value, const Dot& dot,
+  struct PlainAdd {
+    Bytes delta;
+    int64_t sum = 0;
+  };
+  std::optional<PlainSet> set_plain(const Epoch& epoch, const crdt::PlainHead& head, BytesView value,
                                     crdt::Hlc stamp);
-  // And for an entry that the coordinator has made so.
-  std::optional<Dot> merge_plain(const Epoch& epoch, const Entry& entry,
-                                 const std::optional<crdt::Digest>& before);
+  std::optional<PlainAdd> add_plain(const Epoch& epoch, const crdt::PlainHead& head, int64_t amount,
+                                    crdt::Hlc stamp, BytesView request_id);
+  std::optional<Dot> merge_plain_set(const Epoch& epoch, const Entry& entry,
+                                     const std::optional<crdt::Digest>& before);
+  std::optional<Dot> merge_plain_add(const Epoch& epoch, const Entry& entry);
   // The highest counter of the actor that is known here, of writes that wait too.
   uint64_t last_of(const Actor& actor) const {
     uint64_t forgotten = 0;
@@ -394,9 +400,8 @@ class Partition {
   void note_fold(const crdt::Delta& delta);
   bool needs_half_merged(const Request& request) const;
   void note_journalled(const crdt::Delta& delta);
-  bool may_enter_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key) const;
-  void log_plain(const Epoch& epoch, const Dot& dot, crdt::Hlc stamp, KeyView key, BytesView delta,
-                 crdt::strings::PlainRow&& row);
+  bool may_enter_plain(const Epoch& epoch, const crdt::PlainHead& head, crdt::Hlc stamp) const;
+  void log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry, crdt::PlainRow&& row);
   void keep(const Dot& dot, Pending&& pending);
   bool stands_in_order(const Pending& pending, const crdt::Delta& delta) const;
   bool log_outcome(const Pending& pending, const crdt::Delta& delta);

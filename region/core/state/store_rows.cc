@@ -66,7 +66,7 @@ void StoreRows::walk_back(BytesView from, BytesView to, const Visitor& visit) {
   });
 }
 
-void StoreRows::write(crdt::strings::PlainRow&& row, bool named, storage::Batch& batch) {
+void StoreRows::write(crdt::PlainRow&& row, bool named, storage::Batch& batch) {
   ensure(pending_.empty(), "a row that is written alone has nothing before it");
   if (named) forms_ = std::max(forms_, kFormsOfNewRows);
   batch.rows.push_back({std::move(row.key), std::move(row.row), false});

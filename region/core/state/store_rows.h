@@ -11,7 +11,7 @@
 #include "crdt/replica/indexed_rows.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/changed_rows.h"
-#include "crdt/types/strings/plain_set.h"
+#include "crdt/types/registers/plain_rows.h"
 #include "region/core/formats/forms.h"
 #include "region/core/state/deadline_index.h"
 #include "region/core/state/old_baselines.h"
@@ -41,7 +41,7 @@ class StoreRows final : public crdt::IndexedRows {
             storage::Steps& steps);
 
   // Writes one row with `batch`. Requires: nothing waits for drain().
-  void write(crdt::strings::PlainRow&& row, bool named, storage::Batch& batch);
+  void write(crdt::PlainRow&& row, bool named, storage::Batch& batch);
 
   void note_deadline(BytesView prefix, uint64_t at_ms) override {
     deadlines_.note(prefix, at_ms);

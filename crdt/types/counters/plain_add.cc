@@ -1,0 +1,109 @@
+#include "crdt/types/counters/plain_add.h"
+
+#include "crdt/encoding/codec.h"
+#include "crdt/types/counters/counters.h"
+
+namespace atolldb::crdt::counters {
+
+namespace {
+
+// The update has no contexts and one part, which is that of a total. The part's actor follows.
+constexpr BytesView kBeforeActor("\x90\x91\x97\x03", 4);
+static_assert(static_cast<char>(RowTag::total) == kBeforeActor.back());
+// The part has seen no context and no further dots.
+constexpr BytesView kBehindActor("\x00\x90", 2);
+constexpr BytesView kNoBaseline("\xc0", 1);
+
+// Most counters have no expiry time, but those of a dated replica often have one, and would be read twice.
+bool may_take_short_path(const Replica& replica) { return replica.is_quiet() && !replica.dated(); }
+
+void write_plain_total(Writer& writer, const PlainTotal& total) {
+  writer.array(3);
+  writer.uint(total.counter);
+  writer.uint(total.started);
+  writer.int128(total.sum);
+}
+
+}  // namespace
+
+std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& head, int64_t amount,
+                                      int64_t& sum) {
+  if (!may_take_short_path(replica) || !check_key(head.key)) return std::nullopt;
+  PlainAdd out{.head = head, .place = replica.place_of(head.key)};
+  const Bytes prefix = key_prefix(out.place, head.key);
+  out.row_key = row_key(prefix, total_row(head.dot.actor));
+  out.total = {head.dot.counter, head.dot.counter, amount};
+  Int128 all = amount;
+  std::optional<NodeNumber> node_before;
+  bool plain = true;
+  const auto visit = [&](BytesView key, BytesView row) {
+    const bool is_total = key[prefix.size()] == static_cast<char>(RowTag::total);
+    const std::optional<PlainTotal> total = is_total ? read_plain_total(row) : std::nullopt;
+    if (!total) return plain = false;
+    const Actor actor = unpack_actor(key.substr(prefix.size() + 1, kActorBytes));
+    // The long path folds the totals of a node's finished starts.
+    if (node_before == actor.node && replica.stable_floors().contains({actor, total->counter}))
+      return plain = false;
+    node_before = actor.node;
+    all += total->sum;
+    if (actor != head.dot.actor) return true;
+    out.before = digest_of_plain(key, row);
+    out.after_add = total->counter;
+    out.total = {head.dot.counter, total->started, total->sum + amount};
+    return true;
+  };
+  replica.walk_stored(prefix, key_end(prefix), std::cref(visit));
+  if (!plain || !fits_64_bits(all)) return std::nullopt;
+  sum = static_cast<int64_t>(all);
+  return out;
+}
+
+// Unlike the follower of a SET, this one reads its row: the update has no context that could prove the two
+// replicas equal.
+std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
+  if (!may_take_short_path(replica)) return std::nullopt;
+  Reader reader(delta);
+  const std::optional<PlainHead> head = read_plain_head(reader);
+  if (!head || !reader.try_raw(kBeforeActor) || read_actor(reader) != head->dot.actor ||
+      !reader.try_raw(kBehindActor))
+    return std::nullopt;
+  const uint64_t after_add = reader.uint();
+  const std::optional<PlainTotal> total = read_plain_total(reader);
+  if (!total || reader.rest() != kNoBaseline || total->counter != head->dot.counter ||
+      after_add >= total->counter || replica.clock().contains(head->dot))
+    return std::nullopt;
+  PlainAdd out{.head = *head, .place = replica.placement().place(head->key), .total = *total};
+  if (out.place.partition != replica.partition()) return std::nullopt;
+  out.row_key = row_key(key_prefix(out.place, head->key), total_row(head->dot.actor));
+  if (Bytes row; replica.get_stored(out.row_key, row)) {
+    const std::optional<PlainTotal> held = read_plain_total(row);
+    if (!held) return std::nullopt;
+    out.before = digest_of_plain(out.row_key, row);
+    out.after_add = held->counter;
+  }
+  return out.after_add == after_add ? std::optional(std::move(out)) : std::nullopt;
+}
+
+Bytes encode(const PlainAdd& add) {
+  constexpr size_t kFixedBytesMax = 112;
+  Bytes delta;
+  delta.reserve(kFixedBytesMax + add.head.key.size());
+  Writer writer(delta);
+  write(writer, add.head);
+  writer.raw(kBeforeActor);
+  write(writer, add.head.dot.actor);
+  writer.raw(kBehindActor);
+  writer.uint(add.after_add);
+  write_plain_total(writer, add.total);
+  writer.raw(kNoBaseline);
+  return delta;
+}
+
+PlainRow enter_plain(Replica& replica, PlainAdd&& add) {
+  Bytes live;
+  Writer writer(live);
+  write_plain_total(writer, add.total);
+  return crdt::enter_plain(replica, add.place, std::move(add.row_key), add.before, live, add.head.dot);
+}
+
+}  // namespace atolldb::crdt::counters

@@ -1,0 +1,92 @@
+#include "crdt/types/registers/plain_rows.h"
+
+#include "crdt/encoding/codec.h"
+#include "crdt/rows/totals.h"
+#include "crdt/types/registers/register_codec.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+// A row of version 1 begins with the head. The tail says that the row has no baseline and no context.
+constexpr BytesView kPlainRowHead("\x95\x01\x00", 3), kPlainRowTail("\xc0\x90", 2);
+
+// Writes a dot set that holds only this dot.
+void write_alone(Writer& writer, const Dot& dot) {
+  writer.array(3);
+  write(writer, dot.actor);
+  writer.uint(dot.counter == 1 ? 1 : 0);
+  writer.array(dot.counter == 1 ? 0 : 2);
+  for (int i = 0; dot.counter > 1 && i < 2; ++i) writer.uint(dot.counter);
+}
+
+// Returns a dot with the counter 0 if the dot set does not hold exactly one dot.
+Dot read_alone(Reader& reader) {
+  if (reader.array() != 3) return {};
+  const Actor actor = read_actor(reader);
+  const uint64_t base = reader.uint();
+  const size_t bounds = reader.array();
+  if (bounds == 0) return {actor, base == 1 ? 1U : 0U};
+  const uint64_t first = reader.uint(kDotCounterMax);
+  return {actor, bounds == 2 && base == 0 && reader.uint() == first ? first : 0};
+}
+
+}  // namespace
+
+std::optional<BytesView> read_plain_string(BytesView row) {
+  if (!row.starts_with(kPlainRowHead)) return std::nullopt;
+  Reader reader(row.substr(kPlainRowHead.size()));
+  if (reader.array() != 3) return std::nullopt;
+  reader.bin();   // the dot
+  reader.uint();  // the timestamp
+  const BytesView value = reader.bin();
+  return reader.ok() && reader.rest() == kPlainRowTail ? std::optional(value) : std::nullopt;
+}
+
+std::optional<PlainTotal> read_plain_total(Reader& reader) {
+  if (reader.array() != 3) return std::nullopt;
+  const Live total = read_total(reader, {});
+  if (!reader.ok() || is_decimal_sum(total.sum)) return std::nullopt;
+  return PlainTotal{total.dot.counter, total.started, total.sum};
+}
+
+std::optional<PlainTotal> read_plain_total(BytesView row) {
+  if (!row.starts_with(kPlainRowHead)) return std::nullopt;
+  Reader reader(row.substr(kPlainRowHead.size()));
+  const std::optional<PlainTotal> total = read_plain_total(reader);
+  return reader.rest() == kPlainRowTail ? total : std::nullopt;
+}
+
+Digest digest_of_plain(BytesView row_key, BytesView row) {
+  return hash_of(row_key, row.substr(0, row.size() - kPlainRowTail.size()));
+}
+
+PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
+                     const std::optional<Digest>& before, BytesView live, const Dot& dot) {
+  PlainRow out{std::move(row_key), {}};
+  out.row.reserve(kPlainRowHead.size() + live.size() + kPlainRowTail.size());
+  out.row.append(kPlainRowHead).append(live).append(kPlainRowTail);
+  replica.apply_row(place, out.key, before, digest_of_plain(out.key, out.row), dot);
+  return out;
+}
+
+void write(Writer& writer, const PlainHead& head) {
+  const bool names_database = head.key.database() != 0;
+  writer.array(names_database ? 6 : 5);
+  writer.uint(names_database ? 2 : 1);
+  writer.bin(head.key.bytes());
+  if (names_database) writer.uint(head.key.database());
+  write_alone(writer, head.dot);
+}
+
+std::optional<PlainHead> read_plain_head(Reader& reader) {
+  const size_t fields = reader.array();
+  if ((fields != 5 && fields != 6) || reader.uint() != fields - 4) return std::nullopt;
+  const BytesView key = reader.bin(kKeyBytesMax);
+  const auto database = static_cast<uint8_t>(fields == 6 ? reader.uint(kDatabases - 1) : 0);
+  const Dot dot = read_alone(reader);
+  if (!reader.ok() || dot.counter == 0) return std::nullopt;
+  return PlainHead{KeyView(key, database), dot};
+}
+
+}  // namespace atolldb::crdt

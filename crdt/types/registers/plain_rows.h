@@ -1,0 +1,46 @@
+#pragma once
+// What the short paths of SET, INCR and GET share. A row is *plain* if it has exactly one live dot, and
+// neither an expiry time, a baseline nor a retained context. The short paths read and write such rows and
+// their updates as bytes, without building a Row or a Delta.
+
+#include <optional>
+
+#include "crdt/encoding/wire.h"
+#include "crdt/replica/replica.h"
+
+namespace atolldb::crdt {
+
+// The row that a short path leaves. The caller stores it together with the update.
+struct PlainRow {
+  Bytes key, row;
+};
+
+// The integer total of one actor.
+struct PlainTotal {
+  uint64_t counter = 0, started = 0;
+  Int128 sum = 0;
+};
+
+// Each function returns nothing if the stored row is not plain.
+std::optional<BytesView> read_plain_string(BytesView row);
+std::optional<PlainTotal> read_plain_total(BytesView row);
+// Reads a total as rows and updates encode it. Returns nothing if the total is decimal or invalid.
+std::optional<PlainTotal> read_plain_total(Reader& reader);
+
+Digest digest_of_plain(BytesView row_key, BytesView row);
+
+// Merges the update `dot`, which replaces the row with the digest `before`, except for storing the new row.
+// `live` is the encoding of the new row's live dot. Requires: replica.is_quiet().
+PlainRow enter_plain(Replica& replica, const KeyPlace& place, Bytes&& row_key,
+                     const std::optional<Digest>& before, BytesView live, const Dot& dot);
+
+// The fields of an update before its contexts. The key borrows from the encoded update.
+struct PlainHead {
+  KeyView key;
+  Dot dot;
+};
+void write(Writer& writer, const PlainHead& head);
+// Returns nothing if the update has expiry times, several dots or predecessors.
+std::optional<PlainHead> read_plain_head(Reader& reader);
+
+}  // namespace atolldb::crdt
