@@ -80,6 +80,12 @@ TEST_CASE("ring links: frames of every size flow both ways, whole and in order",
   std::vector<Bytes> frames{"", Bytes("\0\xff\0", 3), Bytes(wan::kPeerFrameBytesMax, 'x')};
   for (size_t size : {1u, 16'377u, 16'378u, 16'379u, 70'000u, 300'000u}) frames.emplace_back(size, 'y');
   for (int i = 0; i < 500; ++i) frames.push_back("frame " + std::to_string(i));
+  // Large frames are sent in portions, so these frames differ from portion to portion.
+  for (const size_t size : {256U << 10, (256U << 10) + 1, 20U << 20}) {
+    Bytes& frame = *frames.emplace(frames.begin());
+    while (frame.size() < size) frame += std::to_string(frame.size());
+    frame.resize(size);
+  }
   for (const Bytes& frame : frames) REQUIRE(a.send(b, frame));
   for (int i = 0; i < 500; ++i) REQUIRE(b.send(a, std::to_string(i)));
   REQUIRE(c.send(a, "c"));

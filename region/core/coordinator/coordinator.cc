@@ -22,6 +22,7 @@ constexpr Duration kRecountEvery = Duration::millis(500);
 constexpr Duration kActiveWithin = Duration::seconds(3);
 constexpr size_t kPumpBytes = 512u << 10;
 constexpr size_t kAppendFixedBytes = 80;  // beside an entry's request id and delta
+constexpr size_t kSharedAppendBytesMax = 1024;
 
 Epoch epoch_for(const NodeState& node, const Partition& partition, uint32_t stage, bool alone) {
   if (alone && canary(Canary::lone_without_promise)) return partition.highest();
@@ -379,8 +380,11 @@ void Coordinator::send_fresh(NodeNumber to, Fresh& fresh) {
     append.entries.front().delta.remove_suffix(fresh.value_bytes);
     append.value_of_forward = fresh.forward->token;
   }
-  if (fresh.forward != nullptr) return work_.out.send(to, append);  // A large value is not copied twice.
-  fresh.append.reserve(kAppendFixedBytes + fresh.entry.request_id.size() + fresh.entry.delta.size());
+  const size_t bytes =
+      kAppendFixedBytes + fresh.entry.request_id.size() + append.entries.front().delta.size();
+  // Copying a large update twice takes longer than encoding the few fields around it again.
+  if (has_value || bytes >= kSharedAppendBytesMax) return work_.out.send(to, append, bytes);
+  fresh.append.reserve(bytes);
   encode(append, fresh.append);
   work_.out.send_encoded(to, fresh.append);
 }

@@ -114,6 +114,9 @@ struct FrameHeader {
   uint64_t large_update_rows = 0;  // see LargeUpdates
 };
 
+// Room for the fields of a Forward or a ForwardReply beside its request or response.
+inline constexpr size_t kForwardFixedBytes = 80;
+
 struct Append {  // rule 6
   PartitionId partition{};
   Epoch epoch;

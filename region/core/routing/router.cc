@@ -292,7 +292,7 @@ Placed Router::forward(Job& job, NodeNumber to) {
   Forward message{token, bytes, window.refused(), has_nobody_else(job, to), job.to.weak};
   if (is_read(job.request.op) && !node_.own.joining && partitions_.peek(job.partition) != nullptr)
     message.promised = partitions_.acceptor(job.partition).promise_for(to, node_.journal.durable);
-  work_.out.send(to, message);
+  work_.out.send(to, message, kForwardFixedBytes + bytes.size());
   job.sent_to = to;
   forwarded_.emplace_hint(forwarded_.end(), token, std::move(job));
   return Placed::yes;

@@ -12,10 +12,15 @@ namespace atolldb::region {
 Bytes& Outgoing::frame_for(NodeNumber to) {
   if (raw(to) >= frames_.size()) frames_.resize(size_t{raw(to)} + 1);
   Frames& frames = frames_[raw(to)];
-  if (!std::exchange(frames.any, true)) to_.push_back(to);
-  if (frames.last.size() < kPeerFrameTargetBytes) return frames.last;
-  full_frame_bytes_ += frames.last.size();
-  frames.full.push_back(std::exchange(frames.last, {}));
+  if (!std::exchange(frames.any, true)) {
+    to_.push_back(to);
+  } else {
+    const size_t bytes = frames.last.size() - head_bytes_;
+    if (bytes < kPeerFrameTargetBytes) return frames.last;
+    full_frame_bytes_ += bytes;
+    frames.full.push_back(std::exchange(frames.last, {}));
+  }
+  frames.last.resize(head_bytes_);
   return frames.last;
 }
 
@@ -72,28 +77,24 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
   if (to.in_order && is_sent_back(response)) refused_forwards_.note(to);
   const Response* const one[] = {&response};
   const Bytes bytes = encode_responses(one);
-  send(to.via, ForwardReply{to.token, bytes});
+  send(to.via, ForwardReply{to.token, bytes}, kForwardFixedBytes + bytes.size());
 }
 
 void Outgoing::take_frames(const FrameHeader& header, std::vector<std::pair<NodeNumber, Bytes>>& out) {
   const Bytes head = encode_header(header);
-  const auto add = [&](NodeNumber to, BytesView messages) {
-    Bytes& frame = out.emplace_back(to, Bytes()).second;
-    frame.reserve(head.size() + messages.size());
-    frame.append(head).append(messages);
-  };
   std::ranges::sort(to_);
   for (const NodeNumber to : to_) {
     Frames& frames = frames_[raw(to)];
-    for (const Bytes& full : frames.full) add(to, full);
-    add(to, frames.last);
+    for (Bytes& full : frames.full) out.emplace_back(to, std::move(full.replace(0, head_bytes_, head)));
     frames.full.clear();
+    frames.last.replace(0, head_bytes_, head);
+    out.emplace_back(to, frames.last.capacity() > kKeptMax ? std::exchange(frames.last, {}) : frames.last);
     frames.last.clear();
-    if (frames.last.capacity() > kKeptMax) frames.last = {};
     frames.any = false;
   }
   to_.clear();
   full_frame_bytes_ = 0;
+  head_bytes_ = head.size();
 }
 
 }  // namespace atolldb::region

@@ -26,6 +26,13 @@ class Outgoing {
   void send(NodeNumber to, const Message& message) {
     encode(message, frame_for(to));
   }
+  // The same for a message of up to `bytes`, which may be large: the frame grows only once.
+  template <typename Message>
+  void send(NodeNumber to, const Message& message, size_t bytes) {
+    Bytes& frame = frame_for(to);
+    if (frame.capacity() - frame.size() < bytes) frame.reserve(frame.size() + bytes);
+    encode(message, frame);
+  }
   // A sign of life: a frame goes out, if only its header.
   void beat(NodeNumber to) { frame_for(to); }
   void send_encoded(NodeNumber to, BytesView message) { frame_for(to).append(message); }
@@ -92,7 +99,8 @@ class Outgoing {
     crdt::DotSet dots, judged;
   };
   static constexpr size_t kKeptMax = 64u << 10;  // of what a frame's messages took, for the next ones
-  struct Frames {                                // their messages, encoded
+  // Each frame begins with head_bytes_ of room for its header, so that its messages need not be moved.
+  struct Frames {
     bool any = false;
     std::vector<Bytes> full;
     Bytes last;
@@ -106,6 +114,7 @@ class Outgoing {
   std::deque<PendingAck> acks_;  // likewise
   std::vector<Reply> replies_;
   size_t reply_bytes_ = 0, full_frame_bytes_ = 0;
+  size_t head_bytes_ = 0;  // The size of the last header, which the next one usually has, too.
   RefusedForwards refused_forwards_;
   Answered answered_;
 };

@@ -27,6 +27,7 @@ constexpr size_t kReadAtOnceBytes = 256u << 10;  // at once
 constexpr size_t kReadTurnBytes =
     8u << 20;  // of one connection in one turn: turns with large values are long
 constexpr size_t kSmallFrameBytes = 16u << 10;  // head and body in one record of TLS
+constexpr size_t kPortionBytes = 256u << 10;    // encrypted between two writes to the socket
 constexpr size_t kQueueBytesMax = 192u << 20;   // waiting for one peer
 constexpr size_t kKeptBytes = 1u << 20;         // of a queue's memory once it is empty
 constexpr size_t kTurnBytesMax = 4u << 20;      // handed out by one receive(), give or take one frame
@@ -392,21 +393,37 @@ void RingLinks::look(Instant now, std::vector<wan::SlowSend>& sending) {
   }
 }
 
-void RingLinks::write_frame(Connection& connection, BytesView frame) {
+// Encrypts the head of a frame of `size` bytes, and the first of those bytes.
+void RingLinks::begin_frame(Connection& connection, size_t size, BytesView first) {
   scratch_.clear();
-  append_big_endian(scratch_, wan::kFrameHeadBytes + frame.size(), kLengthBytes);
+  append_big_endian(scratch_, wan::kFrameHeadBytes + size, kLengthBytes);
   scratch_ += {static_cast<char>(wan::kFrameVersion), static_cast<char>(wan::FrameKind::node)};
-  const bool small = frame.size() + kHeadBytes <= kSmallFrameBytes;
-  if (small) scratch_ += frame;
+  const bool small = first.size() + kHeadBytes <= kSmallFrameBytes;
+  if (small) scratch_ += first;
   connection.session.write(scratch_);
-  if (!small) connection.session.write(frame);
+  if (!small) connection.session.write(first);
+}
+
+// While the socket takes each portion, all portions pass through the same memory. Memory for the whole of a
+// large frame would cost a page fault for each page.
+void RingLinks::send_in_portions(Connection& connection, BytesView frame) {
+  BytesView portion = frame.substr(0, kPortionBytes);
+  begin_frame(connection, frame.size(), portion);
+  while (!connection.session.broken()) {
+    frame.remove_prefix(portion.size());
+    if (connection.watched == EPOLLIN) flush(connection);
+    if (frame.empty() || connection.fd < 0) return;
+    portion = connection.watched == EPOLLIN ? frame.substr(0, kPortionBytes) : frame;
+    connection.session.write(portion);
+  }
+  end(connection, connection.session.problem());
 }
 
 void RingLinks::send_keepalive(BytesView frame) {
   const std::lock_guard lock(mutex_);
   for (auto& [number, link] : links_) {
     if (!link.up) continue;
-    if (link.connection->unsent() == 0) write_frame(*link.connection, frame);
+    if (link.connection->unsent() == 0) begin_frame(*link.connection, frame.size(), frame);
     send_output(*link.connection);
   }
 }
@@ -426,11 +443,7 @@ bool RingLinks::send(NodeNumber to, BytesView frame) {
     return false;
   }
   Connection& connection = *link->connection;
-  write_frame(connection, frame);
-  if (connection.session.broken())
-    end(connection, connection.session.problem());
-  else if (connection.watched == EPOLLIN)
-    flush(connection);
+  send_in_portions(connection, frame);
   ended_.clear();
   if (!link->up) {
     due(now_);  // the change is to be told

@@ -95,7 +95,8 @@ class RingLinks {
   void take_frames(Connection& connection);
   void deliver(Connection& connection);
   void opened(Connection& connection);
-  void write_frame(Connection& connection, BytesView frame);
+  void begin_frame(Connection& connection, size_t size, BytesView first);
+  void send_in_portions(Connection& connection, BytesView frame);
   static int send_output(Connection& connection);
   void flush(Connection& connection);
   void watch(Connection& connection, uint32_t events);

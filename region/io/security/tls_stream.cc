@@ -15,6 +15,7 @@ namespace {
 
 constexpr uint64_t kRecordsMax = uint64_t{1} << 24;  // under one key (RFC 8446, 5.5)
 constexpr size_t kRecordBytesMax = SSL3_RT_MAX_PLAIN_LENGTH;
+constexpr size_t kRecordOverheadMax = 32;  // of the AEAD cipher suites
 
 // SSL_get_error() takes an earlier error of the thread for its own. Clearing costs as much as decrypting
 // does.
@@ -137,6 +138,9 @@ void TlsStream::write(BytesView plain) {
   forget_errors();
   records_ += 1 + plain.size() / kRecordBytesMax;
   if (records_ > kRecordsMax) change_keys();
+  if (plain.size() > kRecordBytesMax)  // The output grows once, and not record by record.
+    output_.reserve(output_.size() + plain.size() +
+                    (1 + plain.size() / kRecordBytesMax) * kRecordOverheadMax);
   size_t written = 0;
   const int result = SSL_write_ex(session_.get(), plain.data(), plain.size(), &written);
   if (result != 1) note(result);
