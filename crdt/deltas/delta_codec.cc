@@ -44,6 +44,41 @@ bool has_own_dots(const Delta& delta, const Part& part) {
   return true;
 }
 
+// The encoding of an added element's part, before and behind the element. That part holds no id, so the
+// elements of one update usually differ in nothing but their own bytes.
+struct ElementFrame {
+  Bytes before, behind;
+};
+
+ElementFrame frame_of(Part part) {
+  const auto encode_with = [&part](BytesView element) {
+    Bytes bytes;
+    Writer writer(bytes);
+    part.subject = element;
+    write(writer, part);
+    return bytes;
+  };
+  const Bytes empty = encode_with(""), other = encode_with("x");
+  // The first difference is the element's size, which follows one byte for its type.
+  const auto size_at = static_cast<size_t>(std::ranges::mismatch(empty, other).in1 - empty.begin());
+  return {empty.substr(0, size_at - 1), empty.substr(size_at + 1)};
+}
+
+// Passes up to `count_max` valid parts that add an element just as `like` does, and returns their number.
+// `last` is the name of the latest part.
+size_t pass_more_elements(Reader& reader, const Part& like, size_t count_max, RowName& last) {
+  const ElementFrame frame = frame_of(like);
+  for (size_t count = 0; count < count_max; ++count) {
+    Reader next = reader;
+    if (!next.try_raw(frame.before)) return count;
+    const RowName name{RowTag::element, hashed_id(next.bin(kElementBytesMax))};
+    if (!next.try_raw(frame.behind) || name <= last) return count;
+    last = name;
+    reader = next;
+  }
+  return count_max;
+}
+
 // Returns whether any part has deadlines. An outline keeps the first item that adds a value, and all items
 // that have to follow other updates.
 bool read_parts(Reader& reader, Delta& delta, size_t parts_max) {
@@ -61,6 +96,11 @@ bool read_parts(Reader& reader, Delta& delta, size_t parts_max) {
       if (!adds || std::exchange(adds_item, true)) {
         ++delta.omitted;
         continue;
+      }
+      if (part.name.tag == RowTag::element && reader.ok()) {
+        const size_t passed = pass_more_elements(reader, part, parts - i - 1, last);
+        delta.omitted += passed;
+        i += passed;
       }
     }
     delta.parts.push_back(std::move(part));
@@ -80,13 +120,14 @@ size_t read_head(Reader& reader, DotSet& dots) {
   return contexts;
 }
 
-// The bytes of an element that is added hold no id, so only the subject differs.
-void write_more_elements(Writer& writer, Part like, const std::vector<BytesView>& elements) {
+void write_more_elements(Writer& writer, const Part& like, const std::vector<BytesView>& elements) {
   constexpr size_t kElementsAhead = 16;  // In row order, the elements lie all over the memory.
+  const ElementFrame frame = frame_of(like);
   for (size_t i = 0; i < elements.size(); ++i) {
     if (i + kElementsAhead < elements.size()) __builtin_prefetch(elements[i + kElementsAhead].data());
-    like.subject = elements[i];
-    write(writer, like);
+    writer.raw(frame.before);
+    writer.bin(elements[i]);
+    writer.raw(frame.behind);
   }
 }
 
@@ -164,7 +205,7 @@ Bytes encode(const Delta& delta, DotForm contexts) {
     for (const Live& l : part.live) size += 40 + l.value.size();
   }
   ensure(delta.omitted == delta.more_elements.size(), "an outline that was decoded is not encoded again");
-  for (const BytesView element : delta.more_elements) size += 24 + element.size();
+  for (const BytesView element : delta.more_elements) size += 40 + element.size();
   out.reserve(size);
   Writer writer(out);
   const bool dated = std::ranges::any_of(delta.parts, has_deadlines);

@@ -281,3 +281,30 @@ TEST_CASE("row key: parsed as it was made, and nothing else parses", "[crdt]") {
     RC_ASSERT_FALSE(parse_row_key(BytesView(whole).substr(0, whole.size() - 1)).has_value());
   }));
 }
+
+TEST_CASE("codec: outline of a large set, its bytes and its validation equal those of the whole update",
+          "[crdt]") {
+  Site site(1);
+  const auto encode_store = [&](size_t members, size_t parts_max) {
+    std::vector<Bytes> elements{"", Bytes(300, 'x'), ""};
+    for (size_t i = 0; i < members; ++i) elements.push_back(std::to_string(i));
+    const auto stored = sets::replace(site.replica, "s", {elements.begin(), elements.end()}, {site.actor, 1},
+                                      site.hlc(), parts_max);
+    REQUIRE(stored);
+    REQUIRE(stored->count == static_cast<int64_t>(members) + 2);
+    REQUIRE((stored->delta->omitted > 0) == (parts_max < members));
+    return encode(*stored->delta);
+  };
+  const Bytes large = encode_store(9'000, 10);
+  CHECK((large == encode_store(9'000, SIZE_MAX)));
+  CHECK(decode_outline(large, 10)->rows() == decode_update(large)->rows());
+
+  const Bytes small = encode_store(12, 3);
+  for (size_t at = 0; at < small.size(); ++at) {
+    Bytes changed = small;
+    ++changed[at];
+    CAPTURE(at);
+    CHECK(decode_outline(changed, 3).has_value() == decode_update(changed).has_value());
+    CHECK_FALSE(decode_outline(BytesView(small).substr(0, at), 3));
+  }
+}

@@ -1,6 +1,8 @@
 #include "crdt/types/sets/sets.h"
 
 #include <algorithm>
+#include <numeric>
+#include <span>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/replica/replica.h"
@@ -18,16 +20,36 @@ struct Element {
   BytesView bytes;
 };
 
+// Ids are hashes, so their first bits distribute many elements evenly over buckets that are quick to sort.
+void sort_by_name(std::vector<Element>& elements) {
+  constexpr size_t kBucketBits = 12, kBuckets = size_t{1} << kBucketBits;
+  // Comparing numbers first saves a call of memcmp for nearly every pair.
+  const auto first_half = [](const Element& one) { return read_big_endian({one.name.id.data(), 8}); };
+  const auto is_before = [&](const Element& a, const Element& b) {
+    return first_half(a) != first_half(b) ? first_half(a) < first_half(b) : a.name < b.name;
+  };
+  if (elements.size() < kBuckets) return std::sort(elements.begin(), elements.end(), is_before);
+  const auto bucket_of = [&](const Element& one) { return first_half(one) >> (64 - kBucketBits); };
+  std::vector<size_t> ends(kBuckets), filled(kBuckets);
+  for (const Element& element : elements) ++ends[bucket_of(element)];
+  std::exclusive_scan(ends.begin(), ends.end(), filled.begin(), size_t{0});
+  std::partial_sum(ends.begin(), ends.end(), ends.begin());
+  size_t begin = 0;
+  for (size_t bucket = 0; bucket < kBuckets; begin = ends[bucket++]) {
+    while (filled[bucket] < ends[bucket]) {
+      Element& next = elements[filled[bucket]];
+      std::swap(next, elements[filled[bucket_of(next)]++]);
+    }
+    std::ranges::sort(std::span(elements).subspan(begin, ends[bucket] - begin), is_before);
+  }
+}
+
 // Sorts the elements into row order, and removes duplicates.
 std::vector<Element> in_row_order(const std::vector<BytesView>& elements) {
   std::vector<Element> out;
   out.reserve(elements.size());
   for (const BytesView element : elements) out.push_back({element_row(element), element});
-  // Comparing numbers first saves a call of memcmp for nearly every pair.
-  const auto first_half = [](const Element& one) { return read_big_endian({one.name.id.data(), 8}); };
-  std::ranges::sort(out, [&](const Element& a, const Element& b) {
-    return first_half(a) != first_half(b) ? first_half(a) < first_half(b) : a.name < b.name;
-  });
+  sort_by_name(out);
   const auto same = [](const Element& a, const Element& b) { return a.name == b.name; };
   out.erase(std::unique(out.begin(), out.end(), same), out.end());
   return out;
