@@ -35,6 +35,7 @@ constexpr size_t kPeerFramesMax = 64;
 constexpr size_t kClientFramesMax = 256;
 // Of peers: one frame of another region may take much longer, and replicas answer for this one's clients.
 constexpr Duration kFarFor = Duration::millis(5), kNearFor = Duration::millis(15);
+constexpr Duration kLongEvent = Duration::millis(10);
 // Slow links need no timer of their own: the engine's ticks wake the loop more often than this.
 constexpr Duration kLookAtLinksEvery = Duration::millis(200);
 constexpr Duration kDrain = Duration::seconds(5);
@@ -144,8 +145,12 @@ void EventLoop::turn(Now now) {
   if (next_look_ <= now.monotonic) look_at_links(now);
   if (ready.clients) ready_.clients |= take_clients(now);
   carry_out_much(now);
-  if (ready.resp) parts_.resp.receive(now.monotonic);
+  // The Redis clients that came during a long event shall not wait for the rest of this turn and for the
+  // next.
+  const bool is_late = system_now().monotonic - now.monotonic >= kLongEvent;
+  if (ready.resp || is_late) parts_.resp.receive(now.monotonic);
   take_resp(now);
+  if (is_late) parts_.resp.flush(now.monotonic);
   carry_out_much(now);
   if (ready.http) ready_.http |= take_http(now);
   if (finishing_) drain_engine(now);

@@ -15,7 +15,7 @@
 // only hold memory; what a burst took goes back within a second, and what is large at once (large_pages.h).
 extern "C" {
 extern const char* malloc_conf;
-const char* malloc_conf = "narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0,oversize_threshold:2097152";
+const char* malloc_conf = "narenas:2,dirty_decay_ms:1000,muzzy_decay_ms:0,oversize_threshold:8388608";
 }
 
 namespace atolldb::region {

@@ -6,9 +6,10 @@
 
 namespace atolldb::region {
 
-// Allocations from jemalloc's oversize_threshold on get such pages from now on, where the system has them for
-// those who ask (/sys/kernel/mm/transparent_hugepage/enabled). Smaller ones keep small pages: a node would
-// take 13 MiB more with nothing in it. Without jemalloc nothing happens.
+// Allocations from jemalloc's oversize_threshold on get such pages from now on, if the system offers them on
+// request (/sys/kernel/mm/transparent_hugepage/enabled). Smaller allocations keep small pages: an empty node
+// would take 13 MiB more, and a buffer of a few MiB would wait for the zeroing of pages that it hardly uses.
+// Without jemalloc nothing happens.
 void use_large_pages();
 
 }  // namespace atolldb::region
