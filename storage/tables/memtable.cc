@@ -46,17 +46,35 @@ bool Memtable::before(const Slot& slot, uint64_t prefix, BytesView key) {
   return slot.prefix != prefix ? slot.prefix < prefix : slot.item->key() < key;
 }
 
+// The number of slots that are before the key. The processor cannot predict a binary search among hashes, so
+// the steps select instead of branching, until a slot begins like the key.
+size_t Memtable::count_before(std::span<const Slot> slots, uint64_t prefix, BytesView key) {
+  size_t first = 0;
+  for (size_t count = slots.size(); count > 0;) {
+    const size_t half = count / 2;
+    const Slot& middle = slots[first + half];
+    size_t is_before = middle.prefix < prefix ? 1 : 0;
+    if (middle.prefix == prefix) [[unlikely]]
+      is_before = middle.item->key() < key ? 1 : 0;
+    first += is_before * (count - half);
+    count = half;
+  }
+  return first;
+}
+
 // The first slot that is not before the key.
 Memtable::Iterator Memtable::search(uint64_t prefix, BytesView key) const {
-  const auto is_before = [&](const Slot& slot, int) { return before(slot, prefix, key); };
-  const auto behind = std::lower_bound(firsts_.begin(), firsts_.end(), 0, is_before);
-  if (behind == firsts_.begin()) return begin();
-  const auto chunk = static_cast<size_t>(behind - firsts_.begin()) - 1;
+  const size_t chunks_before = count_before(firsts_, prefix, key);
+  if (chunks_before == 0) return begin();
+  const size_t chunk = chunks_before - 1;
   const Chunk& within = *chunks_[chunk];
-  const auto slots = within.slots.begin();
-  const auto at = std::lower_bound(slots, slots + static_cast<ptrdiff_t>(within.count), 0, is_before) - slots;
-  if (static_cast<size_t>(at) == within.count) return {*this, chunk + 1, 0};
-  return {*this, chunk, static_cast<size_t>(at)};
+  // Otherwise each step of the search would wait for its own cache miss.
+#pragma GCC unroll 16
+  for (size_t slot = 0; slot < kChunkSlots; slot += kCacheLine / sizeof(Slot))
+    __builtin_prefetch(&within.slots[slot]);
+  const size_t at = count_before({within.slots.data(), within.count}, prefix, key);
+  if (at == within.count) return {*this, chunk + 1, 0};
+  return {*this, chunk, at};
 }
 
 Memtable::Iterator Memtable::lower_bound(BytesView key) const { return search(prefix_of(key), key); }

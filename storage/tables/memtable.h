@@ -15,6 +15,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "crdt/base/bytes.h"
@@ -130,6 +131,7 @@ class Memtable {
 
   static uint64_t prefix_of(BytesView key);
   static bool before(const Slot& slot, uint64_t prefix, BytesView key);
+  static size_t count_before(std::span<const Slot> slots, uint64_t prefix, BytesView key);
   Iterator search(uint64_t prefix, BytesView key) const;
   bool stands_at(const Iterator& at, uint64_t prefix, BytesView key) const;
   const Slot& slot(const Iterator& at) const { return chunks_[at.chunk_]->slots[at.slot_]; }
