@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/prng.h"
 #include "storage/checkpointer.h"
 #include "storage/interface/batch_check.h"
 #include "storage/log/log_recovery.h"
@@ -38,7 +39,9 @@ LoggedStore::LoggedStore(const LoggedStoreOptions& options, Parts&& parts)
       incarnation_(parts.incarnation),
       table_(std::move(parts.table)),
       checkpoint_(table_->checkpoint()),
-      rows_damaged_(table_->rows_damaged()) {}
+      rows_damaged_(table_->rows_damaged()) {
+  plan_checkpoint();
+}
 
 LoggedStore::~LoggedStore() = default;
 
@@ -245,12 +248,21 @@ void LoggedStore::drop_log() {
   log_->drop_to_size(kept - std::min(kept, options_.log_segment_bytes), checkpoint_);
 }
 
+// A checkpoint is due when the memtable is half full, or at a random size between 40 % and 60 % of it.
+void LoggedStore::plan_checkpoint() {
+  const size_t size = options_.memtable_bytes;
+  checkpoint_due_bytes_ = options_.staggers_checkpoints
+                              ? size * 2 / 5 + Prng(incarnation_ + checkpoints_).below(size / 5 + 1)
+                              : (size + 1) / 2;
+}
+
 bool LoggedStore::wants_checkpoint() const {
   const uint64_t log_bytes = log_->end().value - checkpoint_.value;
   if (frozen_) return false;
   // On a full disk, because it may make room: rows that were removed, and log that it contains.
   if (disk_full_ && (active_.bytes() > 0 || log_bytes > options_.log_segment_bytes)) return true;
-  return filled(1, 2) || log_bytes >= std::min(options_.log_bytes_max / 2, kReplayBytesMax);
+  return active_.bytes() >= checkpoint_due_bytes_ ||
+         log_bytes >= std::min(options_.log_bytes_max / 2, kReplayBytesMax);
 }
 
 bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta) {
@@ -324,6 +336,7 @@ Events LoggedStore::poll() {
     checkpoint_ = frozen_at_;
     table_->end_read();
     ++checkpoints_;
+    plan_checkpoint();
     events.checkpoint_done = true;
     drop_log();
   }

@@ -33,6 +33,9 @@ struct LoggedStoreOptions {
   size_t memtable_bytes = 8u << 20;        // of each of the two
   uint64_t log_segment_bytes = 16u << 20;  // of one file, at least 64 KiB; a larger record gets a larger file
   uint64_t log_bytes_max = uint64_t{1} << 30;  // kept for streams; what is not checkpointed is kept anyway
+  // Each checkpoint becomes due at a slightly different size. The replicas of a partition get the same
+  // writes, and would otherwise all be slow at the same moment.
+  bool staggers_checkpoints = false;
 };
 
 class LoggedStore : public Store {
@@ -104,6 +107,7 @@ class LoggedStore : public Store {
   void drop_log();
   bool may_be_damaged(BytesView from, BytesView to) const;
   bool filled(size_t part, size_t parts) const;
+  void plan_checkpoint();
   bool log_nearly_full(uint64_t parts) const;  // less than such a part of a segment is left
 
   const LoggedStoreOptions options_;
@@ -117,6 +121,7 @@ class LoggedStore : public Store {
   // Bytes of `active_` that its limit does not count: those that a start has replayed, which may have filled
   // both memtables, and those of batches that continue an update.
   size_t excess_bytes_ = 0;
+  size_t checkpoint_due_bytes_ = 0;  // of `active_`
   std::shared_ptr<const MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;

@@ -271,6 +271,7 @@ Refusal open_store(const DaemonOptions& options, Daemon& daemon) {
                          ? storage::Durability::periodic
                          : storage::Durability::strict;
   store.memtable_bytes = daemon.topology.memtable_bytes;
+  store.staggers_checkpoints = true;
   // Streams to nodes and regions that are away read from the log, as far as the outbox reaches.
   store.log_bytes_max = daemon.topology.outbox_bytes_max;
   auto opened = storage::DiskStore::open(store);

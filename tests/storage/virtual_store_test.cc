@@ -4,6 +4,7 @@
 #include "storage/virtual_store.h"
 
 #include <catch2/catch.hpp>
+#include <set>
 
 #include "tests/storage/store_harness.h"
 
@@ -514,3 +515,21 @@ TEST_CASE("virtual store: one seed, the same bytes twice", "[storage]") {
 }
 
 }  // namespace
+
+TEST_CASE("virtual store: staggered checkpoints, stores with the same writes take them at different times",
+          "[storage]") {
+  VirtualStoreOptions options = small();
+  options.memtable_bytes = 200'000;
+  options.staggers_checkpoints = true;
+  std::set<uint64_t> sizes;
+  for (int i = 0; i < 10; ++i) {
+    VirtualDisk disk;
+    const auto store = started(disk, nullptr, options);
+    for (uint64_t n = 0; !store->wants_checkpoint(); ++n)
+      REQUIRE(store->commit({{}, {put(number_key(n), Bytes(100, 'v'))}, {}}));
+    sizes.insert(store->usage().memtable_bytes);
+  }
+  CHECK(sizes.size() > 5);
+  CHECK(*sizes.begin() >= 80'000);
+  CHECK(*sizes.rbegin() <= 125'000);
+}
