@@ -9,6 +9,10 @@ project('atoll', 'cpp',
 
 add_project_arguments('-Wshadow', '-Wno-missing-field-initializers', '-g1', language: 'cpp')
 
+# The libraries are compiled as position-independent code, in which GCC would otherwise inline no function that another
+# library could replace.
+add_project_arguments('-fno-semantic-interposition', language: 'cpp')
+
 # The last net under a mistake: a process that reads behind the end of something ends, and tells nobody what lies there.
 # This and the rest are 0.8 % of a SET's instructions, and 0.3 % of a GET's.
 add_project_arguments('-D_GLIBCXX_ASSERTIONS', language: 'cpp')
