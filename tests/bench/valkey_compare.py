@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Compares Atoll with Valkey 9 under valkey-benchmark, with 50 connections. A region of three nodes is compared with a
 primary and two replicas, and one node with one server. Valkey runs with `appendfsync always`. With `WAITAOF 1 1 0`
-behind each SET, it promises what W = 2 promises. The systems take turns in each round, and the median round counts.
+behind each SET, it promises what W = 2 promises. The systems take turns in each round, each round begins with
+another system, and the median round counts.
 
 Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
 and the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
@@ -12,14 +13,14 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import itertools
 import os
 import random
 import re
 import shutil
 import statistics
 import subprocess
-import time
-from typing import NamedTuple, Optional, Sequence
+from typing import Callable, NamedTuple, Sequence, TypeVar
 
 from paced_load import Request, percentile, run_paced
 from servers import Client, System, atoll, cpu_seconds, redis_server, say, seconds_to_converge, write_into
@@ -29,6 +30,7 @@ SET, GET, INCR = ("SET", KEY, "__data__"), ("GET", KEY), ("INCR", "counter:__ran
 WAIT = (";", "WAITAOF", "1", "1", "0")
 TAIL = "p99 by median latency at 1,000 requests a second, values of 10 KB, half of them reads"
 TAIL_VALUE_BYTES, TAIL_RATE = 10_000, 1_000
+Result = TypeVar("Result")
 
 
 class Setup(NamedTuple):
@@ -104,6 +106,7 @@ def start(options: argparse.Namespace, stack: contextlib.ExitStack, setup: Setup
             use_one_replica(build, str(systems[-1].topology))
     for system in systems:
         fill(options, system, setup)
+    os.sync()  # Otherwise the first rounds would share the disk with the data of the filling.
     return systems
 
 
@@ -113,8 +116,18 @@ def fill(options: argparse.Namespace, system: System, setup: Setup) -> None:
         seconds_to_converge(options.build, system.topology)
 
 
+def take_turns(rounds: int, systems: list[System], measure: Callable[[System], Result]) -> list[list[Result]]:
+    """Returns the results of each round, in the order of the systems."""
+    results = []
+    for first in range(rounds):
+        order = [(first + i) % len(systems) for i in range(len(systems))]
+        measured = {i: measure(systems[i]) for i in order}
+        results.append([measured[i] for i in range(len(systems))])
+    return results
+
+
 def compare(options: argparse.Namespace, systems: list[System], setup: Setup, row: Row) -> str:
-    rounds = [[run_load(options, system, setup, row) for system in systems] for _ in range(options.rounds)]
+    rounds = take_turns(options.rounds, systems, lambda system: run_load(options, system, setup, row))
 
     def cell(i: int) -> str:
         return "{:,.0f}/s, {:.1f} µs".format(statistics.median(one[i].per_second for one in rounds),
@@ -126,8 +139,8 @@ def compare(options: argparse.Namespace, systems: list[System], setup: Setup, ro
     return "| {} | {} | {} | **{:.2f}** | {} |".format(row.name, cell(0), cell(1), ratio(0), to_baseline)
 
 
-def measure_tail(options: argparse.Namespace, build: Optional[str]) -> str:
-    """Without a build, it measures Valkey, whose writes then wait for no replica."""
+def compare_tails(options: argparse.Namespace) -> str:
+    """The percentiles are those of all rounds together. Valkey's writes wait for no replica here."""
     setup = Setup(value_bytes=TAIL_VALUE_BYTES, keys=options.tail_megabytes * 1_000_000 // TAIL_VALUE_BYTES)
     draw = random.Random(1)
     value = draw.randbytes(TAIL_VALUE_BYTES)
@@ -135,13 +148,19 @@ def measure_tail(options: argparse.Namespace, build: Optional[str]) -> str:
     def next_request(number: int) -> Request:
         key = "key:{:012}".format(draw.randrange(setup.keys))
         return "", Client.encode("GET", key) if number % 2 else Client.encode("SET", key, value)
-    with (atoll(build, ["eu"], 3, options.base_port) if build else
-          redis_server(program(options, "valkey-server"), 2)) as system:
-        fill(options, system, setup)
-        time.sleep(2)  # The checkpoints of the filling end.
-        latencies = run_paced(system.port, TAIL_RATE, options.tail_seconds, next_request)[""]
-    median, p99 = percentile(latencies, 0.5), percentile(latencies, 0.99)
-    return "{:.1f} ms by {:.2f} ms: {:.1f}".format(p99, median, p99 / median)
+
+    def measure(system: System) -> list[float]:
+        return run_paced(system.port, TAIL_RATE, options.tail_seconds / options.rounds, next_request)[""]
+
+    with contextlib.ExitStack() as stack:
+        rounds = take_turns(options.rounds, start(options, stack, setup), measure)
+    cells = []
+    for of_system in zip(*rounds):
+        latencies = sorted(itertools.chain(*of_system))
+        median, p99 = percentile(latencies, 0.5), percentile(latencies, 0.99)
+        cells.append("{:.1f} ms by {:.2f} ms: {:.1f}".format(p99, median, p99 / median))
+    baseline = "The baseline has " + cells[2] if len(cells) > 2 else ""
+    return "| {} | {} | {} | | {} |".format(TAIL, cells[0], cells[1], baseline)
 
 
 def parse() -> argparse.Namespace:
@@ -149,10 +168,10 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--build", default="build")
     parser.add_argument("--baseline", metavar="BUILD", help="the programs of an earlier Atoll, which take part too")
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=6)
     parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the names of the rows")
     parser.add_argument("--tail-megabytes", type=int, default=1000, help="the size of the data for the last row")
-    parser.add_argument("--tail-seconds", type=float, default=20)
+    parser.add_argument("--tail-seconds", type=float, default=30, help="for each system, over all rounds")
     parser.add_argument("--base-port", type=int, default=21000)
     parser.add_argument("--write", metavar="FILE", help="a document whose table is replaced")
     return parser.parse_args()
@@ -169,9 +188,7 @@ def main() -> None:
                 lines.append(compare(options, systems, setup, row))
                 say(lines[-1])
     if re.search(options.only, TAIL):
-        baseline = "The baseline has " + measure_tail(options, options.baseline) if options.baseline else ""
-        valkey, own = measure_tail(options, None), measure_tail(options, options.build)
-        lines.append("| {} | {} | {} | | {} |".format(TAIL, valkey, own, baseline))
+        lines.append(compare_tails(options))
     print("\n".join(lines))
     if options.write:
         write_into(options.write, "valkey_compare", lines)
