@@ -28,10 +28,7 @@ foreach name, deps : fuzz_targets
   endif
 endforeach
 
-# Each target searches for a few seconds from a fixed seed. Other seeds find more, so tests/fuzz/run without --seed
-# starts from a new seed each time.
+# Building the targets with clang and the sanitizers takes minutes, so the search for new inputs is a long test.
 if not get_option('fuzz') and get_option('b_sanitize') == 'none'
-  test('fuzz: new inputs', yielding, args: yield_args + [files('run'), '--seed', '1', '--seconds', '5'],
-    suite: ['check', 'fuzz'], timeout: 1200, priority: 95)
-  test('fuzz: new inputs, a minute each', files('run'), suite: ['long'], timeout: 900, is_parallel: false)
+  test('fuzz: new inputs, a minute each', files('run'), suite: ['long'], timeout: 1800, is_parallel: false)
 endif
