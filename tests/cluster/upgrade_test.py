@@ -25,15 +25,18 @@ STORED = [(("SET", "string", "value", "EX", 100_000), ("GET", "string"), b"value
 
 
 def released_atoll():
-    if "ATOLL_RELEASE" in os.environ:
-        return os.environ["ATOLL_RELEASE"]
-    source = os.path.join(os.environ.get("ATOLL_RELEASE_DIR", os.path.join(ROOT, "build")), "release-" + RELEASE)
+    return os.environ.get("ATOLL_RELEASE") or build_release(RELEASE)
+
+
+def build_release(commit, *options):
+    """Returns the path of the release's `atoll`. The options go to Meson."""
+    source = os.path.join(os.environ.get("ATOLL_RELEASE_DIR", os.path.join(ROOT, "build")), "release-" + commit)
     build = os.path.join(source, "build")
     if not os.path.exists(os.path.join(build, "build.ninja")):
         os.makedirs(source, exist_ok=True)
-        archive = subprocess.run(["git", "-C", ROOT, "archive", RELEASE], check=True, stdout=subprocess.PIPE).stdout
+        archive = subprocess.run(["git", "-C", ROOT, "archive", commit], check=True, stdout=subprocess.PIPE).stdout
         subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
-        subprocess.run(["meson", "setup", build, source, "-Dbatch=true", "-Dtests=false"], check=True)
+        subprocess.run(["meson", "setup", build, source, "-Dbatch=true", "-Dtests=false", *options], check=True)
     subprocess.run(["ninja", "-C", build, "atoll", "atolld"], check=True)
     return os.path.join(build, "atoll")
 
