@@ -96,6 +96,10 @@ void insert_span(Entry& entry, uint64_t first, uint64_t last) {
     entry.above.push_back({first, last});
     return;
   }
+  if (!entry.above.empty() && first >= entry.above.back().first) {
+    entry.above.back().last = std::max(entry.above.back().last, last);
+    return;
+  }
   if (has(entry, first) && first == last) return;
   assign(entry, unite(spans_of(entry), {{first, last}}));
 }
@@ -247,7 +251,13 @@ void DotSet::erase(const Dot& dot) {
     one.insert(dot);
     return subtract(one);
   }
-  assign(*it, without(spans_of(*it), {{dot.counter, dot.counter}}));
+  // A replication backlog erases its oldest dot for each update.
+  if (it->above.empty() || dot.counter != it->above.front().first)
+    assign(*it, without(spans_of(*it), {{dot.counter, dot.counter}}));
+  else if (dot.counter < it->above.front().last)
+    ++it->above.front().first;
+  else
+    it->above.erase(it->above.begin());
   if (it->base == 0 && it->above.empty()) entries_.erase(it);
 }
 

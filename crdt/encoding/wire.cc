@@ -80,7 +80,10 @@ uint64_t Reader::big_endian(int width) {
     return 0;
   }
   uint64_t value = 0;
-  std::memcpy(&value, at_, static_cast<size_t>(width));
+  if (end_ - at_ >= 8)  // This is one load, and the shift below drops the surplus bytes.
+    std::memcpy(&value, at_, sizeof value);
+  else
+    std::memcpy(&value, at_, static_cast<size_t>(width));
   at_ += width;
   return __builtin_bswap64(value) >> (64 - 8 * width);
 }
