@@ -2,7 +2,7 @@
 """Compares Atoll with Valkey 9 under valkey-benchmark, with 50 connections. A region of three nodes is compared with a
 primary and two replicas, and one node with one server. Valkey runs with `appendfsync always`. With `WAITAOF 1 1 0`
 behind each SET, it promises what W = 2 promises. The systems take turns in each round, each round begins with
-another system, and the median round counts.
+another system, and the median round counts. The rounds are short, because the speed of a shared machine varies.
 
 Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
 and the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
@@ -49,13 +49,13 @@ class Row(NamedTuple):
 
 
 ROWS = {
-    Setup(): (Row("SET, Valkey with WAITAOF", SET, 30_000, valkey_waits=True),
-              Row("SET 16 deep, Valkey without waiting", SET, 100_000, 16), Row("GET", GET, 60_000),
-              Row("GET 16 deep", GET, 400_000, 16)),
-    Setup(value_bytes=10_000, keys=10_000): (Row("SET of 10 KB, Valkey with WAITAOF", SET, 6_000, valkey_waits=True),
-                                             Row("GET of 10 KB", GET, 30_000)),
-    Setup(reads_one_replica=True): (Row("GET with R = 1", GET, 60_000),),
-    Setup(nodes=1): (Row("One node: INCR", INCR, 50_000), Row("One node: GET 16 deep", GET, 600_000, 16)),
+    Setup(): (Row("SET, Valkey with WAITAOF", SET, 12_000, valkey_waits=True),
+              Row("SET 16 deep, Valkey without waiting", SET, 40_000, 16), Row("GET", GET, 25_000),
+              Row("GET 16 deep", GET, 160_000, 16)),
+    Setup(value_bytes=10_000, keys=10_000): (Row("SET of 10 KB, Valkey with WAITAOF", SET, 3_000, valkey_waits=True),
+                                             Row("GET of 10 KB", GET, 15_000)),
+    Setup(reads_one_replica=True): (Row("GET with R = 1", GET, 25_000),),
+    Setup(nodes=1): (Row("One node: INCR", INCR, 25_000), Row("One node: GET 16 deep", GET, 240_000, 16)),
 }
 
 
@@ -168,7 +168,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--build", default="build")
     parser.add_argument("--baseline", metavar="BUILD", help="the programs of an earlier Atoll, which take part too")
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
-    parser.add_argument("--rounds", type=int, default=6)
+    parser.add_argument("--rounds", type=int, default=15)
     parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the names of the rows")
     parser.add_argument("--tail-megabytes", type=int, default=1000, help="the size of the data for the last row")
     parser.add_argument("--tail-seconds", type=float, default=30, help="for each system, over all rounds")
