@@ -153,14 +153,18 @@ void Partition::index_merged(const crdt::Delta& delta, bool fresh, storage::Batc
   for (const crdt::Conflict& lost : crdt::written_down(delta)) work_.counted.conflicts.add(lost, region_of);
 }
 
+void Partition::remember_id(BytesView request_id, const Dot& dot, storage::Batch& batch) {
+  if (!request_id.empty() && !canary(Canary::request_id_not_kept))
+    request_ids_.remember(request_id, dot, batch);
+}
+
 void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
                       storage::Batch& batch, BytesView encoded) {
   dirty_ = true;
   merge_rows(delta, encoded, fresh, batch);
   held_.rows.drain(batch);
   const Dot dot = delta.dot();
-  if (!request_id.empty() && !canary(Canary::request_id_not_kept))
-    request_ids_.remember(request_id, dot, batch);
+  remember_id(request_id, dot, batch);
   settling_.enter(dot, delta.key, entry_stamp);
   note_journalled(delta);
   if (delta.fold) note_fold(delta);

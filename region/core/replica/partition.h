@@ -396,6 +396,7 @@ class Partition {
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch);
   void apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
              storage::Batch& batch, BytesView encoded = {});
+  void remember_id(BytesView request_id, const Dot& dot, storage::Batch& batch);
   bool reset_for_strays(const crdt::DotSet& strays);
   void note_fold(const crdt::Delta& delta);
   bool needs_half_merged(const Request& request) const;

@@ -1,7 +1,6 @@
 // The short paths of a plain SET and a plain increment. They leave the same log records, rows and state as
 // Partition::merge().
 
-#include "crdt/base/canary.h"
 #include "crdt/types/counters/plain_add.h"
 #include "crdt/types/strings/plain_set.h"
 #include "region/core/replica/partition.h"
@@ -22,8 +21,7 @@ void Partition::log_plain(const Epoch& epoch, const crdt::PlainHead& head, const
   const auto bytes = static_cast<uint32_t>(batch.records.back().size());
   held_.rows.write(std::move(row), head.key.database() != 0, batch);
   raise_stamp(entry.stamp);
-  if (!entry.request_id.empty() && !canary(Canary::request_id_not_kept))
-    request_ids_.remember(entry.request_id, head.dot, batch);
+  remember_id(entry.request_id, head.dot, batch);
   dirty_ = true;
   if (coordinator_ == nullptr)
     settling_.enter_unindexed(head.dot, head.key, entry.stamp);
