@@ -261,8 +261,14 @@ TEST_CASE("plain increment: totals of finished starts, the long path folds them"
   int64_t sum = 0;
   CHECK(counters::prepare_plain(now.replica, head, 1, sum));
   CHECK(sum == 3);
-  now.replica.note_stable_floors(now.replica.clock());
+  DotSet floors;
+  append_floor(floors, later.actor.node, later.actor.start);
+  now.replica.note_stable_floors(floors);
   CHECK_FALSE(counters::prepare_plain(now.replica, head, 1, sum));
+  now.run(counters::add(now.replica, "n", 1, head.dot, now.hlc()));
+  CHECK(counters::prepare_plain(now.replica, {"n", now.dot()}, 10, sum));  // The folded baseline counts.
+  CHECK(sum == 13);
+  CHECK(now.get("n") == "3");
 }
 
 TEST_CASE("plain increment: out of order, cut short or of another kind, the follower takes the long path",
@@ -287,10 +293,11 @@ TEST_CASE("plain read: any key, the reply equals that of the long path", "[crdt]
        {one.set("string", "v"), one.set("empty", ""), one.add("counter", 4), other.add("counter", -9),
         one.add("too large", INT64_MAX), other.add("too large", 1), one.set("both", "5"), one.add("both", 1),
         one.set("siblings", "a"), other.set("siblings", "b"), one.set("hiding", "v"),
-        other.sadd("hiding", {"x"}), one.add("reset", 3), one.del("reset"), one.add("reset", 2)})
+        other.sadd("hiding", {"x"}), one.add("reset", 3), one.del("reset"), one.add("reset", 2),
+        other.add("gone", 1), other.del("gone")})
     REQUIRE((plain.take(update) && dated.take(update)));
   for (const BytesView key :
-       {"absent", "string", "empty", "counter", "too large", "both", "siblings", "hiding", "reset"}) {
+       {"absent", "string", "empty", "counter", "too large", "both", "siblings", "hiding", "reset", "gone"}) {
     CAPTURE(key);
     const auto found = strings::read(plain.replica, key), expected = strings::read(dated.replica, key);
     REQUIRE(found.has_value() == expected.has_value());

@@ -38,18 +38,21 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
   bool plain = true;
   const auto visit = [&](BytesView key, BytesView row) {
     const bool is_total = key[prefix.size()] == static_cast<char>(RowTag::total);
-    const std::optional<PlainTotal> total = is_total ? read_plain_total(row) : std::nullopt;
-    if (!total) return plain = false;
+    const std::optional<TotalRow> held = is_total ? read_total_row(row) : std::nullopt;
+    if (!held) return plain = false;
     const Actor actor = unpack_actor(key.substr(prefix.size() + 1, kActorBytes));
+    if (actor == head.dot.actor && !held->is_plain()) return plain = false;
+    if (!held->live) return true;
+    const PlainTotal& total = *held->live;
     // The long path folds the totals of a node's finished starts.
-    if (node_before == actor.node && replica.stable_floors().contains({actor, total->counter}))
+    if (node_before == actor.node && replica.stable_floors().contains({actor, total.counter}))
       return plain = false;
     node_before = actor.node;
-    all += total->sum;
+    all += held->contribution;
     if (actor != head.dot.actor) return true;
     out.before = digest_of_plain(key, row);
-    out.after_add = total->counter;
-    out.total = {head.dot.counter, total->started, total->sum + amount};
+    out.after_add = total.counter;
+    out.total = {head.dot.counter, total.started, total.sum + amount};
     return true;
   };
   replica.walk_stored(prefix, key_end(prefix), std::cref(visit));
@@ -76,10 +79,10 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
   if (out.place.partition != replica.partition()) return std::nullopt;
   out.row_key = row_key(key_prefix(out.place, head->key), total_row(head->dot.actor));
   if (Bytes row; replica.get_stored(out.row_key, row)) {
-    const std::optional<PlainTotal> held = read_plain_total(row);
-    if (!held) return std::nullopt;
+    const std::optional<TotalRow> held = read_total_row(row);
+    if (!held || !held->live || held->has_baseline) return std::nullopt;
     out.before = digest_of_plain(out.row_key, row);
-    out.after_add = held->counter;
+    out.after_add = held->live->counter;
   }
   return out.after_add == after_add ? std::optional(std::move(out)) : std::nullopt;
 }

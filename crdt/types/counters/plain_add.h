@@ -1,7 +1,8 @@
 #pragma once
-// The short path of an integer increment of a key that is absent, or has nothing but plain totals. The update
-// then has one part and no context, and replaces one row. These functions write both as bytes, and the bytes
-// equal those of add() and Replica::apply() (tests/crdt/plain_test.cc).
+// The short path of an integer increment of a key that has nothing but integer totals without expiry times,
+// and in which the incrementing actor's own row is plain or absent. The update then has one part and no
+// context, and replaces one row. These functions write both as bytes, and the bytes equal those of add() and
+// Replica::apply() (tests/crdt/plain_test.cc).
 //
 // Each function that returns nothing has changed nothing, and the increment must take the long path.
 

@@ -1,7 +1,7 @@
 #include "crdt/types/registers/plain_rows.h"
 
 #include "crdt/encoding/codec.h"
-#include "crdt/rows/totals.h"
+#include "crdt/types/registers/register.h"
 #include "crdt/types/registers/register_codec.h"
 
 namespace atolldb::crdt {
@@ -50,11 +50,18 @@ std::optional<PlainTotal> read_plain_total(Reader& reader) {
   return PlainTotal{total.dot.counter, total.started, total.sum};
 }
 
-std::optional<PlainTotal> read_plain_total(BytesView row) {
-  if (!row.starts_with(kPlainRowHead)) return std::nullopt;
-  Reader reader(row.substr(kPlainRowHead.size()));
-  const std::optional<PlainTotal> total = read_plain_total(reader);
-  return reader.rest() == kPlainRowTail ? total : std::nullopt;
+std::optional<TotalRow> read_total_row(BytesView row) {
+  constexpr BytesView kEmptyArray("\x90", 1);
+  Reader reader(row);
+  if (!reader.try_raw(kPlainRowHead)) return std::nullopt;
+  const bool has_total = !reader.try_raw(kEmptyArray);
+  const std::optional<PlainTotal> live = has_total ? read_plain_total(reader) : std::nullopt;
+  if (has_total && !live) return std::nullopt;
+  const std::optional<Baseline> baseline = read_baseline(reader);
+  if (reader.rest() != kEmptyArray) return std::nullopt;
+  Register shown;
+  if (live) shown.count({.started = live->started, .sum = live->sum}, baseline);
+  return TotalRow{live, baseline.has_value(), shown.sum};
 }
 
 Digest digest_of_plain(BytesView row_key, BytesView row) {

@@ -21,9 +21,18 @@ struct PlainTotal {
   Int128 sum = 0;
 };
 
-// Each function returns nothing if the stored row is not plain.
+// The stored row of one actor's total. A short path may read a row with a baseline, but not replace it.
+struct TotalRow {
+  std::optional<PlainTotal> live;
+  bool has_baseline = false;
+  Int128 contribution = 0;  // to the counter's value
+  bool is_plain() const { return live && !has_baseline; }
+};
+
+// Returns nothing if the stored row is not plain.
 std::optional<BytesView> read_plain_string(BytesView row);
-std::optional<PlainTotal> read_plain_total(BytesView row);
+// Returns nothing if the stored row has an expiry time or a decimal total.
+std::optional<TotalRow> read_total_row(BytesView row);
 // Reads a total as rows and updates encode it. Returns nothing if the total is decimal or invalid.
 std::optional<PlainTotal> read_plain_total(Reader& reader);
 

@@ -11,8 +11,8 @@ namespace atolldb::crdt::strings {
 
 namespace {
 
-// The short path of a read, for a key that is absent, one plain string, or plain totals. Returns nothing for
-// any other key. A dated replica has many other keys, which would be read twice.
+// The short path of a read, for a key that is absent, one plain string, or integer totals. Returns nothing
+// for any other key. A dated replica has many other keys, which would be read twice.
 std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
   if (replica.dated() || !replica.is_quiet()) return std::nullopt;
   const Bytes prefix = key_prefix(replica.place_of(name), name);
@@ -26,8 +26,8 @@ std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
       out.value = *value;
       return true;
     }
-    const auto total = tag == RowTag::total && out.type == Type::none ? read_plain_total(row) : std::nullopt;
-    if (total) sum = sum.value_or(0) + total->sum;
+    const auto total = tag == RowTag::total && out.type == Type::none ? read_total_row(row) : std::nullopt;
+    if (total && total->live) sum = sum.value_or(0) + total->contribution;
     return plain = total.has_value();
   };
   replica.walk_stored(prefix, key_end(prefix), std::cref(visit));
