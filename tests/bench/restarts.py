@@ -27,9 +27,11 @@ COSTS = ("log bytes", "link bytes", "processor microseconds")
 
 
 def write(cluster: Cluster, node: str, command: str, count: int) -> None:
+    """The regions share the counters. Each region sets keys of its own, so that no conflicts pile up."""
+    prefix = "INCR" if command == "INCR" else node
     with Client(cluster.port(node)) as client:
         for first in range(0, count, BATCH):
-            keys = [f"{command}:{number % KEYS[command]}" for number in range(first, first + BATCH)]
+            keys = [f"{prefix}:{number % KEYS[command]}" for number in range(first, first + BATCH)]
             client.raw(b"".join(Client.encode(command, key, *[os.urandom(100)] * (command == "SET")) for key in keys))
             errors = [reply for reply in [client.read() for _ in keys] if isinstance(reply, Error)]
             assert not errors, errors[0]
