@@ -2,8 +2,8 @@
 """Compares what a SET and an INCR cost in a cluster of two regions whose nodes have each been restarted many times with
 what they cost in a new cluster: bytes in the log, bytes on the link between the regions, and processor time of the
 nodes. Every start sets 1,000 keys and increments 100 counters, and is too short for any folding. The old cluster is
-measured when it has folded its starts and dropped the baselines of the folded totals. Exits with status 1 if any cost is
-more than 1.25 times that of the new cluster. Needs `ss` from Debian's iproute2, and takes about 20 minutes.
+measured when it has folded its starts and dropped the baselines of the folded totals. Exits with status 1 if any cost
+is more than 1.25 times that of the new cluster. Needs `ss` from Debian's iproute2, and takes about 20 minutes.
 
     ATOLL=build/atoll tests/bench/restarts.py [--restarts 300] [--requests 50000]"""
 
