@@ -1,7 +1,7 @@
 #pragma once
-// What the short paths of SET, INCR and GET share. A row is *plain* if it has exactly one live dot, and
-// neither an expiry time, a baseline nor a retained context. The short paths read and write such rows and
-// their updates as bytes, without building a Row or a Delta.
+// This file holds the code that the short paths of SET, INCR and GET share. A row is *plain* if it has
+// exactly one live dot, and neither an expiry time, a baseline nor a retained context. The short paths read
+// and write such rows and their updates as bytes, without building a Row or a Delta.
 
 #include <optional>
 

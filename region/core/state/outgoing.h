@@ -26,7 +26,7 @@ class Outgoing {
   void send(NodeNumber to, const Message& message) {
     encode(message, frame_for(to));
   }
-  // The same for a message of up to `bytes`, which may be large: the frame grows only once.
+  // This overload reserves `bytes` for the message first, so a large message grows the frame only once.
   template <typename Message>
   void send(NodeNumber to, const Message& message, size_t bytes) {
     Bytes& frame = frame_for(to);
