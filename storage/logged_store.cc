@@ -22,12 +22,18 @@ constexpr uint64_t kReplayBytesMax = 8u << 20;
 // Records of two syncs in a row from which on many write, and below which they no longer do.
 constexpr uint64_t kManyRecords = 12, kFewRecords = 4;
 constexpr uint64_t kLittleBytes = 256u << 10;
-// Passing these takes about as long as the lookups of a request.
-constexpr size_t kGapEntriesMin = 128;
+// Passing so many erased entries takes about twice as long as jumping over an erased range.
+constexpr size_t kGapEntriesMin = 16;
 
 LoggedStoreOptions sensible(LoggedStoreOptions options) {
   options.log_segment_bytes = std::max(options.log_segment_bytes, kSegmentBytesMin);
   return options;
+}
+
+// Returns the head of the key to which all rows of the range belong, or an empty view.
+BytesView common_key_head(BytesView from, BytesView to) {
+  const BytesView head = from.substr(0, kKeyHeadBytes);
+  return head.size() == kKeyHeadBytes && to.starts_with(head) ? head : BytesView();
 }
 
 }  // namespace
@@ -168,33 +174,38 @@ Found LoggedStore::find(BytesView key, Bytes& value, Table::Part part) {
 
 bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps,
                        Table::Part part) {
+  const BytesView head = part == Table::Part::rows ? common_key_head(from, to) : BytesView();
+  const bool uses_cache = !head.empty() && active_.rows.may_have_like(head);
+  const RowCache::Name name = uses_cache ? RowCache::name_of(from, to, checkpoints_) : RowCache::Name();
+  const std::optional<BytesView> cached = uses_cache ? cache_.find(name) : std::nullopt;
   Above all;
   const auto memtables = above(part, all);
-  const std::unique_ptr<Table::Cursor> base = cursor_over(part, from, to);
+  const std::unique_ptr<Table::Cursor> base = cached ? nullptr : table_->cursor(part, head);
+  RowCache::Cursor cached_base(cached.value_or(BytesView()));
+  RowCache::Rows checkpointed;
+  // A walk within a walk must not replace the entry that the outer walk is reading.
+  const bool fills_cache = uses_cache && !cached && walks_ == 0;
+  WalkFindings findings{.checkpointed = fills_cache ? &checkpointed : nullptr, .unsaved = frozen_ ? 2U : 1U};
   Steps unbounded{SIZE_MAX, {}};
   Steps& own = steps != nullptr ? *steps : unbounded;
   const size_t before = own.left;
-  Gap widest;
   ++walks_;
-  const bool intact = merged_walk(memtables, *base, from, to, visit, own, &widest);
+  const bool intact =
+      cached ? merged_walk(memtables.first(findings.unsaved), cached_base, from, to, visit, own, findings)
+             : merged_walk(memtables, *base, from, to, visit, own, findings);
   --walks_;
   passed_ += before - own.left;
   if (!intact && table_->failed()) notify();
-  if (intact) close(widest, part);
+  if (intact && fills_cache && findings.is_whole)
+    if (const std::optional<BytesView> packed = checkpointed.packed()) cache_.insert(name, *packed);
+  if (intact) close(findings.widest, part);
   return intact && !(part == Table::Part::rows && may_be_damaged(from, to));
-}
-
-std::unique_ptr<Table::Cursor> LoggedStore::cursor_over(Table::Part part, BytesView from, BytesView to) {
-  const BytesView head = from.substr(0, kKeyHeadBytes);
-  const bool is_of_one_key =
-      part == Table::Part::rows && head.size() == kKeyHeadBytes && to.starts_with(head);
-  return table_->cursor(part, is_of_one_key ? head : BytesView());
 }
 
 bool LoggedStore::walk_back(BytesView from, BytesView to, const RowVisitor& visit) {
   Above all;
   const auto memtables = above(Table::Part::rows, all);
-  const std::unique_ptr<Table::Cursor> base = cursor_over(Table::Part::rows, from, to);
+  const std::unique_ptr<Table::Cursor> base = table_->cursor(Table::Part::rows, common_key_head(from, to));
   BackwardWalk backward(memtables, *base, from, to);
   ++walks_;
   const bool intact = backward.run(visit);
@@ -248,12 +259,16 @@ void LoggedStore::drop_log() {
   log_->drop_to_size(kept - std::min(kept, options_.log_segment_bytes), checkpoint_);
 }
 
-// A checkpoint is due when the memtable is half full, or at a random size between 40 % and 60 % of it.
+// A checkpoint is due when the memtable is half full, or when the log has reached its bound. Staggering
+// lowers or raises both thresholds by up to a fifth.
 void LoggedStore::plan_checkpoint() {
-  const size_t size = options_.memtable_bytes;
-  checkpoint_due_bytes_ = options_.staggers_checkpoints
-                              ? size * 2 / 5 + Prng(incarnation_ + checkpoints_).below(size / 5 + 1)
-                              : (size + 1) / 2;
+  constexpr uint64_t kLeastPercent = 80, kMostPercent = 120;
+  const uint64_t percent =
+      options_.staggers_checkpoints
+          ? kLeastPercent + Prng(incarnation_ + checkpoints_).below(kMostPercent - kLeastPercent + 1)
+          : 100;
+  checkpoint_due_bytes_ = (options_.memtable_bytes + 1) / 2 * percent / 100;
+  checkpoint_due_log_bytes_ = std::min(options_.log_bytes_max / 2, kReplayBytesMax) * percent / 100;
 }
 
 bool LoggedStore::wants_checkpoint() const {
@@ -261,8 +276,7 @@ bool LoggedStore::wants_checkpoint() const {
   if (frozen_) return false;
   // On a full disk, because it may make room: rows that were removed, and log that it contains.
   if (disk_full_ && (active_.bytes() > 0 || log_bytes > options_.log_segment_bytes)) return true;
-  return active_.bytes() >= checkpoint_due_bytes_ ||
-         log_bytes >= std::min(options_.log_bytes_max / 2, kReplayBytesMax);
+  return active_.bytes() >= checkpoint_due_bytes_ || log_bytes >= checkpoint_due_log_bytes_;
 }
 
 bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta) {

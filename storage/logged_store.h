@@ -13,6 +13,7 @@
 #include "storage/files/file_system.h"
 #include "storage/files/worker.h"
 #include "storage/interface/store.h"
+#include "storage/tables/row_cache.h"
 #include "storage/tables/table.h"
 
 namespace atolldb::storage {
@@ -102,7 +103,6 @@ class LoggedStore : public Store {
   std::span<const Memtable* const> above(Table::Part part, Above& all) const;
   Found find(BytesView key, Bytes& value, Table::Part part);
   bool walk(BytesView from, BytesView to, const RowVisitor& visit, Steps* steps, Table::Part part);
-  std::unique_ptr<Table::Cursor> cursor_over(Table::Part part, BytesView from, BytesView to);
   void close(const Gap& gap, Table::Part part);
   void drop_log();
   bool may_be_damaged(BytesView from, BytesView to) const;
@@ -117,11 +117,13 @@ class LoggedStore : public Store {
   const std::unique_ptr<Table> table_;
 
   MemtablePair active_;
+  RowCache cache_;
   size_t walks_ = 0;  // that are going on: a visitor may begin another one
   // Bytes of `active_` that its limit does not count: those that a start has replayed, which may have filled
   // both memtables, and those of batches that continue an update.
   size_t excess_bytes_ = 0;
-  size_t checkpoint_due_bytes_ = 0;  // of `active_`
+  size_t checkpoint_due_bytes_ = 0;        // of `active_`
+  uint64_t checkpoint_due_log_bytes_ = 0;  // since the last checkpoint
   std::shared_ptr<const MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;

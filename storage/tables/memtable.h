@@ -44,6 +44,8 @@ class Memtable {
 
   // Nothing: this memtable does not speak of the key.
   std::optional<Entry> find(BytesView key) const;
+  // Returns false only if no entry begins with the same eight bytes as this key.
+  bool may_have_like(BytesView key) const { return filter_.may_have(prefix_of(key)); }
   // The end of the erased range that the key lies in; nothing when it lies in none.
   const Bytes* erased_until(BytesView key) const;
   // The beginning of that range.

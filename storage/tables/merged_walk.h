@@ -7,6 +7,7 @@
 
 #include "storage/interface/store.h"
 #include "storage/tables/memtable.h"
+#include "storage/tables/row_cache.h"
 
 namespace atolldb::storage {
 
@@ -27,13 +28,21 @@ struct Gap {
   size_t passed = 0;
 };
 
+// What a walk finds out besides its rows.
+struct WalkFindings {
+  Gap widest;             // the gap with the most entries
+  bool is_whole = false;  // The walk has reached the end of its range.
+  // If this is set, it gets the visited rows that come from below the first `unsaved` memtables.
+  RowCache::Rows* checkpointed = nullptr;
+  size_t unsaved = 0;
+};
+
 // `memtables`: the newest first. `Base` is a cursor over the checkpointed entries: seek(from), valid(),
 // key(), read(view) -> Found, next(), sound(). The view of read() lasts until the next call. Returns false
-// when a damaged entry was met, or may have hidden others. Each entry takes one of the `steps`. `widest`: the
-// gap with the most entries.
+// when a damaged entry was met, or may have hidden others. Each entry takes one of the `steps`.
 template <typename Base>
 bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesView from, BytesView to,
-                 const Store::RowVisitor& visit, Steps& steps, Gap* widest = nullptr) {
+                 const Store::RowVisitor& visit, Steps& steps, WalkFindings& findings) {
   ensure(memtables.size() <= kWalkedMemtablesMax, "a walk has few memtables");
   const size_t count = memtables.size();
   std::array<std::optional<Memtable::Iterator>, kWalkedMemtablesMax> at;
@@ -68,7 +77,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
   Gap gap{.from = {from}};
   size_t taken = 0;
   const auto end_gap = [&](BytesView at_row) {
-    if (widest != nullptr && gap.passed > widest->passed) *widest = gap;
+    if (gap.passed > findings.widest.passed) findings.widest = gap;
     gap.passed = 0;
     gap.from = {at_row, true};
   };
@@ -81,6 +90,11 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
   const auto stop_at = [&](BytesView key) {
     if (steps.left == 0) steps.stopped_at = key;
     return steps.left == 0;
+  };
+  const auto visit_from = [&](size_t source, BytesView key, BytesView value) {
+    if (findings.checkpointed != nullptr && source >= findings.unsaved)
+      findings.checkpointed->add(key, value);
+    return visit(key, value);
   };
   const auto is_sound = [&] {
     end_gap(to);
@@ -105,11 +119,12 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
       BytesView value;
       const Found found = base.read(value);
       if (found == Found::damaged) undamaged = false;
-      if (found == Found::yes && !visit(base.key(), value)) return is_sound();
+      if (found == Found::yes && !visit_from(count, base.key(), value)) return is_sound();
       base.next();
       show_base();
     }
-    if (newest == count || stop_at(least)) return is_sound();
+    findings.is_whole = newest == count;
+    if (findings.is_whole || stop_at(least)) return is_sound();
     --steps.left;
     const Memtable::Entry entry = **at[newest];
     if (entry.erased) {
@@ -117,7 +132,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
       gap.to = {least, true};
     } else {
       end_gap(least);
-      if (!visit(least, entry.value)) return is_sound();
+      if (!visit_from(newest, least, entry.value)) return is_sound();
     }
     ++taken;
     for (size_t i = 0; i < count; ++i) {

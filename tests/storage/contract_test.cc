@@ -197,6 +197,42 @@ TEST_CASE("store: ranges erased and rows put in any order, every layer says the 
   CHECK(all_rows(harness->store()).empty());
 }
 
+// Such walks use the RowCache, unless the rows are too large for it.
+TEST_CASE("store: keys are written and walked in turn, each walk finds the latest rows",
+          "[storage][contract]") {
+  auto harness = make_harness(EACH_STORE, 64U << 10);
+  harness->recover();
+  Store& store = harness->store();
+  const auto row_of = [](uint64_t key, uint64_t row) { return "pp" + number_key(key) + number_key(row); };
+  constexpr uint64_t kKeys = 8, kRows = 6;
+  std::map<Bytes, Bytes> model;
+  Prng prng(29);
+  for (int round = 0; round < 3000; ++round) {
+    const uint64_t key = prng.below(kKeys), number = prng.below(kRows);
+    const Bytes row = row_of(key, number);
+    Batch batch;
+    if (prng.chance(1, 4)) {
+      if (prng.chance(1, 2))
+        batch.rows.push_back(erase(row));
+      else
+        batch.erased.push_back({row, row_of(key, number + 1)});
+      model.erase(row);
+    } else {
+      const Bytes value(prng.chance(1, 20) ? 600 : prng.below(20), static_cast<char>(round));
+      batch.rows.push_back({row, value, model.insert_or_assign(row, value).second});
+    }
+    REQUIRE(store.commit(std::move(batch)));
+    if (round % 100 == 70) REQUIRE(store.begin_checkpoint({}));
+    while (round % 100 == 99 && !store.poll().checkpoint_done) continue;
+    const Bytes from = row_of(key, prng.below(2)), to = row_of(key, kRows - prng.below(2));
+    store.walk(from, to, [&](BytesView, BytesView) { return prng.chance(1, 2); });
+    std::map<Bytes, Bytes> found;
+    store.walk(from, to, [&](BytesView name, BytesView value) { return found.emplace(name, value).second; });
+    if (found != std::map<Bytes, Bytes>(model.lower_bound(from), model.lower_bound(to)))
+      FAIL("round " << round);
+  }
+}
+
 // A queue that has been worked off would slow each walk down until its checkpoint has been merged.
 TEST_CASE("store: many rows are erased, one walk passes them and later ones jump over them",
           "[storage][contract]") {

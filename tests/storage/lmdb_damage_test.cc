@@ -81,7 +81,9 @@ Verdict judge(const std::string& directory, Rows rows) {
     return true;
   };
   Steps all{SIZE_MAX, {}};
-  const bool intact = merged_walk((*table)->above(), *cursor, Bytes(1, '\0'), Bytes(1, '\xff'), visit, all);
+  WalkFindings findings;
+  const bool intact =
+      merged_walk((*table)->above(), *cursor, Bytes(1, '\0'), Bytes(1, '\xff'), visit, all, findings);
   for (const Batch::Range& range : (*table)->rows_damaged())
     walked.erase(walked.lower_bound(range.from), walked.lower_bound(range.to));
   for (const auto& [key, value] : walked)

@@ -206,7 +206,8 @@ TEST_CASE("lmdb table: runs are merged step by step, every row is there througho
       return true;
     };
     Steps all{SIZE_MAX, {}};
-    CHECK(merged_walk((*table)->above(), *cursor, Bytes(), number_key(kKeys), visit, all));
+    WalkFindings findings;
+    CHECK(merged_walk((*table)->above(), *cursor, Bytes(), number_key(kKeys), visit, all, findings));
     skip_erased();
     CHECK(expected == model.end());
   }

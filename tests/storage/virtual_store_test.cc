@@ -520,14 +520,17 @@ TEST_CASE("virtual store: staggered checkpoints, stores with the same writes tak
           "[storage]") {
   VirtualStoreOptions options = small();
   options.memtable_bytes = 200'000;
+  options.log_bytes_max = 200'000;
   options.staggers_checkpoints = true;
+  const bool fills_log = GENERATE(false, true);
   std::set<uint64_t> sizes;
   for (int i = 0; i < 10; ++i) {
     VirtualDisk disk;
     const auto store = started(disk, nullptr, options);
+    const Bytes value(100, 'v');
     for (uint64_t n = 0; !store->wants_checkpoint(); ++n)
-      REQUIRE(store->commit({{}, {put(number_key(n), Bytes(100, 'v'))}, {}}));
-    sizes.insert(store->usage().memtable_bytes);
+      REQUIRE(store->commit(fills_log ? Batch{{value}, {}, {}} : Batch{{}, {put(number_key(n), value)}, {}}));
+    sizes.insert(fills_log ? store->log_end().value : store->usage().memtable_bytes);
   }
   CHECK(sizes.size() > 5);
   CHECK(*sizes.begin() >= 80'000);

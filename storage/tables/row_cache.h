@@ -1,0 +1,80 @@
+#pragma once
+// Keeps what the checkpoints contribute to a walk over a key that is being written: the few rows of the runs
+// and the tree that the memtables neither replace nor erase. Often there are none. The next walk then
+// searches neither the runs nor the tree, and passes none of their erased rows.
+//
+// Writes can only hide more of the checkpointed rows, and a merge changes none of them. An entry is therefore
+// valid until the next checkpoint is done.
+
+#include <array>
+#include <cstdint>
+#include <optional>
+#include <vector>
+
+#include "crdt/base/bytes.h"
+#include "storage/interface/store.h"
+
+namespace atolldb::storage {
+
+class RowCache {
+ public:
+  // Packs the rows of one entry, which are added in their order.
+  class Rows {
+   public:
+    void add(BytesView key, BytesView value);
+    // Returns nothing if the rows are too large for an entry.
+    std::optional<BytesView> packed() const;
+
+   private:
+    std::array<char, 512> bytes_;
+    size_t size_ = 0;  // It goes on counting beyond the array.
+  };
+
+  // Walks over packed rows, as the base of merged_walk().
+  class Cursor {
+   public:
+    explicit Cursor(BytesView packed) : rest_(packed) { next(); }
+    // This cursor only moves forwards.
+    void seek(BytesView from) {
+      while (valid_ && key_ < from) next();
+    }
+    void next();
+    bool valid() const { return valid_; }
+    BytesView key() const { return key_; }
+    Found read(BytesView& value) const {
+      value = value_;
+      return Found::yes;
+    }
+    static bool sound() { return true; }
+
+   private:
+    BytesView rest_, key_, value_;
+    bool valid_ = false;
+  };
+
+  // Names the range of a walk. Two ranges are confused only if the keyed hashes of their keys collide, and
+  // the hashes of their bounds collide, too.
+  struct Name {
+    uint64_t of_key = 0, of_bounds = 0;
+    friend bool operator==(const Name&, const Name&) = default;
+  };
+  // `checkpoints` is the number of checkpoints that are done, so older entries need not be removed.
+  // Requires: both bounds begin with the head of one key (store.h).
+  static Name name_of(BytesView from, BytesView to, uint64_t checkpoints);
+
+  // The packed rows last until the next insert().
+  std::optional<BytesView> find(const Name& name) const;
+  // The entry may take the place of another one.
+  void insert(const Name& name, BytesView packed);
+
+ private:
+  struct Entry {
+    Name name;
+    Bytes packed;
+  };
+  static constexpr size_t kEntries = 8192;
+
+  std::vector<Entry> entries_;  // empty until the first insertion
+};
+
+}  // namespace atolldb::storage
