@@ -130,3 +130,25 @@ TEST_CASE("upkeep: the node keeps more than a million request ids, the oldest ar
   CHECK_FALSE(at.own().request_ids().find(ids[1]));
   CHECK(at.own().request_ids().find(ids[2]));
 }
+
+TEST_CASE("upkeep: a baseline that found no room in the list is noted as soon as the list has drained",
+          "[region]") {
+  Kept at;
+  region::Scrub scrub(at.node, at.node.work, at.node.journal, at.node.held, at.held.all());
+  scrub.tick();  // The next round is hours away.
+  region::OldBaselines& waiting = at.node.held.old_baselines;
+  const Bytes other_row = crdt::row_key(crdt::key_prefix({}, "other"), crdt::total_row(at.dot.actor));
+  while (waiting.size() < region::OldBaselines::kMax) waiting.note(other_row, 1);
+  at.merge(*crdt::counters::add(at.own().data(), "n", 1, {at.dot.actor, 1}, {})->delta);
+  at.merge(*at.own().data().clear("n", {at.dot.actor, 2}, {})->delta);
+  const uint64_t checked = at.node.work.counted.rows_checked;
+  scrub.tick();
+  CHECK(at.node.work.counted.rows_checked == checked);
+
+  const crdt::DotSet& clock = at.own().data().clock();
+  waiting.gather({}, clock);
+  REQUIRE(waiting.note_horizon({}, clock, clock, clock));
+  REQUIRE(waiting.take({}, region::OldBaselines::kMax).size() == region::OldBaselines::kMax);
+  for (int i = 0; i < 3; ++i) scrub.tick();
+  CHECK(waiting.size() == 1);
+}

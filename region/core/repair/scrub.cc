@@ -37,9 +37,10 @@ void Scrub::tick() {
   if (!held_.missing.empty() && node_.now.monotonic >= answer_by_ + node_.peers.delay(node_.now, asked_of_))
     ask();
   if (!at_) {
-    if (node_.now.monotonic < next_) return;
-    next_ = node_.now.monotonic + kEvery;
-    at_ = partitions_.begin()->first;
+    is_round_ = node_.now.monotonic >= next_;
+    if (is_round_) next_ = node_.now.monotonic + kEvery;
+    at_ = is_round_ ? partitions_.begin()->first : held_.old_baselines.take_overflowed();
+    if (!at_) return;
   }
   const auto at = partitions_.find(*at_);
   const crdt::Replica::Checked checked = at->second->data().check(kRowsAStep, kBytesAStep);
@@ -48,7 +49,7 @@ void Scrub::tick() {
   note_missing(node_, held_, *at_, checked.differing);
   if (!checked.all) return;
   const auto next = std::next(at);
-  at_ = next == partitions_.end() ? std::nullopt : std::optional(next->first);
+  at_ = !is_round_ || next == partitions_.end() ? std::nullopt : std::optional(next->first);
 }
 
 // In turn, and each time somebody else: writes under way may keep two replicas apart, or both lack the same.

@@ -61,6 +61,7 @@ class Scrub {
   HeldRows& held_;
   const Partitions& partitions_;
   std::optional<PartitionId> at_;  // nothing: it waits for the next round
+  bool is_round_ = false;          // Otherwise, only that partition is checked, to find its old baselines.
   Instant next_{INT64_MIN};
   Instant answer_by_{INT64_MIN};  // to what was asked last
   LeafName asked_for_{};

@@ -10,9 +10,13 @@
 namespace atolldb::region {
 
 void OldBaselines::note(BytesView row_key, uint64_t which) {
-  if (size_ == kMax) return;
+  const PartitionId partition = crdt::partition_of(row_key);
+  if (size_ == kMax) {
+    overflowed_.insert(partition);
+    return;
+  }
   ++size_;
-  OfPartition& there = partitions_[crdt::partition_of(row_key)];
+  OfPartition& there = partitions_[partition];
   (canary(Canary::baseline_dropped_early) ? there.free : there.noted).push_back({Bytes(row_key), which});
 }
 
@@ -51,6 +55,13 @@ std::vector<OldBaselines::One> OldBaselines::take(PartitionId partition, size_t 
   size_ -= out.size();
   if (noted.empty() && gathered.empty() && free.empty()) partitions_.erase(at);
   return out;
+}
+
+std::optional<PartitionId> OldBaselines::take_overflowed() {
+  if (size_ > kMax / 2) return std::nullopt;
+  const auto at =
+      std::ranges::find_if(overflowed_, [this](PartitionId id) { return !partitions_.contains(id); });
+  return at == overflowed_.end() ? std::nullopt : std::optional(overflowed_.extract(at).value());
 }
 
 }  // namespace atolldb::region

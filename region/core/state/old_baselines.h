@@ -1,8 +1,10 @@
 #pragma once
 // Baselines of deleted totals, until nobody can need them (rule 13 of docs/internals/data-model.md). Horizons
-// says when. Scrub finds those that are not noted here: there was no room, or the process is younger.
+// says when. Scrub finds those that are not noted here, because there was no room or the process is younger.
 
 #include <map>
+#include <optional>
+#include <set>
 #include <vector>
 
 #include "crdt/base/bytes.h"
@@ -32,6 +34,9 @@ class OldBaselines {
                     const crdt::DotSet& clock);
   // The next ones that may go.
   std::vector<One> take(PartitionId partition, size_t rows_max);
+  // Returns a partition with baselines for which there was no room, once there is room and the partition's
+  // other baselines are gone. The caller has to note its baselines again.
+  std::optional<PartitionId> take_overflowed();
 
  private:
   struct OfPartition {
@@ -40,6 +45,7 @@ class OldBaselines {
   };
 
   std::map<PartitionId, OfPartition> partitions_;
+  std::set<PartitionId> overflowed_;
   size_t size_ = 0;
 };
 
