@@ -113,9 +113,14 @@ void join_entry(Entry& a, const Entry& b) {
     assign(a, unite(spans_of(a), spans_of(b)));
 }
 
-auto lower(std::vector<Entry>& entries, const Actor& actor) {
-  return std::lower_bound(entries.begin(), entries.end(), actor,
-                          [](const Entry& e, const Actor& a) { return e.actor < a; });
+// Returns the first entry whose actor is not below `actor`. Most sets have a few entries that are not in the
+// cache. A scan fetches those at once, while each step of a binary search would wait for its own cache miss.
+template <typename Entries>
+auto lower(Entries& entries, const Actor& actor) {
+  constexpr size_t kScannedMax = 8;
+  if (entries.size() > kScannedMax) return std::ranges::lower_bound(entries, actor, {}, &Entry::actor);
+  return entries.begin() +
+         std::ranges::count_if(entries, [&](const Entry& one) { return one.actor < actor; });
 }
 
 // Requires: the entry's actor is not below `actor`.
@@ -194,8 +199,7 @@ bool DotSet::has_ranges() const {
 }
 
 const Entry* DotSet::find(const Actor& actor) const {
-  const auto it = std::lower_bound(entries_.begin(), entries_.end(), actor,
-                                   [](const Entry& e, const Actor& a) { return e.actor < a; });
+  const auto it = lower(entries_, actor);
   return it != entries_.end() && (it->actor == actor || reaches_down_to(*it, actor)) ? &*it : nullptr;
 }
 

@@ -30,6 +30,8 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
       if (!stored_may_differ && holds_live(bytes)) first_collection_ = find_collection(&Collection::tag, tag);
       return false;
     }
+    const bool may_skip_totals = purpose == to_find_conflicts && !stored_may_differ && !string_.present;
+    if (may_skip_totals && tag == RowTag::total && (!totals_.empty() || !holds_live(bytes))) return true;
     HeldRow held = held_row(*parts, row_key, bytes, purpose == to_write);
     if (tag == RowTag::string)
       string_ = std::move(held);

@@ -12,7 +12,8 @@ namespace atolldb::crdt {
 class KeyState : public KeyRows {
  public:
   // A mutator reads a key `to_write`, and then passes the state to Replica::remember().
-  enum Purpose : uint8_t { to_read, to_write };
+  // With `to_find_conflicts`, a key without a string row may lack all totals but its first live one.
+  enum Purpose : uint8_t { to_read, to_write, to_find_conflicts };
   KeyState(const Replica& replica, KeyView key, Purpose purpose);
 
   // -- Types

@@ -88,7 +88,7 @@ std::vector<Conflict> Replica::conflicts(KeyView key, const RowName& place) cons
 bool Replica::in_conflict(KeyView key, const RowName& place) const {
   const AnyTime any(*this);
   if (place.tag == RowTag::string) {
-    const KeyState state(*this, key, KeyState::to_read);
+    const KeyState state(*this, key, KeyState::to_find_conflicts);
     return std::ranges::any_of(kCollections, [&](const Collection& one) { return state.hides(one); }) ||
            (state.has_value() && value_type().in_conflict(state));
   }

@@ -132,8 +132,12 @@ void EventLoop::adopt_access() {
   parts_.engine.set_access(access->digest(), access->admits_everybody(), parts_.access.fault());
 }
 
+// Each step that receives requests advances `now`. A request that arrived during a long event would otherwise
+// be dated before its client sent it, and its TTL and its timeout would end too early. The tick comes right
+// after the peers' frames, because it judges the silence of peers.
 void EventLoop::turn(Now now) {
-  keepalive_.note_turn(now.monotonic);
+  const Instant began = now.monotonic;
+  keepalive_.note_turn(began);
   adopt_access();
   const Ready ready = std::exchange(ready_, {});
   if (ready.signals || serves_until_) handle_signals(now);
@@ -143,18 +147,22 @@ void EventLoop::turn(Now now) {
   if (ready.transport || parts_.transport.next_deadline() <= now.monotonic)
     ready_.transport |= take_peers(now);
   if (next_look_ <= now.monotonic) look_at_links(now);
+  if (deadline_ <= now.monotonic) parts_.engine.handle_tick(now);
+  carry_out_much(now);
   if (ready.clients) ready_.clients |= take_clients(now);
   carry_out_much(now);
   // The Redis clients that came during a long event shall not wait for the rest of this turn and for the
   // next.
-  const bool is_late = system_now().monotonic - now.monotonic >= kLongEvent;
-  if (ready.resp || is_late) parts_.resp.receive(now.monotonic);
+  const bool is_late = system_now().monotonic - began >= kLongEvent;
+  if (ready.resp || is_late) {
+    parts_.resp.receive(now.monotonic);
+    now = system_now();
+  }
   take_resp(now);
   if (is_late) parts_.resp.flush(now.monotonic);
   carry_out_much(now);
   if (ready.http) ready_.http |= take_http(now);
   if (finishing_) drain_engine(now);
-  if (deadline_ <= now.monotonic) parts_.engine.handle_tick(now);
   parts_.service.tick(now.monotonic);
   take_inquiry(now);
   carry_out(now);
@@ -173,8 +181,8 @@ void EventLoop::take_inquiry(Now now) {
                          "and add the other's machines to it as a new region\"");
 }
 
-bool EventLoop::take_peers(Now now) { return take(now, parts_.transport, far_, kFarFor); }
-bool EventLoop::take_ring(Now now) {
+bool EventLoop::take_peers(Now& now) { return take(now, parts_.transport, far_, kFarFor); }
+bool EventLoop::take_ring(Now& now) {
   const bool more = take(now, parts_.ring, near_, kNearFor);
   for (const NodeNumber peer : parts_.ring.take_arriving()) parts_.engine.handle_unread(now, peer);
   return more;
@@ -195,10 +203,11 @@ void EventLoop::look_at_links(Now now) {
 // True: there may be more. Where a region catches up, frames are large, and a turn with all of them would
 // take seconds, in which clients wait and peers take this node for dead.
 template <typename Links>
-bool EventLoop::take(Now now, Links& links, Inbox& inbox, Duration time) {
+bool EventLoop::take(Now& now, Links& links, Inbox& inbox, Duration time) {
   const bool left = !inbox.frames.empty();
   const bool more = left || links.receive(now.monotonic, kPeerFramesMax, inbox.frames, inbox.changes);
-  const Instant until = system_now().monotonic + time;
+  now = system_now();
+  const Instant until = now.monotonic + time;
   while (inbox.begun < inbox.frames.size()) {
     wan::Transport::Received& received = inbox.frames[inbox.begun];
     parts_.engine.handle_peer_portion(now, received.from, received.frame, inbox.bytes_done);
@@ -228,7 +237,7 @@ bool EventLoop::take(Now now, Links& links, Inbox& inbox, Duration time) {
 }
 
 // True: there may be more.
-bool EventLoop::take_clients(Now now) {
+bool EventLoop::take_clients(Now& now) {
   bool more = true;
   if (clients_.empty()) {
     more = parts_.clients.receive(now.monotonic, kClientFramesMax, clients_.requests);
@@ -238,6 +247,7 @@ bool EventLoop::take_clients(Now now) {
       accepted.request.seen.clear();  // only a token is believed
       accepted.request.forwarded = false;
     }
+    now = system_now();
   }
   hand_over(now, clients_);
   return more || !clients_.empty();
@@ -259,9 +269,10 @@ void EventLoop::take_resp(Now now) {
 }
 
 // True: there may be more.
-bool EventLoop::take_http(Now now) {
+bool EventLoop::take_http(Now& now) {
   const bool more = !http_.empty();
   if (!more) parts_.http.take_requests(http_.requests);
+  now = system_now();
   hand_over(now, http_);
   return more || !http_.empty();
 }
@@ -283,25 +294,24 @@ void EventLoop::hand_over(Now now, ClientServer::Accepted& accepted) {
   accepted.request.correlation = http::Meter::mark(accepted.request.op, now.monotonic);
   if (!accepted.request.token.empty()) {
     auto seen = parts_.tokens.open(std::exchange(accepted.request.token, {}));
-    if (!seen)
-      return refuse(std::move(accepted.client), accepted.request.correlation, seen.error(), now.monotonic);
+    if (!seen) return refuse(accepted.client, accepted.request.correlation, seen.error(), now.monotonic);
     accepted.request.seen = std::move(*seen);
     accepted.request.session = true;
   }
   const uint64_t correlation = accepted.request.correlation;
-  auto admitted = gate_.admit(now.monotonic, std::move(accepted));
-  if (!admitted) return refuse(std::move(accepted.client), correlation, admitted.error(), now.monotonic);
+  auto admitted = gate_.admit(now.monotonic, accepted);
+  if (!admitted) return refuse(accepted.client, correlation, admitted.error(), now.monotonic);
   parts_.engine.handle_request(now, accepted.client, std::move(*admitted));
 }
 
-void EventLoop::refuse(node::ClientId&& client, uint64_t correlation, const Error& why, Instant now) {
+void EventLoop::refuse(const node::ClientId& client, uint64_t correlation, const Error& why, Instant now) {
   Response refused;
   refused.correlation = correlation;
   refused.outcome = Outcome::rejected;
   refused.code = why.code;
   refused.message = why.message;
   refused.node = parts_.node.number;
-  answer({std::move(client), std::move(refused)}, now);
+  answer({client.route, std::move(refused)}, now);
 }
 
 void EventLoop::carry_out(Now now) {

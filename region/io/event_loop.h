@@ -105,18 +105,18 @@ class EventLoop {
   Ready wait(Instant until);
   void turn(Now now);
   void take_inquiry(Now now);
-  bool take_peers(Now now);
-  bool take_ring(Now now);
+  bool take_peers(Now& now);
+  bool take_ring(Now& now);
   void look_at_links(Now now);
   template <typename Links>
-  bool take(Now now, Links& links, Inbox& inbox, Duration time);
-  bool take_clients(Now now);
+  bool take(Now& now, Links& links, Inbox& inbox, Duration time);
+  bool take_clients(Now& now);
   ClientServer& server_of(const node::ClientId& client) const;
   void take_resp(Now now);
-  bool take_http(Now now);
+  bool take_http(Now& now);
   void hand_over(Now now, Queue& queue);
   void hand_over(Now now, ClientServer::Accepted& accepted);
-  void refuse(node::ClientId&& client, uint64_t correlation, const Error& why, Instant now);
+  void refuse(const node::ClientId& client, uint64_t correlation, const Error& why, Instant now);
   void answer(node::ClientReply&& reply, Instant now);
   http::Figures figures() const;
   void carry_out(Now now);

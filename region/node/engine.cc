@@ -191,16 +191,17 @@ class Engine::Impl {
     return keys_known;
   }
 
-  // What one node answers by itself. False: a keyed request, for the partition's coordinator.
-  bool answer(const region::Request& request, region::Response& response) {
-    if (region::info_of(request.op).site == region::OpSite::engine)
+  // Returns the response if this node answers the request by itself, without a partition's coordinator.
+  std::optional<region::Response> answer(const region::Request& request) {
+    const bool is_own = region::info_of(request.op).site == region::OpSite::engine;
+    if (!is_own && !node.state().revision.has_left(node.state().self)) return std::nullopt;
+    region::Response response;
+    if (is_own)
       region::call_member_handler<region::OpSite::engine>(request.op, *this, request, response);
-    else if (node.state().revision.has_left(node.state().self))
-      response = region::rejected(Errc::unavailable, kHasLeft);
     else
-      return false;
+      response = region::rejected(Errc::unavailable, kHasLeft);
     response.node = node.state().self;
-    return true;
+    return response;
   }
 
   // The handlers of the operations whose site is `engine` (region/request/operations.def), with take_file().
@@ -419,13 +420,11 @@ bool Engine::drained() const { return impl_->node.drained(); }
 const std::vector<RegionId>& Engine::cut_regions() const { return impl_->cuts.links(); }
 
 void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& admitted) {
-  region::Request request = std::move(admitted).take();
+  region::Request&& request = std::move(admitted).take();
   impl_->node.set_now(now);
-  region::ReplyTo to;
-  to.client = client.route;
-  to.correlation = request.correlation;
-  region::Response response;
-  if (impl_->answer(request, response)) return impl_->node.work().out.reply(to, std::move(response));
+  const region::ReplyTo to{.client = client.route, .correlation = request.correlation};
+  if (std::optional<region::Response> response = impl_->answer(request))
+    return impl_->node.work().out.reply(to, std::move(*response));
   if (region::info_of(request.op).site == region::OpSite::broker)
     return impl_->broker.handle_request(now.monotonic, {client.route, to.correlation}, std::move(request));
   impl_->node.handle_request(now, to, std::move(request));
@@ -447,7 +446,6 @@ bool Engine::has_much_output() const {
 }
 
 Output Engine::take_output() {
-  region::Outgoing& sent = impl_->node.work().out;
   impl_->follow_regions();
   while (impl_->tell_streams()) continue;
   impl_->broker.flush(impl_->node.state().now.monotonic);
@@ -457,10 +455,7 @@ Output Engine::take_output() {
   impl_->node.take_frames(frames);
   for (auto& [to, bytes] : frames) impl_->streams.append_shipped(to, bytes);
   out.frames = impl_->route(std::move(frames));
-  out.replies.reserve(sent.replies().size());
-  for (auto& reply : sent.replies())
-    out.replies.push_back({{std::move(reply.client)}, std::move(reply.response)});
-  sent.clear_replies();
+  out.replies = impl_->node.work().out.take_replies();
   if (impl_->node.take_revised())
     out.revision = std::make_shared<topology::Revision>(impl_->node.state().revision);
   const region::NodeState& state = impl_->node.state();

@@ -20,6 +20,7 @@
 #include "crdt/base/time.h"
 #include "region/core/state/clear_steps.h"
 #include "region/core/state/fold_pace.h"
+#include "region/core/state/reply_to.h"
 #include "region/pubsub/subscriptions.h"
 #include "region/request/file_vote.h"
 #include "region/request/known_scripts.h"
@@ -31,19 +32,13 @@
 
 namespace atolldb::node {
 
-struct ClientId {
-  Bytes route;  // opaque to the engine: where the response goes
-};
+using region::ClientId;
+using region::ClientReply;
 
 struct PeerFrame {
   NodeNumber to{};
   Bytes bytes;
   bool urgent = false;  // It is small, and need not wait behind the frames that a bandwidth cap holds back.
-};
-
-struct ClientReply {
-  ClientId to;
-  region::Response response;
 };
 
 struct Output {

@@ -190,7 +190,7 @@ bool Access::may_subscribe(Who who, BytesView name, bool is_pattern) const {
   return user->channels ? allows(user->channels->subscribe) : allows(user->write) || allows(user->read);
 }
 
-Result<Admitted> Access::admit(Who who, Request&& request) const {
+Result<Admitted> Access::admit(Who who, Request& request) const {
   if (!is_open()) {
     const std::optional<Need> need = need_of(request);
     if (!need) return {Errc::forbidden, "this node does not know who may do that"};
@@ -202,7 +202,7 @@ Result<Admitted> Access::admit(Who who, Request&& request) const {
     if (who != kOtherNode && !may(who, *need, key))
       return {Errc::forbidden, why_not(knows(who) ? *need : Need::user)};
   }
-  return Admitted(std::move(request));
+  return Admitted(request);
 }
 
 // The rates of partitions include other users' requests, so they count as the state of the nodes.

@@ -108,7 +108,7 @@ class Access {
   std::vector<UserFigures> figures_of_limited() const;
 
   // Errc::forbidden.
-  Result<Admitted> admit(Who who, Request&& request) const;
+  Result<Admitted> admit(Who who, Request& request) const;
   // Removes what `who` may not read from a list of keys, hot keys or conflicts, and from its cursor.
   void hide(Who who, Op op, Response& response) const;
 
@@ -126,16 +126,16 @@ class Access {
   std::string digest_;
 };
 
-// A request whose sender may make it.
+// Refers to a request whose sender may make it. The request has to outlive this object.
 class Admitted {
  public:
-  const Request& request() const { return request_; }
-  Request&& take() && { return std::move(request_); }
+  const Request& request() const { return *request_; }
+  Request&& take() && { return std::move(*request_); }
 
  private:
   friend class Access;
-  explicit Admitted(Request&& request) : request_(std::move(request)) {}
-  Request request_;
+  explicit Admitted(Request& request) : request_(&request) {}
+  Request* request_;
 };
 
 }  // namespace atolldb::region

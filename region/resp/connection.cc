@@ -130,14 +130,14 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
     if (parsed == Parsed::refused) {
       ++commands_;
       refuse(kTooLarge + parser_.error());
-    } else if (!parser_.words().empty()) {
-      awaits_all_ = !slots_.empty() && follows_all(parser_.words());
-      if (awaits_all_ ||
-          (!node_.access->is_open() && !admit(parser_.words()))) {  // read again when its turn has come
-        parser_.next();
+    } else if (const std::vector<BytesView>& words = parser_.words(); !words.empty()) {
+      const Command* command = find_command(words.front());
+      awaits_all_ = !slots_.empty() && follows_all(command, words);
+      if (awaits_all_ || (!node_.access->is_open() && !admit(command, words))) {
+        parser_.next();  // The command is parsed again when its turn has come.
         break;
       }
-      begin_command(parser_.words(), asked);
+      begin_command(command, words, asked);
       if (execution_) run_transaction(asked);
     }
     begun += parser_.size();
@@ -148,12 +148,10 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
 
 // Applies the user's limits to the next command. False: the command has to wait, or the connection has ended.
 // AUTH is free, so the limits of the user `default` keep nobody from authenticating as another user.
-bool Connection::admit(const std::vector<BytesView>& words) {
+bool Connection::admit(const Command* command, const std::vector<BytesView>& words) {
   const auto& allowance = node_.access->allowance_of(session_.who);
   if (std::exchange(paid_bytes_, std::nullopt) || !allowance) return true;
-  if (allowance->has_limits())
-    if (const Command* command = find_command(words.front()); command && is_for_anybody(*command, words))
-      return true;
+  if (allowance->has_limits() && command != nullptr && is_for_anybody(*command, words)) return true;
   if (const auto refusal = take_seat(*node_.access, session_.who, session_)) {
     reply_error(*refusal);
     return false;
@@ -177,9 +175,8 @@ void Connection::resume(std::vector<Asked>& asked) {
 
 // A command about all keys sees what the commands before it did, whichever keys those were about. So does a
 // transaction. Requests with other quorums take other ways, and could overtake each other.
-bool Connection::follows_all(const std::vector<BytesView>& words) const {
+bool Connection::follows_all(const Command* command, const std::vector<BytesView>& words) const {
   if (session_.queued) return equals(words.front(), "exec");
-  const Command* command = find_command(words.front());
   return command != nullptr && (looks_at_all_keys(*command) || (command->flags & Command::kSetsQuorum) != 0 ||
                                 follows_for_messages(*command));
 }
@@ -224,10 +221,10 @@ void Connection::queue(const Command& command, const std::vector<BytesView>& wor
   push_done(std::move(slot));
 }
 
-void Connection::begin_command(const std::vector<BytesView>& words, std::vector<Asked>& asked) {
+void Connection::begin_command(const Command* command, const std::vector<BytesView>& words,
+                               std::vector<Asked>& asked) {
   ++commands_;
   if (session_.subscriber) release_messages();  // The command may end the subscriptions.
-  const Command* command = find_command(words.front());
   if (command == nullptr) {
     // A web page that posts to this port: what follows its head would be taken for commands.
     if (equals(words.front(), "post") || equals(words.front(), "host:")) session_.closing = true;
@@ -299,7 +296,7 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   prepare(*call.request, false);
   const uint32_t number = first_slot_ + static_cast<uint32_t>(slots_.size());
   postponed_.note_request(number, *call.request, who);
-  asked.push_back({number, 0, std::move(*call.request), who});
+  asked.emplace_back(number, 0, std::move(*call.request), who);
   slots_.push_back(std::move(slot));
 }
 
@@ -396,7 +393,7 @@ void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vect
     prepare(one.request, conversation.names_databases);
     conversation.has_read |= region::is_read(one.request.op);
     one.request.needs_quorum |= conversation.writes && conversation.has_read;
-    asked.push_back({slot, one.number, std::move(one.request), conversation.who});
+    asked.emplace_back(slot, one.number, std::move(one.request), conversation.who);
   }
 }
 
@@ -437,7 +434,7 @@ bool Connection::postpones(uint32_t number, const region::Response& response) {
 void Connection::repeat_read(std::vector<Asked>& asked) {
   if (is_backed_up()) return;
   if (const auto* read = postponed_.take_due(first_slot_))
-    asked.push_back({first_slot_, 0, read->request, read->who});
+    asked.emplace_back(first_slot_, 0, region::Request(read->request), read->who);
 }
 
 void Connection::answer(uint32_t number, uint32_t part, region::Response&& response,
@@ -575,7 +572,7 @@ void Connection::end_abandoned_wait(std::vector<Asked>& asked) {
   barrier_->blocking.is_waiting = false;
   region::Request request = request_to_end_wait(session_.id, region::WaitEnd::abandoned);
   prepare(request, false);
-  asked.push_back({first_slot_ - 1, 0, std::move(request), region::kNodeItself});
+  asked.emplace_back(first_slot_ - 1, 0, std::move(request), region::kNodeItself);
 }
 
 void Connection::stop() {

@@ -14,6 +14,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "crdt/base/bytes.h"
@@ -44,9 +45,11 @@ class Connection {
  public:
   // A request and where its answer belongs.
   struct Asked {
+    Asked(uint32_t slot_in, uint32_t number_in, region::Request&& request_in, region::Who who_in)
+        : slot(slot_in), number(number_in), request(std::move(request_in)), who(who_in) {}
     uint32_t slot, number;
     region::Request request;
-    region::Who who = {};
+    region::Who who;
   };
 
   // `node` and `random` outlive the connection.
@@ -142,11 +145,12 @@ class Connection {
   void note_reply(size_t bytes);
   // Begins the commands that lie in `bytes`; how many bytes they were.
   size_t begin_commands(BytesView bytes, std::vector<Asked>& asked);
-  bool admit(const std::vector<BytesView>& words);
-  void begin_command(const std::vector<BytesView>& words, std::vector<Asked>& asked);
+  // In these three functions, `command` is nullptr if the first word names no command.
+  bool follows_all(const Command* command, const std::vector<BytesView>& words) const;
+  bool admit(const Command* command, const std::vector<BytesView>& words);
+  void begin_command(const Command* command, const std::vector<BytesView>& words, std::vector<Asked>& asked);
   void run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
                    std::vector<Asked>& asked);
-  bool follows_all(const std::vector<BytesView>& words) const;
   void begin_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,
                      std::vector<Asked>& asked);
   Slot slot_for_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,

@@ -67,7 +67,8 @@ struct Site {
 
   Response ask(Who who, Request&& request) {
     const node::ClientId client{"client"};
-    auto admitted = gate.admit(now.monotonic, {client, std::move(request), who});
+    ClientServer::Accepted accepted{client, std::move(request), who};
+    auto admitted = gate.admit(now.monotonic, accepted);
     Response response;
     if (!admitted) {
       response.outcome = Outcome::rejected;

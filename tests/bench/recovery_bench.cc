@@ -113,7 +113,7 @@ class Filling {
                                                      static_cast<unsigned long long>(dice_.below(kKeys)))));
     request.value = Bytes(kValueBytes, 'v');
     ++in_flight_;
-    engine_.handle_request(now(), {}, *region::Access().admit({}, std::move(request)));
+    engine_.handle_request(now(), {}, *region::Access().admit({}, request));
   }
   void take(node::Output&& output) {
     if (output.fatal) fail(*output.fatal);

@@ -238,7 +238,7 @@ TEST_CASE("backup: a dump needs the right to read every key with its prefix, a p
                           .secrets = {"password:x"}};
   const region::Access access({user}, false, "", numbers);
   const auto may = [&](region::Request&& request) {
-    return access.admit(*access.sign_in("shop", "password:x"), std::move(request)).has_value();
+    return access.admit(*access.sign_in("shop", "password:x"), request).has_value();
   };
   for (const char* prefix : {"cart:", "cart:7", "price:"})
     CHECK(may(region::dump_request("k", {.prefix = prefix})));

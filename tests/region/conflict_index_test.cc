@@ -7,6 +7,7 @@
 #include "region/core/formats/message.h"
 #include "region/request/request_conflict.h"
 #include "tests/region/conditional.h"
+#include "tests/region/coordinator_rig.h"
 #include "tests/region/frames.h"
 #include "tests/region/serving.h"
 
@@ -217,6 +218,44 @@ TEST_CASE("conflict index: what a new coordinator wrote comes late, its conflict
   require_converged(world);
   REQUIRE(world.run_until([&] { return coordinates(world, first) == first; }));  // and lists its own keys
   CHECK(list(world, first).count(false) == 1);
+}
+
+TEST_CASE("conflict index: a key whose update has been committed is no longer watched in a later epoch",
+          "[region]") {
+  atolldb::testing::CoordinatorRig at;
+  const auto write_under = [&](uint64_t number, const char* key) {
+    const Dot dot{{at.second, 1, 1}, number};
+    at.enter(dot, key, region::Verdict::none, {number, at.second, 1});
+    return dot;
+  };
+  const Dot committed = write_under(1, "committed");
+  write_under(2, "in flight");
+  CHECK(at.partition.conflicts().is_watched("committed"));
+  at.partition.settle(committed);
+  write_under(3, "other");
+  CHECK_FALSE(at.partition.conflicts().is_watched("committed"));
+  CHECK(at.partition.conflicts().is_watched("in flight"));
+}
+
+// Only a total's first increment takes the long path in the other region.
+TEST_CASE("conflict index: increments of another region meet a text or a set, both regions list them",
+          "[region][wan]") {
+  TwoRegions at(1);
+  World& world = at.world;
+  REQUIRE(world.add(world.node(1, 0), "counter", 1).outcome == Outcome::done);
+  require_converged(world);
+  world.cut_regions(kEu, kUs);
+  REQUIRE(world.set(world.node(0, 0), "text", "of eu").outcome == Outcome::done);
+  region::Request add_member = atolldb::testing::ask(Op::sadd, "set");
+  add_member.args = {"member"};
+  REQUIRE(world.call(world.node(0, 0), add_member).outcome == Outcome::done);
+  for (int round = 0; round < 3; ++round)
+    for (const char* key : {"counter", "text", "set"})
+      REQUIRE(world.add(world.node(1, 0), key, 10).outcome == Outcome::done);
+  world.heal();
+  require_converged(world);
+  require_listed(world, 2, 0);
+  CHECK(world.get(world.node(0, 0), "counter").value == "31");
 }
 
 TEST_CASE("conflict index: a lost value is dropped, its record goes in every region and the others stay",

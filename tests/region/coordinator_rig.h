@@ -90,8 +90,7 @@ struct CoordinatorRig : OpenStore {
   }
   std::vector<region::Response> answers() {
     std::vector<region::Response> out;
-    for (auto& reply : node.work.out.replies()) out.push_back(std::move(reply.response));
-    node.work.out.clear_replies();
+    for (auto& reply : node.work.out.take_replies()) out.push_back(std::move(reply.response));
     return out;
   }
 

@@ -74,7 +74,7 @@ struct Leaver {
     region::Request request;
     request.op = op;
     request.key = Key("k");
-    engine.handle_request(now, {"client"}, *region::Access().admit({}, std::move(request)));
+    engine.handle_request(now, {"client"}, *region::Access().admit({}, request));
     output = engine.take_output();
     REQUIRE(output.replies.size() == 1);
     return output.replies.front().response;

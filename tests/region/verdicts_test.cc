@@ -93,7 +93,7 @@ TEST_CASE("verdicts: an outcome comes under a later epoch of its writer, its con
   const Bytes bytes = crdt::encode(write);
   const region::Entry outcome{at.partition.stamp(), {}, bytes, at.now, Verdict::absent, region::kFinal};
   REQUIRE(at.partition.merge(at.now, outcome, write) == region::Merged::merged);
-  CHECK(at.partition.conflicts().is_listed(Key("k")));
+  CHECK(at.partition.conflicts().is_watched(Key("k")));
 }
 
 TEST_CASE("verdicts: a write that may have been answered, keeps its verdict in a takeover", "[region]") {

@@ -7,13 +7,17 @@
 //                     down"
 //   cut               cuts the second region; heal heals it
 //   append KEY N      writes N lines into the log
+//   sadd              logs "stalls", and holds the event loop for 300 ms
+//   getdel            gives the monotonic time at which the engine is told that the request came
 //   del               is never answered and keeps drained() false
 //   status            gives up: fatal
 //   digest            breaks an invariant
 //   file [FILE]       goes by this topology file from now on, and drains if it has left with it; gives it
 //   back
 
+#include <chrono>
 #include <map>
+#include <thread>
 #include <utility>
 
 #include "region/node/engine.h"
@@ -47,7 +51,7 @@ class Engine::Impl {
     region::Response response;
     response.correlation = request.correlation;
     response.value = std::move(value);
-    return {client, std::move(response)};
+    return {client.route, std::move(response)};
   }
 };
 
@@ -99,6 +103,14 @@ void Engine::handle_request(Now now, const ClientId& client, region::Admitted&& 
       for (int line = std::stoi(request.value); line > 0; --line)
         impl_->log.write(LogLevel::info, "one of many lines left=" + std::to_string(line));
       return impl_->answer(client, request);
+    case Op::sadd:
+      impl_->log.write(LogLevel::info, "stalls");
+      std::this_thread::sleep_for(std::chrono::milliseconds(300));
+      return impl_->answer(client, request);
+    case Op::getdel:
+      impl_->answer(client, request, std::to_string(now.monotonic.ns));
+      impl_->output.replies.back().response.found = true;
+      return;
     case Op::del:
       impl_->stuck = true;
       return;

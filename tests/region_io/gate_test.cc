@@ -30,7 +30,8 @@ std::string answer(const std::string& plain, const std::string& from, Request&& 
   wan::CapturingLog log;
   Gate gate(node, log);
   gate.set_access(std::make_shared<Access>(std::move(rules->users), rules->far_plain, "", numbers));
-  const auto admitted = gate.admit(Instant{1}, {{}, std::move(request), {}, from});
+  region::ClientServer::Accepted accepted{{}, std::move(request), {}, from};
+  const auto admitted = gate.admit(Instant{1}, accepted);
   return admitted ? "" : admitted.error().message;
 }
 

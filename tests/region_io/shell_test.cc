@@ -56,6 +56,31 @@ Bytes ask(TestClient& client, Op op, Bytes key = {}, Bytes value = {}) {
   return client.responses.back().value;
 }
 
+int connect_to_resp_port(const DaemonRig& rig) {
+  sockaddr_in to{};
+  to.sin_family = AF_INET;
+  to.sin_port = htons(rig.node(1).resp.port);
+  to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  REQUIRE(connect(fd, reinterpret_cast<const sockaddr*>(&to), sizeof to) == 0);
+  return fd;
+}
+
+// Waits for the next bytes from the port. Returns "" if the port sends nothing.
+std::string receive_from(int fd) {
+  const timeval patience{wan::kHangAfter.as_millis() / 1000, 0};
+  setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
+  char text[64];
+  const ssize_t size = recv(fd, text, sizeof text, 0);
+  return {text, static_cast<size_t>(std::max<ssize_t>(size, 0))};
+}
+
+// Sends a command, and returns the first bytes of the reply.
+std::string ask_resp_port(int fd, const std::string& command) {
+  REQUIRE(send(fd, command.data(), command.size(), MSG_NOSIGNAL) == static_cast<ssize_t>(command.size()));
+  return receive_from(fd);
+}
+
 // Asks what the node has heard until it contains `text`.
 bool hears(TestClient& client, const std::string& text) {
   const Instant end = monotonic_now() + wan::kHangAfter;
@@ -120,15 +145,6 @@ TEST_CASE("daemon shell: address of IPv6, every port listens there", "[region]")
   }
 }
 
-// What the port says to a connection that it does not take; "" where it says nothing.
-std::string refusal_of(int fd) {
-  const timeval patience{wan::kHangAfter.as_millis() / 1000, 0};
-  setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
-  char text[64];
-  const ssize_t size = recv(fd, text, sizeof text, 0);
-  return {text, static_cast<size_t>(std::max<ssize_t>(size, 0))};
-}
-
 TEST_CASE(
     "daemon shell: few file descriptors, clients are refused before they take the last ones (hazard 70)",
     "[region]") {
@@ -138,19 +154,29 @@ TEST_CASE(
   REQUIRE(process.wait_for_line("ready"));
   CHECK_THAT(process.output(), Catch::Contains("few file descriptors") &&
                                    Catch::Contains("descriptors=300") && Catch::Contains("LimitNOFILE"));
-  sockaddr_in to{};
-  to.sin_family = AF_INET;
-  to.sin_port = htons(rig.node(1).resp.port);
-  to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-  std::vector<int> idle;
-  for (int i = 0; i < 300; ++i) {
-    idle.push_back(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
-    REQUIRE(connect(idle.back(), reinterpret_cast<const sockaddr*>(&to), sizeof to) == 0);
-  }
-  CHECK(refusal_of(idle.back()) == "-ERR max number of clients reached\r\n");
+  std::vector<int> idle(300);
+  for (int& fd : idle) fd = connect_to_resp_port(rig);
+  CHECK(receive_from(idle.back()) == "-ERR max number of clients reached\r\n");
   TestClient client(rig.node(1).client);
   CHECK(ask(client, Op::ping).empty());
   for (const int fd : idle) close(fd);
+}
+
+TEST_CASE("daemon shell: a request that arrives during a long event is not dated before it was sent",
+          "[region]") {
+  const DaemonRig rig({1});
+  auto process = rig.start(1);
+  REQUIRE(process->wait_for_line("ready"));
+  const int fd = connect_to_resp_port(rig);
+  REQUIRE(ask_resp_port(fd, "PING\r\n") == "+PONG\r\n");
+  TestClient client(rig.node(1).client);
+  ask(client, Op::ping);
+  client.send({request(2, Op::sadd, "k")});
+  REQUIRE(process->wait_for_line("stalls"));
+  const Instant sent = monotonic_now();
+  const std::string reply = ask_resp_port(fd, "GETDEL k\r\n");
+  CHECK(std::stoll(reply.substr(reply.find('\n') + 1)) >= sent.ns);
+  close(fd);
 }
 
 TEST_CASE("daemon shell: SIGTERM, answers what waits, exit 0", "[region]") {

@@ -283,7 +283,7 @@ TEST_CASE("RESP transaction: its user is removed, it is finished if it has begun
     give_rights("bob", "");
     at.answer(at.next(), Transactions::done());
     Connection::Asked second = at.next();
-    CHECK(at.node.access->admit(second.who, std::move(second.request)).has_value());
+    CHECK(at.node.access->admit(second.who, second.request).has_value());
   }
 }
 

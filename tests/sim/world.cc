@@ -409,8 +409,7 @@ void World::deliver(uint32_t i, Request&& request) {
   request.request.correlation = request.correlation;
   const std::string event = std::string("a request: ") + region::info_of(request.request.op).name;
   call(i, [&](node::Engine& engine) {
-    engine.handle_request(now_for(i), {request.client},
-                          *region::Access().admit({}, std::move(request.request)));
+    engine.handle_request(now_for(i), {request.client}, *region::Access().admit({}, request.request));
   });
   flush(i, event);
 }

@@ -48,8 +48,7 @@ std::string World::ask(uint32_t i, region::Op op, const Key& key) {
   request.op = op;
   request.key = key;
   asked_.reset();
-  machines_[i].process->engine.handle_request(now_for(i), {"world"},
-                                              *region::Access().admit({}, std::move(request)));
+  machines_[i].process->engine.handle_request(now_for(i), {"world"}, *region::Access().admit({}, request));
   flush(i, kNotCounted);
   ensure(asked_.has_value(), "a node answers what it is asked about itself at once");
   return std::move(asked_->value);
@@ -59,8 +58,7 @@ region::RegionReport World::report_on_regions(uint32_t i) {
   region::Request request;
   request.op = region::Op::file;
   request.amount = region::kWithRegionReport;
-  machines_[i].process->engine.handle_request(now_for(i), {"world"},
-                                              *region::Access().admit({}, std::move(request)));
+  machines_[i].process->engine.handle_request(now_for(i), {"world"}, *region::Access().admit({}, request));
   flush(i, kNotCounted);
   return *region::decode_report(asked_->values.back());
 }

@@ -13,8 +13,7 @@ region::FileVote World::ask_vote(uint32_t i, const region::FileBallot& ballot) {
   region::Request request;
   request.op = region::Op::file;
   request.args.push_back(region::encode_ballot(ballot));
-  machines_[i].process->engine.handle_request(now_for(i), {"world"},
-                                              *region::Access().admit({}, std::move(request)));
+  machines_[i].process->engine.handle_request(now_for(i), {"world"}, *region::Access().admit({}, request));
   flush(i, kNotCounted);
   return *region::decode_vote(asked_->values.front());
 }

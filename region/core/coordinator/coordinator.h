@@ -237,6 +237,8 @@ class Coordinator {
   bool admit_write(const Request& request, const ReplyTo& to, Instant deadline, const KeyUnsettled* of_key);
   Result<Bytes> encode_bounded(crdt::Delta& delta, bool of_draft = false);
   std::optional<bool> enter_without_decoding(const Entry& entry) const;
+  bool enter_plain_add(const Entry& entry);
+  void note_arrived(KeyView key, const Dot& dot, const Entry& entry);
   void raise_to_seen(const Request& request);
   void refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline);
   const char* why_no_room() const;

@@ -159,13 +159,11 @@ bool Coordinator::is_stale(const Request& request) const {
 
 PendingAnswer Coordinator::answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                                      Response&& response) const {
-  PendingAnswer answer;
-  answer.to = to;
-  answer.response = std::move(response);
-  answer.session = request.session;
-  answer.since = node_.now.monotonic;
-  answer.deadline = deadline;
-  return answer;
+  return {.to = to,
+          .response = std::move(response),
+          .since = node_.now.monotonic,
+          .deadline = deadline,
+          .session = request.session};
 }
 
 // The answer tells of the row as it stands: all that was applied to it has to be settled.
@@ -438,9 +436,30 @@ std::optional<bool> Coordinator::enter_without_decoding(const Entry& entry) cons
   return may_find_room ? std::nullopt : std::optional(false);
 }
 
+// Returns false, and changes nothing, if the update needs the long path. Only the long path knows which keys
+// transactions have taken.
+bool Coordinator::enter_plain_add(const Entry& entry) {
+  if (!key_waits_.empty() || key_waits_.holds_any() || entry.epoch == kLoneEpoch) return false;
+  Entry in = entry;
+  in.epoch = {};
+  auto add = partition_.prepare_plain_add(epoch_, in);
+  if (!add) return false;
+  const KeyView key = add->head.key;
+  in.stamp = next_stamp();
+  note_arrived(key, partition_.merge_plain_add(epoch_, in, std::move(*add)), in);
+  return true;
+}
+
+void Coordinator::note_arrived(KeyView key, const Dot& dot, const Entry& entry) {
+  if (!entry.pending()) arrivals_.add(node_.now.monotonic, dot, entry.delta.size());
+  if (!canary(Canary::watch_misses_arrivals)) work_.watches.note_change(key, node_.now.monotonic);
+  send_entered(dot, entry);
+}
+
 bool Coordinator::enter(const Entry& entry) {
   deferred_arrival_ = false;
   if (!may_enter()) return false;
+  if (enter_plain_add(entry)) return true;
   if (const std::optional<bool> certain = enter_without_decoding(entry)) return *certain;
   auto delta = partition_.decode(entry.delta);
   if (!delta) return true;  // broken for good; the sender's log says why
@@ -461,11 +480,9 @@ bool Coordinator::enter(const Entry& entry) {
   switch (partition_.merge(epoch_, in, *delta)) {
     case Merged::merged:
       if (entry.pending() && in.verdict == Verdict::superseded) ++work_.counted.superseded;
-      if (!in.pending()) arrivals_.add(node_.now.monotonic, delta->dot(), in.delta.size());
-      if (!canary(Canary::watch_misses_arrivals)) work_.watches.note_change(delta->key, node_.now.monotonic);
-      work_.awaited.note_change(delta->key);
       if (delta->fold) unsynced_floors_[delta->dot()] = delta->fold->floors;
-      send_entered(delta->dot(), in);
+      work_.awaited.note_change(delta->key);
+      note_arrived(delta->key, delta->dot(), in);
       return true;
     case Merged::known:
     case Merged::broken:

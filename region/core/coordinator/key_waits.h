@@ -82,6 +82,7 @@ class KeyWaits {
   // The hold of a request with kTransactionGoesOn keeps reads waiting, too.
   void begin_hold(const Request& preview);
   bool is_holder(const Request& transaction) const;
+  bool holds_any() const { return !holds_.empty(); }
   bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
   // A key whose first request is a transaction or batched write that can run now. It is in its turn from now
   // on.

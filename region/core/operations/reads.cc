@@ -43,7 +43,7 @@ Response execute_read(const NodeState& node, Partition& partition, const Request
   if (has_trait(request.op, op_table::kShowsSiblings)) partition.note_conflicts_read();
   Response response = info_of(request.op).site == OpSite::partition ? read_partition(node, partition, request)
                                                                     : read_value(partition.data(), request);
-  if (node.held.damaged.contains(partition.id)) return rejected(Errc::unavailable, kBeingRepaired);
+  if (node.held.damaged.contains(partition.id)) response = rejected(Errc::unavailable, kBeingRepaired);
   return response;
 }
 

@@ -65,12 +65,10 @@ Response get_string(crdt::Replica& data, const Request& request) {
   auto shown = crdt::strings::read(data, request.key);
   if (!shown) return rejected(shown.error());
   if (shown->type != crdt::Type::none && shown->type != crdt::Type::string) return rejected(wrong_type());
-  Response response;
-  response.found = shown->type == crdt::Type::string;
-  response.value = std::move(shown->value);
-  response.hidden = shown->hidden;
-  if (shown->until_ms != crdt::kNever) response.number = static_cast<int64_t>(shown->until_ms - data.time());
-  return response;
+  return {.found = shown->type == crdt::Type::string,
+          .value = std::move(shown->value),
+          .number = shown->until_ms == crdt::kNever ? 0 : static_cast<int64_t>(shown->until_ms - data.time()),
+          .hidden = shown->hidden};
 }
 
 Result<Mutation> set_string(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {

@@ -19,7 +19,10 @@ bool Acceptor::refuse_if_outdated(NodeNumber from, const Epoch& epoch) {
 
 // The append of a plain SET says which row its coordinator has replaced, so that this replica need not look.
 std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
-  if (m.over == Append::Over::unsaid) return partition_.merge_plain_add(m.epoch, entry);
+  if (m.over == Append::Over::unsaid) {
+    auto add = partition_.prepare_plain_add(m.epoch, entry);
+    return add ? std::optional(partition_.merge_plain_add(m.epoch, entry, std::move(*add))) : std::nullopt;
+  }
   return partition_.merge_plain_set(
       m.epoch, entry, m.over == Append::Over::string ? std::optional(m.replaced) : std::nullopt);
 }

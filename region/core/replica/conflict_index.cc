@@ -114,8 +114,8 @@ bool ConflictIndex::set(const KeyPlace& at, KeyView key, const crdt::RowName& pl
 bool ConflictIndex::look_at(const KeyPlace& at, KeyView key, const crdt::RowName& place,
                             storage::Batch& batch) {
   const bool in_conflict = data_.in_conflict(key, place);
-  if (!in_conflict && !may_have(at.hash)) return false;
-  list(at.hash);
+  if (!in_conflict && !listed_.may_have(at.hash)) return false;
+  listed_.add(at.hash);
   return set(at, key, place, in_conflict, batch);
 }
 
@@ -124,19 +124,19 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::Delta& delta, 
   if (may_leave_values(delta)) fresh = false;
   if (canary(Canary::conflict_not_listed)) fresh = true;
   const bool journals = crdt::journals(delta);
-  if (fresh && !journals && !any_listed_) return {};
+  if (fresh && !journals && !watches_any()) return {};
   const KeyPlace at = placement_.place(delta.key);
-  const bool listed = may_have(at.hash);
-  if (fresh && !journals && !listed) return {};
+  const bool watched = watches(at.hash);
+  if (fresh && !journals && !watched) return {};
   std::vector<crdt::RowName> out;
   const auto look = [&](const crdt::RowName& place) {
     if (look_at(at, delta.key, place, batch)) out.push_back(place);
   };
   look(crdt::string_row());
-  if (journals || listed) look(crdt::journal_place());
+  if (journals || watched) look(crdt::journal_place());
   for (const crdt::Part& part : delta.parts)
     if (crdt::is_item_with_value(part.name.tag)) look(part.name);
-  if (listed && clears_items(delta)) look_at_others(at, delta, batch);
+  if (watched && clears_items(delta)) look_at_others(at, delta, batch);
   return out;
 }
 
@@ -167,7 +167,7 @@ void ConflictIndex::restore(uint32_t start) {
     noted_ = static_cast<uint32_t>(read_big_endian(BytesView(value).substr(0, sizeof(uint64_t))));
   if (noted_ != start) read_again(~crdt::Leaves());
   store_.walk_meta(begin() + '\0', begin() + Bytes(kBeforeKey, '\xff'), [this](BytesView name, BytesView) {
-    list(read_big_endian(name.substr(kBeforeHash, 8)));
+    listed_.add(read_big_endian(name.substr(kBeforeHash, 8)));
     if (tag_of(name) != crdt::RowTag::journal) ++open_;
     return true;
   });
@@ -198,7 +198,7 @@ size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, co
   crdt::Replica::ConflictPlaces found = data_.find_conflicts(cursor_, begin_of(end), rows_max);
   for (const auto& [key, place] : found.places) {
     const KeyPlace at = placement_.place(key);
-    list(at.hash);
+    listed_.add(at.hash);
     if (set(at, key, place, true, batch) && on_found) on_found(key, place);
   }
   cursor_ = std::move(found.next);

@@ -37,10 +37,11 @@ class ConflictIndex {
   std::vector<crdt::RowName> note_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);
   // Keys and fields with values behind the one that is shown.
   size_t open() const { return open_; }
-  // Whether updates of the key are looked at, whatever is said of them.
-  bool is_listed(KeyView key) const { return any_listed_ && may_have(placement_.place(key).hash); }
-  // Updates of this key will be looked at, whatever is said of them.
-  void expect(KeyView key) { list(placement_.place(key).hash); }
+  // Whether even a fresh update of the key has to be looked at.
+  bool is_watched(KeyView key) const { return watches_any() && watches(placement_.place(key).hash); }
+  // A fresh update may not have seen what this key has now. That holds until forget_expected().
+  void expect(KeyView key) { expected_.add(placement_.place(key).hash); }
+  void forget_expected() { expected_ = {}; }
   // Rows of these leaves have changed in another way: they are read again.
   void begin_again(const crdt::Leaves& leaves, storage::Batch& batch);
 
@@ -73,6 +74,17 @@ class ConflictIndex {
  private:
   enum class Step : uint8_t { rows, entries, none };
 
+  // A set of keys by their hashes. It may also seem to have keys that were never added.
+  struct KeyFilter {
+    bool may_have(uint64_t hash) const { return any && bits[hash % bits.size()]; }
+    void add(uint64_t hash) {
+      bits.set(hash % bits.size());
+      any = true;
+    }
+    bool any = false;
+    std::bitset<4096> bits;
+  };
+
   Bytes name_of(const KeyPlace& at, KeyView key, const crdt::RowName& place) const;
   Bytes begin() const;
   static Bytes kept_since(uint32_t start);
@@ -82,11 +94,8 @@ class ConflictIndex {
            storage::Batch& batch);
   Bytes count_of_reads() const;
   Bytes value_of(KeyView key, const crdt::RowName& place) const;
-  bool may_have(uint64_t hash) const { return any_listed_ && listed_[hash % listed_.size()]; }
-  void list(uint64_t hash) {
-    listed_.set(hash % listed_.size());
-    any_listed_ = true;
-  }
+  bool watches_any() const { return listed_.any || expected_.any; }
+  bool watches(uint64_t hash) const { return listed_.may_have(hash) || expected_.may_have(hash); }
   void read_again(const crdt::Leaves& leaves);
   size_t build_from_rows(size_t rows_max, storage::Batch& batch, const Found& on_found);
   size_t drop_outdated(size_t entries_max, storage::Batch& batch);
@@ -94,8 +103,8 @@ class ConflictIndex {
   storage::Store& store_;
   const Placement& placement_;
   crdt::Replica& data_;
-  std::bitset<4096> listed_;  // by hash: keys that may have an entry
-  bool any_listed_ = false;
+  KeyFilter listed_;  // the keys that have or had an entry
+  KeyFilter expected_;
   size_t open_ = 0;         // entries, but for those of journals
   Step step_ = Step::none;  // an empty partition has no conflicts
   crdt::Leaves unread_;     // leaves whose rows have yet to be read

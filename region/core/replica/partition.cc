@@ -123,11 +123,14 @@ bool Partition::is_fresh(const Dot& dot, const DeltaRecord& record) const {
   return record.verdict == Verdict::none && is_fresh(dot, record.epoch, record.stamp);
 }
 
-// The next coordinator has all that is settled. What is not may be here alone.
+// The next coordinator has all that is settled. An unsettled update may be here alone, so the fresh writes of
+// another process may conflict with it. Updates of earlier epochs are no longer fresh.
 void Partition::enter_epoch(const Epoch& epoch) {
-  if (epoch > entered_epoch())
-    for (const auto& [dot, unsettled] : unsettled()) conflicts_.expect(unsettled.of_key->key());
+  if (epoch <= entered_epoch()) return;
   epochs_.enter(epoch);
+  conflicts_.forget_expected();
+  if (coordinator_ != nullptr && epoch.node == node_.self && epoch.start == node_.own.start) return;
+  for (const auto& [dot, unsettled] : unsettled()) conflicts_.expect(unsettled.of_key->key());
 }
 
 // The coordinator's next write of the key has not seen a lone write.

@@ -16,7 +16,7 @@
 #include "crdt/base/ensure.h"
 #include "crdt/deltas/delta.h"
 #include "crdt/replica/replica.h"
-#include "crdt/types/registers/plain_rows.h"
+#include "crdt/types/counters/plain_add.h"
 #include "region/core/formats/record.h"
 #include "region/core/replica/conditional_writes.h"
 #include "region/core/replica/conflict_index.h"
@@ -116,7 +116,9 @@ class Partition {
                                     crdt::Hlc stamp, BytesView request_id);
   std::optional<Dot> merge_plain_set(const Epoch& epoch, const Entry& entry,
                                      const std::optional<crdt::Digest>& before);
-  std::optional<Dot> merge_plain_add(const Epoch& epoch, const Entry& entry);
+  // An increment that another node has made is checked first, and merged before the partition changes.
+  std::optional<crdt::counters::PlainAdd> prepare_plain_add(const Epoch& epoch, const Entry& entry) const;
+  Dot merge_plain_add(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd&& add);
   // The highest counter of the actor that is known here, of writes that wait too.
   uint64_t last_of(const Actor& actor) const {
     uint64_t forgotten = 0;
@@ -401,6 +403,7 @@ class Partition {
   void note_fold(const crdt::Delta& delta);
   bool needs_half_merged(const Request& request) const;
   void note_journalled(const crdt::Delta& delta);
+  bool takes_plain(const Epoch& epoch, KeyView key) const;
   bool may_enter_plain(const Epoch& epoch, const crdt::PlainHead& head, crdt::Hlc stamp) const;
   void log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry, crdt::PlainRow&& row);
   void keep(const Dot& dot, Pending&& pending);

@@ -1,16 +1,20 @@
 // The short paths of a plain SET and a plain increment. They leave the same log records, rows and state as
 // Partition::merge().
 
-#include "crdt/types/counters/plain_add.h"
 #include "crdt/types/strings/plain_set.h"
 #include "region/core/replica/partition.h"
 
 namespace atolldb::region {
 
-// Whether the update can neither cause nor end a conflict, and needs no new promise.
+// Whether an update of the key needs no new promise or epoch, and has no conflict to end.
+bool Partition::takes_plain(const Epoch& epoch, KeyView key) const {
+  return promised() == epoch && entered_epoch() == epoch && pending().empty() &&
+         !conflicts_.is_watched(key) && node_.store.has_room() && !held_.damaged.contains(id);
+}
+
+// A fresh update cannot cause a conflict either.
 bool Partition::may_enter_plain(const Epoch& epoch, const crdt::PlainHead& head, crdt::Hlc stamp) const {
-  return promised() == epoch && pending().empty() && is_fresh(head.dot, epoch, stamp) &&
-         !conflicts_.is_listed(head.key) && node_.store.has_room() && !held_.damaged.contains(id);
+  return takes_plain(epoch, head.key) && is_fresh(head.dot, epoch, stamp);
 }
 
 void Partition::log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry,
@@ -72,13 +76,22 @@ std::optional<Partition::PlainAdd> Partition::add_plain(const Epoch& epoch, cons
   return out;
 }
 
-std::optional<Dot> Partition::merge_plain_add(const Epoch& epoch, const Entry& entry) {
+// An increment that continues a live total cannot cause a conflict, whatever it has seen: a value that hides
+// the increment has hidden the total before. Most increments of other regions are of this kind.
+std::optional<crdt::counters::PlainAdd> Partition::prepare_plain_add(const Epoch& epoch,
+                                                                     const Entry& entry) const {
   if (entry.epoch != Epoch{} || entry.verdict != Verdict::none || !entry.sum_before.empty())
     return std::nullopt;
   auto add = crdt::counters::prepare_plain(data_, entry.delta);
-  if (!add || !may_enter_plain(epoch, add->head, entry.stamp)) return std::nullopt;
-  const crdt::PlainHead head = add->head;
-  log_plain(epoch, head, entry, crdt::counters::enter_plain(data_, std::move(*add)));
+  if (add && (!takes_plain(epoch, add->head.key) ||
+              (add->after_add == 0 && !is_fresh(add->head.dot, epoch, entry.stamp))))
+    add.reset();
+  return add;
+}
+
+Dot Partition::merge_plain_add(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd&& add) {
+  const crdt::PlainHead head = add.head;
+  log_plain(epoch, head, entry, crdt::counters::enter_plain(data_, std::move(add)));
   return head.dot;
 }
 

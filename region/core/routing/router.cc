@@ -140,13 +140,12 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
   if (refuse_if_unacceptable(to, request)) return;
   const uint32_t deadline_ms =
       std::min(request.deadline_ms == 0 ? default_deadline_ms(request) : request.deadline_ms, kDeadlineMaxMs);
-  Job job;
-  job.to = to;
+  Job job{.to = to,
+          .request = std::move(request),
+          .deadline = node_.now.monotonic + Duration::millis(deadline_ms),
+          .partition = place.partition,
+          .key_hash = place.hash};
   job.to.turn = ++turns_;
-  job.deadline = node_.now.monotonic + Duration::millis(deadline_ms);
-  job.partition = place.partition;
-  job.key_hash = place.hash;
-  job.request = std::move(request);
   // Only the coordinator can tell what is missing here of all that a session has seen.
   if (job.request.local && !job.request.seen.empty() && job.request.on_behind != OnBehind::stale)
     job.request.local = false;

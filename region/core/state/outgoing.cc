@@ -1,6 +1,7 @@
 #include "region/core/state/outgoing.h"
 
 #include <algorithm>
+#include <bit>
 #include <iterator>
 #include <utility>
 
@@ -71,13 +72,22 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
     if (to.reports_answer) answered_.emplace_back(to.turn, response.node);
     reply_bytes_ += response.value.size();
     for (const Bytes& value : response.values) reply_bytes_ += value.size();
-    replies_.push_back({to.client, std::move(response)});
+    replies_.emplace_back(to.client, std::move(response));
     return;
   }
   if (to.in_order && is_sent_back(response)) refused_forwards_.note(to);
   const Response* const one[] = {&response};
   const Bytes bytes = encode_responses(one);
   send(to.via, ForwardReply{to.token, bytes}, kForwardFixedBytes + bytes.size());
+}
+
+std::vector<ClientReply> Outgoing::take_replies() {
+  std::vector<ClientReply> out;
+  if (replies_.empty()) return out;
+  out.reserve(std::bit_ceil(replies_.size()));  // The next turn probably has as many replies.
+  out.swap(replies_);
+  reply_bytes_ = 0;
+  return out;
 }
 
 void Outgoing::take_frames(const FrameHeader& header, std::vector<std::pair<NodeNumber, Bytes>>& out) {

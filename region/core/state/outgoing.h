@@ -68,15 +68,7 @@ class Outgoing {
 
   bool gates_empty() const { return gates_.empty() && acks_.empty(); }
 
-  struct Reply {
-    Bytes client;
-    Response response;
-  };
-  std::vector<Reply>& replies() { return replies_; }
-  void clear_replies() {
-    replies_.clear();
-    reply_bytes_ = 0;
-  }
+  std::vector<ClientReply> take_replies();
   bool has_frames() const { return !to_.empty(); }
   // What the values in replies and the full frames take that wait to be taken.
   size_t bytes() const { return reply_bytes_ + full_frame_bytes_; }
@@ -112,7 +104,7 @@ class Outgoing {
   std::vector<NodeNumber> to_;   // those that have any
   std::deque<Gate> gates_;       // in order of position: every gate is put behind the log's end of its time
   std::deque<PendingAck> acks_;  // likewise
-  std::vector<Reply> replies_;
+  std::vector<ClientReply> replies_;
   size_t reply_bytes_ = 0, full_frame_bytes_ = 0;
   size_t head_bytes_ = 0;  // The size of the last header, which the next one usually has, too.
   RefusedForwards refused_forwards_;

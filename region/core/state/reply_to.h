@@ -2,11 +2,24 @@
 // Where a response goes.
 
 #include <cstdint>
+#include <utility>
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
+#include "region/request/request.h"
 
 namespace atolldb::region {
+
+struct ClientId {
+  Bytes route;  // opaque to the engine: where the response goes
+};
+
+// A response for a client of this node.
+struct ClientReply {
+  ClientReply(const Bytes& route, Response&& response_in) : to{route}, response(std::move(response_in)) {}
+  ClientId to;
+  Response response;
+};
 
 // A client of this node, or through the node that forwarded the request.
 struct ReplyTo {

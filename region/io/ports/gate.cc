@@ -45,12 +45,11 @@ std::string Gate::about(const ClientServer::Accepted& accepted, Op op) const {
          " operation=" + info_of(op).name;
 }
 
-Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted&& accepted) {
+Result<Admitted> Gate::admit(Instant now, ClientServer::Accepted& accepted) {
   const Op op = accepted.request.op;
   const bool operates = !access_->is_open() && need_of(accepted.request) == Need::operate;
   const Status comes = may_come(now, accepted);
-  auto admitted =
-      comes ? access_->admit(accepted.who, std::move(accepted.request)) : Result<Admitted>(comes.error());
+  auto admitted = comes ? access_->admit(accepted.who, accepted.request) : Result<Admitted>(comes.error());
   if (!admitted) {
     admitted = with_remedy(accepted, admitted.error());
     if (const auto held_back = refused_log_.allow(now))

@@ -21,7 +21,7 @@ class Gate {
 
   void set_access(std::shared_ptr<const Access> access) { access_ = std::move(access); }
   // Errc::forbidden: the request is to be answered so.
-  Result<Admitted> admit(Instant now, ClientServer::Accepted&& accepted);
+  Result<Admitted> admit(Instant now, ClientServer::Accepted& accepted);
   // Of every answer, before a door has it.
   void answered(const node::ClientId& to, Response& response);
 

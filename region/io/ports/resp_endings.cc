@@ -39,7 +39,7 @@ void RespServer::drop_output(Peer& peer) {
   peer.writing.clear();
   peer.written = peer.unwritten = 0;
   peer.waiting_to_write = false;
-  peer.connection.set_unwritten(0, false, asked_);
+  peer.connection.set_unwritten(0, false, peer.asked);
   took(peer);
   if (peer.connection.finished() || (peer.is_open() && (peer.has_ended || !watch(peer)))) close(peer);
 }

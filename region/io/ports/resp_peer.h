@@ -44,12 +44,12 @@ struct RespServer::Peer {
   std::array<char, kFirstBytes> first;
   const Name name;
   resp::Connection connection;
-  std::vector<ClientServer::Accepted> asked;  // from `handed` on: not handed over yet
-  size_t handed = 0, handed_now = 0;          // those of this round
-  std::vector<Bytes> writing;                 // taken from the connection, in order
-  size_t written = 0;                         // of the first one
-  size_t unwritten = 0;                       // bytes
-  size_t input_bytes = 0, output_bytes = 0;   // as counted in the server's sums
+  std::vector<resp::Connection::Asked> asked;  // from `handed` on: not handed over yet
+  size_t handed = 0, handed_now = 0;           // those of this round
+  std::vector<Bytes> writing;                  // taken from the connection, in order
+  size_t written = 0;                          // of the first one
+  size_t unwritten = 0;                        // bytes
+  size_t input_bytes = 0, output_bytes = 0;    // as counted in the server's sums
   uint64_t commands = 0;
   Instant heard, wrote;
   uint32_t watched = 0;            // events

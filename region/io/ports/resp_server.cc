@@ -7,9 +7,11 @@
 
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <cerrno>
 #include <cstring>
 #include <ctime>
+#include <span>
 #include <utility>
 
 #include "region/io/log/log_line.h"
@@ -29,14 +31,20 @@ constexpr Duration kFavoured = Duration::millis(200), kFavourAgain = Duration::m
 constexpr Duration kTick = Duration::seconds(1);
 constexpr uint32_t kNumberMax = (1u << 24) - 1;  // three bytes of a name
 
-void put_number(Bytes& out, uint32_t number, int bytes) {
-  for (int i = 0; i < bytes; ++i) out.push_back(static_cast<char>(number >> (8 * i)));
+// The numbers in a request's name, behind the letter of the port.
+struct NameField {
+  size_t at, bytes;
+};
+constexpr NameField kConnectionField{1, 3}, kGenerationField{4, 3}, kSlotField{7, 4}, kPartField{11, 4};
+static_assert(std::endian::native == std::endian::little, "a field holds the first bytes of its number");
+
+void put_number(std::span<char> name, NameField field, uint32_t number) {
+  std::memcpy(name.data() + field.at, &number, field.bytes);
 }
 
-uint32_t take_number(BytesView name, size_t at, int bytes) {
+uint32_t take_number(BytesView name, NameField field) {
   uint32_t number = 0;
-  for (int i = 0; i < bytes; ++i)
-    number |= static_cast<uint32_t>(static_cast<unsigned char>(name[at + static_cast<size_t>(i)])) << (8 * i);
+  std::memcpy(&number, name.data() + field.at, field.bytes);
   return number;
 }
 
@@ -241,7 +249,7 @@ void RespServer::take(Peer& peer, BytesView bytes) {
   if (peer.tls)
     take_encrypted(peer, bytes);
   else
-    peer.connection.receive(bytes, asked_);
+    peer.connection.receive(bytes, peer.asked);
   took(peer);
 }
 
@@ -258,17 +266,7 @@ bool RespServer::may_read(const Peer& peer) const {
 
 // What the connection has made of what it was given.
 void RespServer::took(Peer& peer) {
-  if (peer.connection.is_waiting()) peer.connection.end_abandoned_wait(asked_);
-  for (resp::Connection::Asked& asked : asked_) {
-    Bytes name;
-    name.push_back(kDoor);
-    put_number(name, peer.name.number, 3);
-    put_number(name, peer.name.generation, 3);
-    put_number(name, asked.slot, 4);
-    put_number(name, asked.number, 4);
-    peer.asked.push_back({{std::move(name)}, std::move(asked.request), asked.who});
-  }
-  asked_.clear();
+  if (peer.connection.is_waiting()) peer.connection.end_abandoned_wait(peer.asked);
   if (!peer.asked.empty() && !std::exchange(peer.ready, true)) ready_.push_back(peer.name);
   if (peer.slowed || peer.connection.slowed_until()) note_slowed(peer);
   commands_ += peer.connection.commands() - peer.commands;
@@ -300,12 +298,11 @@ bool RespServer::is_full(const Peer& peer) const {
 
 // The next of `asked` that may be handed over, or its end. Where much is answered already, only what the
 // first command in work still asks, for which the others wait.
-std::vector<ClientServer::Accepted>::iterator RespServer::next_of(Peer& peer) const {
+std::vector<resp::Connection::Asked>::iterator RespServer::next_of(Peer& peer) const {
   const auto begin = peer.asked.begin() + static_cast<ptrdiff_t>(peer.handed);
   if (!is_full(peer)) return begin;
-  return std::find_if(begin, peer.asked.end(), [&](const ClientServer::Accepted& one) {
-    return take_number(one.client.route, 7, 4) == peer.connection.first_slot();
-  });
+  return std::ranges::find(begin, peer.asked.end(), peer.connection.first_slot(),
+                           &resp::Connection::Asked::slot);
 }
 
 // A part of what was asked: the answers to it may be large, and are seen before more is handed over.
@@ -315,7 +312,14 @@ bool RespServer::hand_over(Peer& peer, ClientServer::Accepted& request) {
   if (next == peer.asked.end()) return false;
   const auto begin = peer.asked.begin() + static_cast<ptrdiff_t>(peer.handed);
   if (next != begin) std::rotate(begin, next, next + 1);
-  request = std::move(*begin);
+  std::array<char, kNameBytes> name{kDoor};
+  put_number(name, kConnectionField, peer.name.number);
+  put_number(name, kGenerationField, peer.name.generation);
+  put_number(name, kSlotField, begin->slot);
+  put_number(name, kPartField, begin->number);
+  request.client.route.assign(name.data(), name.size());
+  request.request = std::move(begin->request);
+  request.who = begin->who;
   ++peer.handed;
   ++peer.handed_now;
   return true;
@@ -347,11 +351,11 @@ void RespServer::begin_round() {
 
 void RespServer::reply(const node::ClientId& to, Response&& response) {
   if (to.route.size() != kNameBytes) return;
-  const uint32_t number = take_number(to.route, 1, 3);
-  Peer* peer = number < peers_.size() ? find({number, take_number(to.route, 4, 3)}) : nullptr;
+  const uint32_t number = take_number(to.route, kConnectionField);
+  Peer* peer = number < peers_.size() ? find({number, take_number(to.route, kGenerationField)}) : nullptr;
   if (peer == nullptr) return;  // it has gone
-  peer->connection.answer(take_number(to.route, 7, 4), take_number(to.route, 11, 4), std::move(response),
-                          asked_);
+  peer->connection.answer(take_number(to.route, kSlotField), take_number(to.route, kPartField),
+                          std::move(response), peer->asked);
   took(*peer);
 }
 
@@ -432,7 +436,7 @@ void RespServer::wrote(Peer& peer, ssize_t result) {
 // Behind a write that ended so.
 void RespServer::go_on(Peer& peer, ssize_t result) {
   if (result < 0 && result != -EAGAIN && result != -EINTR) return drop_output(peer);
-  peer.connection.set_unwritten(peer.unwritten, output_bytes_ > limits_.output_bytes_all_max, asked_);
+  peer.connection.set_unwritten(peer.unwritten, output_bytes_ > limits_.output_bytes_all_max, peer.asked);
   peer.waiting_to_write = !peer.writing.empty();
   took(peer);
   if (!watch(peer)) return close(peer);
@@ -482,7 +486,7 @@ void RespServer::tick(Instant now) {
   for (size_t i = 0; i < peers_.size(); ++i) {
     Peer* peer = peers_[i].get();
     if (peer == nullptr) continue;
-    peer->connection.tick(now, asked_);
+    peer->connection.tick(now, peer->asked);
     took(*peer);
     if (peer->is_open()) look_after(*peer);
   }

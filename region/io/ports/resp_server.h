@@ -143,7 +143,7 @@ class RespServer {
   void took(Peer& peer);
   bool is_full(const Peer& peer) const;
   Peer* find(const Name& name) const;
-  std::vector<ClientServer::Accepted>::iterator next_of(Peer& peer) const;
+  std::vector<resp::Connection::Asked>::iterator next_of(Peer& peer) const;
   bool hand_over(Peer& peer, ClientServer::Accepted& request);
   void begin_round();
   void write();
@@ -174,10 +174,9 @@ class RespServer {
   uint32_t generation_ = 0;
   size_t count_ = 0;
   size_t closed_count_ = 0;  // peers that finish their work without a socket; bounded like count_
-  std::vector<resp::Connection::Asked> asked_;  // of the connection in hand
-  std::vector<Name> ready_;                     // connections with requests to hand over
-  size_t passed_ = 0;                           // of ready_, since the last flush()
-  std::vector<uint32_t> to_write_, writing_;    // numbers
+  std::vector<Name> ready_;  // connections with requests to hand over
+  size_t passed_ = 0;        // of ready_, since the last flush()
+  std::vector<uint32_t> to_write_, writing_;  // numbers
   std::vector<Name> paused_;
   Slowed slowed_;                              // by the time at which their user's limits let them go on
   size_t input_bytes_ = 0, output_bytes_ = 0;  // that wait, of all connections

@@ -56,7 +56,7 @@ void RespServer::take_agreed() {
       peer->certified = *who;
     }
     if (one.first.empty()) continue;
-    peer->connection.receive(one.first, asked_);
+    peer->connection.receive(one.first, peer->asked);
     took(*peer);
   }
 }
@@ -67,7 +67,7 @@ void RespServer::take_encrypted(Peer& peer, BytesView bytes) {
   std::array<char, TlsStream::kReadMax> plain;
   for (size_t size = 1; size > 0 && peer.tls->may_have_more();) {
     size = peer.tls->read(plain.data(), plain.size());
-    if (size > 0) peer.connection.receive({plain.data(), size}, asked_);
+    if (size > 0) peer.connection.receive({plain.data(), size}, peer.asked);
   }
   if (!peer.tls->output().empty()) {  // as when the client has changed its keys
     peer.unwritten += peer.tls->output().size();

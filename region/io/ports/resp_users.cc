@@ -46,7 +46,7 @@ void RespServer::resume_slowed(Instant until) {
     if (peer == nullptr) continue;
     peer->slowed.reset();
     peer->heard = now_;  // The wait was not the client's silence.
-    peer->connection.resume(asked_);
+    peer->connection.resume(peer->asked);
     took(*peer);
   }
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 #include <iterator>
+#include <unordered_map>
 
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/commands.h"
@@ -21,9 +22,9 @@ std::vector<Command> sorted_commands() {
   return out;
 }
 
-std::vector<BytesView> command_names() {
-  std::vector<BytesView> out;
-  for (const Command& command : all_commands()) out.emplace_back(command.name);
+std::unordered_map<BytesView, const Command*> commands_by_name() {
+  std::unordered_map<BytesView, const Command*> out;
+  for (const Command& command : all_commands()) out.emplace(command.name, &command);
   return out;
 }
 
@@ -38,11 +39,9 @@ const Command* find_command(BytesView name) {
   char text[32];
   if (name.size() > sizeof text) return nullptr;
   std::transform(name.begin(), name.end(), text, lower_letter);
-  const BytesView wanted(text, name.size());
-  static const std::vector<BytesView> names = command_names();  // with their lengths
-  const auto at = std::lower_bound(names.begin(), names.end(), wanted);
-  return at != names.end() && *at == wanted ? &all_commands()[static_cast<size_t>(at - names.begin())]
-                                            : nullptr;
+  static const auto by_name = commands_by_name();
+  const auto found = by_name.find(BytesView(text, name.size()));
+  return found != by_name.end() ? found->second : nullptr;
 }
 
 std::string unknown_command(const std::vector<BytesView>& words) {
