@@ -2,7 +2,8 @@
 """Compares Atoll with Valkey 9 under valkey-benchmark, with 50 connections. A region of three nodes is compared with a
 primary and two replicas, and one node with one server. Valkey runs with `appendfsync always`. With `WAITAOF 1 1 0`
 behind each SET, it promises what W = 2 promises. The systems take turns in each round, each round begins with
-another system, and the median round counts. The rounds are short, because the speed of a shared machine varies.
+another system, and the median round counts. The rounds are short, because the speed of a shared machine varies. Two
+starts of the same program differ, too, so the rounds are spread over several fresh starts of all systems.
 
 Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
 and the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
@@ -13,6 +14,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import functools
 import itertools
 import os
 import random
@@ -126,16 +128,27 @@ def take_turns(rounds: int, systems: list[System], measure: Callable[[System], R
     return results
 
 
-def compare(options: argparse.Namespace, systems: list[System], setup: Setup, row: Row) -> str:
-    rounds = take_turns(options.rounds, systems, lambda system: run_load(options, system, setup, row))
+def measure_rows(options: argparse.Namespace, setup: Setup, rows: list[Row]) -> dict[Row, list[list[Figure]]]:
+    """Returns the rounds of each row."""
+    rounds: dict[Row, list[list[Figure]]] = {row: [] for row in rows}
+    for number in range(options.starts if rows else 0):
+        with contextlib.ExitStack() as stack:
+            systems = start(options, stack, setup)
+            for row in rows:
+                say("start {} of {}: {}".format(number + 1, options.starts, row.name))
+                measure = functools.partial(run_load, options, setup=setup, row=row)
+                rounds[row] += take_turns(max(1, options.rounds // options.starts), systems, measure)
+    return rounds
 
+
+def compare(row: Row, rounds: list[list[Figure]]) -> str:
     def cell(i: int) -> str:
         return "{:,.0f}/s, {:.1f} µs".format(statistics.median(one[i].per_second for one in rounds),
                                              statistics.median(one[i].cpu_us for one in rounds))
 
     def ratio(i: int) -> float:
         return statistics.median(one[1].per_second / one[i].per_second for one in rounds)
-    to_baseline = "{:.2f}".format(ratio(2)) if len(systems) > 2 else ""
+    to_baseline = "{:.2f}".format(ratio(2)) if len(rounds[0]) > 2 else ""
     return "| {} | {} | {} | **{:.2f}** | {} |".format(row.name, cell(0), cell(1), ratio(0), to_baseline)
 
 
@@ -169,6 +182,7 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--baseline", metavar="BUILD", help="the programs of an earlier Atoll, which take part too")
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
     parser.add_argument("--rounds", type=int, default=15)
+    parser.add_argument("--starts", type=int, default=5, help="of each system; the last row has only one")
     parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the names of the rows")
     parser.add_argument("--tail-megabytes", type=int, default=1000, help="the size of the data for the last row")
     parser.add_argument("--tail-seconds", type=float, default=30, help="for each system, over all rounds")
@@ -182,11 +196,9 @@ def main() -> None:
     lines = ["| Load | Valkey | Atoll | Atoll by Valkey | Atoll by the baseline |", "| --- | --- | --- | --- | --- |"]
     for setup, rows in ROWS.items():
         wanted = [row for row in rows if re.search(options.only, row.name)]
-        with contextlib.ExitStack() as stack:
-            systems = start(options, stack, setup) if wanted else []
-            for row in wanted:
-                lines.append(compare(options, systems, setup, row))
-                say(lines[-1])
+        for row, rounds in measure_rows(options, setup, wanted).items():
+            lines.append(compare(row, rounds))
+            say(lines[-1])
     if re.search(options.only, TAIL):
         lines.append(compare_tails(options))
     print("\n".join(lines))

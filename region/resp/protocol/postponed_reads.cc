@@ -53,6 +53,9 @@ size_t PostponedReads::index_of(uint32_t slot) const {
   if (begin_ == end_) return end_;
   const std::span<const Entry> used(entries_.data() + begin_, end_ - begin_);
   const uint32_t oldest = used.front().slot;
+  // In a pipeline of reads, every slot has an entry.
+  if (const uint32_t distance = slot - oldest; distance < used.size() && used[distance].slot == slot)
+    return begin_ + distance;
   const auto at = std::ranges::lower_bound(used, slot - oldest, {},
                                            [oldest](const Entry& entry) { return entry.slot - oldest; });
   return at != used.end() && at->slot == slot ? begin_ + static_cast<size_t>(at - used.begin()) : end_;
