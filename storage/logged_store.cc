@@ -176,28 +176,26 @@ bool LoggedStore::walk(BytesView from, BytesView to, const RowVisitor& visit, St
                        Table::Part part) {
   const BytesView head = part == Table::Part::rows ? common_key_head(from, to) : BytesView();
   const bool uses_cache = !head.empty() && active_.rows.may_have_like(head);
-  const RowCache::Name name = uses_cache ? RowCache::name_of(from, to, checkpoints_) : RowCache::Name();
-  const std::optional<BytesView> cached = uses_cache ? cache_.find(name) : std::nullopt;
+  std::optional<RowCache::Cursor> cached = uses_cache ? cache_.find(from, to, checkpoints_) : std::nullopt;
   Above all;
   const auto memtables = above(part, all);
   const std::unique_ptr<Table::Cursor> base = cached ? nullptr : table_->cursor(part, head);
-  RowCache::Cursor cached_base(cached.value_or(BytesView()));
   RowCache::Rows checkpointed;
   // A walk within a walk must not replace the entry that the outer walk is reading.
   const bool fills_cache = uses_cache && !cached && walks_ == 0;
+  if (fills_cache) checkpointed.begin(from, to);
   WalkFindings findings{.checkpointed = fills_cache ? &checkpointed : nullptr, .unsaved = frozen_ ? 2U : 1U};
   Steps unbounded{SIZE_MAX, {}};
   Steps& own = steps != nullptr ? *steps : unbounded;
   const size_t before = own.left;
   ++walks_;
   const bool intact =
-      cached ? merged_walk(memtables.first(findings.unsaved), cached_base, from, to, visit, own, findings)
+      cached ? merged_walk(memtables.first(findings.unsaved), *cached, from, to, visit, own, findings)
              : merged_walk(memtables, *base, from, to, visit, own, findings);
   --walks_;
   passed_ += before - own.left;
   if (!intact && table_->failed()) notify();
-  if (intact && fills_cache && findings.is_whole)
-    if (const std::optional<BytesView> packed = checkpointed.packed()) cache_.insert(name, *packed);
+  if (intact && fills_cache && findings.is_whole) cache_.insert(checkpointed, checkpoints_);
   if (intact) close(findings.widest, part);
   return intact && !(part == Table::Part::rows && may_be_damaged(from, to));
 }

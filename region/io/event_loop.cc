@@ -35,7 +35,7 @@ constexpr size_t kPeerFramesMax = 64;
 constexpr size_t kClientFramesMax = 256;
 // Of peers: one frame of another region may take much longer, and replicas answer for this one's clients.
 constexpr Duration kFarFor = Duration::millis(5), kNearFor = Duration::millis(15);
-constexpr Duration kLongEvent = Duration::millis(10);
+constexpr Duration kLongEvent = Duration::millis(10), kStall = Duration::millis(50);
 // Slow links need no timer of their own: the engine's ticks wake the loop more often than this.
 constexpr Duration kLookAtLinksEvery = Duration::millis(200);
 constexpr Duration kDrain = Duration::seconds(5);
@@ -147,7 +147,7 @@ void EventLoop::turn(Now now) {
   if (ready.transport || parts_.transport.next_deadline() <= now.monotonic)
     ready_.transport |= take_peers(now);
   if (next_look_ <= now.monotonic) look_at_links(now);
-  if (deadline_ <= now.monotonic) parts_.engine.handle_tick(now);
+  if (deadline_ <= now.monotonic) tick(now, began);
   carry_out_much(now);
   if (ready.clients) ready_.clients |= take_clients(now);
   carry_out_much(now);
@@ -167,6 +167,12 @@ void EventLoop::turn(Now now) {
   take_inquiry(now);
   carry_out(now);
   take_farewell_step(now);
+}
+
+// Acknowledgements may have arrived during a stall. The next turn reads them before the tick judges timeouts.
+void EventLoop::tick(Now now, Instant turn_began) {
+  is_tick_postponed_ = !is_tick_postponed_ && now.monotonic - turn_began >= kStall;
+  if (!is_tick_postponed_) parts_.engine.handle_tick(now);
 }
 
 void EventLoop::take_inquiry(Now now) {

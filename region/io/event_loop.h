@@ -104,6 +104,7 @@ class EventLoop {
   void adopt_access();
   Ready wait(Instant until);
   void turn(Now now);
+  void tick(Now now, Instant turn_began);
   void take_inquiry(Now now);
   bool take_peers(Now& now);
   bool take_ring(Now& now);
@@ -138,6 +139,7 @@ class EventLoop {
   std::vector<bool Ready::*> watched_;                     // what each of the set's descriptors stands for
   Ready ready_{true, true, true, true, true, true, true};  // at first: descriptors tell of changes only
   Instant deadline_{INT64_MIN}, next_look_{INT64_MIN};
+  bool is_tick_postponed_ = false;
   std::optional<std::string> fatal_;
   bool finishing_ = false;  // the ports begin nothing, and the engine still serves what they have begun
   std::optional<Instant> drain_until_;

@@ -1,13 +1,9 @@
 #include "storage/tables/row_cache.h"
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
 #include <algorithm>
 #include <cstring>
+#include <functional>
 #include <utility>
-
-#include "crdt/base/big_endian.h"
 
 namespace atolldb::storage {
 namespace {
@@ -27,10 +23,6 @@ void RowCache::Rows::add(BytesView key, BytesView value) {
   std::ranges::copy(value, std::ranges::copy(key, &bytes_[at] + sizeof head).out);
 }
 
-std::optional<BytesView> RowCache::Rows::packed() const {
-  return size_ <= bytes_.size() ? std::optional(BytesView(bytes_.data(), size_)) : std::nullopt;
-}
-
 void RowCache::Cursor::next() {
   valid_ = !rest_.empty();
   if (!valid_) return;
@@ -41,22 +33,25 @@ void RowCache::Cursor::next() {
   rest_.remove_prefix(sizeof head + head.key_bytes + head.value_bytes);
 }
 
-RowCache::Name RowCache::name_of(BytesView from, BytesView to, uint64_t checkpoints) {
-  const uint64_t of_from = XXH3_64bits_withSeed(from.data(), from.size(), checkpoints);
-  return {read_big_endian(from.substr(kKeyHeadBytes - sizeof(uint64_t), sizeof(uint64_t))),
-          XXH3_64bits_withSeed(to.data(), to.size(), of_from)};
-}
-
-std::optional<BytesView> RowCache::find(const Name& name) const {
+std::optional<RowCache::Cursor> RowCache::find(BytesView from, BytesView to, uint64_t checkpoints) const {
   if (entries_.empty()) return std::nullopt;
-  const Entry& entry = entries_[name.of_bounds % kEntries];
-  return entry.name == name ? std::optional<BytesView>(entry.packed) : std::nullopt;
+  const size_t hash = std::hash<BytesView>()(from);
+  const Entry& entry = entries_[hash % kEntries];
+  if (entry.hash != hash || entry.checkpoints != checkpoints) return std::nullopt;
+  Cursor cursor(entry.packed);
+  if (!cursor.valid_ || cursor.key_ != from || cursor.value_ != to) return std::nullopt;
+  cursor.next();
+  return cursor;
 }
 
-void RowCache::insert(const Name& name, BytesView packed) {
+void RowCache::insert(const Rows& rows, uint64_t checkpoints) {
+  if (rows.size_ > rows.bytes_.size()) return;
+  const BytesView packed(rows.bytes_.data(), rows.size_);
+  const size_t hash = std::hash<BytesView>()(Cursor(packed).key());
   entries_.resize(kEntries);
-  Entry& entry = entries_[name.of_bounds % kEntries];
-  entry.name = name;
+  Entry& entry = entries_[hash % kEntries];
+  entry.hash = hash;
+  entry.checkpoints = checkpoints;
   entry.packed = packed;
 }
 

@@ -21,11 +21,12 @@ class RowCache {
   // Packs the rows of one entry, which are added in their order.
   class Rows {
    public:
+    // The entry is for the walk from <= key < to, whose bounds are packed like a first row.
+    void begin(BytesView from, BytesView to) { add(from, to); }
     void add(BytesView key, BytesView value);
-    // Returns nothing if the rows are too large for an entry.
-    std::optional<BytesView> packed() const;
 
    private:
+    friend class RowCache;
     std::array<char, 512> bytes_;
     size_t size_ = 0;  // It goes on counting beyond the array.
   };
@@ -48,28 +49,21 @@ class RowCache {
     static bool sound() { return true; }
 
    private:
+    friend class RowCache;
     BytesView rest_, key_, value_;
     bool valid_ = false;
   };
 
-  // Names the range of a walk. Two ranges are confused only if the keyed hashes of their keys collide, and
-  // the hashes of their bounds collide, too.
-  struct Name {
-    uint64_t of_key = 0, of_bounds = 0;
-    friend bool operator==(const Name&, const Name&) = default;
-  };
-  // `checkpoints` is the number of checkpoints that are done, so older entries need not be removed.
-  // Requires: both bounds begin with the head of one key (store.h).
-  static Name name_of(BytesView from, BytesView to, uint64_t checkpoints);
-
-  // The packed rows last until the next insert().
-  std::optional<BytesView> find(const Name& name) const;
-  // The entry may take the place of another one.
-  void insert(const Name& name, BytesView packed);
+  // `checkpoints` is the number of checkpoints that are done, so older entries need not be removed. The
+  // cursor lasts until the next insert().
+  std::optional<Cursor> find(BytesView from, BytesView to, uint64_t checkpoints) const;
+  // The entry may take the place of another one. Rows that are too large are left out.
+  void insert(const Rows& rows, uint64_t checkpoints);
 
  private:
   struct Entry {
-    Name name;
+    size_t hash = 0;  // of `from`; it saves most comparisons
+    uint64_t checkpoints = 0;
     Bytes packed;
   };
   static constexpr size_t kEntries = 8192;

@@ -58,10 +58,8 @@ std::vector<OldBaselines::One> OldBaselines::take(PartitionId partition, size_t 
 }
 
 std::optional<PartitionId> OldBaselines::take_overflowed() {
-  if (size_ > kMax / 2) return std::nullopt;
-  const auto at =
-      std::ranges::find_if(overflowed_, [this](PartitionId id) { return !partitions_.contains(id); });
-  return at == overflowed_.end() ? std::nullopt : std::optional(overflowed_.extract(at).value());
+  if (size_ > kMax / 2 || overflowed_.empty()) return std::nullopt;
+  return overflowed_.extract(overflowed_.begin()).value();
 }
 
 }  // namespace atolldb::region

@@ -34,8 +34,8 @@ class OldBaselines {
                     const crdt::DotSet& clock);
   // The next ones that may go.
   std::vector<One> take(PartitionId partition, size_t rows_max);
-  // Returns a partition with baselines for which there was no room, once there is room and the partition's
-  // other baselines are gone. The caller has to note its baselines again.
+  // Returns a partition with baselines for which there was no room, once half of the room is free. The caller
+  // has to note the partition's baselines again. Noting a baseline twice does no harm.
   std::optional<PartitionId> take_overflowed();
 
  private:
