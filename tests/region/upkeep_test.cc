@@ -140,7 +140,7 @@ TEST_CASE("upkeep: a baseline that found no room in the list is noted as soon as
   const Bytes other_row = crdt::row_key(crdt::key_prefix({}, "other"), crdt::total_row(at.dot.actor));
   while (waiting.size() < region::OldBaselines::kMax) waiting.note(other_row, 1);
   at.merge(*crdt::counters::add(at.own().data(), "n", 1, {at.dot.actor, 1}, {})->delta);
-  at.merge(*at.own().data().clear("n", {at.dot.actor, 2}, {})->delta);
+  at.merge(*at.own().data().del("n", {at.dot.actor, 2}, {})->delta);
   const uint64_t checked = at.node.work.counted.rows_checked;
   scrub.tick();
   CHECK(at.node.work.counted.rows_checked == checked);

@@ -162,7 +162,7 @@ TEST_CASE(
   for (const int fd : idle) close(fd);
 }
 
-TEST_CASE("daemon shell: a request that arrives during a long event is not dated before it was sent",
+TEST_CASE("daemon shell: a request arrives during a long event, it is not dated earlier (hazard 108)",
           "[region]") {
   const DaemonRig rig({1});
   auto process = rig.start(1);
