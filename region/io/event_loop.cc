@@ -307,7 +307,7 @@ void EventLoop::hand_over(Now now, ClientServer::Accepted& accepted) {
   const uint64_t correlation = accepted.request.correlation;
   auto admitted = gate_.admit(now.monotonic, accepted);
   if (!admitted) return refuse(accepted.client, correlation, admitted.error(), now.monotonic);
-  parts_.engine.handle_request(now, accepted.client, std::move(*admitted));
+  parts_.engine.handle_request(now, accepted.client, *std::move(admitted));
 }
 
 void EventLoop::refuse(const node::ClientId& client, uint64_t correlation, const Error& why, Instant now) {

@@ -76,7 +76,7 @@ struct Site {
       response.message = admitted.error().message;
       return response;
     }
-    engine.handle_request(now, client, std::move(*admitted));
+    engine.handle_request(now, client, *std::move(admitted));
     for (int i = 0; i < 1000; ++i) {
       engine.handle_storage(now);
       node::Output output = engine.take_output();
