@@ -189,6 +189,9 @@ std::vector<Entry> combine(const std::vector<Entry>& a, const std::vector<Entry>
     if (out.empty()) out.reserve(std::max(a.size(), b.size()));
     append_joined(out, std::move(entry));
   }
+  // A floor may have replaced hundreds of entries, and the set may live as long as the process.
+  constexpr size_t kSpareEntriesMax = 8;
+  if (out.capacity() > 2 * out.size() + kSpareEntriesMax) out.shrink_to_fit();
   return out;
 }
 

@@ -202,6 +202,15 @@ TEST_CASE("floors: any operations, the same dots as in a plain set, also after e
   }
 }
 
+TEST_CASE("floors: one replaces many entries, the set gives their memory back", "[crdt]") {
+  DotSet set, floor;
+  for (uint32_t start = 1; start <= 300; ++start) set.insert({{NodeNumber{1}, start, 1}, 1});
+  append_floor(floor, NodeNumber{1}, 299);
+  set.join(floor);
+  CHECK(set.entries().size() == 2);
+  CHECK(set.entries().capacity() < 20);
+}
+
 TEST_CASE("floors: a range that overlaps its neighbour or its node, refused", "[crdt]") {
   DotSet overlapping, too_wide;
   overlapping.insert({{kFirst, 1, 1}, 1});
