@@ -152,6 +152,30 @@ TEST_CASE("folded totals: a restore of a counter that was not deleted, nothing c
   }
 }
 
+TEST_CASE("folded totals: a fold arrives before the fold that it includes, nothing counts twice (hazard 109)",
+          "[crdt]") {
+  Restarting s(GENERATE(false, true)), late(s.in_field);
+  const auto add = [&](int64_t n) {
+    return *(s.in_field ? s.site.hadd("k", "f", n) : s.site.add("k", n)).delta;
+  };
+  for (const int64_t amount : {1, 10, 100}) {
+    s.restart();
+    REQUIRE(late.site.replica.apply(add(amount)));
+  }
+  const Actor last = s.site.actor;
+  std::vector<Delta> folds;
+  for (const uint32_t start : {last.start - 1, last.start}) {
+    s.restart();
+    s.site.replica.note_stable_floors(floor_up_to(kFirst, start));
+    folds.push_back(add(1000));
+  }
+  REQUIRE(s.totals() == 3);
+  REQUIRE(late.site.replica.apply(folds.back()));
+  CHECK(late.get() == "1111");
+  REQUIRE(late.site.replica.apply(folds.front()));
+  CHECK(late.get() == "2111");
+}
+
 TEST_CASE("folded totals: a restore after a delete, the backup's sum goes beneath the later increments",
           "[crdt]") {
   Restarting s(GENERATE(false, true));

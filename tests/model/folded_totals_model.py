@@ -4,7 +4,8 @@
 One node has left a total in a counter with each of its starts. Three regions learn of these totals and of the node's
 floor at different times. They delete the counter, remove the totals that an old context or backup names, and fold the
 totals. Updates arrive in any order, and a horizon does not see those that a former replica or a stand-in still keeps.
-In the end, each region must show the sum of the totals that nobody has removed.
+In the end, each region must show the sum of the totals that nobody has removed. When several floors follow
+each other, their folds may arrive in any order, and a region must show the whole sum at every moment.
 
     python3 folded_totals_model.py [RUNS]    runs, then the rule without each of its parts
 """
@@ -18,7 +19,8 @@ from typing import Optional
 
 AMOUNTS = (1, 10, 100, 1000)  # by start
 PARTS = ("a horizon has passed the floor", "a context removes all or nothing", "a delete wins over a fold",
-         "the floor awaits kept updates", "kept updates are sought in a second pass")
+         "the floor awaits kept updates", "kept updates are sought in a second pass",
+         "a fold repeats earlier folds")
 
 
 @dataclass(frozen=True)
@@ -45,8 +47,29 @@ class Region:
         return {start: folded.get(start, amount) for start, amount in held if start not in void}
 
 
+def run_floors_in_turn(dice: random.Random, off: str) -> Optional[str]:
+    """Each fold is made in a region that has merged some of the folds beneath lower floors."""
+    folds: list[Update] = []
+
+    def some_region() -> Region:
+        return Region(len(AMOUNTS), {fold for fold in folds if dice.random() < 0.5})
+
+    for last in range(1, len(AMOUNTS)):
+        region = some_region()
+        totals = {start: amount for start, amount in region.totals(off).items() if start <= last}
+        voids = frozenset(totals) - {last}
+        if off != "a fold repeats earlier folds":
+            voids = voids.union(*(fold.voids for fold in region.merged))
+        folds.append(Update(voids, (last, sum(totals.values()))))
+    shown = sum(some_region().totals(off).values())
+    return None if shown == sum(AMOUNTS) else "a region shows %d instead of %d" % (shown, sum(AMOUNTS))
+
+
 def run(seed: int, off: str = "") -> Optional[str]:
-    dice = random.Random(seed)
+    return run_one_floor(random.Random(seed), off) or run_floors_in_turn(random.Random(seed), off)
+
+
+def run_one_floor(dice: random.Random, off: str) -> Optional[str]:
     regions = [Region(dice.randint(1, len(AMOUNTS))) for _ in range(3)]
     updates: list[Update] = []
     removed: set[int] = set()

@@ -118,9 +118,10 @@ TEST_CASE(
       {"alone", {27, 7625}},                                  // hazard 74
       {"short_logs", {5, 30, 61, 97, 129}},                   // hazard 75, hazard 76
       {"restored", {390, 5123, 5305}},                        // hazard 94
-      {"healing", {1033}},     // A coordinator that was replaced without knowing it reports no gap.
-      {"regions", {9103113}},  // A delete arrives before the earlier delete that it has merged.
-      {"folding", {9600446}},  // The timers of a map have seen a write that its field has not seen.
+      {"healing", {1033}},              // A coordinator that was replaced without knowing it reports no gap.
+      {"regions", {9103113}},           // A delete arrives before the earlier delete that it has merged.
+      {"folding", {9600446}},           // The timers of a map have seen a write that its field has not seen.
+      {"folding_counters", {9730364}},  // A fold of totals arrives before the earlier fold that it includes.
       {"resets", {1, 2, 3}},
       {"scripts", {50, 3004149}},
       {"sorted_sets", {9500000, 9500001, 9500002, 9500003}},

@@ -37,8 +37,11 @@ void fold_node(const TotalsOfNode& totals, const Baselines& held, Baselines& out
   if (is_decimal_sum(all.sum) || is_decimal_sum(last.sum - all.sum)) return;
   for (const Live* l : totals) out.push_back({l->dot.actor, {l->dot.counter, l->sum}});
   const Live& first = *totals.front();
-  out.back().baseline = {last.dot.counter, last.sum - all.sum,
-                         first_counted(first, baseline_of(held, first.dot.actor))};
+  const Dot since = first_counted(first, baseline_of(held, first.dot.actor));
+  out.back().baseline = {last.dot.counter, last.sum - all.sum, since};
+  // An earlier fold may reach a region after this one, and that region would count its totals twice.
+  for (const auto& [actor, baseline] : held)
+    if (since.actor <= actor && actor < last.dot.actor) join_baseline(out, actor, baseline);
 }
 
 bool is_removed_by(const NamedContext& named, const Live& total) {
