@@ -56,12 +56,12 @@ def run_floors_in_turn(dice: random.Random, off: str) -> Optional[str]:
 
     for last in range(1, len(AMOUNTS)):
         region = some_region()
-        totals = {start: amount for start, amount in region.totals(off).items() if start <= last}
+        totals = {start: amount for start, amount in region.totals("").items() if start <= last}
         voids = frozenset(totals) - {last}
         if off != "a fold repeats earlier folds":
             voids = voids.union(*(fold.voids for fold in region.merged))
         folds.append(Update(voids, (last, sum(totals.values()))))
-    shown = sum(some_region().totals(off).values())
+    shown = sum(some_region().totals("").values())
     return None if shown == sum(AMOUNTS) else "a region shows %d instead of %d" % (shown, sum(AMOUNTS))
 
 
