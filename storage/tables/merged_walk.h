@@ -28,7 +28,7 @@ struct Gap {
   size_t passed = 0;
 };
 
-// What a walk finds out besides its rows.
+// A walk reports these findings besides its rows.
 struct WalkFindings {
   Gap widest;             // the gap with the most entries
   bool is_whole = false;  // The walk has reached the end of its range.
