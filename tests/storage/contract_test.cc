@@ -197,7 +197,7 @@ TEST_CASE("store: ranges erased and rows put in any order, every layer says the 
   CHECK(all_rows(harness->store()).empty());
 }
 
-// Such walks use the RowCache, unless the rows are too large for it.
+// A walk over a key that is being written uses the RowCache, unless the rows are too large for the cache.
 TEST_CASE("store: keys are written and walked in turn, each walk finds the latest rows",
           "[storage][contract]") {
   auto harness = make_harness(EACH_STORE, 64U << 10);
