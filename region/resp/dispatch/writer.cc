@@ -28,13 +28,16 @@ void Writer::error(BytesView text) {
   out.append("\r\n");
 }
 
+// The buffer grows once. Otherwise the line end after the value would move the whole value.
 void Writer::bulk(BytesView value) {
   line('$', static_cast<int64_t>(value.size()));
-  out_->append(value);
-  out_->append(BytesView("\r\n"));
+  Bytes& out = out_->tail();
+  out.reserve(out.size() + value.size() + 2);
+  out.append(value).append("\r\n");
 }
 
 void Writer::bulk(Bytes&& value) {
+  if (value.size() < Output::kOwnBufferBytes) return bulk(BytesView(value));
   line('$', static_cast<int64_t>(value.size()));
   out_->append(std::move(value));
   out_->append(BytesView("\r\n"));
