@@ -10,19 +10,36 @@
 
 namespace atolldb::region {
 
+namespace {
+// A frame that doubles its memory copies its messages each time. Large messages therefore get a frame of a
+// fixed capacity, which the processor's cache can hold, and the next frame begins when that one is full.
+constexpr size_t kLargeMessageBytes = 4U << 10, kFrameOfLargeBytes = 128U << 10;
+}  // namespace
+
 Bytes& Outgoing::frame_for(NodeNumber to) {
   if (raw(to) >= frames_.size()) frames_.resize(size_t{raw(to)} + 1);
   Frames& frames = frames_[raw(to)];
   if (!std::exchange(frames.any, true)) {
     to_.push_back(to);
-  } else {
-    const size_t bytes = frames.last.size() - head_bytes_;
-    if (bytes < kPeerFrameTargetBytes) return frames.last;
-    full_frame_bytes_ += bytes;
-    frames.full.push_back(std::exchange(frames.last, {}));
+    frames.last.resize(head_bytes_);
+  } else if (frames.last.size() - head_bytes_ >= kPeerFrameTargetBytes) {
+    begin_next(frames);
   }
-  frames.last.resize(head_bytes_);
   return frames.last;
+}
+
+Bytes& Outgoing::frame_with_room(NodeNumber to, size_t bytes) {
+  Bytes& frame = frame_for(to);
+  if (frame.capacity() - frame.size() >= bytes) return frame;
+  const bool is_large = bytes >= kLargeMessageBytes;
+  if (is_large && frame.size() >= kFrameOfLargeBytes / 2) begin_next(frames_[raw(to)]);
+  frame.reserve(std::max(frame.size() + bytes, is_large ? kFrameOfLargeBytes : 0));
+  return frame;
+}
+
+void Outgoing::begin_next(Frames& frames) {
+  full_frame_bytes_ += frames.last.size() - head_bytes_;
+  frames.full.push_back(std::exchange(frames.last, Bytes(head_bytes_, '\0')));
 }
 
 void Outgoing::ack_when(storage::LogPosition after, NodeNumber to, PartitionId partition, const Epoch& epoch,

@@ -26,12 +26,10 @@ class Outgoing {
   void send(NodeNumber to, const Message& message) {
     encode(message, frame_for(to));
   }
-  // This overload reserves `bytes` for the message first, so a large message grows the frame only once.
+  // This overload takes the size of the message, so that a growing frame does not move large messages.
   template <typename Message>
   void send(NodeNumber to, const Message& message, size_t bytes) {
-    Bytes& frame = frame_for(to);
-    if (frame.capacity() - frame.size() < bytes) frame.reserve(frame.size() + bytes);
-    encode(message, frame);
+    encode(message, frame_with_room(to, bytes));
   }
   // A sign of life: a frame goes out, if only its header.
   void beat(NodeNumber to) { frame_for(to); }
@@ -98,6 +96,8 @@ class Outgoing {
     Bytes last;
   };
   Bytes& frame_for(NodeNumber to);
+  Bytes& frame_with_room(NodeNumber to, size_t bytes);
+  void begin_next(Frames& frames);
   void send_acks(std::vector<PendingAck>& ripe);
 
   std::vector<Frames> frames_;   // by node number; kept for their capacity
