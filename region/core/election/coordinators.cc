@@ -96,11 +96,10 @@ void Coordinators::depose(PartitionId id) {
 
 // True: again in the next tick.
 bool Coordinators::tick(Partition& partition) {
-  const auto at = running_.find(partition.id);
-  if (at != running_.end() && at->second->deposed())
+  if (partition.coordinator() != nullptr && partition.coordinator()->deposed()) {
     depose(partition.id);
-  else if (at != running_.end()) {
-    Coordinator& coordinator = *at->second;
+  } else if (partition.coordinator() != nullptr) {
+    Coordinator& coordinator = *partition.coordinator();
     if (!coordinator.active() && !fitness_.may_take_over(partition.members()) &&
         !coordinator.has_lone_clients()) {
       depose(partition.id);  // it would fence others when it hears them again
