@@ -31,7 +31,7 @@ KEY = "key:__rand_int__"
 SET, GET, INCR = ("SET", KEY, "__data__"), ("GET", KEY), ("INCR", "counter:__rand_int__")
 WAIT = (";", "WAITAOF", "1", "1", "0")
 TAIL = "p99 by median latency at 1,000 requests a second, values of 10 KB, half of them reads"
-TAIL_VALUE_BYTES, TAIL_RATE = 10_000, 1_000
+TAIL_VALUE_BYTES, TAIL_RATE, TAIL_STARTS = 10_000, 1_000, 2
 Result = TypeVar("Result")
 
 
@@ -98,15 +98,16 @@ def use_one_replica(build: str, topology: str) -> None:
                    stdout=subprocess.DEVNULL)
 
 
-def start(options: argparse.Namespace, stack: contextlib.ExitStack, setup: Setup) -> list[System]:
-    """Starts and fills Valkey, Atoll and the baseline, which has no reads of one replica."""
+def start(options: argparse.Namespace, stack: contextlib.ExitStack, setup: Setup, number: int) -> list[System]:
+    """Starts and fills Valkey, Atoll and the baseline, which has no reads of one replica. Every other start fills them
+    in reverse order, because a machine that trims its page cache takes most from the system that was filled first."""
     systems = [stack.enter_context(redis_server(program(options, "valkey-server"), setup.nodes - 1))]
     builds = [options.build] + ([options.baseline] if options.baseline and not setup.reads_one_replica else [])
     for i, build in enumerate(builds):
         systems.append(stack.enter_context(atoll(build, ["eu"], setup.nodes, options.base_port + 300 * i)))
         if setup.reads_one_replica:
             use_one_replica(build, str(systems[-1].topology))
-    for system in systems:
+    for system in systems[::-1] if number % 2 else systems:
         fill(options, system, setup)
     os.sync()  # Otherwise the first rounds would share the disk with the data of the filling.
     return systems
@@ -133,7 +134,7 @@ def measure_rows(options: argparse.Namespace, setup: Setup, rows: list[Row]) -> 
     rounds: dict[Row, list[list[Figure]]] = {row: [] for row in rows}
     for number in range(options.starts if rows else 0):
         with contextlib.ExitStack() as stack:
-            systems = start(options, stack, setup)
+            systems = start(options, stack, setup, number)
             for row in rows:
                 say("start {} of {}: {}".format(number + 1, options.starts, row.name))
                 measure = functools.partial(run_load, options, setup=setup, row=row)
@@ -165,8 +166,11 @@ def compare_tails(options: argparse.Namespace) -> str:
     def measure(system: System) -> list[float]:
         return run_paced(system.port, TAIL_RATE, options.tail_seconds / options.rounds, next_request)[""]
 
-    with contextlib.ExitStack() as stack:
-        rounds = take_turns(options.rounds, start(options, stack, setup), measure)
+    rounds: list[list[list[float]]] = []
+    for number in range(TAIL_STARTS):
+        with contextlib.ExitStack() as stack:
+            systems = start(options, stack, setup, number)
+            rounds += take_turns(max(1, options.rounds // TAIL_STARTS), systems, measure)
     cells = []
     for of_system in zip(*rounds):
         latencies = sorted(itertools.chain(*of_system))
@@ -181,8 +185,8 @@ def parse() -> argparse.Namespace:
     parser.add_argument("--build", default="build")
     parser.add_argument("--baseline", metavar="BUILD", help="the programs of an earlier Atoll, which take part too")
     parser.add_argument("--valkey", metavar="DIR", help="the folder of Valkey's programs (default: PATH)")
-    parser.add_argument("--rounds", type=int, default=15)
-    parser.add_argument("--starts", type=int, default=5, help="of each system; the last row has only one")
+    parser.add_argument("--rounds", type=int, default=18)
+    parser.add_argument("--starts", type=int, default=6, help="of each system; the last row has two")
     parser.add_argument("--only", metavar="PATTERN", default="", help="a regular expression for the names of the rows")
     parser.add_argument("--tail-megabytes", type=int, default=1000, help="the size of the data for the last row")
     parser.add_argument("--tail-seconds", type=float, default=30, help="for each system, over all rounds")
