@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Reads Meson's test logs (testlog.json) and says how many tests and test cases ran; the last line is the tally.
 
+Each failed test is named with the end of its output, so that the end of a long log says what went wrong.
 Exit status 0 only if something ran and nothing failed."""
 
 import json
@@ -9,6 +10,8 @@ import sys
 
 PASSED = {"OK", "EXPECTEDFAIL"}
 SKIPPED = {"SKIP", "IGNORED"}
+EXCERPT_LINES = 25
+EXCERPT_COLUMNS = 240
 
 # Catch2: "All tests passed (9 assertions in 3 test cases)" or "test cases: 3 | 2 passed | 1 failed".
 # Python's unittest: "Ran 9 tests in 0.1s".
@@ -37,6 +40,13 @@ def figures_of(test):
     return ["{}: {}".format(test["name"], figure) for figure in figures]
 
 
+def excerpt_of(test: dict) -> list[str]:
+    """Returns the last lines of both streams, because Catch2 reports on stdout and unittest on stderr."""
+    streams = [(test.get(stream) or "").splitlines() for stream in ("stdout", "stderr")]
+    ends = [[line for line in lines if line.strip()][-EXCERPT_LINES:] for lines in streams]
+    return ["  | " + line[:EXCERPT_COLUMNS] for lines in ends for line in lines]
+
+
 def cases_in(output):
     found = [int(number) for pattern in CASES for number in pattern.findall(output)]
     return sum(found) if found else 1
@@ -62,6 +72,8 @@ def main(*paths):
             print(figure)
     for test in skipped:
         print("skipped: {}".format(test["name"]))
+    for test in failed:
+        print("\n".join(["output of {}:".format(test["name"]), *excerpt_of(test)]))
     for test in failed:
         print("failed: {} ({})".format(test["name"], test["result"].lower()))
     print("{} tests ran, {} test cases in them".format(len(passed) + len(failed), cases))

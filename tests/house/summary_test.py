@@ -46,6 +46,12 @@ class Summary(unittest.TestCase):
             self.assertIn("failed: b ({})".format(result.lower()), lines)
             self.assertEqual(lines[-2:], ["2 tests ran, 5 test cases in them", "1 passed, 1 failed, 0 skipped"])
 
+    def test_the_end_of_a_failed_tests_output_is_shown(self):
+        output = "".join("line {}\n\n".format(number) for number in range(100)) + "x" * 1000
+        _, lines = summary_of(("a", "OK", "all is well"), ("b", "FAIL", output))
+        self.assertEqual(lines[1:3], ["output of b:", "  | line 76"])
+        self.assertEqual(lines[-5:-2], ["  | line 99", "  | " + "x" * 240, "failed: b (fail)"])
+
     def test_skipped_tests_are_named_and_do_not_fail(self):
         status, lines = summary_of(("a", "OK", ""), ("b", "SKIP", ""))
         self.assertEqual(status, 0)
