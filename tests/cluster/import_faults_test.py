@@ -10,7 +10,8 @@ import unittest
 
 from backups import YEAR_2200_MS
 from cluster import SharedClusterTest, main, wait_until
-from imports import STREAM, ImportTest, content, every_encoding, unused_port
+from imports import STREAM, ImportTest, content, every_encoding
+from redis_server import unused_port
 from resp_client import Client
 
 

@@ -12,7 +12,8 @@ import unittest
 import rdb_files as rdb
 from backups import write
 from cluster import Cluster, SharedClusterTest, main
-from imports import STREAM, ImportTest, Redis, content, every_encoding, unused_port
+from imports import STREAM, ImportTest, Redis, content, every_encoding
+from redis_server import unused_port
 from pages import BUILD, PageTest
 
 needs_redis = unittest.skipIf(shutil.which("redis-server") is None, "needs redis-server")

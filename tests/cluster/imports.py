@@ -1,58 +1,23 @@
 """What the tests of imports from Redis share: real servers, their content, and a running `atoll import --follow`."""
 
-import contextlib
 import json
-import os
 import random
 import re
-import socket
 import subprocess
-import tempfile
 import threading
 import time
 
 from backups import YEAR_2200_MS, BackupTest, pipeline, write
 from cluster import wait_until
+from redis_server import RedisServer
 from resp_client import Client, Error
 
 READS = {"string": ("GET",), "set": ("SMEMBERS",), "hash": ("HGETALL",), "list": ("LRANGE", 0, -1),
          "zset": ("ZRANGE", 0, -1, "WITHSCORES")}
 
 
-def unused_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
-
-
-class Redis:
-    """A server that runs until close(). `data` is the RDB file with which it starts."""
-
-    def __init__(self, *options, program="redis-server", data=None):
-        self.folder, self.port = tempfile.TemporaryDirectory(), unused_port()
-        self.url, self.file = "redis://127.0.0.1:{}".format(self.port), os.path.join(self.folder.name, "dump.rdb")
-        self.command = [program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "", *map(str, options)]
-        if data is not None:
-            with open(self.file, "wb") as file:
-                file.write(data)
-        self.start()
-
-    def start(self):
-        def answers():
-            assert self.process.poll() is None, "redis-server has exited"
-            with contextlib.suppress(OSError), Client(self.port) as client:
-                return client.call("PING") == "PONG"
-
-        self.process = subprocess.Popen(self.command, cwd=self.folder.name, stdout=subprocess.DEVNULL)
-        wait_until("redis-server answers", answers)
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def close(self):
-        self.kill()
-        self.folder.cleanup()
+class Redis(RedisServer):
+    """The source of an import."""
 
     def run(self, *commands):
         with Client(self.port) as client:

@@ -13,8 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
 from list_commands import LISTED, RandomCommands
+from redis_server import RedisServer
 from resp_client import Client, Error
-from resp_test import Redis
 from upgrade_test import released_atoll
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "10000" if LONG_RUN else "400"))
@@ -45,7 +45,7 @@ class TwoRegions(SharedClusterTest):
         self.cluster.atoll("digest", "--wait", "100")
 
     def compare(self, protocol, pipelines):
-        with Redis() as redis, Client(redis.port) as reference:
+        with RedisServer() as redis, Client(redis.port) as reference:
             for client in (reference, self.eu):
                 client.call("HELLO", protocol)
                 client.call("FLUSHALL")

@@ -9,13 +9,13 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import unittest
 
 import redis
 
 from cluster import Cluster, main, wait_until
 from pages import BUILD, SOURCE, PageTest
+from redis_server import RedisServer
 
 # Each machine is a directory. `ssh MACHINE atoll node init ...` runs with that machine's paths. Without systemd,
 # the command prints how to start the node, and this script does so in place of systemd.
@@ -98,22 +98,9 @@ class InstallationTest(PageTest):
         self.assertEqual([region["n"] for region in json.loads(checked.stdout)["regions"]], [3, 3, 3])
 
 
-@unittest.skipIf(shutil.which("redis-server") is None, "needs redis-server")
 class MigrationTest(unittest.TestCase):
-    def start_redis(self):
-        """Returns the URL of an empty redis-server."""
-        folder = tempfile.TemporaryDirectory()
-        self.addCleanup(folder.cleanup)
-        path = os.path.join(folder.name, "redis.sock")
-        server = subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", path, "--save", ""], cwd=folder.name,
-                                  stdout=subprocess.DEVNULL)
-        self.addCleanup(server.wait)
-        self.addCleanup(server.terminate)
-        wait_until("redis-server listens", lambda: os.path.exists(path))
-        return "unix://" + path
-
     def test_keys_are_copied_with_their_ttls_and_the_rest_is_reported(self):
-        url = self.start_redis()
+        url = self.enterContext(RedisServer()).url
         source = redis.Redis.from_url(url)
         source.set("string", b"\xff\0", ex=3600)
         source.incrby("counter", 41)

@@ -2,13 +2,10 @@
 """Pub/sub on real processes: replies beside those of redis-server, delivery between nodes and regions, scripts,
 transactions, permissions, and subscribers that do not read. pubsub_faults_test.py has the slow cases."""
 
-import shutil
-import socket
-import subprocess
-import unittest
 
 from cluster import Cluster, main, wait_until
 from limited_users import Users
+from redis_server import RedisServer
 from resp_client import Client, Error
 from subscribers import PubsubTest
 
@@ -48,19 +45,8 @@ class OneNode(PubsubTest):
     def setUpClass(cls):
         cls.cluster = cls.enterClassContext(Cluster(regions="eu", nodes=1))
 
-    @unittest.skipIf(shutil.which("redis-server") is None, "no redis-server")
     def test_replies_are_those_of_redis(self):
-        port = self.cluster.port("eu-1") + 1  # that of a second node, which this cluster does not have
-        redis = subprocess.Popen(["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""],
-                                 cwd=self.cluster.root, stdout=subprocess.DEVNULL)
-        self.addCleanup(redis.wait)
-        self.addCleanup(redis.terminate)
-
-        def listens():
-            with socket.socket() as probe:
-                return probe.connect_ex(("127.0.0.1", port)) == 0
-
-        wait_until("redis-server listens", listens)
+        port = self.enterContext(RedisServer()).port
         for protocol in (2, 3):
             ours, theirs = dialogue(self.cluster.port("eu-1"), protocol), dialogue(port, protocol)
             self.assertEqual(ours.split(b"|"), theirs.split(b"|"))

@@ -11,8 +11,8 @@ import sys
 import unittest
 
 from cluster import SharedClusterTest, main, wait_until
+from redis_server import RedisServer
 from resp_client import Client
-from resp_test import Redis
 
 FOLDER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "queue_programs")
 PYTHON = "/usr/lib/python3/dist-packages/"
@@ -66,7 +66,7 @@ class OnAtoll(Programs, SharedClusterTest):
 class OnRedis(Programs, unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.ports = [cls.enterClassContext(Redis()).port] * 2
+        cls.ports = [cls.enterClassContext(RedisServer()).port] * 2
 
 
 if __name__ == "__main__":

@@ -18,10 +18,10 @@ import re
 import shutil
 import socket
 import subprocess
-import tempfile
 import unittest
 
-from cluster import Cluster, ClusterTest, main, wait_until
+from cluster import Cluster, ClusterTest, main
+from redis_server import RedisServer
 
 DOCUMENT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "redis.md")
 OFFERED = ("same", "across regions", "in part")
@@ -75,28 +75,16 @@ def own_commands():
     return set(re.findall(r"^\| `(ATOLL\.[A-Z]+)", section, re.M))
 
 
-@unittest.skipIf(shutil.which("redis-cli") is None or shutil.which("redis-server") is None, "no redis-tools, no redis")
+@unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
 class RedisTableTest(ClusterTest):
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(regions="eu", nodes=1)
-        cls.cluster.__enter__()
+        cls.redis_port = str(cls.enterClassContext(RedisServer()).port)
+        cls.cluster = cls.enterClassContext(Cluster(regions="eu", nodes=1))
         cls.port = str(cls.cluster.base_port + 1)
-        cls.dir = tempfile.mkdtemp()
-        cls.socket = os.path.join(cls.dir, "redis.sock")
-        cls.redis = subprocess.Popen(["redis-server", "--port", "0", "--unixsocket", cls.socket, "--save", ""],
-                                     cwd=cls.dir, stdout=subprocess.DEVNULL)
-        wait_until("redis-server listens", lambda: os.path.exists(cls.socket))
-
-    @classmethod
-    def tearDownClass(cls):
-        cls.redis.terminate()
-        cls.redis.wait()
-        shutil.rmtree(cls.dir)
-        cls.cluster.__exit__(None, None, None)
 
     def test_every_command_of_redis_is_in_the_table(self):
-        self.assertEqual(commands_of("-s", self.socket), set(table()))
+        self.assertEqual(commands_of("-p", self.redis_port), set(table()))
 
     def test_what_the_table_offers_is_what_a_node_offers(self):
         offered = {name for name, (here, _) in table().items() if here in OFFERED}
@@ -122,7 +110,7 @@ class RedisTableTest(ClusterTest):
 
     def test_subcommands_that_the_notes_name_are_there_and_no_others(self):
         cli("-p", self.port, "SET", "key", "value")
-        listed, refused = [line.upper() for line in cli("-s", self.socket, "COMMAND", "LIST")], set()
+        listed, refused = [line.upper() for line in cli("-p", self.redis_port, "COMMAND", "LIST")], set()
         for container in ("ACL", "CLIENT", "CONFIG", "OBJECT", "COMMAND", "SCRIPT"):
             named = set(re.search(r"`([A-Z -]+)`", table()[container][1]).group(1).split())
             known = {line.split("|")[1] for line in listed if line.startswith(container + "|")} - {"HELP"}

@@ -6,47 +6,12 @@ do."""
 import contextlib
 import os
 import random
-import shutil
-import subprocess
-import tempfile
-import time
-import unittest
 
-from cluster import LONG_RUN, WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
-from ports import free_ports
+from cluster import LONG_RUN, SharedClusterTest, main, wait_until
+from redis_server import RedisServer
 from resp_client import Client, Error
 
 ROUNDS = int(os.environ.get("ATOLL_RESP_ROUNDS", "1500"))
-
-
-class Redis:
-    """The reference, without a file of its own."""
-
-    def __enter__(self):
-        if shutil.which("redis-server") is None:
-            raise unittest.SkipTest("redis-server is not installed")
-        self.dir = tempfile.mkdtemp(prefix="atoll-redis-")
-        self.ports = free_ports()
-        self.port = self.ports.base
-        self.process = subprocess.Popen(["redis-server", "--port", str(self.port), "--save", "", "--dir", self.dir,
-                                         "--databases", "16"],
-                                        stdout=subprocess.DEVNULL)
-        deadline = time.monotonic() + WAIT_SECONDS_MAX
-        while True:
-            try:
-                with Client(self.port) as client:
-                    if client.call("PING") == "PONG":
-                        return self
-            except OSError:
-                if time.monotonic() > deadline:
-                    raise
-                time.sleep(0.05)
-
-    def __exit__(self, *_):
-        self.process.terminate()
-        self.process.wait()
-        shutil.rmtree(self.dir, ignore_errors=True)
-        self.ports.close()
 
 
 # Replies that have no order of their own.
@@ -446,7 +411,7 @@ class RespTest(SharedClusterTest):
         self.assertEqual(found, expected, " ".join(map(str, words)))
 
     def test_every_command_as_redis(self):
-        with Redis() as reference, Client(reference.port) as redis, Client(self.ports[0]) as ours:
+        with RedisServer() as reference, Client(reference.port) as redis, Client(self.ports[0]) as ours:
             for line in SCRIPT.strip().splitlines():
                 self.compare(redis, ours, words_of(line))
 
@@ -454,14 +419,14 @@ class RespTest(SharedClusterTest):
         seed = int(os.environ.get("ATOLL_RESP_SEED", random.randrange(1 << 32) if LONG_RUN else 1))
         print("seed", seed)
         prng = random.Random(seed)
-        with Redis() as reference, Client(reference.port) as redis, contextlib.ExitStack() as stack:
+        with RedisServer() as reference, Client(reference.port) as redis, contextlib.ExitStack() as stack:
             nodes = [stack.enter_context(Client(port)) for port in self.ports]
             for _ in range(ROUNDS):
                 self.compare(redis, prng.choice(nodes), random_command(prng))
 
     def test_pipelines_are_answered_in_order(self):
         prng = random.Random(5)
-        with Redis() as reference, Client(reference.port) as redis, Client(self.ports[1]) as ours:
+        with RedisServer() as reference, Client(reference.port) as redis, Client(self.ports[1]) as ours:
             for _ in range(20):
                 commands = [random_command(prng) for _ in range(200)]
                 data = b"".join(Client.encode(*words) for words in commands)
@@ -478,7 +443,7 @@ class RespTest(SharedClusterTest):
             self.assertTrue(client.at_end())
 
     def test_lengths_and_requests_of_another_protocol_end_the_connection(self):
-        with Redis() as redis:
+        with RedisServer() as redis:
             for data in (b"*01\r\n$4\r\nPING\r\n", b"*1\r\n$04\r\nPING\r\n", b"*-0\r\nPING\r\n"):
                 for port in (redis.port, self.ports[0]):
                     with Client(port) as client:
@@ -534,7 +499,7 @@ class RespTest(SharedClusterTest):
 
     def test_clients_find_the_fields_of_redis(self):
         """CLIENT INFO has all of them in their order, and what stands in a line of INFO is taken apart as there."""
-        with Redis() as reference, Client(reference.port) as redis, Client(self.ports[0]) as ours:
+        with RedisServer() as reference, Client(reference.port) as redis, Client(self.ports[0]) as ours:
             def fields(client):
                 return [field.split("=")[0] for field in client.call("CLIENT", "INFO").decode().split()]
 

@@ -7,8 +7,8 @@ import http.client
 import json
 
 from cluster import WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
+from redis_server import RedisServer
 from resp_client import Client, Error
-from resp_test import Redis
 from session_test import HTTP_PORTS
 
 ALIKE = [
@@ -65,7 +65,7 @@ class ScriptsTest(SharedClusterTest):
         self.assertRegex(reply.args[0], pattern)
 
     def test_replies_and_effects_are_those_of_redis(self):
-        with Redis() as redis, Client(redis.port) as reference:
+        with RedisServer() as redis, Client(redis.port) as reference:
             node = self.client("eu-1")
             for protocol in (2, 3):
                 for number, script in enumerate(ALIKE):

@@ -12,8 +12,8 @@ import redis
 from beaker.cache import Cache
 from beaker.session import Session
 from cluster import SharedClusterTest, main, wait_until
+from redis_server import RedisServer
 from resp_client import Client
-from resp_test import Redis
 
 # A and B stand for keys. No reply depends on the order of members, or on time.
 COMMANDS = [line.split() for line in """
@@ -62,7 +62,7 @@ class TransactionsTest(SharedClusterTest):
         return replies
 
     def test_any_commands_have_the_replies_of_redis(self):
-        node, reference = self.client("eu-2"), self.enterContext(Client(self.enterContext(Redis()).port))
+        node, reference = self.client("eu-2"), self.enterContext(Client(self.enterContext(RedisServer()).port))
         self.assertEqual(node.call("FLUSHALL"), "OK")
         dice = random.Random(1)
         for _ in range(200):

@@ -8,8 +8,8 @@ import random
 import shlex
 
 from cluster import ATOLL, LONG_RUN, Cluster, ClusterTest, SharedClusterTest, insist, long_only, main, wait_until
+from redis_server import RedisServer
 from resp_client import Client, Error
-from resp_test import Redis
 from upgrade_test import released_atoll
 from zset_commands import LISTED, RandomCommands
 
@@ -37,7 +37,7 @@ class OneRegion(SharedClusterTest):
         self.client.call("FLUSHALL")
 
     def compare(self, protocol, commands):
-        with Redis() as redis, Client(redis.port) as reference:
+        with RedisServer() as redis, Client(redis.port) as reference:
             for client in (reference, self.client):
                 client.call("HELLO", protocol)
                 client.call("FLUSHALL")

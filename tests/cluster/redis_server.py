@@ -1,0 +1,57 @@
+"""A real Redis server on loopback, as the reference or the data source of a test."""
+
+import contextlib
+import os
+import shutil
+import socket
+import subprocess
+import tempfile
+import unittest
+
+from cluster import wait_until
+from resp_client import Client
+
+
+def unused_port():
+    with socket.socket() as probe:
+        probe.bind(("127.0.0.1", 0))
+        return probe.getsockname()[1]
+
+
+class RedisServer:
+    """A server that answers commands from its creation until close(). `data` is the RDB file with which it starts.
+    The test is skipped if the program is not installed."""
+
+    def __init__(self, *options, program="redis-server", data=None):
+        if shutil.which(program) is None:
+            raise unittest.SkipTest(program + " is not installed")
+        self.folder, self.port = tempfile.TemporaryDirectory(), unused_port()
+        self.url, self.file = "redis://127.0.0.1:{}".format(self.port), os.path.join(self.folder.name, "dump.rdb")
+        self.command = [program, "--port", str(self.port), "--bind", "127.0.0.1", "--save", "", *map(str, options)]
+        if data is not None:
+            with open(self.file, "wb") as file:
+                file.write(data)
+        self.start()
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.close()
+
+    def start(self):
+        def answers():
+            assert self.process.poll() is None, "redis-server has exited"
+            with contextlib.suppress(OSError), Client(self.port) as client:
+                return client.call("PING") == "PONG"
+
+        self.process = subprocess.Popen(self.command, cwd=self.folder.name, stdout=subprocess.DEVNULL)
+        wait_until("redis-server answers", answers)
+
+    def kill(self):
+        self.process.kill()
+        self.process.wait()
+
+    def close(self):
+        self.kill()
+        self.folder.cleanup()
