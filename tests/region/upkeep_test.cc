@@ -152,3 +152,26 @@ TEST_CASE("upkeep: a baseline that found no room in the list is noted as soon as
   for (int i = 0; i < 3; ++i) scrub.tick();
   CHECK(waiting.size() == 1);
 }
+
+TEST_CASE("upkeep: the search of a partition whose baselines must wait leaves room for other partitions",
+          "[region]") {
+  region::OldBaselines waiting;
+  const auto note = [&](PartitionId partition, size_t count) {
+    const Bytes row = crdt::partition_begin(partition);
+    for (size_t i = 0; i < count; ++i) waiting.note(row, 1);
+  };
+  constexpr PartitionId kBlocked{1}, kOther{2};
+  constexpr size_t kOfBlocked = region::OldBaselines::kMax / 3;
+  note(kBlocked, kOfBlocked - 1);
+  waiting.gather(kBlocked, {});
+  note(kOther, region::OldBaselines::kMax);
+  note(kBlocked, 1);
+  waiting.gather(kOther, {});
+  REQUIRE(waiting.note_horizon(kOther, {}, {}, {}));
+  REQUIRE_FALSE(waiting.take(kOther, region::OldBaselines::kMax).empty());
+
+  REQUIRE(waiting.take_overflowed() == kBlocked);
+  note(kBlocked, kOfBlocked);
+  CHECK(waiting.size() == kOfBlocked);
+  CHECK(waiting.take_overflowed() == kOther);
+}

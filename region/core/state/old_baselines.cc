@@ -59,7 +59,15 @@ std::vector<OldBaselines::One> OldBaselines::take(PartitionId partition, size_t 
 
 std::optional<PartitionId> OldBaselines::take_overflowed() {
   if (size_ > kMax / 2 || overflowed_.empty()) return std::nullopt;
-  return overflowed_.extract(overflowed_.begin()).value();
+  const PartitionId partition = overflowed_.extract(overflowed_.begin()).value();
+  if (const auto at = partitions_.find(partition); at != partitions_.end()) {
+    auto& [noted, gathered, free, deleted_by] = at->second;
+    size_ -= noted.size() + gathered.size();
+    noted.clear();
+    gathered.clear();
+    if (free.empty()) partitions_.erase(at);
+  }
+  return partition;
 }
 
 }  // namespace atolldb::region

@@ -35,7 +35,8 @@ class OldBaselines {
   // The next ones that may go.
   std::vector<One> take(PartitionId partition, size_t rows_max);
   // Returns a partition with baselines for which there was no room, once half of the room is free. The caller
-  // has to note the partition's baselines again. Noting a baseline twice does no harm.
+  // has to note the partition's baselines again. Those that still wait for a horizon are forgotten here, so
+  // that they do not take up room twice.
   std::optional<PartitionId> take_overflowed();
 
  private:
