@@ -153,9 +153,10 @@ void EventLoop::turn(Now now) {
   carry_out_much(now);
   // The Redis clients that came during a long event shall not wait for the rest of this turn and for the
   // next.
-  const bool is_late = system_now().monotonic - began >= kLongEvent;
+  const Instant reading = system_now().monotonic;
+  const bool is_late = reading - began >= kLongEvent;
   if (ready.resp || is_late) {
-    parts_.resp.receive(now.monotonic);
+    parts_.resp.receive(reading);
     now = system_now();
   }
   take_resp(now);
