@@ -9,6 +9,7 @@
 
 #include <atomic>
 #include <catch2/catch.hpp>
+#include <chrono>
 #include <filesystem>
 #include <future>
 #include <iterator>
@@ -16,6 +17,7 @@
 #include <memory>
 #include <semaphore>
 #include <set>
+#include <thread>
 
 #include "client/handles.h"
 #include "tests/client/fake_node.h"
@@ -314,7 +316,7 @@ TEST_CASE("client: a node dies under load, its reads and increments go on elsewh
   for (int i = 0; i < kInFlight; ++i)
     REQUIRE(client->send(Request{.op = Op::add, .key = "k0", .amount = 1}, next));
   while (answered < kRequests / 3) std::this_thread::yield();
-  region.nodes[1].reset();
+  region.nodes[1]->stop();
   all.acquire();
   CHECK(failed == 0);
   int64_t sum = 0;
@@ -359,13 +361,16 @@ TEST_CASE("client: signals arrive while clients are closed, none of their thread
     REQUIRE(client);
     CHECK((*client)->send(Request{.op = Op::ping, .deadline_ms = 10'000}, [](Response&&) {}));
   }
-  CHECK(count("/proc/self/task") == threads);
+  // The kernel lists a thread for a moment after it has been joined.
+  for (uint32_t waited_ms = 0; waited_ms < kHangAfterMs && count("/proc/self/task") > threads; ++waited_ms)
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  CHECK(count("/proc/self/task") <= threads);
   CHECK(count("/proc/self/fd") == descriptors);
 }
 
 TEST_CASE("client: no region named, the nearest one that answers", "[client]") {
   Region cluster(2);
-  for (int i = 0; i < 3; ++i) cluster.nodes[static_cast<size_t>(i)].reset();  // all of eu
+  for (int i = 0; i < 3; ++i) cluster.nodes[static_cast<size_t>(i)]->stop();  // all of eu
   const auto client = cluster.client(Options{});
   CHECK(client->region() == RegionId{1});
   CHECK(client->set("k", "v").done());

@@ -216,16 +216,15 @@ class Commands(WithToyCluster):
 
     def test_digest_of_nodes_that_differ(self):
         self.tell("differ ap-3")
-        status, out, err = self.atoll("digest", "--wait", "0.6")
+        status, out, _ = self.atoll("digest", "--wait", "0.6")
         self.assertEqual(status, 1)
         self.assertIn("us: equal\nap: different: 1 of 2 partitions\noverall: different: 1 of 2 partitions\n", out)
-        self.assertRegex(err, r"after \d+ s: different")
 
     def test_digest_waits_until_nodes_agree(self):
         self.tell("differ ap-3")
         waiting = subprocess.Popen([ATOLL, "digest", "--wait", "600", "--json"], stdout=subprocess.PIPE,
                                    stderr=subprocess.PIPE, text=True, cwd=self.dir)
-        self.assertIn("different", waiting.stderr.readline())
+        self.assertRegex(waiting.stderr.readline(), r"after \d+ s: different")
         self.tell("agree ap-3")
         out, _ = waiting.communicate(timeout=60)
         self.assertEqual(waiting.returncode, 0)

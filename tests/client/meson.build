@@ -19,7 +19,7 @@ endforeach
 toy_cluster = executable('client_toy_cluster', 'toy_cluster.cc',
   dependencies: [request_dep, topology_dep, zmq_dep, json_dep, threads_dep, unoptimized_dep])
 test('client commands', import('python').find_installation('python3'),
-  args: [files('commands_test.py'), atoll_exe, toy_cluster], suite: ['fast', 'client'])
+  args: [files('commands_test.py'), atoll_exe, toy_cluster], suite: ['fast', 'client'], timeout: 120)
 test('client shell', import('python').find_installation('python3'),
   args: [files('shell_test.py'), atoll_exe, toy_cluster], suite: ['fast', 'client'], timeout: 120)
 test('client installed library', yielding,

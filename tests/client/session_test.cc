@@ -46,6 +46,7 @@ class Regions {
     }
   }
   std::unique_ptr<Client> client(Options options = {.region = "eu"}) {
+    options.silent_node_ms = 60'000;  // On a busy machine, the client's probes would count as requests.
     auto opened = Client::open(topology_, options);
     REQUIRE(opened);
     return std::move(*opened);

@@ -182,7 +182,8 @@ class ToyStore {
       base = std::strtoll(value.c_str(), &end, 10);
       if (*end != '\0') return rejected(out, Errc::wrong_type, "the value is no number");
     }
-    out.value = value = std::to_string(base + request.amount);
+    if (counted_.insert(*request.id).second) value = std::to_string(base + request.amount);
+    out.value = value;
     return out;
   }
   Json status_of(const topology::Node& node) const {
@@ -229,6 +230,7 @@ class ToyStore {
   std::map<Bytes, Bytes> values_;
   std::map<Bytes, std::set<Bytes>> sets_;
   std::map<Bytes, std::map<Bytes, Bytes>> maps_;
+  std::set<region::RequestId> counted_;  // A client repeats an increment whose reply is late.
   std::set<std::string> different_;
 };
 
@@ -266,7 +268,7 @@ class ToyCluster {
         store_(topology_),
         mute_(topology_.nodes.size()),
         nodes_(topology_.nodes.size()) {
-    for (size_t i = 0; i < nodes_.size(); ++i) start(i);
+    for (size_t i = 0; i < nodes_.size(); ++i) create(i);
   }
   const topology::Topology& topology() const { return topology_; }
 
@@ -274,22 +276,21 @@ class ToyCluster {
     const topology::Node* node = topology_.find(name);
     if (node == nullptr) return false;
     const auto index = static_cast<size_t>(node - topology_.nodes.data());
-    if (verb == "stop") nodes_[index].reset();
+    if (verb == "stop") nodes_[index]->stop();
     if (verb == "mute" || verb == "unmute") mute_[index] = verb == "mute";
-    if (verb == "start") start(index);
+    if (verb == "start") nodes_[index]->start();
     if (verb == "differ" || verb == "agree") store_.set_different(name, verb == "differ");
     return true;
   }
 
  private:
-  void start(size_t index) {
+  void create(size_t index) {
     topology::Node& node = topology_.nodes[index];
-    nodes_[index] = std::make_unique<FakeNode>(
-        [this, index](const Request& request) -> std::optional<Response> {
+    nodes_[index] =
+        std::make_unique<FakeNode>([this, index](const Request& request) -> std::optional<Response> {
           if (mute_[index]) return std::nullopt;
           return store_.answer(topology_.nodes[index], request);
-        },
-        node.client.port);
+        });
     node.client = {"127.0.0.1", nodes_[index]->port()};
   }
 
