@@ -150,8 +150,8 @@ TEST_CASE("renewal: a users file could not be read, it is read as soon as it can
   REQUIRE(opened);
   AccessFile& file = **opened;
   // Root reads a file whatever its mode is. Without a free descriptor nobody can, and the file does not
-  // change.
-  folder.write("access.toml", users_with('"' + password_secret("new") + '"'));
+  // change. The new file is longer, because both files may get the same timestamp.
+  folder.write("access.toml", users_with('"' + password_secret("new") + '"') + "\n");
   rlimit usual{};
   REQUIRE(::getrlimit(RLIMIT_NOFILE, &usual) == 0);
   const rlimit none{0, usual.rlim_max};

@@ -304,6 +304,7 @@ TEST_CASE("daemon shell: nobody reads the log, requests are served; what was los
   TestClient client(rig.node(1).client);
   ask(client, Op::append, "", kManyLines);
   CHECK(ask(client, Op::ping).empty());
+  REQUIRE(process->wait_for_line("left=2\n"));  // A stopping node waits only briefly for its log.
   process->send_signal(SIGTERM);
   REQUIRE(process->wait_for_line("log lines lost count="));
   CHECK(process->wait() == 0);

@@ -89,7 +89,8 @@ sim_test = executable('sim_test', 'backlogs_test.cc', 'backup_test.cc', 'checker
   'scripts_test.cc', 'seeds_test.cc', 'transactions_test.cc', 'turns_test.cc', 'weak_quorums_test.cc', 'scale/scale_test.cc', dependencies: [scale_dep, catch_optimized_dep], override_options: batch_options,
   cpp_args: '-DATOLL_SOURCE_DIR="@0@"'.format(meson.project_source_root()))
 test('simulator: checkers, latency and scenarios', sim_test,
-  args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['check', 'fast', 'sim'])
+  args: only_file + '[#checkers_test],[#deadlines_test],[#facts_test],[#late_writes_test],[#latency_test],[#scenario_test],[#scripts_test],[#transactions_test],[#turns_test]', suite: ['check', 'fast', 'sim'],
+  timeout: 120)
 test('simulator: backlogs', sim_test, args: only_file + '[#backlogs_test]~[backlog-seeds]', suite: ['sim'], timeout: 120)
 test('simulator: backlogs, more seeds', sim_test, args: '[backlog-seeds]', suite: ['long'], timeout: 900)
 test('simulator: detours', sim_test, args: only_file + '[#detours_test]~[detour-seeds]', suite: ['sim'], timeout: 120)

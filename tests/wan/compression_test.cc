@@ -146,7 +146,7 @@ bool sends_compressed(Process& from, Process& to) {
   for (const auto& [a, b] : {std::pair(&to, &from), std::pair(&from, &to)}) {
     b->received.clear();
     REQUIRE(eventually({a, b}, [&, one = a, other = b] {
-      return !other->received.empty() || (one->send(*other, document(0)), false);
+      return (!other->received.empty() && one->up(*other)) || (one->send(*other, document(0)), false);
     }));
   }
   const TransportStats before = from.transport().stats();
