@@ -32,7 +32,7 @@ size_t routine_bytes(const std::vector<BytesView>& words) {
 }
 
 size_t portions_bytes(const std::vector<BytesView>& words) {
-  size_t bytes = 0;
+  size_t bytes = sizeof(region::Request) + sizeof(region::Response);
   for (const BytesView word : words) bytes += 2 * (sizeof(Bytes) + word.size());
   return bytes;
 }
@@ -328,11 +328,12 @@ void Connection::tick(Instant now, std::vector<Asked>& asked) {
 // A routine of the command's own, or one that sends a large write in portions.
 void Connection::begin_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,
                                std::vector<Asked>& asked) {
-  if (command.routine != nullptr && words.size() > kRoutineWordsMax)
+  const bool sends_portions = command.routine == nullptr || (command.flags & Command::kPortions) != 0;
+  if (!sends_portions && words.size() > kRoutineWordsMax)
     return reply_error("TOOLARGE found " + std::to_string(words.size()) + " arguments, expected at most " +
                        std::to_string(kRoutineWordsMax) + " in a command of several keys");
   Hold hold(*node_.room);
-  if (!hold.grow(command.routine != nullptr ? routine_bytes(words) : portions_bytes(words)))
+  if (!hold.grow(sends_portions ? portions_bytes(words) : routine_bytes(words)))
     return reply_error(no_room());
   node_.statistics->begin(command.number);
   Slot slot = slot_for_routine(command, words, who, std::move(hold));

@@ -307,6 +307,16 @@ TEST_CASE("RESP connection: a command of more keys than one may have, refused be
   CHECK(f.asked.size() == 1);
 }
 
+TEST_CASE("RESP connection: ZADD has one key, so it may have more arguments than a multi-key command",
+          "[resp][G9]") {
+  Fixture f;
+  std::vector<Bytes> words(200'000, "1");
+  words.front() = "ZADD";
+  f.send(words);
+  CHECK(f.output().empty());
+  CHECK(f.asked.size() == 1);
+}
+
 TEST_CASE("RESP connection: a command about all keys begins when those before it are answered", "[resp]") {
   Fixture f;
   f.node.partitions = 1;

@@ -291,7 +291,7 @@ constexpr const char* kSortedSetGroup = "sorted-set";
 constexpr uint32_t kReadsRange = Command::kReadOnly | Command::kOneStep;
 
 constexpr Command kSortedSetCommands[] = {
-    {"zadd", -4, Command::kFastWrite | Command::kOneStep, 1, 1, 1, kSortedSetGroup,
+    {"zadd", -4, Command::kFastWrite | Command::kOneStep | Command::kPortions, 1, 1, 1, kSortedSetGroup,
      "Adds members to a sorted set, or changes their scores.", nullptr, zadd},
     {"zcard", 2, Command::kRead, 1, 1, 1, kSortedSetGroup, "Returns how many members a sorted set has.",
      zcard, nullptr},

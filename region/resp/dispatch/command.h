@@ -70,6 +70,7 @@ struct Command {
     kSetsQuorum = 1U << 15,  // the commands before it have to be answered first
     kBlocks = 1U << 24,      // may wait; with kCountedKeys, its timeout stands before the number of keys
     kSameKey = 1U << 25,     // its two keys have to be the same
+    kPortions = 1U << 26,    // a routine that sends its arguments in portions, not in one request each
     kRead = kReadOnly | kFast,
     kFastWrite = kWrite | kFast,
   };
