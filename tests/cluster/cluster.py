@@ -97,6 +97,14 @@ class Cluster:
                 self.wipe(node)
         self.dev("up")
 
+    def add_settings(self, text):
+        """Restarts all nodes with `text` at the end of their settings file."""
+        with open(os.path.join(self.dir, "atolld.toml"), "a") as file:
+            file.write("\n" + text)
+        for region in self.regions:
+            self.kill(region)
+        self.dev("up")
+
     def _remove(self):
         self.dev("down", check=False)
         shutil.rmtree(self.root, ignore_errors=True)
