@@ -110,9 +110,11 @@ EventLoop::End EventLoop::run() {
 EventLoop::Ready EventLoop::wait(Instant next) {
   Ready ready = ready_;  // what still has something although its descriptor does not say so
   Duration left;
-  if (!ready.any() && !parts_.resp.has_requests())
-    left =
-        next == Instant::never() ? kWaitMax : std::clamp(next - system_now().monotonic, Duration{}, kWaitMax);
+  if (!ready.any() && !parts_.resp.has_requests()) {
+    // `next` may be the earliest or the latest instant, so a subtraction before the clamp could overflow.
+    const Instant now = system_now().monotonic;
+    left = std::clamp(next, now, now + kWaitMax) - now;
+  }
   std::array<epoll_event, 16> events;
   const int count = wait_for_events(epoll_, events, left);
   for (int i = 0; i < count; ++i) ready.*watched_[events[static_cast<size_t>(i)].data.u64] = true;

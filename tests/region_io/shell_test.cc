@@ -230,6 +230,19 @@ TEST_CASE("daemon shell: engine cannot go on, exit 5 with its reason (hazard 27)
   CHECK_THAT(process->output(), Catch::Contains("cannot go on") && Catch::Contains("told to give up"));
 }
 
+TEST_CASE("daemon shell: a new topology file arrives and nothing else, timers still fire (hazard 110)",
+          "[region]") {
+  const DaemonRig rig({1});
+  auto process = rig.start(1);
+  REQUIRE(process->wait_for_line("ready"));
+  topology::Revision next(*topology::load(rig.topology_file()));
+  next.number = 7;
+  TestClient client(rig.node(1).client);
+  client.send({request(1, Op::get, "k"), request(2, Op::file, {}, region::encode_revision(next))});
+  REQUIRE(eventually(client, [&] { return client.responses.size() == 2; }));
+  CHECK(client.responses.back().value == "later");
+}
+
 // Topology file number 7, with which node 1 has left.
 Bytes file_without_first(const DaemonRig& rig) {
   topology::Revision left(*topology::load(rig.topology_file()));
