@@ -10,6 +10,11 @@ from resp_client import Client, Error
 WHILE_NODES_DIE = ("UNAVAILABLE", "UNKNOWN", "TIMEOUT", "EXECABORT not begun")
 
 
+def await_progress(programs):
+    for program, before in [(one, one.progress()) for one in programs]:
+        wait_until(program.key + " is written on", lambda: program.progress() >= before + 1)
+
+
 class Program(threading.Thread):
     """Takes step after step on one key, at the nodes of one region in turn. `errors` collects what must not happen."""
 
@@ -53,9 +58,9 @@ class Program(threading.Thread):
         self.errors.update(error for error in errors if not error.startswith(WHILE_NODES_DIE))
         return None if errors else replies
 
-    def go_on(self):
-        before = self.done
-        wait_until(self.key + " is written on", lambda: self.done >= before + 30)
+    def progress(self):
+        """Returns a number that rises by one with each stretch of work that is worth waiting for."""
+        return self.done / 30
 
 
 class Counting(Program):
@@ -169,13 +174,9 @@ class Expiring(Program):
             self.first_expiry = self.gone_after
         self.fields = found
 
-    def go_on(self):
-        """Waits until the hash has begun anew, or has outlived its first TTL, once more."""
-        def checked():
-            return self.begun_anew if self.rests_after else self.extended
-
-        before = checked()
-        wait_until(self.key + " is written on", lambda: checked() > before)
+    def progress(self):
+        """Counts how often the hash has begun anew, or has outlived its first TTL."""
+        return self.begun_anew if self.rests_after else self.extended
 
     def check(self, test, client):
         wait_until(self.hash + " expires", lambda: client.call("EXISTS", self.hash) == 0 or self.gone_after == math.inf)

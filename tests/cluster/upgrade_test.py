@@ -10,7 +10,7 @@ import subprocess
 
 from cluster import ATOLL, Cluster, ClusterTest, main, wait_until
 from resp_client import Client, Error
-from upgrade_programs import Counting, Expiring, Queueing, Ranking
+from upgrade_programs import Counting, Expiring, Queueing, Ranking, await_progress
 
 RELEASE, RELEASE_0_4 = "4c28141", "6e10b7d8"
 ROOT = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", ".."))
@@ -86,8 +86,7 @@ class Upgrade:
             self.cluster.kill(node)
             self.cluster.start(node)
             load.wait(100)
-            for one in programs:
-                one.go_on()
+            await_progress(programs)
 
         restart("eu-1", ATOLL)
         restart("eu-1", old)  # A node can go back until all nodes have been upgraded.
@@ -132,11 +131,11 @@ class Upgrade:
         for name in set(os.listdir(directory)) - {"node.key"}:
             path = os.path.join(directory, name)
             (shutil.rmtree if os.path.isdir(path) else os.remove)(path)
-        with subprocess.Popen(command, stderr=subprocess.DEVNULL) as process:
+        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as process:
             try:
                 wait_until("the status names the node",
                            lambda: "upgrade and restart them: us-2" in self.cluster.atoll("status", check=False))
-                self.assertEqual(self.cluster.status("us-2")["standing"], "joining")
+                self.check_refused(process)
             finally:
                 process.kill()
         self.cluster.start("us-2")
@@ -149,12 +148,18 @@ class From03(Upgrade, ClusterTest):
     def release(self):
         return released_atoll()
 
+    def check_refused(self, process):
+        self.assertEqual(self.cluster.status("us-2")["standing"], "joining")
+
 
 class From04(Upgrade, ClusterTest):
     format, stored = 7, STORED + STORED_0_4
 
     def release(self):
         return os.environ.get("ATOLL_RELEASE_0_4") or build_release(RELEASE_0_4)
+
+    def check_refused(self, process):
+        self.assertIn("version 0.4.0 reads formats up to 7: install version", process.communicate(timeout=60)[1])
 
     def programs_in(self, region, ports):
         return super().programs_in(region, ports) + [
