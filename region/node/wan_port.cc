@@ -93,7 +93,6 @@ wan::LeafWeight WanPort::weigh_leaf(PartitionId id, uint32_t leaf, const crdt::D
     const bool has_changed =
         std::ranges::any_of(row.live, is_lacked) || std::ranges::any_of(row.timers, is_lacked);
     const bool is_sent = has_changed || !row.timers.empty();
-    ++weight.rows;
     weight.changed_rows += has_changed ? 1 : 0;
     weight.bytes += kNameBytes + (crdt::is_item(parts->name.tag) ? 0 : parts->key.size()) +
                     (is_sent ? bytes.size() : std::min(bytes.size(), kSeenRowBytes));
@@ -103,6 +102,7 @@ wan::LeafWeight WanPort::weigh_leaf(PartitionId id, uint32_t leaf, const crdt::D
       leaf + 1 == kTreeLeaves ? crdt::partition_end(id) : crdt::leaf_begin(placement(), id, leaf + 1);
   storage::Steps steps{rows_max, {}};
   node_.wake(id)->rows().walk(crdt::leaf_begin(placement(), id, leaf), end, add, steps);
+  weight.passed = rows_max - steps.left;
   weight.is_whole = steps.stopped_at.empty();
   return weight;
 }

@@ -75,6 +75,7 @@ class WanPort final : public wan::Port {
   uint64_t backlog_sync_bytes() const override {
     return node_.state().all_are_recent() ? backlog_sync_bytes_ : 0;
   }
+  size_t walked_max() const override { return node_.state().host.walked_max; }
   Placement placement() const override { return node_.state().topology.placement; }
   wan::LeafWeight weigh_leaf(PartitionId partition, uint32_t leaf, const crdt::DotSet& lacks,
                              size_t rows_max) override;

@@ -11,7 +11,7 @@ TEST_CASE("turns: queues, expired keys and cleared sets lie in the way, no event
           "[sim]") {
   const auto scenario = load_scenario(ATOLL_SOURCE_DIR "/tests/sim/scenarios/gone.toml");
   REQUIRE(scenario);
-  for (const uint64_t seed : {1, 2, 3}) {  // Seed 4 is an open finding (docs/internals/testing.md).
+  for (const uint64_t seed : {1, 2, 3, 4}) {
     const RunResult result = run(make_plan(*scenario, seed));
     INFO("seed " << seed);
     if (result.violation) FAIL(result.violation->property << ": " << result.violation->what);

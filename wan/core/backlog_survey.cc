@@ -13,7 +13,7 @@ namespace {
 constexpr uint64_t kSamplesMin = 8, kSamplesMax = 512, kSampledBytes = 4U << 20;
 constexpr int64_t kStepsOfSample = 4;
 constexpr size_t kSampledBytesOfStep = 256;
-constexpr size_t kRowsOfLeafMax = 16'384;  // A larger leaf holds a large collection, which a sync would list.
+constexpr size_t kWalksOfLeafMax = 8;  // A larger leaf holds a large collection, which a sync would list.
 }  // namespace
 
 BacklogSurvey::BacklogSurvey(const Port& port, PartitionId partition, crdt::DotSet lacks, uint64_t first,
@@ -77,8 +77,9 @@ BacklogSurvey::Verdict BacklogSurvey::go_on(Port& port, int64_t& steps) {
   for (; next_leaf_ < kTreeLeaves; ++next_leaf_) {
     if (!leaves_[next_leaf_]) continue;
     if (steps <= 0) return Verdict::open;
-    const LeafWeight leaf = port.weigh_leaf(partition_, next_leaf_, lacks_, kRowsOfLeafMax);
-    steps -= static_cast<int64_t>(1 + leaf.rows + leaf.bytes / kSampledBytesOfStep);
+    const LeafWeight leaf =
+        port.weigh_leaf(partition_, next_leaf_, lacks_, kWalksOfLeafMax * port.walked_max());
+    steps -= static_cast<int64_t>(1 + leaf.passed + leaf.bytes / kSampledBytesOfStep);
     sync_.bytes += leaf.bytes;
     sync_.changed_rows += leaf.changed_rows;
     if (!leaf.is_whole || sync_.bytes * kLeastGain > backlog_bytes_ ||

@@ -8,7 +8,7 @@
 namespace atolldb::wan {
 
 namespace {
-constexpr int64_t kSurveyStepsOfTick = 4096;
+constexpr int64_t kSurveyWalksOfTick = 2;
 constexpr uint64_t kSyncBytesOfOffer = 512U << 10;  // A larger sync gets more time.
 // A link that breaks all the time may carry deltas although no sync ever ends.
 constexpr Duration kRestAfterFailedSync = Duration::seconds(60);
@@ -42,7 +42,8 @@ void BacklogSyncs::note_acknowledged(const Stream& stream, const crdt::DotSet& a
 }
 
 void BacklogSyncs::tick() {
-  for (int64_t steps = kSurveyStepsOfTick; !surveying_.empty(); surveying_.pop_front()) {
+  for (auto steps = kSurveyWalksOfTick * static_cast<int64_t>(port_.walked_max()); !surveying_.empty();
+       surveying_.pop_front()) {
     const auto at = syncs_.find(surveying_.front());
     if (at == syncs_.end() || at->second.phase != Phase::surveying) continue;
     const auto verdict = port_.coordinates(at->first.first) ? at->second.survey.go_on(port_, steps)

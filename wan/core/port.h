@@ -20,7 +20,8 @@ namespace atolldb::wan {
 // What a sync by difference would send of one leaf of the hash tree.
 struct LeafWeight {
   uint64_t bytes = 0;
-  uint64_t rows = 0, changed_rows = 0;
+  uint64_t changed_rows = 0;
+  uint64_t passed = 0;   // The entries of the store that were read, including erased ones.
   bool is_whole = true;  // False: the leaf has too many rows to be weighed.
 };
 
@@ -91,6 +92,8 @@ class Port {
   // The size above which a backlog may travel as a sync (rule 42), or 0 if none may.
   virtual uint64_t backlog_sync_bytes() const { return 0; }
   virtual Placement placement() const { return {}; }
+  // The number of store entries that one step of background work may pass.
+  virtual size_t walked_max() const { return 1; }
   // `lacks`: the updates that the receiver of the sync lacks.
   virtual LeafWeight weigh_leaf(PartitionId /*partition*/, uint32_t /*leaf*/, const crdt::DotSet& /*lacks*/,
                                 size_t /*rows_max*/) {
