@@ -82,4 +82,24 @@ TEST_CASE("suspicion: a peer runs an older version, it keeps the timeout of that
   CHECK(at.timeout_ms(Listener::kNear) == 1'500);
 }
 
+TEST_CASE("peers: frames have queued during a long pause, they do not set the node's time back", "[region]") {
+  Listener at(kForms);
+  const auto hear_all = [&at](uint64_t wall_ms) {
+    at.header.wall_ms = wall_ms;
+    for (const auto& [node, peer] : at.peers.all()) at.peers.hear(at.now, node, at.header);
+    at.peers.refresh_median(at.now);
+  };
+  constexpr uint64_t kBefore = 1'800'000'000'000, kAfter = kBefore + 600'000;
+  at.now.wall_ms = kBefore;
+  hear_all(kBefore);
+  at.now.monotonic = at.now.monotonic + Duration::seconds(600);
+  at.now.wall_ms = kAfter;
+  hear_all(kBefore);
+  CHECK(at.peers.clamped_wall(at.now) == kAfter);
+
+  at.pass(Duration::seconds(11));
+  hear_all(kBefore);  // The other clocks really are behind.
+  CHECK(at.peers.clamped_wall(at.now) == kBefore + 60'000);
+}
+
 }  // namespace atolldb::region

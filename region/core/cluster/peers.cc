@@ -14,6 +14,8 @@ namespace {
 
 constexpr int64_t kBehindMaxMs = 86'400'000;  // No frame queues for longer, and Duration holds it.
 constexpr Duration kRemoteTimeoutMin = Duration::seconds(3), kRemoteTimeoutMax = Duration::seconds(10);
+// The frames that have queued during a long pause show their senders' clocks as they were before the pause.
+constexpr Duration kLongPause = Duration::seconds(10), kQueuesEmptyWithin = Duration::seconds(10);
 constexpr Duration kTimerSlack = Duration::millis(50);  // A tick that is later than this reveals a pause.
 // A peer is gone after so long. A peer that was never heard may still be starting, like this node.
 constexpr Duration kGoneAfter = Duration::seconds(1), kUnheardIsGoneAfter = Duration::seconds(5);
@@ -57,7 +59,9 @@ Duration Peers::pause_until(Instant now) const {
 
 // Returns listening_time().
 Instant Peers::note_running(Instant now) {
-  paused_ = paused_ + pause_until(now);
+  const Duration pause = pause_until(now);
+  if (pause >= kLongPause) median_held_until_ = now + kQueuesEmptyWithin;
+  paused_ = paused_ + pause;
   ran_ = now;
   if (!began_) began_ = now;
   return now - paused_;
@@ -206,6 +210,7 @@ bool Peers::note_forgot(NodeNumber node, uint32_t start) {
 }
 
 void Peers::refresh_median(Now now) {
+  if (median_offset_ms_ && now.monotonic < median_held_until_) return;
   std::vector<int64_t> offsets{wall_offset(now.wall_ms, now)};
   offsets.reserve(peers_.size() + 1);
   for (const auto& [node, peer] : peers_)

@@ -154,6 +154,7 @@ class Peers {
   bool is_any_gone_ = false;
   LargeUpdates large_updates_;
   std::optional<int64_t> median_offset_ms_;  // of all wall clocks, from this node's monotonic one
+  Instant median_held_until_{INT64_MIN};
 };
 
 }  // namespace atolldb::region
