@@ -195,6 +195,9 @@ namespace atolldb {
   X(old_ring_goes_on, "a ring ends before its replicas know that")                                          \
   X(way_back_direct, "a change that is taken back ends without asking the other ring")                      \
   X(who_has_left_is_heard, "what a replica says counts after it has left")                                  \
+  X(old_disk_of_leaver_stays, "an older disk keeps what its node had before it left the ring")              \
+  X(empty_disks_vouch, "an empty disk joins on the word of another empty disk")                             \
+  X(deposed_write_unexpected, "the conflict index overlooks a write that follows a later epoch's Progress") \
   X(who_has_left_remembers, "a replica that comes back goes on with what it had")                           \
   X(lost_disk_of_a_newcomer, "a new replica that has lost its disk votes at once")                          \
   X(old_ring_forgets_out, "a node that comes back counts in the ring that it had left")                     \

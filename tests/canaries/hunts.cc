@@ -202,6 +202,9 @@ const std::vector<Hunt>& hunts() {
       {Canary::way_back_direct, "ring: old readers", 1, 3},
       {Canary::who_has_left_is_heard, "ring: late leaver", 1, 3},
       {Canary::who_has_left_remembers, "ring: returning leaver", 1, 3},
+      {Canary::empty_disks_vouch, "commit: two lost disks", 1, 3},
+      {Canary::deposed_write_unexpected, "commit: deposed writer", 1, 3},
+      {Canary::old_disk_of_leaver_stays, "ring: leaver's old disk", 1, 3},
       {Canary::lost_disk_of_a_newcomer, "newcomers", 1, 1000},
       {Canary::old_ring_forgets_out, "healing: undo", 1, 1},
       {Canary::minority_counts_silence, "healing: outage", 1, 1},
@@ -221,7 +224,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::steward_overwrites_edited_file, "healing: edited file", 1, 1},
       {Canary::newcomers_vote, "ring: waiting change", 1, 3},
       {Canary::learners_get_all, "ring: waiting change", 1, 3},  // hazard 98
-      {Canary::steps_ignored, "gone", 6, 100},
+      {Canary::steps_ignored, "gone", 1, 100},
       {Canary::late_dots_stay, "differences", 1, 400},  // hazard 102
       {Canary::plain_set_on_another_clock, "commit: order of values", 1, 3},
       {Canary::script_on_unsettled_rows, "commit: script", 1, 3},

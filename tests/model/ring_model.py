@@ -181,6 +181,7 @@ class Member(Replica):
         if kind in ("PREPARE", "APPEND", "CONFIRM"):
             if self.is_outdated(stage_of(body[0])) or stage_of(body[0]) > 2 * self.change_known().number:
                 return None  # in a stage of a change that is not known here, nobody knows who counts
+            self.forget_if_outdated(body[0])
             self.leave_for(stage_of(body[0]))
         if kind in ("PROMISE", "ACK", "STANDS") and body[3] == self.epoch:
             self.votes[src] = (sstart, known)
@@ -203,8 +204,23 @@ class Member(Replica):
         """A ring without this replica counts alone: what only this one has may have been done again since."""
         if stage <= self.stage() or self.node in members_of(self.change_known().rings(stage)):
             return
-        if self.w.is_off("who has left forgets"):
-            return
+        if not self.w.is_off("who has left forgets"):
+            self.erase()
+
+    def forget_if_outdated(self, heard: tuple[int, int, int]) -> None:
+        """The replica may have left and returned since this copy of its disk was made."""
+        is_later = (stage_of(heard) + 1) // 2 > (stage_of(self.promised) + 1) // 2
+        if self.standing == "lost" and is_later and set(self.recs) - self.settled and \
+                not self.w.is_off("an older disk forgets when it hears of a later change"):
+            self.erase()
+            self.exchanged = set()
+
+    def on_exchanged(self, src: int, start: int, recs: Any, settled: Any, promised: Any, entered: Any) -> None:
+        if start == self.start:
+            self.forget_if_outdated(promised)
+        super().on_exchanged(src, start, recs, settled, promised, entered)
+
+    def erase(self) -> None:
         self.disk = [("gone",) if e[0] in ("rec", "settled") else e for e in self.disk]
         self.recs, self.entry, self.settled, self.ids = {}, {}, set(), {}
         self.sync()
@@ -290,6 +306,7 @@ class ChangingWorld(World):
     def __init__(self, cfg: "Changes", off: Iterable[str] = (), trace: Any = None) -> None:
         super().__init__(cfg, off, trace)
         self.starts, self.done = 0, 0
+        self.copy: list[Any] = []  # of a disk, for scripts
         self.changes = [Change(0, 0, cfg.old, cfg.old), Change(1, 0, cfg.old, cfg.new, 1)]
         self.clean = cfg.new.members - cfg.old.members  # of those to come, who had left before
         self.replicas = [Member(self, i) for i in range(cfg.n)]
@@ -347,13 +364,22 @@ class ChangingWorld(World):
             self.count("third")
 
     def does(self, word: str) -> bool:
-        """In scripts: `+A` the newest file comes to A, `>>A` it takes its next step, `!A` it is said to be dead."""
+        """In scripts: `+A` the newest file comes to A, `>>A` it takes its next step, `!A` it is said to be dead,
+        `kA` a copy of its disk is kept, `oA` it starts from that copy."""
         if word in ("back", "third"):
             self.go_back() if word == "back" else self.go_on()
         elif word[0] == "+":
             self.replicas["ABCDE".index(word[1])].learn(len(self.changes) - 1)
         elif word[0] == "!":
             self.drop("ABCDE".index(word[1]))
+        elif word[0] == "k":
+            self.copy = list(self.replicas["ABCDE".index(word[1])].disk)
+        elif word[0] == "o":
+            restored = self.replicas["ABCDE".index(word[1])]
+            restored.disk, restored.synced = self.copy, len(self.copy)
+            self.count("restore")
+            restored.boot("vote")
+            restored.forget()
         elif word[:2] == ">>":
             self.replicas["ABCDE".index(word[2])].step()
         else:
@@ -491,6 +517,9 @@ PARTS = {
         "D>E/PRE sE D>* E>* TE sE E>A/PRE sA A>E/PRO",
     "who has left is not listened to": AGAIN + "C~A C>A/REP",
     "who has left forgets": AGAIN + "back +A +C tA A>C/APP C~A C>A/REP",
+    "an older disk forgets when it hears of a later change":
+        AGAIN + "kC back +A +B +C +D +E tA A>B/PRE sB B>A/PRO A>C/PRE sC C>A/PRO >>A sA A>B/PRE sB B>A/PRO A>D/PRE sD "
+        "D>A/PRO oC +C tA A>C/PRE C~A C>A/REP",
     "those that run need as many promises as before":
         "TA sA A>B/PRE sB B>A/PRO A:set A>C/APP sC sA C>A/ACK xA !A +B +C TB sB B:read tB B>C/CON sC C>B/STA",
 }

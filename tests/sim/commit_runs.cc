@@ -148,6 +148,52 @@ void deposed_coordinator_lacks_updates(uint64_t seed) {
   expect(s.total("differences_found") == 0, "a coordinator that is cut off reports a difference");
 }
 
+// Machine x learns of its successor's epoch by a Progress alone, and goes on to write the key. The
+// successor's write of the key then conflicts with that write.
+void deposed_coordinator_writes(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed));
+  Bytes progress;
+  s.world.network().loses = [&](uint32_t from, uint32_t to, BytesView frame) {
+    if (from != s.x && ReplicaMessages(frame).tells_progress) progress = Bytes(frame);
+    return from == s.x || to == s.x;
+  };
+  s.world.pause(s.x);
+  s.world.run_for(Duration::seconds(3));
+  const uint32_t successor = s.set(s.y, "other", "value");
+  s.world.run_for(Duration::seconds(1));
+  expect(!progress.empty(), "the successor reports no progress");
+  s.world.network().loses = [&s, &progress](uint32_t from, uint32_t to, BytesView frame) {
+    return (from == s.x || to == s.x) && frame != progress;
+  };
+  s.world.resume(s.x);
+  s.send(successor, s.x, progress);
+  s.world.run_for(Duration::millis(5));
+  s.start(s.x, s.request(region::Op::set, "key", "late"));
+  s.set(s.y, "key", "new");
+  s.converge();
+  const auto found = nlohmann::json::parse(s.world.ask(s.x, region::Op::inspect, "key"));
+  expect(found["siblings"].size() == 2, "the deposed coordinator has not written the key");
+  expect(found["conflicts"] == 1, "the index of conflicts lacks a key with siblings");
+}
+
+// Machines x and y lose their disks, and hear from each other before they hear from z.
+void two_disks_are_lost(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed));
+  s.world.pause(s.z);
+  for (const uint32_t machine : {s.x, s.y}) {
+    s.world.kill(machine, true);
+    s.world.wipe(machine);
+  }
+  for (const uint32_t machine : {s.x, s.y}) s.world.start(machine);
+  s.world.network().loses = [&s](uint32_t from, uint32_t, BytesView) { return from == s.z; };
+  s.world.resume(s.z);
+  const auto read = s.start(s.x, s.request(region::Op::get, "key"), Duration::seconds(1));
+  expect(!s.is_done(read), "two empty disks answer that a key is absent");
+  s.converge();
+  expect(s.world.running(s.x) && s.world.running(s.y), "a node has joined as a new one, and has stopped");
+  expect(s.get(s.x, "key") == "old", "the write on the third disk is lost");
+}
+
 using CommitRun = void (*)(uint64_t);
 const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
   static const std::map<std::string, CommitRun, std::less<>> kRuns{
@@ -157,6 +203,8 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: deposed coordinator", deposed_coordinator_lacks_updates},
+      {"commit: deposed writer", deposed_coordinator_writes},
+      {"commit: two lost disks", two_disks_are_lost},
       {"commit: order of increments", [](uint64_t seed) { second_write_overtakes(seed, region::Op::add); }},
       {"commit: order of values", [](uint64_t seed) { second_write_overtakes(seed, region::Op::set); }},
       {"commit: late condition", [](uint64_t seed) { conditional_write_returns(seed, false); }},

@@ -31,7 +31,7 @@ TEST_CASE("healing: nodes fail and return, the steward acts or says why it waits
 }
 
 TEST_CASE("healing: automatic changes among other faults, no guarantee is broken", "[sim]") {
-  run_healing_seeds(2, 6);  // Seed 1 is an open finding (docs/internals/testing.md).
+  run_healing_seeds(1, 5);
 }
 
 TEST_CASE("healing: the scripted runs with other rings and timings, all hold", "[.healing-seeds]") {

@@ -18,7 +18,6 @@ void run_hours(int64_t hours, uint64_t seed) {
   REQUIRE(scenario);
   Report report;
   for (; report.simulated() < Duration::seconds(hours * 3'600); ++seed) {
-    if (seed == 10'003) continue;  // This seed is an open finding (docs/internals/testing.md).
     const Plan plan = make_plan(*scenario, seed);
     const RunResult result = run(plan);
     report.add(result);

@@ -189,12 +189,28 @@ void leaver_comes_back(uint64_t seed) {
   s.expect_one_increment();
 }
 
+// Machine x erases its increment when it leaves, and gets it back with a copy of its disk.
+void leaver_gets_old_disk(uint64_t seed) {
+  MovingRing s(seed);
+  s.repeat_increment_without_x();
+  const World::Image copy = s.world.image(s.x);
+  s.move_to({s.x, s.y, s.z});
+  s.world.resume(s.x);
+  s.expect_one_increment();
+  s.world.kill(s.x, true);
+  s.world.restore(s.x, copy);
+  s.world.start(s.x);
+  s.world.run_for(kLongEnough);
+  s.expect_one_increment();
+}
+
 using RingRun = void (*)(uint64_t);
 const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
   static const std::map<std::string, RingRun, std::less<>> kRuns{
-      {"ring: waiting change", change_waits},          {"ring: old promises", old_ring_does_not_promise},
-      {"ring: old readers", old_replicas_could_go_on}, {"ring: missing write", newcomers_lack_a_write},
-      {"ring: late leaver", leaver_sends_late},        {"ring: returning leaver", leaver_comes_back}};
+      {"ring: waiting change", change_waits},           {"ring: old promises", old_ring_does_not_promise},
+      {"ring: old readers", old_replicas_could_go_on},  {"ring: missing write", newcomers_lack_a_write},
+      {"ring: late leaver", leaver_sends_late},         {"ring: returning leaver", leaver_comes_back},
+      {"ring: leaver's old disk", leaver_gets_old_disk}};
   return kRuns;
 }
 

@@ -18,6 +18,8 @@ namespace atolldb::region {
 inline constexpr uint32_t kStageShift = 40;
 inline uint32_t stage_of(const Epoch& epoch) { return static_cast<uint32_t>(epoch.number >> kStageShift); }
 inline uint64_t first_number_of(uint32_t stage) { return (uint64_t{stage} << kStageShift) + 1; }
+// The number of the change that the epoch's stage belongs to.
+inline uint32_t change_of(const Epoch& epoch) { return (stage_of(epoch) + 1) / 2; }
 inline bool counts_both(uint32_t stage) { return stage % 2 == 1; }
 
 class Rings {

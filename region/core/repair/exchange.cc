@@ -201,6 +201,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   if (!running.begun && running.lost && node_.own.earlier_disk_may_return &&
       partition.reset_if_outdated(chunk.clock))
     return;
+  if (partition.reset_if_ring_has_changed(chunk.promised)) return;
   PullChunkRecord record{
       chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.settled,
       chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered, chunk.stamp, chunk.journalled};

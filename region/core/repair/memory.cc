@@ -220,6 +220,13 @@ bool Memory::awaits_word_of_data() const {
   });
 }
 
+// Two nodes that have lost their disks together would take each other's word that the region is new.
+bool Memory::awaits_word_of_history() const {
+  if (disk_start_ != 0 || lost_ || canary(Canary::empty_disks_vouch)) return false;
+  return std::ranges::any_of(
+      peers_.all(), [this](const auto& one) { return one.second.local && !agreed_.contains(one.first); });
+}
+
 std::string Memory::waits_for() const {
   if (is_to_be_told())
     return "it is to join a cluster that runs already, and `atoll topology apply` has not told that cluster "
@@ -278,6 +285,7 @@ void Memory::try_join() {
   // regions know the starts that have been.
   if (canary(Canary::start_waits_for_regions) && !regions_answered()) return;
   if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
+  if (awaits_word_of_history() && age < kRegionsWithin) return;
   if (may_be_of_new_region()) {
     if (awaits_word_of_data() && age < kFarAnswersWithin) return;
     lost_ = is_of_new_region_ = others_have_data_ || node_.step == topology::RegionStep::arriving;

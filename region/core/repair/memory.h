@@ -88,6 +88,7 @@ class Memory {
   bool is_to_be_told() const;
   bool may_be_of_new_region() const;
   bool awaits_word_of_data() const;
+  bool awaits_word_of_history() const;
   std::vector<NodeNumber> missing_at_first_start() const;
   void tell_if_waiting();
   uint32_t highest_start_in_clocks(NodeNumber node) const;

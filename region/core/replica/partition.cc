@@ -150,12 +150,12 @@ void Partition::enter_epoch(const Epoch& epoch) {
   for (const auto& [dot, unsettled] : unsettled()) conflicts_.expect(unsettled.of_key->key());
 }
 
-// The coordinator's next write of the key has not seen a lone write.
+// The coordinator's next write of the key has not seen a lone write. It may not have seen an update of an
+// earlier epoch either: a Progress enters its epoch without deposing the coordinator on this node.
 bool Partition::follow_epoch(const Epoch& epoch, KeyView key) {
-  if (epoch == kLoneEpoch) {
+  if (epoch == kLoneEpoch || (epoch < entered_epoch() && !canary(Canary::deposed_write_unexpected)))
     conflicts_.expect(key);
-    return false;
-  }
+  if (epoch == kLoneEpoch) return false;
   const bool promises = epochs_.promise_at_least(epoch);
   enter_epoch(epoch);
   return promises;

@@ -232,6 +232,8 @@ class Partition {
   // -- folds (partition_folds.cc)
   // Whether the partition has to be emptied and fetched again before it takes the floors of `clock`.
   bool reset_if_outdated(const crdt::DotSet& clock);
+  // Whether the partition has to be emptied and fetched again before it takes a message under `heard`.
+  bool reset_if_ring_has_changed(const Epoch& heard);
   // Stops the node if a floor covers its own start: other replicas would ignore its writes.
   void check_own_start();
 

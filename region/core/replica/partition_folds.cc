@@ -30,6 +30,20 @@ bool Partition::reset_if_outdated(const crdt::DotSet& clock) {
   return !was_reset_ && reset_for_strays(crdt::strays_of(data_.clock(), {crdt::floors_of(clock), settled()}));
 }
 
+// The node may have left the ring, erased the partition and returned since this copy of its disk was made.
+// The ring without the node may have run the retry of an increment that only the copy holds (rule 21).
+bool Partition::reset_if_ring_has_changed(const Epoch& heard) {
+  if (node_.own.standing != Standing::lost || !node_.own.earlier_disk_may_return || was_reset_) return false;
+  if (change_of(heard) <= change_of(promised()) || canary(Canary::old_disk_of_leaver_stays)) return false;
+  if (settled().covers(data_.clock())) return false;
+  if (held_.damaged.insert(id).second)
+    node_.note(LogLevel::warn,
+               "this disk is older than a change of the ring, and holds uncommitted writes that clients may "
+               "have repeated: the partition is fetched again as if it were damaged partition=" +
+                   std::to_string(raw(id)));
+  return true;
+}
+
 void Partition::check_own_start() {
   if (node_.own.joining || !crdt::is_beneath_floor(data_.clock(), node_.actor())) return;
   work_.fatal =
