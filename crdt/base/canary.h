@@ -230,6 +230,8 @@ namespace atolldb {
   X(transaction_overtaken, "requests pass a large transaction of their key between its steps")              \
   X(transaction_on_unsettled_rows, "a transaction does not wait for its key's uncommitted writes")          \
   X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                              \
+  X(held_member_is_free, "requests do not wait for the move that holds their member")                       \
+  X(move_removes_later_addition, "a move removes a member that was added again since the move read it")     \
   X(batch_without_verdict, "a push or pop that comes to light late takes effect")                           \
   X(batch_on_stored_rows, "the pops of a batch do not see each other")                                      \
   X(push_by_clock_alone, "a push ignores an item whose region's clock is ahead")                            \

@@ -34,7 +34,9 @@ class KeySnapshot final : private Rows {
   // Holds only this key, and judges expiry by the time of the snapshot.
   const Replica& data() const { return data_; }
   const Bytes& prefix() const { return prefix_; }
-  // Must be called before any stored row with the prefix changes.
+  // Whether the row belongs to the key, or to the key's index.
+  bool covers(BytesView row_key) const { return row_key.starts_with(prefix_) || row_key.starts_with(index_); }
+  // Must be called before any stored row that the snapshot covers changes.
   void preserve(BytesView row_key);
   size_t preserved_bytes() const { return bytes_; }
 
@@ -47,7 +49,7 @@ class KeySnapshot final : private Rows {
   void walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) override;
 
   Rows& stored_;
-  const Bytes prefix_;
+  const Bytes prefix_, index_;
   ChangedRows earlier_;
   size_t bytes_ = 0;
   Replica data_;

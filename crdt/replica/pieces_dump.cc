@@ -176,6 +176,7 @@ Result<DumpedKey> dump_key(const Replica& replica, KeyView name, BytesView from)
 KeySnapshot::KeySnapshot(const Replica& replica, KeyView key)
     : stored_(replica.rows_),
       prefix_(key_prefix(replica.place_of(key), key)),
+      index_(index_place(prefix_)),
       data_(replica.partition_, replica.placement_, *this) {
   ensure(!replica.is_half_merged(key), "a snapshot is taken of a whole key");
   data_.clock_ = replica.clock_;
@@ -183,6 +184,7 @@ KeySnapshot::KeySnapshot(const Replica& replica, KeyView key)
   data_.retired_ = replica.retired_;
   data_.dated_ = replica.dated_;
   data_.set_time(replica.time());
+  ensure(data_.counts_.restore(data_, replica.counts_.encode()).has_value(), "counts can be copied");
   const auto& waiting = replica.waiting_.rows();
   for (auto at = waiting.lower_bound(prefix_); at != waiting.end() && at->first.starts_with(prefix_); ++at)
     data_.waiting_.wait(at->first, at->second);

@@ -330,12 +330,7 @@ void Connection::tick(Instant now, std::vector<Asked>& asked) {
     lone_->tick();
     go_on(asked);
   }
-  if (lone_ && execution_)
-    for (region::Request& renewal : execution_->renewals()) {
-      prepare(renewal, true);
-      // The slot has ended, so the response is dropped.
-      asked.emplace_back(first_slot_ - 1, 0, std::move(renewal), region::kNodeItself);
-    }
+  renew_holds(asked);
   if (!wrong_password_ || now - *wrong_password_ < kGuessEvery) return;
   wrong_password_.reset();
   const uint32_t index = wrong_slot_ - first_slot_;

@@ -77,7 +77,8 @@ class Connection {
   // The client sends nothing more and may still read: what it sent is carried out and answered.
   // A blocking pop is the exception: it pops nothing, and drops the commands behind it.
   void end_input();
-  // Answers a wrong password once its time has come, and repeats a lone command that has found no room.
+  // Answers a wrong password once its time has come, repeats a lone command that has found no room, and
+  // renews holds.
   void tick(Instant now, std::vector<Asked>& asked);
   // The next command waits until this time because of the user's limits. The owner then calls resume().
   const std::optional<Instant>& slowed_until() const { return slowed_until_; }
@@ -167,6 +168,7 @@ class Connection {
   void end_execution();
   bool try_make_lone(const Command& command, const std::vector<BytesView>& words, Output& error);
   bool try_restart(Slot& slot);
+  void renew_holds(std::vector<Asked>& asked);
   // connection_messages.cc
   bool follows_for_messages(const Command& command) const;
   std::optional<std::string> why_not_with_messages(const Command& command) const;

@@ -85,4 +85,16 @@ bool Connection::try_restart(Slot& slot) {
   return restarts_as_transaction(command, words) && try_make_lone(command, words, conversation.output);
 }
 
+// The requests name a slot that has ended, so their responses are dropped.
+void Connection::renew_holds(std::vector<Asked>& asked) {
+  const auto send = [&](region::Request renewal, bool names_database) {
+    prepare(renewal, names_database);
+    renewal.needs_quorum = true;
+    asked.emplace_back(first_slot_ - 1, 0, std::move(renewal), region::kNodeItself);
+  };
+  if (barrier_ != nullptr && barrier_->renewal) send(*barrier_->renewal, false);
+  if (execution_)
+    for (region::Request& renewal : execution_->renewals()) send(std::move(renewal), true);
+}
+
 }  // namespace atolldb::resp

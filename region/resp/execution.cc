@@ -21,6 +21,7 @@ constexpr const char* kWatchNeedsOneUpdate =
     "requires; send it outside the transaction\r\n";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
+constexpr int kPreviewsRepeatedMax = 3;
 
 // After a harmless command, EXEC may still return null, because repeating the command does no damage.
 bool may_change_something(const Command& command) {
@@ -157,7 +158,7 @@ void Execution::end_step(Output&& reply, bool of_script) {
 
 std::vector<region::Request> Execution::renewals() {
   std::vector<region::Request> requests;
-  if (running_.empty() || running_.back().kind != Step::Kind::group) return requests;
+  if (running_.empty() || !previews_.needs_holds()) return requests;
   for (const Step& step : steps_)
     if (step.kind == Step::Kind::group && step.passes_holds)
       requests.push_back(previews_.renewal_of(step.key));
@@ -166,6 +167,13 @@ std::vector<region::Request> Execution::renewals() {
 
 void Execution::end_previews(const Step& step) {
   Previews::Outcome outcome = previews_.take_outcome();
+  // Previews have no effect, so they can begin again if a hold was lost. A lone command has its own attempts.
+  if (outcome.failure && outcome.failure->code == Errc::busy && !plan_.is_lone() &&
+      ++previews_repeated_ <= kPreviewsRepeatedMax) {
+    steps_.push_front(step);
+    if (previews_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
+    return;
+  }
   if (outcome.failure) return stop(error_reply(*outcome.failure));
   if (!outcome.gave_up) {
     for (auto& [command, reply] : outcome.replies) replies_.predict(command, std::move(reply));

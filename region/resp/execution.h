@@ -49,7 +49,8 @@ class Execution {
   // The oldest step that has begun has ended. `reply` is that of a command. A script's reply may be any
   // error.
   void end_step(Output&& reply, bool of_script);
-  // While a group runs, these requests keep the holds of the later groups. Their responses do not matter.
+  // While a step of a move runs, these requests keep the holds of the later groups. Their responses do not
+  // matter.
   std::vector<region::Request> renewals();
 
   // Writes the next piece of EXEC's reply. False: that is not known yet, or all is written.
@@ -101,6 +102,7 @@ class Execution {
   std::multimap<uint32_t, GroupReplies> incomplete_;
   Bytes name_;  // of this transaction's claims and holds
   Previews previews_;
+  int previews_repeated_ = 0;
   std::vector<Key> claimed_;
   bool runs_guarded_ = false;  // the running step may yet find that a watch does not hold
   bool any_done_ = false;      // a command was carried out, or may have been

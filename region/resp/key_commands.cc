@@ -30,8 +30,8 @@ Routine pop_in_portions(Conversation& c, const Node&) {
                   " members are taken at once");
     co_return;
   }
-  for (size_t at = 0; at < members.size(); at += kElementsAtOnce) {
-    const auto portion = std::span(members).subspan(at, std::min(kElementsAtOnce, members.size() - at));
+  for (size_t at = 0; at < members.size(); at += portion_size(c)) {
+    const auto portion = std::span(members).subspan(at, std::min(portion_size(c), members.size() - at));
     region::Request removal = request_of(region::Op::srem, c.words[1]);
     removal.args.assign(portion.begin(), portion.end());
     const region::Response removed = co_await c.ask(std::move(removal));
@@ -168,6 +168,7 @@ void KeyCommands::begin_routine(const region::Request& transaction, const Comman
       conversation_.emplace(std::vector<Bytes>(words.begin(), words.end()), session_.protocol, random_,
                             *node_.statistics, Hold(*node_.room));
   if ((command.flags & Command::kScript) != 0) conversation.grant = pubsub::Grant::of(transaction);
+  conversation.is_in_group = true;
   const auto of_large_write = pops_in_portions(words) ? pop_in_portions : in_portions;
   conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
   take_asked();

@@ -37,6 +37,7 @@ Routine Previews::run(Conversation& c, const Step& step, std::deque<Step>& later
     give_up("the transaction combines too many keys");
     co_return;
   }
+  Instant renewed = node_.statistics->now();
   for (const auto& held : held_) {
     // GCC 12 corrupts an aggregate temporary inside a co_await expression, so requests are made before.
     region::Request lookup = lookup_of_texts(plan_, *held.second.group, node_);
@@ -46,8 +47,10 @@ Routine Previews::run(Conversation& c, const Step& step, std::deque<Step>& later
     if (!accept(response, true)) co_return;
     taken_.push_back(held.first);
   }
+  needs_holds_ = std::ranges::any_of(
+      step.pieces, [this](const Piece& piece) { return is_move(*plan_.commands()[piece.command].command); });
+  bool is_first_round = true;
   Window window;
-  Instant renewed = node_.statistics->now();
   size_t width = kWindowMax, rounds = 0;
   for (size_t begun = 0, ended = 0; ended < step.pieces.size(); ended += end_round(window)) {
     if (window.empty()) rounds = 0;
@@ -55,13 +58,15 @@ Routine Previews::run(Conversation& c, const Step& step, std::deque<Step>& later
     if (window.empty()) fill(window, std::span(step.pieces).subspan(ended), width, c);
     for (; begun < ended + window.size() && !plan_.is_lone(); ++begun)
       node_.statistics->begin(plan_.commands()[step.pieces[begun].command].command->number);
-    Round round = begin_round(window);
+    Round round;
     if (const Instant now = node_.statistics->now(); now - renewed >= kHoldsRenewedEvery) {
       renew_holds(round);
       renewed = now;
     }
-    // The first round takes a hold again if it has ended and the key is free.
-    if (plan_.is_lone() && held_.size() > 1 && rounds > 1)
+    add_previews(window, round);
+    // The first round takes a hold again if it has ended and the key is free. It does so before it reads the
+    // key.
+    if (!std::exchange(is_first_round, false) && needs_holds_)
       for (region::Request& request : round.requests)
         if (region::is_preview(request)) request.amount |= region::kTransactionContinues;
     if (bytes_ > kBytesMax) {
@@ -95,7 +100,9 @@ region::Request Previews::renewal_of(KeyView key) {
 void Previews::find_held(const Step& step, std::deque<Step>& later) {
   held_.clear();
   taken_.clear();
+  recorded_.clear();
   bytes_ = 0;
+  needs_holds_ = false;
   size_t pieces_left = 0;
   for (const Piece& piece : step.pieces) pieces_left += piece.previewed_keys;
   std::vector<Step*> others;
@@ -150,8 +157,7 @@ region::Request Previews::preview_of(KeyView key, GroupCommands&& commands) {
 }
 
 // A key that the transaction only reads, and only with commands that combine keys, is read as it is.
-Previews::Round Previews::begin_round(Window& window) {
-  Round round;
+void Previews::add_previews(Window& window, Round& round) {
   std::map<KeyView, std::pair<Prefix, Question>, KeyLess> previews;
   for (PreviewedCommand& command : window) {
     for (size_t place = 0; place < command.exchanges().size(); ++place) {
@@ -180,12 +186,11 @@ Previews::Round Previews::begin_round(Window& window) {
     round.questions.push_back(std::move(preview.second));
   }
   for (region::Request& request : round.requests) request.passes_holds = true;
-  return round;
 }
 
 void Previews::renew_holds(Round& round) {
   for (const KeyView key : taken_) {
-    round.requests.emplace_back(preview_of(key, {})).passes_holds = true;
+    round.requests.push_back(preview_of(key, {}));
     round.questions.emplace_back();
   }
 }
@@ -196,8 +201,8 @@ bool Previews::accept(const region::Response& response, bool of_preview) {
   if (!is_temporary(response.code)) return !of_preview || give_up(response.message);
   outcome_.failure = response;
   outcome_.failure->outcome = region::Outcome::rejected;  // A preview has no effect.
-  // A lone command repeats a preview that a failover has interrupted.
-  if (plan_.is_lone() && response.outcome == region::Outcome::unknown && response.code == Errc::unavailable)
+  // A preview that a failover has interrupted is repeated.
+  if (response.outcome == region::Outcome::unknown && response.code == Errc::unavailable)
     outcome_.failure->code = Errc::busy;
   return false;
 }

@@ -12,8 +12,8 @@
 // transactions never wait for each other.
 //
 // A hold may end while its transaction waits for the next key. A move whose source is then taken by another
-// move would fail between its two groups. A lone move therefore proves that it holds both keys before its
-// first group, and renews the source's hold until the second.
+// move would fail between its two groups. A transaction with a move therefore proves that it holds its keys
+// before its first group, and renews each hold until the key's group runs.
 //
 // Each preview repeats the key's earlier commands. So that the work does not grow with the square of their
 // number, a window of many moves shares each round of previews (previewed_command.h).
@@ -51,6 +51,8 @@ class Previews {
   // Whether the latest step has held keys. release() ends those holds that no group has ended.
   bool has_holds() const { return !taken_.empty(); }
   Routine release(Conversation& c);
+  // Whether the latest step has a move, and has taken all of its holds.
+  bool needs_holds() const { return needs_holds_ && has_holds(); }
   // A request that prolongs the hold on `key`, and has no effect if that hold has ended.
   region::Request renewal_of(KeyView key);
   Outcome take_outcome() { return std::exchange(outcome_, {}); }
@@ -82,7 +84,7 @@ class Previews {
   static size_t narrow(Window& window);
   bool extend(Prefix& prefix, const Step& group, uint32_t command) const;
   region::Request preview_of(KeyView key, GroupCommands&& commands);
-  Round begin_round(Window& window);
+  void add_previews(Window& window, Round& round);
   void renew_holds(Round& round);
   bool accept(const region::Response& response, bool of_preview);
   bool give_up(const std::string& why);  // Returns false.
@@ -98,6 +100,7 @@ class Previews {
   std::vector<KeyView> taken_;                                       // likewise
   size_t bytes_ = 0;                                                 // likewise
   std::map<std::pair<uint32_t, uint32_t>, GroupCommands> recorded_;  // by command and key word
+  bool needs_holds_ = false;
   Outcome outcome_;
 };
 

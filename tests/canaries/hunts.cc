@@ -235,6 +235,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::transaction_overtaken, "hasty_transactions", 1, 20},
       {Canary::transaction_on_unsettled_rows, "commit: transaction", 1, 3},
       {Canary::watch_on_unsettled_rows, "commit: read", 1, 3},
+      {Canary::held_member_is_free, "move: rival", 1, 3},
+      {Canary::move_removes_later_addition, "move: return", 1, 3},  // hazard 128
       {Canary::failed_script_writes, "scripts", 1, 20},
       {Canary::script_sum_in_value, "scripts", 1, 100},
       {Canary::batch_without_verdict, "late_pushes", 1, 200},

@@ -240,6 +240,9 @@ TEST_CASE("http answer: members and fields to remove, named where no proxy drops
   REQUIRE(node.asked.size() == 1);
   CHECK(node.asked[0].args == std::vector<Bytes>{""});
   CHECK(node.call("GET", "/v1/set/s?member=a").status == 400);
+  node.call("DELETE", "/v1/set/s");
+  CHECK(node.asked.back().op == Op::del);
+  CHECK(node.asked.back().amount == static_cast<int64_t>(Op::scard));
 }
 
 TEST_CASE("http answer: a condition, looked at or refused") {

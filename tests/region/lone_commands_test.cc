@@ -28,10 +28,6 @@ size_t count_in(BytesView text, BytesView part) {
   return count;
 }
 
-bool is_update(const region::Request& request) {
-  return request.op == region::Op::transaction && !region::is_preview(request);
-}
-
 Bytes integer_reply(size_t number) { return ":" + std::to_string(number) + "\r\n"; }
 
 }  // namespace
@@ -164,61 +160,76 @@ TEST_CASE("lone commands: the hold of a STORE ends and its key changes, the STOR
   CHECK(client.node().statistics->errors_total() == 0);
 }
 
-TEST_CASE("lone commands: several workers move the same member, one of them gets it", "[region]") {
-  TransactionWorld world;
-  RedisClient& client = world.connect(world.coordinator);
-  world.ask(client, {"SADD", "m", "job"});
-  const Words sets{"a", "b", "y", "z"};
-  for (const Bytes& set : sets) world.connect(world.other).send({"SMOVE", "m", set, "job"});
-  Bytes replies;
-  for (size_t i = 1; i <= sets.size(); ++i) replies += world.reply(world.clients[i]);
-  CHECK(count_in(replies, ":1\r\n") == 1);
-  CHECK(count_in(replies, ":0\r\n") == 3);
-  CHECK(world.ask(client, {"EXISTS", "m", "a", "b", "y", "z"}) == ":1\r\n");
-}
-
-TEST_CASE("lone commands: a move loses its source while it waits for its destination, it begins again",
+TEST_CASE("lone commands: a large read takes many turns, writes of its key pass it and are not shown",
           "[region]") {
-  TransactionWorld world;
-  RedisClient &slow = world.connect(world.other), &rival = world.connect(world.other);
-  world.ask(slow, {"SADD", "a", "job"});
-  bool has_waited = false, rival_adds = false;
-  rival.on_request = [&](const region::Request& request) { rival_adds = rival_adds || is_update(request); };
-  slow.on_request = [&](const region::Request& request) {
-    if (!region::is_preview(request) || request.key != "z" || std::exchange(has_waited, true)) return;
-    world.run_for(Duration::seconds(3));
-    rival.send({"SMOVE", "a", "y", "job"});
-    REQUIRE(world.run_until([&] { return rival.pump() || rival_adds; }));
+  constexpr size_t kItems = 12'000;
+  struct Case {
+    Words fill, read;
+    Commands writes;
   };
-  slow.send({"SMOVE", "a", "z", "job"});
-  REQUIRE(world.run_until([&] { return slow.pump() || has_waited; }));
-  world.run_until([&] { return slow.pump(); }, Duration::millis(500));
-  CHECK(world.reply(rival) == ":1\r\n");
-  CHECK(world.reply(slow) == ":0\r\n");
-  CHECK(world.ask(slow, {"EXISTS", "a", "y", "z"}) == ":1\r\n");
-}
-
-TEST_CASE("lone commands: a move's first update takes longer than a hold, it keeps its source", "[region]") {
-  TransactionWorld world;
-  RedisClient &slow = world.connect(world.other), &rival = world.connect(world.other);
-  world.ask(slow, {"SADD", "a", "job"});
-  slow.on_request = [&](const region::Request& request) {
-    if (!is_update(request) || request.key != "z") return;
-    rival.send({"SMOVE", "a", "y", "job"});
-    for (int second = 0; second < 4; ++second) {
-      world.run_until([&] { return rival.pump(); }, Duration::seconds(1));
-      slow.tick();
-      slow.pump();
+  const Case one = GENERATE_COPY(
+      Case{with_items({"HSET", "k"}, kItems, {"#", "old"}),
+           {"HGETALL", "k"},
+           {with_items({"HSET", "k"}, 50, {"#", "new"}), {"DEL", "k"}}},
+      Case{with_items({"SADD", "k"}, kItems), {"SMEMBERS", "k"}, {{"SPOP", "k", "50"}, {"SET", "k", "v"}}});
+  WorldOptions options{
+      .regions = 1, .nodes = 2, .n = 1, .r = 1, .w = 1, .partitions = 1, .local_delay_us = 10};
+  options.clears.at_once_max = 1;
+  TransactionWorld world(options);
+  world.set_sync_time(Duration::micros(10));
+  RedisClient &reader = world.connect(world.other), &writer = world.connect(world.coordinator);
+  world.ask(writer, one.fill);
+  const Bytes before = world.ask(reader, one.read);
+  bool has_restarted = false;
+  reader.on_request = [&](const region::Request& request) {
+    has_restarted |= region::is_transaction(request.op);
+  };
+  reader.send(one.read);
+  const auto step_until = [&](const std::function<bool()>& is_done) {
+    for (int steps = 0; !is_done(); ++steps) {
+      REQUIRE(steps < 100'000);
+      world.run_for(Duration::micros(20));
     }
   };
-  slow.send({"SMOVE", "a", "z", "job"});
-  while (!slow.pump()) {
-    REQUIRE(world.now() < Instant{0} + Duration::seconds(60));
-    world.run_for(Duration::millis(1));
+  step_until([&] { return reader.pump() || has_restarted; });
+  world.run_for(Duration::micros(2500));  // The read opens its snapshot in its second turn.
+  for (const Words& write : one.writes) {
+    writer.send(write);
+    step_until([&] { return writer.pump(); });
   }
-  CHECK(slow.take_reply() == ":1\r\n");
-  CHECK(world.reply(rival) == ":0\r\n");
-  CHECK(world.ask(slow, {"EXISTS", "a", "y", "z"}) == ":1\r\n");
+  CHECK_FALSE(reader.pump());
+  CHECK((world.reply(reader) == before));
+  CHECK((world.ask(reader, one.read) != before));
+}
+
+TEST_CASE("lone commands: a forwarded command loses its reply or its coordinator, it ends within seconds",
+          "[region]") {
+  const BytesView fault = GENERATE("lost reply", "killed", "paused", "cut off", "mute");
+  const Words command = fault == "lost reply" ? Words{"GETSET", "k", "v"} : with_items({"SADD", "k"}, 4200);
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  world.ask(client, {"SET", "k", "the old value"});
+  if (fault == "lost reply")
+    world.loses = [](NodeNumber, NodeNumber, BytesView frame) {
+      return frame.find("the old value") != BytesView::npos;
+    };
+  if (fault == "killed") world.kill(world.coordinator);
+  if (fault == "paused") world.pause(world.coordinator);
+  if (fault == "cut off") world.cut(world.coordinator, world.other);
+  if (fault == "mute") world.cut_one_way(world.coordinator, world.other);
+  const Instant begun = world.now();
+  CHECK(world.ask(client, command).starts_with('-'));
+  CHECK(world.now() - begun < Duration::seconds(7));
+}
+
+TEST_CASE("deletions: the request names a type, it leaves a key of another type", "[region]") {
+  TransactionWorld world;
+  region::Request deletion = request_on_k(region::Op::del);
+  deletion.amount = static_cast<int64_t>(region::Op::scard);
+  world.set(world.other, "k", "v");
+  CHECK(world.call(world.other, deletion).code == Errc::wrong_type);
+  world.call(world.other, request_on_k(region::Op::sreplace, {"m"}));
+  CHECK(world.call(world.other, deletion).number == 1);
 }
 
 TEST_CASE("lone commands: a transaction outlasts the usual timeout, only Redis clients keep waiting",
@@ -259,34 +270,23 @@ TEST_CASE("lone commands: a STORE holds its key for more than a minute, a write 
   CHECK(waited < Duration::seconds(61));
 }
 
-TEST_CASE("lone commands: a member is moved, replicas confirm two reads and two updates", "[region]") {
-  TransactionWorld world(WorldOptions{.regions = 1, .partitions = 1, .local_delay_us = 10'000});
-  RedisClient& client = world.connect(world.coordinator);
-  world.ask(client, {"SADD", "a", "job"});
-  const Instant begun = world.now();
-  CHECK(world.ask(client, {"SMOVE", "a", "b", "job"}) == ":1\r\n");
-  // A round trip takes 20 ms. Eight of them lie between the simulated connection and its node.
-  CHECK((world.now() - begun).as_millis() / 20 == 8 + 4);
-}
-
-TEST_CASE("lone commands: moves queue for longer than a timeout, all succeed and other writes pass them",
+TEST_CASE("lone commands: STOREs queue for longer than a timeout, all succeed and other writes pass them",
           "[region]") {
-  constexpr size_t kWorkers = 60;
+  constexpr size_t kWorkers = 120;
   TransactionWorld world(2);
   RedisClient& client = world.connect(world.other);
-  world.ask(client, with_items({"SADD", "k"}, kWorkers));
+  world.ask(client, {"SADD", "source", "m"});
   world.set_sync_time(Duration::millis(60));
   const Instant begun = world.now();
-  for (size_t i = 0; i < kWorkers; ++i)
-    world.connect(world.other).send({"SMOVE", "k", "taken", std::to_string(i)});
+  for (size_t i = 0; i < kWorkers; ++i) world.connect(world.other).send({"SUNIONSTORE", "k", "k", "source"});
   CHECK(world.reply(world.clients[2]) == ":1\r\n");
   CHECK(world.ask(client, {"SADD", "k", "near"}) == ":1\r\n");
   CHECK(world.ask(world.connect(world.node(1, 0)), {"SADD", "k", "far"}) == ":1\r\n");
   while (world.ask(client, {"SISMEMBER", "k", "far"}) != ":1\r\n")
     REQUIRE(world.now() - begun < Duration::seconds(60));
-  CHECK(world.call(world.other, request_on_k(region::Op::scard)).number > 30);
+  CHECK(world.now() - begun < Duration::seconds(3));
   for (size_t i = 1; i <= kWorkers; ++i)
-    if (i != 2) CHECK(world.reply(world.clients[i]) == ":1\r\n");
+    if (i != 2) CHECK(world.reply(world.clients[i]).starts_with(':'));
   CHECK(world.now() - begun > Duration::seconds(6));
 }
 

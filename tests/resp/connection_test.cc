@@ -101,19 +101,11 @@ TEST_CASE("RESP connection: a command of several steps, what follows waits for i
   Fixture f;
   f.send({"SMOVE", "from", "to", "x"});
   f.send({"SET", "from", "1"});
-  const auto from = f.next(), to = f.next(), member = f.next();
-  CHECK(f.asked.empty());
   CHECK_FALSE(f.get().idle());
-  Response set;
-  set.found = true;
-  set.value = "set";
-  f.answer(from, Response(set));
-  f.answer(to, Response(set));
   Response yes;
   yes.found = true;
   yes.number = 1;
-  f.answer(member, Response(yes));
-  for (const Op op : {Op::sadd, Op::srem}) {
+  for (const Op op : {Op::sismember, Op::sismember, Op::sadd, Op::srem}) {
     const auto step = f.next();
     CHECK(step.request.op == op);
     CHECK(f.asked.empty());

@@ -1,5 +1,6 @@
 // Which commands outside MULTI become transactions, and what follows an attempt that has failed.
 
+#include "region/request/request_move.h"
 #include "region/request/request_transaction.h"
 #include "tests/resp/fixture.h"
 
@@ -41,6 +42,18 @@ TEST_CASE("RESP lone command: one key is named twice, the command is one transac
   at.send(GENERATE(std::vector<Bytes>{"MSET", "k", "1", "k", "2"}, std::vector<Bytes>{"DEL", "k", "k"}));
   CHECK(region::is_transaction(at.next().request.op));
   CHECK(at.asked.empty());
+}
+
+TEST_CASE("RESP lone command: the source's coordinator holds no members, SMOVE becomes a transaction",
+          "[resp]") {
+  Lone at;
+  at.send({"SMOVE", "b", "a", "m"});
+  at.answer(at.next(), {.number = 1});
+  at.answer(at.next(), {.found = true});
+  const Connection::Asked release = at.next();
+  CHECK(region::move_step_of(release.request) == region::MoveStep::release);
+  at.answer(release, {});
+  CHECK(region::is_preview(at.next().request));
 }
 
 TEST_CASE("RESP lone command: a read names one key twice, it asks once and the pipeline goes on", "[resp]") {

@@ -1,9 +1,10 @@
-// Uncommitted updates and ring changes, in situations that random runs seldom reach.
+// Uncommitted updates, moves between sets and ring changes, in situations that random runs seldom reach.
 
 #include <catch2/catch.hpp>
 #include <string>
 
 #include "tests/sim/commit_runs.h"
+#include "tests/sim/move_runs.h"
 #include "tests/sim/ring_runs.h"
 
 namespace atolldb::sim {
@@ -13,6 +14,13 @@ TEST_CASE("commits: an update has reached one replica, nothing relies on it (G4,
   const uint64_t seed = GENERATE(1, 2, 3);
   INFO(name << ", seed " << seed);
   CHECK(run_commit(name, seed).value_or("") == "");
+}
+
+TEST_CASE("moves between sets: a member is held, it is taken once and never lost (hazard 128, G7)", "[sim]") {
+  const std::string name = GENERATE(from_range(move_runs()));
+  const uint64_t seed = GENERATE(1, 2, 3);
+  INFO(name << ", seed " << seed);
+  CHECK(run_move(name, seed).value_or("") == "");
 }
 
 TEST_CASE("ring changes: each condition holds in the situation that needs it (hazard 14, G1, G4)", "[sim]") {

@@ -42,6 +42,7 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
       answers_(node, work, partition, quorum_, replies_),
       verdicts_(node, work, partition, quorum_, epoch_),
       key_waits_(node, work, partition, quorum_, verdicts_, replies_),
+      snapshot_reads_(node, work, partition, replies_),
       session_waits_(node, work, partition, replies_),
       markers_(std::make_shared<Markers>(node, work, partition, quorum_, epoch_,
                                          [this](crdt::Hlc stamp) {
@@ -484,6 +485,8 @@ bool Coordinator::tick() {
                     node_.now.monotonic);
   key_waits_.run_released([this](const auto&... request) { execute(request...); });
   run_due_transactions();
+  snapshot_reads_.expire(Errc::timeout, "the request timed out during large reads of its key",
+                         node_.now.monotonic);
   answers_.expire();
   return !idle();
 }
@@ -495,8 +498,8 @@ bool Coordinator::idle() const {
            (f.promise_counts && !f.progress_whole && f.stream.behind(partition_.outbox()) == 0);
   };
   return active_ && partition_.has_logged_entered(epoch_) && answers_.empty() && key_waits_.empty() &&
-         session_waits_.empty() && markers_->idle() && !handover_.stands() && progress_.idle() &&
-         partition_.unsettled().empty() && partition_.unsettled_bulk().empty() &&
+         snapshot_reads_.empty() && session_waits_.empty() && markers_->idle() && !handover_.stands() &&
+         progress_.idle() && partition_.unsettled().empty() && partition_.unsettled_bulk().empty() &&
          std::ranges::all_of(quorum_.followers(), done);
 }
 

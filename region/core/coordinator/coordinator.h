@@ -27,6 +27,7 @@
 #include "region/core/coordinator/progress_reports.h"
 #include "region/core/coordinator/quorum.h"
 #include "region/core/coordinator/session_waits.h"
+#include "region/core/coordinator/snapshot_reads.h"
 #include "region/core/coordinator/verdicts.h"
 #include "region/core/coordinator/weak_answers.h"
 #include "region/core/operations/replies.h"
@@ -77,6 +78,8 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   bool can_tell(const RequestId& id) const;
   // It is the turn of the scripts that wait for this key, or of its paused transaction (rules 23 and 24).
   void run_scripts(const Key& key);
+  // It is the turn of the large reads of this key (rule 24).
+  void read_snapshot(const Key& key);
   // A delta from another region, or a late one of this region (rule 11). False: send it again later.
   bool enter(const Entry& entry);
   // Whether other regions' deltas may enter now.
@@ -284,6 +287,11 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // -- writes that depend on the order of items (coordinator_batches.cc)
   void run_batch(const Key& key);
 
+  // -- moves between sets (coordinator_moves.cc)
+  void perform_move_step(const Request& step, const ReplyTo& to, Instant deadline);
+  void look_at_member(const Request& step, const ReplyTo& to, Instant deadline);
+  void remove_moved_member(const Request& step, const ReplyTo& to, Instant deadline);
+
   // -- transactions and watches (coordinator_transactions.cc)
   uint64_t expiry_of(KeyView key);
   Bytes watch_token(uint64_t version, uint64_t expires_ms) const;
@@ -309,6 +317,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   PendingAnswers answers_;
   Verdicts verdicts_;
   KeyWaits key_waits_;
+  SnapshotReads snapshot_reads_;
   SessionWaits session_waits_;
   const std::shared_ptr<Markers> markers_;
   ProgressReports progress_;

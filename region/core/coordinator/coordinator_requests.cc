@@ -100,6 +100,7 @@ void Coordinator::perform(const Request& request, const ReplyTo& to, Instant dea
     return;
   }
   if (!request.seen.empty() && partition_.data().dated()) raise_to_seen(request);
+  if (step_of(request) != MoveStep::none) return perform_move_step(request, to, deadline);
   if (!reads_key(request.op)) return write(request, to, deadline);
   Response response = execute_read(node_, partition_, request);
   if (node_.held.damaged.contains(partition_.id)) return replies_.send(to, std::move(response));
@@ -151,6 +152,7 @@ bool Coordinator::mark(crdt::Hlc at_least, bool entered) {
 void Coordinator::resign(const char* why) {
   answers_.resign(why);
   key_waits_.expire(Errc::unavailable, why, Instant::never());
+  snapshot_reads_.expire(Errc::unavailable, why, Instant::never());
   session_waits_.return_all();
 }
 
@@ -372,15 +374,13 @@ bool Coordinator::set_plain(const Request& request, const ReplyTo& to, Instant d
   const auto set = partition_.set_plain(epoch_, {request.key, dot}, request.value, stamp);
   if (!set) return false;
   if (!canary(Canary::watch_misses_plain_set)) work_.watches.note_change(request.key, node_.now.monotonic);
-  Response response;
-  response.number = 1;
   const Entry entry{stamp, {}, set->delta};
   send_entered(dot, {.entry = entry,
                      .over = set->before ? Append::Over::string : Append::Over::nothing,
                      .replaced = set->before.value_or(crdt::Digest()),
                      .forward = holds_value(request, to) ? &to : nullptr,
                      .value_bytes = request.value.size()});
-  wait_for_copies(request, answer_to(request, to, deadline, std::move(response)), dot, stamp);
+  wait_for_copies(request, answer_to(request, to, deadline, {.number = 1}), dot, stamp);
   return true;
 }
 

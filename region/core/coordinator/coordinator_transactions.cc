@@ -15,20 +15,26 @@ namespace {
 // A turn of a transaction has this many steps for each row that the node clears at once: about 10 ms in all.
 // Simulated nodes that clear in small steps therefore pause small transactions, too.
 constexpr uint64_t kStepsOfTurnByRow = 3'000;
+// Only the first turn is that long, so that small transactions need not pause and can share an update. Every
+// request of another key waits for a turn, so the turns of a large transaction are this much shorter.
+constexpr uint64_t kShortTurnsInTurn = 10;
 // A draft is large if it has changed this many rows for each row that the node clears at once, or has this
 // many bytes of replies. A node lets one large draft grow at a time, which bounds their memory.
 constexpr size_t kRowsOfLargeDraftByRow = 130, kReplyBytesOfLargeDraft = 64U << 20;
-constexpr const char* kNoRoomToKeepReplies =
-    "the replies of other transactions fill this node's memory for them; try again soon";
 constexpr const char* kHoldHasEnded =
     "the transaction has lost its hold on the key: its earlier commands on the key have taken effect, and "
     "this command has not";
 constexpr const char* kHoldOfPreviewHasEnded =
-    "the command has lost its hold on one key while it waited for another, and nothing was done; try again";
+    "the command has lost its hold on one of its keys, and nothing was done; try again";
 constexpr size_t kTransactionsOfBatchMax = 64;
 constexpr size_t kClaimantBytesMax = 32;
 // Other keys get dots while a transaction pauses. Its provisional dots lie this far ahead of theirs.
 constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
+
+uint64_t steps_of_turn(const NodeState& node, bool is_short) {
+  return kStepsOfTurnByRow *
+         std::max<uint64_t>(1, node.clears.at_once_max / (is_short ? kShortTurnsInTurn : 1));
+}
 
 BytesView argument(const Request& request, size_t index) {
   return index < request.args.size() ? BytesView(request.args[index]) : BytesView();
@@ -134,11 +140,16 @@ void Coordinator::run_transactions(const Key& key) {
   const std::shared_ptr<BegunTransaction> begun = first->begun;
   if (!try_grow(begun)) return key_waits_.pause(key);
   TransactionDraft& draft = begun->draft;
-  uint64_t steps_left = kStepsOfTurnByRow * std::max<uint64_t>(1, node_.clears.at_once_max);
+  const bool may_leave_queue = snapshot_reads_.takes(first->request);
+  uint64_t steps_left = steps_of_turn(node_, may_leave_queue || begun->exchanges.has_value());
   auto progress = draft.run(first->request, steps_left);
   if (progress && !work_.kept_replies.has_room_for(first->request, draft.reply_bytes()))
     progress = Error{Errc::busy, kNoRoomToKeepReplies};
   const bool pauses = progress && *progress == TransactionDraft::Progress::paused;
+  if (pauses && may_leave_queue) {
+    snapshot_reads_.add(key_waits_.take_first(key));
+    return key_waits_.end_turn(key);
+  }
   if (!progress) {
     key_waits_.refuse(key_waits_.take_first(key), progress.error());
   } else if (!pauses && is_preview(first->request)) {
@@ -154,6 +165,21 @@ void Coordinator::run_transactions(const Key& key) {
   if (!pauses) return key_waits_.end_turn(key);
   work_.large_updates.note(node_.now.monotonic, draft.rows_changed());
   key_waits_.pause(key);
+}
+
+void Coordinator::read_snapshot(const Key& key) {
+  if (!active_ || deposed()) return;
+  const crdt::Hlc stamp = next_stamp();
+  std::optional<SnapshotReads::Ended> ended = snapshot_reads_.run(key, stamp, steps_of_turn(node_, true));
+  work_.scripts.spend(ScriptTurns::kAtOnce);  // ends this turn of the loop
+  if (!ended) return;
+  if (ended->response.outcome != Outcome::done)
+    return replies_.send(ended->waiter.to, std::move(ended->response));
+  mark_if_stale(ended->waiter.request, ended->response);
+  std::vector<Ran> ran;
+  ran.push_back({std::move(ended->waiter), std::move(ended->response)});
+  std::optional<crdt::Delta> nothing;
+  end_batch(std::move(ran), nothing, stamp);
 }
 
 // Returns false if the draft is large and has to wait for another large draft of this node.

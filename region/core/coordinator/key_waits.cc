@@ -21,7 +21,7 @@ constexpr size_t kPendingBytesMax = 2u << 20;
 constexpr const char* kLongTransaction =
     "the request timed out during a large transaction on its key; send smaller transactions";
 constexpr const char* kLongMerge = "the request timed out while a large update of its key was being merged";
-constexpr const char* kLongHold = "the request timed out while transactions on several keys held its key";
+constexpr const char* kLongHold = "the request timed out while commands on several keys held its key";
 constexpr const char* kTooFewUp = "nothing was done: too few replicas of the key are up for a write";
 constexpr const char* kBehindTooFewUp =
     "nothing was done: too few replicas of the key are up for an earlier write, which this request follows";
@@ -39,21 +39,26 @@ bool passes_hold(const auto& holds, const Request& request) {
          (is_transaction(request.op) && at->second.holder == name_of_transaction(request));
 }
 
-auto goes_first(const auto& holds) {
-  return
-      [&holds](const KeyWaits::Waiter& waiter) { return waiter.begun || passes_hold(holds, waiter.request); };
-}
+bool asks_for_member(const Request& request) { return takes_hold(step_of(request)); }
+}  // namespace
 
-// Moves the deadline of a patient request towards `wanted`, as far as the limit of its timeout allows.
-void extend_deadline(KeyWaits::Waiter& waiter, Instant wanted) {
+// The request will need the usual time after its wait, while replicas may still be merging. A node that has
+// forwarded the request is notified, so that it can still tell a lost reply from a late one.
+void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter) {
+  const Instant now = node.now.monotonic;
+  const Instant wanted = now + Duration::millis(kDeadlineDefaultMs) + work.large_updates.pause(now);
   if (!is_patient(waiter.request) || wanted <= waiter.deadline) return;
-  const int64_t added_ms = std::min((wanted - waiter.deadline).as_millis(),
+  const int64_t added_ms = std::min((wanted - waiter.deadline).as_millis() + kPatienceStepMs,
                                     int64_t{kPatienceMaxMs} - int64_t{waiter.request.deadline_ms});
   if (added_ms <= 0) return;
   waiter.deadline = waiter.deadline + Duration::millis(added_ms);
   waiter.request.deadline_ms += static_cast<uint32_t>(added_ms);
+  if (waiter.to.token != 0) work.out.send(waiter.to.via, ForwardReply{waiter.to.token, {}});
 }
-}  // namespace
+
+bool KeyWaits::goes_first(const Waiter& waiter) const {
+  return waiter.begun || passes_hold(holds_, waiter.request) || members_.is_holder(waiter.request);
+}
 
 bool KeyWaits::try_open() {
   if (verdicts_.all_were_held()) return true;
@@ -73,8 +78,9 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   if (free && !paused && !runs_on_draft(request.op)) return false;
   if (!admit(request, to)) return true;
   Queue& queue = waiting_[request.key];
-  const auto place =
-      passes_hold(holds_, request) ? std::ranges::find_if_not(queue, goes_first(holds_)) : queue.end();
+  const auto place = passes_hold(holds_, request) || members_.is_holder(request)
+                         ? std::ranges::find_if_not(queue, std::bind_front(&KeyWaits::goes_first, this))
+                         : queue.end();
   queue.insert(place, {request, to, deadline});
   if (held_back) held_back_.insert(request.key);
   if (paused)
@@ -146,19 +152,24 @@ std::vector<KeyWaits::Waiter> KeyWaits::take_weak(const std::function<bool(const
 bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
   if (canary(Canary::transaction_overtaken) && !runs_on_draft(request.op) && is_in_transaction(request.key))
     return false;
-  if (stale) return is_in_transaction(request.key);
+  if (stale && step_of(request) == MoveStep::none) return is_in_transaction(request.key);
   const auto at = waiting_.find(request.key);
   if (at == waiting_.end()) return false;
   // The writes of a transaction are in its draft until it ends, so a read can take its place before them.
-  if (reads_key(request.op) && info_of(request.op).site == OpSite::value &&
-      std::ranges::all_of(at->second, is_yielding, &Waiter::request))
+  const bool only_reads = reads_key(request.op) && !asks_for_member(request);
+  const auto lets_pass = [&](const Waiter& waiter) {
+    return asks_for_member(waiter.request) || (only_reads && is_yielding(waiter.request));
+  };
+  if (info_of(request.op).site == OpSite::value && !runs_on_draft(request.op) &&
+      std::ranges::all_of(at->second, lets_pass))
     return false;
-  return !passes_hold(holds_, request) || goes_first(holds_)(at->second.front());
+  return !(passes_hold(holds_, request) || members_.is_holder(request)) || goes_first(at->second.front());
 }
 
 bool KeyWaits::waits_for_hold(const Request& request) const {
+  if (members_.blocks(request) && !canary(Canary::held_member_is_free)) return true;
   return is_held(request.key) && !passes_hold(holds_, request) &&
-         (!reads_key(request.op) || holds_.at(request.key).blocks_reads);
+         (!reads_key(request.op) || asks_for_member(request) || holds_.at(request.key).blocks_reads);
 }
 
 // A conditional write of an earlier coordinator may have been acknowledged, and is in no row yet.
@@ -197,7 +208,7 @@ void KeyWaits::begin_hold(const Request& preview) {
   hold.until = node_.now.monotonic + kHeldFor;
   hold.blocks_reads = !is_preview(preview);
   if (const auto at = waiting_.find(preview.key); at != waiting_.end())
-    std::stable_partition(at->second.begin(), at->second.end(), goes_first(holds_));
+    std::stable_partition(at->second.begin(), at->second.end(), std::bind_front(&KeyWaits::goes_first, this));
 }
 
 // The router holds back new reads in the same way. It has let these pass before they began to wait.
@@ -369,6 +380,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     released_.push_back(hold.first);
     return true;
   });
+  members_.expire(due, released_);
   std::erase_if(arrivals_, [&](const auto& arrival) { return due >= arrival.second; });
   const Instant usual_deadline = node_.now.monotonic + Duration::millis(kDeadlineDefaultMs);
   const Duration merge_pause = work_.large_updates.pause(node_.now.monotonic);
@@ -377,7 +389,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     const Waiter& first = at->second.front();
     const bool awaits_large_update = partition_.awaits_merge(first.request) ||
                                      (merge_pause > Duration{} && partition_.awaits_verdict(at->first));
-    const bool makes_progress = may_extend && (first.begun || is_held(at->first) || awaits_large_update);
+    const bool has_holder = is_held(at->first) || members_.holds_any_of(at->first);
+    const bool makes_progress = may_extend && (first.begun || has_holder || awaits_large_update);
     const bool at_turn = in_turn_.contains(at->first) && !is_batched(at->second.front().request.op);
     const bool of_transaction = is_transaction(at->second.front().request.op);
     const auto lacks_quorum = [this](const Request& request) {
@@ -385,9 +398,8 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     };
     const bool first_lacks_quorum = lacks_quorum(at->second.front().request);
     const auto gone = std::erase_if(at->second, [&](Waiter& waiter) {
-      // The request will need the usual time after its wait, while replicas may still be merging.
       if (makes_progress && !waiter.begun && !lacks_quorum(waiter.request))
-        extend_deadline(waiter, usual_deadline + merge_pause);
+        extend_deadline(node_, work_, waiter);
       // A transaction that yields has a long timeout in order to wait for its key, and not for replicas.
       if (is_yielding(waiter.request) && !reads_key(waiter.request.op) &&
           !quorum_.reaches(write_quorum(waiter.request)))
@@ -397,7 +409,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
       // Nobody can say here that nothing happened of an increment that is asked about again.
       if (waiter.to.unsure)
         return_to_router(waiter);
-      else if (code == Errc::timeout && is_held(at->first))
+      else if (code == Errc::timeout && has_holder)
         refuse(waiter, {code, kLongHold});
       else if (code == Errc::timeout && partition_.awaits_merge(waiter.request))
         refuse(waiter, {code, kLongMerge});

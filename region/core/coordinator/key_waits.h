@@ -12,6 +12,9 @@
 // requests of transactions that hold keys go ahead of them. Holds only avoid failures, so they may end at any
 // time.
 //
+// A single move holds only its member (member_holds.h). Its later steps go ahead of the requests that wait.
+// While it waits for its hold, it yields to the requests that need no draft.
+//
 // A transaction that yields (kTransactionYields) has no later request of its connection behind it. Whenever
 // one has run, the key's other requests and the updates of other regions go ahead of the next. They therefore
 // wait for one such transaction, however many are queued.
@@ -27,6 +30,7 @@
 #include <set>
 #include <vector>
 
+#include "region/core/coordinator/member_holds.h"
 #include "region/core/coordinator/quorum.h"
 #include "region/core/coordinator/verdicts.h"
 #include "region/core/operations/replies.h"
@@ -89,6 +93,13 @@ class KeyWaits {
   bool is_holder(const Request& transaction) const;
   bool holds_any() const { return !holds_.empty(); }
   bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
+  // These three take a step of a move. hold_member() requires that the step has passed hold().
+  bool holds_member(const Request& step) const { return members_.is_holder(step); }
+  void hold_member(const Request& step) { members_.hold(step, node_.now.monotonic + kHeldFor); }
+  void release_member(const Request& step) {
+    members_.release(step);
+    note_settled(step.key);
+  }
   // An update from elsewhere is about to enter. Returns true if a transaction has taken its key, and keeps
   // the key free for the update's next offer.
   bool defers_arrival(const Key& key);
@@ -132,6 +143,7 @@ class KeyWaits {
     return waits_for_hold(request) || lacks_replicas(request) || partition_.awaits_merge(request) ||
            waits_for_inherited(request) || yields_to_arrival(request);
   }
+  bool goes_first(const Waiter& waiter) const;
   bool waits_for_inherited(const Request& request) const;
   bool yields_to_arrival(const Request& request) const;
   bool waits_for_hold(const Request& request) const;
@@ -158,7 +170,11 @@ class KeyWaits {
   std::set<Key> in_turn_;         // keys that wait in ScriptTurns, or in due_
   std::vector<Key> due_;
   std::map<Key, Hold> holds_;
+  MemberHolds members_;
   std::map<Key, Instant> arrivals_;  // Until when each key waits for a deferred update.
 };
+
+// Gives a patient request the usual timeout from now on, as far as its limit allows (patience.h).
+void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter);
 
 }  // namespace atolldb::region

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/printable.h"
+#include "crdt/replica/key_state.h"
 #include "crdt/rows/totals.h"
 #include "crdt/types/sets/sets.h"
 #include "region/core/operations/conditions.h"
@@ -16,8 +17,20 @@
 
 namespace atolldb::region {
 
+namespace {
+constexpr std::pair<Op, crdt::Type> kCountsOfTypes[] = {{Op::scard, crdt::Type::set},
+                                                        {Op::hlen, crdt::Type::map},
+                                                        {Op::zcard, crdt::Type::zset},
+                                                        {Op::llen, crdt::Type::list}};
+}  // namespace
+
+// With an operation that counts a collection in `amount`, the request deletes only that type.
 Result<crdt::Mutation> delete_key(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
+  for (const auto& [count, type] : kCountsOfTypes)
+    if (request.amount == static_cast<int64_t>(count) &&
+        crdt::KeyState(data, request.key, crdt::KeyState::to_read).is_other_than(type))
+      return crdt::wrong_type();
   return data.del(request.key, dot, stamp);
 }
 

@@ -5,9 +5,12 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/prng.h"
+#include "crdt/encoding/codec.h"
+#include "crdt/replica/key_state.h"
 #include "crdt/rows/row_key.h"
 #include "crdt/types/sets/sets.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/member_versions.h"
 #include "region/core/operations/replies.h"
 
 namespace atolldb::region {
@@ -100,6 +103,26 @@ Response contains_member(crdt::Replica& data, const Request& request) {
   Response response;
   response.found = *contained;
   return response;
+}
+
+Bytes version_of_member(const crdt::Replica& data, const Request& request) {
+  const crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
+  const std::optional<crdt::Row> row = key.get(crdt::element_row(request.args.front()));
+  Bytes version;
+  if (!row || key.is_other_than(crdt::Type::set)) return version;
+  for (const crdt::Live& addition : row->live)
+    version.append(crdt::pack(addition.dot).data(), crdt::kDotBytes);
+  return version;
+}
+
+bool has_no_new_addition(BytesView version, BytesView earlier) {
+  for (; !version.empty(); version.remove_prefix(crdt::kDotBytes)) {
+    size_t at = 0;
+    while (at < earlier.size() && earlier.substr(at, crdt::kDotBytes) != version.substr(0, crdt::kDotBytes))
+      at += crdt::kDotBytes;
+    if (at >= earlier.size()) return false;
+  }
+  return true;
 }
 
 Response contains_members(crdt::Replica& data, const Request& request) {

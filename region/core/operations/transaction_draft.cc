@@ -6,10 +6,12 @@
 #include "crdt/base/prng.h"
 #include "region/core/cluster/large_updates.h"
 #include "region/core/operations/conditions.h"
+#include "region/core/operations/member_versions.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/core/operations/script_batch.h"
+#include "region/request/request_move.h"
 
 namespace atolldb::region {
 
@@ -98,7 +100,14 @@ Response TransactionDraft::perform(const Request& request) {
   steps_ += kStepsOfRequest;
   if (runs_script(request.op)) return run_script(request);
   if (request.op == Op::siblings && written_ != Written::nothing) needs_several_updates_ = true;
-  if (reads_key(request.op)) return read_value(draft().data(), request);
+  if (reads_key(request.op)) {
+    Response response = read_value(draft().data(), request);
+    // The version is that of the stored member, because a preview and its group have different provisional
+    // dots.
+    if (response.found && move_step_of(request) == MoveStep::look)
+      response.value = version_of_member(data_, request);
+    return response;
+  }
   auto mutation = mutate_value(draft().data(), request, draft().next_dot(), setting_.stamp);
   if (!mutation) return rejected(mutation.error());
   if (mutation->delta) write(request, *mutation);

@@ -379,6 +379,12 @@ void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
   const auto at = forwarded_.find(reply.token);
   if (at == forwarded_.end()) return replica_reads_.on_reply(from, reply);
   if (at->second.sent_to != from) return;
+  if (reply.response.empty()) {  // The request is patient, and still waits for its key.
+    const Duration extension =
+        Duration::millis(kDeadlineDefaultMs + kPatienceStepMs) + node_.peers.merge_pause(node_.now);
+    at->second.deadline = std::max(at->second.deadline, node_.now.monotonic + extension);
+    return;
+  }
   auto responses = decode_responses(reply.response, kForwardedFrameBytesMax);
   if (!responses || responses->size() != 1) return;
   const auto taken = forwarded_.extract(at);
@@ -563,8 +569,7 @@ void Router::expire_forwarded() {
   std::vector<std::pair<Channel, uint64_t>> answered;
   for (auto at = forwarded_.begin(); at != forwarded_.end();) {
     // The coordinator answers at its own deadline; this one is for answers that were lost.
-    const uint32_t extension_ms = is_patient(at->second.request) ? kPatienceMaxMs : 0;
-    if (now < at->second.deadline + Duration::millis(200 + extension_ms)) {
+    if (now < at->second.deadline + Duration::millis(200)) {
       ++at;
       continue;
     }

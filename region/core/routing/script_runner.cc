@@ -19,9 +19,12 @@ bool ScriptRunner::run() {
   if (work_.scripts.due(now) > now) return false;
   work_.scripts.begin_loop_turn(node_.host.interpreter->time_used());
   while (const auto turn = work_.scripts.take(now)) {
+    Coordinator* coordinator = turn->partition ? wake_coordinator_(*turn->partition) : nullptr;
     if (!turn->partition)
       run_alone();
-    else if (Coordinator* coordinator = wake_coordinator_(*turn->partition))
+    else if (coordinator != nullptr && turn->reads_snapshot)
+      coordinator->read_snapshot(turn->key);
+    else if (coordinator != nullptr)
       coordinator->run_scripts(turn->key);
   }
   return true;

@@ -7,7 +7,7 @@ namespace atolldb::region {
 DumpSnapshots::Snapshot& DumpSnapshots::open(const crdt::Replica& replica, KeyView key, KeyView reader,
                                              uint64_t id, Instant now) {
   close(crdt::key_prefix(replica.place_of(key), key), reader);
-  if (open_.size() == kSnapshotsMax) open_.pop_front();
+  if (is_full()) open_.pop_front();
   Snapshot& snapshot = open_.emplace_back(replica, key);
   snapshot.reader = Key(reader);
   snapshot.id = id;
@@ -41,7 +41,7 @@ void DumpSnapshots::expire(Instant now) {
 void DumpSnapshots::preserve(BytesView row_key) {
   size_t bytes = 0;
   for (Snapshot& one : open_) {
-    if (row_key.starts_with(one.rows.prefix())) one.rows.preserve(row_key);
+    if (one.rows.covers(row_key)) one.rows.preserve(row_key);
     bytes += one.rows.preserved_bytes();
   }
   if (bytes > kPreservedBytesMax)

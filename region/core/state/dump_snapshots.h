@@ -1,6 +1,7 @@
 #pragma once
 // The snapshots from which a node's dumps read keys that take several pages (docs/internals/backup.md).
-// StoreRows owns them, and reports every change of a row.
+// The large reads of Redis clients use them, too (snapshot_reads.h). StoreRows owns them, and reports every
+// change of a row.
 //
 // Dropping a snapshot is always safe: the key's next page then comes from a snapshot with another id, and the
 // client reads the key again.
@@ -27,6 +28,8 @@ class DumpSnapshots {
     Instant read_at;
   };
 
+  // Whether open() would drop the snapshot that has been unused for the longest time.
+  bool is_full() const { return open_.size() == kSnapshotsMax; }
   // Replaces the reader's earlier snapshot of the key.
   Snapshot& open(const crdt::Replica& replica, KeyView key, KeyView reader, uint64_t id, Instant now);
   // Returns the reader's snapshot of the key with this prefix, or nullptr, and notes that it is in use.

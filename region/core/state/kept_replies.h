@@ -13,6 +13,9 @@
 
 namespace atolldb::region {
 
+inline constexpr const char* kNoRoomToKeepReplies =
+    "the replies of other transactions fill this node's memory for them; try again soon";
+
 class KeptReplies {
  public:
   static constexpr size_t kPortionBytes = 24U << 20, kSmallPortionBytes = 1U << 10;

@@ -38,6 +38,7 @@ class ScriptTurns {
   struct Turn {
     std::optional<PartitionId> partition;  // nothing: the scripts without a key
     Key key;
+    bool reads_snapshot = false;  // The turn is that of the key's SnapshotReads, and not of its queue.
   };
 
   // `first`: the script that will run first. It counts as long if its source was long the last time, or if

@@ -64,7 +64,10 @@ Answer remove_some(const Exchange& exchange, Op remove, Op count, const char* pa
 Answer remove_all(const Exchange& exchange, Op count, const char* type) {
   const Response size = exchange.ask(count);
   if (failed(size)) return failure(size);
-  const Response response = exchange.ask(Op::del);
+  // The key may get another type meanwhile. Only a coordinator of version 0.4 or older does not check again.
+  Request deletion = exchange.request(Op::del);
+  deletion.amount = static_cast<int64_t>(count);
+  const Response response = exchange.door.ask(std::move(deletion));
   if (failed(response)) return failure(response);
   return response.number > 0 ? no_content() : not_found(type);
 }

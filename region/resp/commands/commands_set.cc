@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "region/resp/commands/set_move.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/scan.h"
 
@@ -248,45 +249,6 @@ Routine srandmember(Conversation& c, const Node&) {
   }
   c.reply.array(shown.size());
   for (const BytesView member : shown) c.reply.bulk(member);
-}
-
-// The member is added before it is removed, so it is in one of the two sets whatever fails in between. The
-// holds of a transaction keep other clients from moving it meanwhile (lone_command.h).
-Routine smove(Conversation& c, const Node&) {
-  std::vector<Request> looks;
-  looks.push_back(request_of(Op::type, c.words[1]));
-  looks.push_back(request_of(Op::type, c.words[2]));
-  looks.emplace_back(request_of(Op::sismember, c.words[1])).args.push_back(c.words[3]);
-  std::vector<Response> types = co_await c.ask_all(std::move(looks));
-  const Response contained = std::move(types.back());
-  types.pop_back();
-  if (c.any_failed(types)) co_return;
-  if (!types[0].found) {
-    c.reply.integer(0);
-    co_return;
-  }
-  for (const Response& type : types) {
-    if (!type.found || type.value == "set") continue;
-    c.reply.error("WRONGTYPE Operation against a key holding the wrong kind of value");
-    co_return;
-  }
-  if (c.failed(contained)) co_return;
-  if (!contained.found || c.words[1] == c.words[2]) {
-    c.reply.integer(contained.found ? 1 : 0);
-    co_return;
-  }
-  Request add = request_of(Op::sadd, c.words[2]);
-  add.args.push_back(c.words[3]);
-  const Response added = co_await c.ask(std::move(add));
-  if (c.failed(added)) co_return;
-  Request remove = request_of(Op::srem, c.words[1]);
-  remove.args.push_back(c.words[3]);
-  Response removed = co_await c.ask(std::move(remove));
-  if (removed.outcome == region::Outcome::rejected) {
-    removed.outcome = region::Outcome::unknown;
-    removed.message = "the member was added to the other set, and then: " + removed.message;
-  }
-  if (!c.failed(removed)) c.reply.integer(1);
 }
 
 Routine sscan(Conversation& c, const Node&) {

@@ -87,13 +87,13 @@ Routine zadd(Conversation& c, const Node&) {
     co_return;
   }
   std::vector<Bytes> pairs = std::exchange(request->args, std::vector<Bytes>());
-  constexpr size_t kStep = 2 * kElementsAtOnce;
-  c.asks_again = pairs.size() > kStep;
+  c.asks_again = pairs.size() > 2 * kElementsAtOnce;
+  const size_t step = c.asks_again ? 2 * portion_size(c) : pairs.size();
   int64_t count = 0;
-  for (size_t at = 0; at < pairs.size(); at += kStep) {
+  for (size_t at = 0; at < pairs.size(); at += step) {
     Request portion = *request;
     const auto first = std::make_move_iterator(pairs.begin() + static_cast<ptrdiff_t>(at));
-    portion.args.assign(first, first + static_cast<ptrdiff_t>(std::min(kStep, pairs.size() - at)));
+    portion.args.assign(first, first + static_cast<ptrdiff_t>(std::min(step, pairs.size() - at)));
     Response done = co_await c.ask(std::move(portion));
     if (portion_failed(c, done, at / 2)) co_return;
     count += done.number;
@@ -116,7 +116,7 @@ constexpr int64_t kRemovedAtomicallyMax = 300'000;
 // its first request removes either the whole range or nothing.
 Routine remove_range(Conversation& c, const char* kind) {
   Request next = request_of(Op::zremrange, c.words[1]);
-  next.amount = kElementsAtOnce;
+  next.amount = static_cast<int64_t>(portion_size(c));
   if (const char* error = add_range(next, kind, c.words[2], c.words[3])) {
     c.reply.error(error);
     co_return;

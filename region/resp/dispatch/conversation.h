@@ -13,6 +13,7 @@
 
 #include <coroutine>
 #include <exception>
+#include <optional>
 #include <span>
 #include <utility>
 #include <vector>
@@ -90,6 +91,7 @@ class Conversation {
   bool names_databases = false;
   bool asks_again = false;         // despite Command::kOneStep: the commands behind it have to wait
   bool may_restart = false;        // Its driver may drop it when it asks a second time (lone_command.h).
+  bool is_in_group = false;        // It runs at a coordinator, among the commands of a transaction.
   bool is_scripts_reply = false;   // whatever it says, the command was carried out
   region::Who who;                 // who gave the command, or the node itself where that asks for them
   bool has_read = false;           // it has asked for a read
@@ -103,6 +105,8 @@ class Conversation {
   uint8_t database = 0;               // of the connection
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;
+  // The connection sends this request once a second while the routine runs, and drops the responses.
+  std::optional<region::Request> renewal;
 
   // The state of a blocking pop.
   struct Blocking {

@@ -48,7 +48,7 @@ std::string too_large_member(size_t bytes) {
 Routine in_portions(Conversation& c, const Node&) {
   const Op op = kind_of(c.words.front())->op;
   const size_t words_each = kind_of(c.words.front())->words_each;
-  const size_t step = kElementsAtOnce * words_each;
+  const size_t step = portion_size(c) * words_each;
   for (size_t at = 2; at < c.words.size(); at += words_each)
     if (const size_t size = c.words[at].size(); size > kElementBytesMax) {
       c.reply.error(too_large_member(size));

@@ -9,6 +9,14 @@ namespace atolldb::resp {
 
 inline constexpr size_t kElementsAtOnce = 4096;  // some 30 ms of a turn
 
+// Inside a transaction, a portion needs no round trip, and smaller portions let other keys be served sooner.
+inline constexpr size_t kElementsAtOnceOnDraft = 256;
+
+// The size of the portions of a command that has more than kElementsAtOnce members or fields.
+inline size_t portion_size(const Conversation& conversation) {
+  return conversation.is_in_group ? kElementsAtOnceOnDraft : kElementsAtOnce;
+}
+
 // Whether the command is one of those, and has more than that.
 bool comes_in_portions(const std::vector<BytesView>& words);
 // Answers what all of them have come to. Where one fails, the answer says how much is done.

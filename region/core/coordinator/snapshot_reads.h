@@ -1,0 +1,60 @@
+#pragma once
+// The large reads of lone commands, which go on outside the queues of their keys
+// (docs/internals/replication.md, rule 24). Each read runs on a snapshot of its key, so writes of the key
+// need not wait for it. The coordinator owns the reads, and answers each like any other read when it has
+// ended.
+//
+// The reads of one key run one after the other, which bounds their memory. Each key with reads has one turn
+// in ScriptTurns.
+
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+
+#include "region/core/coordinator/key_waits.h"
+
+namespace atolldb::region {
+
+class TransactionDraft;
+
+class SnapshotReads {
+ public:
+  struct Ended {
+    KeyWaits::Waiter waiter;
+    Response response;
+  };
+
+  SnapshotReads(const NodeState& node, Work& work, Partition& partition, const Replies& replies)
+      : node_(node), work_(work), partition_(partition), replies_(replies) {}
+
+  bool empty() const { return by_key_.empty(); }
+  // Whether the transaction can go on here.
+  bool takes(const Request& transaction) const;
+  // Requires: the read has passed its key's queue.
+  void add(KeyWaits::Waiter&& read);
+  // Gives the key's first read a turn of so many steps. A read that begins now sees the key at `stamp`.
+  std::optional<Ended> run(const Key& key, crdt::Hlc stamp, uint64_t steps);
+  // Rejects the reads whose deadline is not after `due`.
+  void expire(Errc code, const char* why, Instant due);
+
+ private:
+  struct Reads {
+    std::deque<KeyWaits::Waiter> waiting;     // never empty
+    std::shared_ptr<TransactionDraft> draft;  // of the first read, once it has begun
+    uint64_t snapshot = 0;                    // the id of the draft's snapshot
+  };
+
+  Result<bool> advance(Reads& reads, crdt::Hlc stamp, uint64_t steps);
+  void ask_for_turn(const Key& key);
+  void drop_draft(const Key& key, Reads& reads);
+  void forget(const KeyWaits::Waiter& read);
+
+  const NodeState& node_;
+  Work& work_;
+  Partition& partition_;
+  const Replies& replies_;
+  std::map<Key, Reads> by_key_;
+};
+
+}  // namespace atolldb::region
