@@ -2,12 +2,13 @@
 """An import from a server harms neither its source nor its copy, and succeeds only if the cluster has every key."""
 
 import os
+import re
 import socketserver
 import threading
 
 from backups import write
 from cluster import main, wait_until
-from imports import MANUAL_RIGHTS, SYNCS_AT_ONCE, OneNode, RedisCluster, fill
+from imports import MANUAL_RIGHTS, SYNCS_AT_ONCE, OneNode, RedisCluster, content, fill
 from resp_client import Client
 
 
@@ -30,9 +31,35 @@ class Limits(OneNode):
             self.assertEqual(server.figure("evicted_keys"), 0)
             self.assertEqual("one key at a time" in said, user != "")
 
-    def test_a_key_that_exceeds_the_free_memory_is_read_only_on_request(self):
+    def test_a_user_who_cannot_measure_keys_reads_in_batches_while_memory_is_ample(self):
+        server = self.redis()
+        server.run(*fill(1000), ("ACL", "SETUSER", "default", "-memory"))
+        self.imported(server.url, "--dry-run")
+        pipelines = re.search(rb"cmdstat_select:calls=(\d+)", server.call("INFO", "commandstats"))[1]
+        self.assertLess(int(pipelines), 100)
+
+    def test_keys_that_exceed_the_limits_are_read_in_portions(self):
+        def item(n):
+            return b"%d" % n + os.urandom(1000)
+
+        items = range(1200)
+        server = self.redis("--maxmemory-policy", "allkeys-lru", "--latency-tracking", "no")
+        server.run(("SET", "string", os.urandom(2 << 20), "EX", 3600), *(("RPUSH", "list", item(n)) for n in items),
+                   *(("HSET", "hash", n, item(n)) for n in items), ("SELECT", 3),
+                   *(("SADD", "set", item(n)[:400]) for n in range(2500)),
+                   *(("ZADD", "zset", n / 7 or "-inf", item(n)[:400]) for n in range(2500)))
+        expected = content(server.port)
+        for setting in (("maxmemory", server.figure("used_memory") + (1 << 20)),
+                        ("maxmemory", 0, "client-output-buffer-limit", "normal 512kb 0 0")):
+            self.flush()
+            server.run(("CONFIG", "SET", *setting))
+            self.cut_over(self.following(server.url))
+            self.assertEqual(server.figure("evicted_keys"), 0)
+            self.assert_same(self.held(), expected)
+
+    def test_an_item_that_exceeds_the_free_memory_is_read_only_on_request(self):
         server = self.redis("--maxmemory-policy", "allkeys-lru")
-        server.run(*fill(100), ("SET", "large", os.urandom(3 << 20)))
+        server.run(*fill(100), ("HSET", "large", "large", os.urandom(3 << 20), *range(2000)))
         self.leave_free(server, 2 << 20)
         self.assert_refused(server.url, 'the key "large"', "--allow-eviction")
         self.assertEqual(server.figure("evicted_keys"), 0)
@@ -45,6 +72,12 @@ class Limits(OneNode):
         self.leave_free(server, 0)
         self.assertGreater(server.figure("evicted_keys"), 0)
         self.imported(server.url, "--dry-run")
+
+    def test_a_server_that_refuses_writes_is_imported(self):
+        server = self.redis()
+        server.run(("SET", "ballast", bytes(8 << 20)), ("HSET", "uneven", "large", os.urandom(30_000), 1, 1))
+        self.leave_free(server, -500_000)
+        self.imported(server.url, "--dry-run", "--prefix", "uneven")
 
     def test_replies_stay_within_the_output_limit_also_if_the_server_hides_it(self):
         log = os.path.join(self.cluster.root, "redis.log")
@@ -80,18 +113,48 @@ class Losses(OneNode):
             with self.subTest(commands[-1][0], words=words):
                 server = self.redis("--maxmemory-policy", "allkeys-random")
                 server.run(*fill(40))
-                follower = self.following(server.url, "--yes", *words)
+                self.flush()
+                follower = self.following(server.url, *words)
                 server.run(*commands)
                 self.assert_stops(follower, "Atoll keeps the keys that Redis has lost", kept)
 
-    def test_keys_without_a_ttl_that_are_about_to_expire_count_as_deleted(self):
+    def test_shortened_ttls_stop_the_import_and_yes_does_not_confirm_them(self):
+        for before, after in ((), 4), ((), 3600), (("EX", 86400), 60):
+            self.flush()
+            server = self.redis()
+            server.run(*((*command, *before) for command in fill(40)))
+            follower = self.following(server.url)
+            server.run(("MULTI",), *(("EXPIRE", command[1], after) for command in fill(40)), ("EXEC",))
+            self.assert_stops(follower, "has shortened the TTLs", 20)
+            self.assert_refused(server.url, "which --yes does not confirm", words=("--follow", "--yes"))
+            ttls = write(self.cluster, [("TTL", command[1]) for command in fill(40)])
+            self.assertGreaterEqual(sum(not 0 <= ttl <= after for ttl in ttls), 20)
+        self.cut_over(self.following(server.url, "--yes", "--allow-mass-deletion"), server)
+
+    def test_new_keys_do_not_make_up_for_the_keys_that_they_evict(self):
+        server = self.redis("--maxmemory-policy", "volatile-ttl")
+        server.run(*(("SET", n, os.urandom(20_000), "EX", 3600) for n in range(100)))
+        follower = self.following(server.url)
+        server.run(("CONFIG", "SET", "maxmemory", server.figure("used_memory") + 200_000))
+        for first in range(0, 150, 10):
+            server.run(*(("SET", "junk:%d" % n, bytes(20_000), "EX", 7200) for n in range(first, first + 10)))
+        self.assertEqual(follower.end(), 1, follower.said)
+        self.assertGreaterEqual(sum(key.isdigit() for _, key in self.held()), 45)
+
+    def test_a_burst_of_jobs_is_no_loss_and_hides_none(self):
         server = self.redis()
         server.run(*fill(40))
         follower = self.following(server.url)
-        server.run(("MULTI",), *(("PEXPIRE", command[1], 4000) for command in fill(40)), ("EXEC",))
-        self.assert_stops(follower, "Atoll keeps the keys that Redis has lost", 20)
-        ttls = write(self.cluster, [("TTL", command[1]) for command in fill(40)])
-        self.assertGreaterEqual(ttls.count(-1), 20)
+        jobs = fill(500, "job:")
+        for run in server.run, server.drop_import:
+            server.run(*jobs)
+            follower.catch_up()
+            run(("DEL", *(command[1] for command in jobs)))
+            follower.catch_up()
+        server.run(*jobs)
+        follower.catch_up()
+        server.run(("DEL", *(command[1] for command in fill(40))))
+        self.assert_stops(follower, "Atoll keeps the keys that Redis has lost", 520)
 
     def test_keys_that_gain_or_lose_a_ttl_are_no_loss(self):
         server = self.redis()
@@ -101,8 +164,6 @@ class Losses(OneNode):
             for verb, *words in steps * 4:
                 server.run(*((verb, n, *words) for n in range(10)))
                 follower.catch_up()
-        server.run(*(("EXPIRE", command[1], 3600) for command in fill(30)))
-        follower.catch_up()
         server.run(("DEL", fill(30)[0][1]), ("SET", "brief", 1))
         follower.catch_up()
         server.run(("PEXPIRE", "brief", 2000))
@@ -131,7 +192,7 @@ class Losses(OneNode):
         self.assert_stops(follower, "is left with 0 of its 40 keys", 40)
 
     def test_turnover_expiry_and_confirmed_deletions_are_followed(self):
-        write(self.cluster, fill(200, "rehearsal:"))
+        write(self.cluster, [*fill(30, "rehearsal:"), *fill(40)])
         server = self.redis()
         server.run(*fill(40))
         follower = self.following(server.url, "--yes")

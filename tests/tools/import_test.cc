@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 
 #include "tools/atoll/import/follow/large_keys.h"
+#include "tools/atoll/import/follow/loss_ledger.h"
 #include "tools/atoll/import/source/address.h"
 #include "tools/atoll/import/source/backlog.h"
 
@@ -56,6 +57,38 @@ TEST_CASE("import: a large key keeps changing, it is postponed until it rests or
   const bool rests = GENERATE(false, true);
   CHECK((rests ? due({}, 2000) : due({"large"}, 8000)) == std::vector<Bytes>{"large"});
   CHECK(large.complete_until() == Instant::never());
+}
+
+TEST_CASE("import: keys expire, change their TTLs and grow old, only real losses count", "[tools]") {
+  constexpr uint64_t kHour = 3'600'000;
+  uint64_t now = kHour;
+  LossLedger ledger(100, 0);
+  ledger.begin_following();
+  const auto lost_after = [&](size_t key, uint64_t before, uint64_t after) {
+    ledger.note(key, before, after, now);
+    return ledger.balance().lost;
+  };
+  SECTION("an expiry at the copied time, and a slightly shorter TTL, are no loss") {
+    CHECK(lost_after(1, now + 1000, kAbsent) == 0);
+    CHECK(lost_after(2, now + kHour, now + kHour * 2 / 3) == 0);
+  }
+  SECTION("a key that is cut short counts once, until it gets its life back") {
+    CHECK(lost_after(1, kPermanent, now + kHour) == 1);
+    CHECK(lost_after(1, now + kHour, now + 60'000) == 1);
+    CHECK(lost_after(2, now + kHour, now + 60'000) == 2);
+    CHECK(lost_after(1, now + 60'000, kAbsent) == 2);
+    CHECK(lost_after(2, now + 60'000, now + kHour) == 1);
+  }
+  SECTION("a new key replaces a lost one while it is young, and then counts like any other") {
+    for (const size_t key : {1, 2}) lost_after(key, kPermanent, kAbsent);
+    for (const size_t key : {3, 4}) lost_after(key, kAbsent, kPermanent);
+    CHECK(ledger.balance().replaced == 2);
+    CHECK(lost_after(3, kPermanent, kAbsent) == 2);
+    CHECK(ledger.balance().replaced == 1);
+    ledger.advance(now += LossLedger::kYouthMs);
+    CHECK(ledger.balance().lost == 1);
+    CHECK(lost_after(4, kPermanent, kAbsent) == 2);
+  }
 }
 
 }  // namespace atolldb::tools::migration

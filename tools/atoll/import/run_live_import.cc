@@ -54,8 +54,16 @@ void warn_of_servers(const backup::Arguments& arguments, RedisSource& source) {
   if (!std::ranges::all_of(source.servers(), &Server::tells_sizes))
     arguments.warn(
         source.name() +
-        " refuses MEMORY USAGE, so the import reads one key at a time, and cannot tell whether a key "
-        "fits below maxmemory; the ACL rule +memory|usage allows the command");
+        " refuses MEMORY USAGE, so the import cannot tell whether a key fits below maxmemory, and reads one "
+        "key at a time if memory is short; the ACL rule +memory|usage allows the command");
+}
+
+std::string losses_in(const Overlap& overlap) {
+  const std::string text = "the source lacks " + std::to_string(overlap.lacking) + " of these " +
+                           backup::counted(overlap.keys(), "key");
+  return overlap.cut_short == 0
+             ? text
+             : text + ", and has much shorter TTLs for " + std::to_string(overlap.cut_short) + " others";
 }
 
 class LiveImport {
@@ -256,11 +264,23 @@ class LiveImport {
     if (overlap->is_occupied && !arguments_.json)
       std::cout
           << "the keys that the cluster has now will be overwritten, or deleted if the source lacks them; "
-          << "the source lacks " << overlap->lacking << " of these "
-          << backup::counted(overlap->shared + overlap->lacking, "key") << "\n";
+          << losses_in(*overlap) << "\n";
     std::cout << std::flush;
-    status = overlap->is_occupied && !arguments_.dry_run ? backup::confirm(arguments_) : ok();
+    status = overlap->is_occupied && !arguments_.dry_run ? confirm(*overlap) : ok();
     return status ? overlap : status.error();
+  }
+
+  // A script passes --yes whatever it finds, and a supervisor repeats the script after the guard has stopped
+  // it.
+  Status confirm(const Overlap& overlap) const {
+    if (!arguments_.yes || options_.allows_mass_deletion || !overlap.is_mass_loss())
+      return backup::confirm(arguments_);
+    return {Errc::refused,
+            "the import would delete most of the cluster's keys, which --yes does not confirm: " +
+                losses_in(overlap) + ". If " + source_.name() +
+                " has lost them by accident, take a backup of the cluster now. Otherwise run the import "
+                "without --yes and confirm at the prompt, delete the keys in the cluster first, or pass "
+                "--allow-mass-deletion"};
   }
 
   const backup::Arguments& arguments_;

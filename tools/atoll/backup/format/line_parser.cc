@@ -411,7 +411,8 @@ class LineBuilder {
       return is_in(Name::scores) ? R"(an object such as {"score":1.5})"
                                  : R"(an object such as {"value":"1"})";
     if (is_at(Name::position)) return "32 hexadecimal digits in quotes";
-    if (is_at(Name::database)) return "a number from 0 to 15, without quotes";
+    if (is_at(Name::database))
+      return "a whole number from 0 to 15, without quotes, a decimal point or an exponent";
     if (is_at(Name::expires_ms))
       return "a time in milliseconds since 1970 and before the year 10889, such as 1798300000000, or null "
              "for no TTL";

@@ -90,7 +90,7 @@ class Comparison {
     if (!found) return found.error();
     Batch missing;
     for (size_t i = 0; i < names.size(); ++i)
-      if ((*found)[i] == Presence::absent) missing.names.push_back(names[i]);
+      if ((*found)[i] == kAbsent) missing.names.push_back(names[i]);
     missing.held.resize(missing.names.size());
     return judge(visitor_.missing, database, missing);
   }

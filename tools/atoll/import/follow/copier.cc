@@ -46,7 +46,7 @@ Status Copier::copy(uint64_t database, Names names) {
 
 Status Copier::copy_missing(uint64_t database, Names names) {
   return source_.fetch(database, names, [this](size_t, const Entry& entry, BytesView payload) {
-    return copy_key(entry, payload, Presence::absent);
+    return copy_key(entry, payload, kAbsent);
   });
 }
 
@@ -59,16 +59,16 @@ Status Copier::admit(const Key& key) {
   return ok();
 }
 
-Status Copier::copy_key(const Entry& entry, BytesView payload, Presence presence) {
+Status Copier::copy_key(const Entry& entry, BytesView payload, uint64_t end_before) {
   const std::optional<Key> key = entry.key();
   if (Status admitted = key ? admit(*key) : ok(); !admitted) return admitted;
   const Instant began = monotonic_now();
-  const Presence after = presence_until(entry.until_ms);
+  const uint64_t now_ms = wall_now_ms(), end_after = end_of(entry.until_ms);
   size_t pieces = 0;
   if (!payload.empty()) {
     const auto unfit = read_dump(payload, entry, limits_of(cluster_), [&](crdt::Piece&& piece, bool) {
       ++pieces;
-      if (!is_doomed(presence, after)) return loader().put(std::move(piece));
+      if (!is_cut_short(end_before, end_after, now_ms)) return loader().put(std::move(piece));
       for (const crdt::PieceItem& item : piece.items)
         doomed_bytes_ += sizeof(item) + item.name.size() + backup::value_bytes(item);
       doomed_.push_back(std::move(piece));
@@ -82,12 +82,12 @@ Status Copier::copy_key(const Entry& entry, BytesView payload, Presence presence
     observer_.large(entry.name, std::max(monotonic_now() - began, Duration::nanos(kNanosPerByte) *
                                                                       static_cast<int64_t>(payload.size())));
   if (pieces == 0 && key) absent_.push_back(*key);
-  changes_.add(presence, pieces == 0 ? Presence::absent : after);
+  if (key) guard_.note(*key, end_before, pieces == 0 ? kAbsent : end_after, now_ms);
   return ok();
 }
 
 Status Copier::flush() {
-  if (Status admitted = guard_.admit(std::exchange(changes_, {})); !admitted) return admitted;
+  if (Status admitted = guard_.admit(); !admitted) return admitted;
   for (const Key& key : std::exchange(absent_, {}))
     if (Status removed = loader().remove(key); !removed) return removed;
   doomed_bytes_ = 0;
@@ -111,7 +111,6 @@ void Copier::abandon() {
   absent_.clear();
   doomed_.clear();
   doomed_bytes_ = 0;
-  changes_ = {};
 }
 
 }  // namespace atolldb::tools::migration

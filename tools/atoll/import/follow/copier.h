@@ -5,7 +5,8 @@
 // Two copies of one key are never in flight together. Each copy is a conditional write, so a copy that
 // a failover has lost cannot come back with the failed node.
 //
-// Deletions wait for the next flush(), at which the LossGuard judges them together with the new keys.
+// Deletions, and copies that cut a key's life short, wait for the next flush(). The LossGuard then judges
+// them together with the new keys.
 
 #include <cstdint>
 #include <functional>
@@ -47,7 +48,7 @@ class Copier {
   uint64_t written() const { return written_; }
 
  private:
-  Status copy_key(const Entry& entry, BytesView payload, Presence presence);
+  Status copy_key(const Entry& entry, BytesView payload, uint64_t end_before);
   Status admit(const Key& key);
   backup::Loader& loader();
 
@@ -62,7 +63,6 @@ class Copier {
   std::vector<Key> absent_;               // These keys are to be deleted.
   std::vector<crdt::Piece> doomed_;       // These copies count as deletions, so they wait for the guard too.
   size_t doomed_bytes_ = 0;
-  Changes changes_;  // These are the changes since the latest flush().
   uint64_t written_ = 0;
 };
 

@@ -82,7 +82,7 @@ Result<Follower::Outcome> Follower::run_session() {
   if (Status checked = is_first && !source_.has_restarted() ? ok() : guard_.check_overlap(); !checked)
     return checked.error();
   if (Status copied = copy_differences(); !copied) return copied.error();
-  guard_.end_confirmation();
+  guard_.begin_following();
   trouble_.clear();
   if (!std::exchange(has_invited_, true))
     console_.say(

@@ -9,64 +9,51 @@
 namespace atolldb::tools::migration {
 namespace {
 
-// A source with a handful of keys loses most of them in its ordinary work.
-constexpr uint64_t kLostKeysMin = 10;
 constexpr size_t kOverlapBatchKeys = 500;
 
 uint64_t excess(uint64_t a, uint64_t b) { return a - std::min(a, b); }
 
-uint64_t grown(uint64_t count, int64_t growth) {
-  return static_cast<uint64_t>(std::max<int64_t>(0, static_cast<int64_t>(count) + growth));
+// Keys of one database, with their ends in the cluster.
+struct HeldKeys {
+  std::vector<Bytes> names;
+  std::vector<uint64_t> ends;
+};
+
+Status add_to_overlap(Overlap& overlap, RedisSource& source, uint8_t database, const HeldKeys& held) {
+  const auto ttls = source.ask_ttls(database, held.names);
+  if (!ttls) return ttls.error();
+  const uint64_t now_ms = wall_now_ms();
+  for (size_t i = 0; i < ttls->size(); ++i) {
+    const int64_t ttl_ms = (*ttls)[i];
+    const uint64_t end = ttl_ms < 0 ? kPermanent : now_ms + static_cast<uint64_t>(ttl_ms);
+    if (ttl_ms == kNoKey)
+      ++overlap.lacking;
+    else
+      ++(is_cut_short(held.ends[i], end, now_ms) ? overlap.cut_short : overlap.shared);
+  }
+  return ok();
 }
 
 }  // namespace
 
-void Changes::add(Presence before, Presence after) {
-  const auto growth_of = [this](Presence kind) -> int64_t& {
-    return kind == Presence::timed ? timed : permanent;
-  };
-  if (before < Presence::timed && after >= Presence::timed) ++growth_of(after);
-  if (before == Presence::permanent && after == Presence::timed) ++made_timed;
-  if (before == Presence::timed && after == Presence::permanent) --made_timed;
-  if (before < Presence::timed || (after != Presence::absent && !is_doomed(before, after))) return;
-  --growth_of(before);
-  ++deleted;
-}
-
-void LossGuard::Deficit::forgive(uint64_t count) {
-  timed = excess(timed, excess(count, permanent));
-  permanent = excess(permanent, count);
-}
-
-// A key that changes its kind makes up for a deleted key of its new kind, and is then missing from its old
-// kind. The whole deficit stays the same, so TTLs that are set on many keys are no loss.
-void LossGuard::Deficit::change_kinds(int64_t made_timed) {
-  const uint64_t to_permanent = std::min(timed, grown(0, made_timed));
-  const uint64_t to_timed = std::min(permanent, grown(0, -made_timed));
-  permanent = permanent + to_permanent - to_timed;
-  timed = timed + to_timed - to_permanent;
-}
-
-Result<Overlap> find_overlap(const backup::Cluster& cluster, RedisSource& source) {
+Result<Overlap> find_overlap(const backup::Cluster& cluster, RedisSource& source, const LossLedger* ledger) {
   Overlap overlap;
-  std::array<std::vector<Bytes>, kDatabases> batches;
-  const auto count = [&](uint8_t database) -> Status {
-    const auto shared = source.count_existing(database, batches[database]);
-    if (!shared) return shared.error();
-    overlap.shared += *shared;
-    overlap.lacking += batches[database].size() - *shared;
-    batches[database].clear();
-    return ok();
+  std::array<HeldKeys, kDatabases> batches;
+  const auto count = [&](uint8_t database) {
+    return add_to_overlap(overlap, source, database, std::exchange(batches[database], {}));
   };
   backup::Meter silent("comparing", 0, backup::Meter::Shown::no);
-  bool lasts = false;
+  uint64_t end = kAbsent;
   const auto token = backup::dump(cluster, source.selection(), silent, [&](backup::Line&& line) {
+    const Key& key = line.piece.key;
     overlap.is_occupied = overlap.is_occupied || line.is_shown();
-    lasts = lasts || (line.is_shown() && !is_about_to_expire(line.piece.until_ms));
-    if (line.more || !std::exchange(lasts, false)) return ok();
-    const uint8_t database = line.piece.key.database();
-    batches[database].push_back(line.piece.key.bytes());
-    return batches[database].size() < kOverlapBatchKeys ? ok() : count(database);
+    if (line.is_shown() && !is_about_to_expire(line.piece.until_ms)) end = end_of(line.piece.until_ms);
+    const uint64_t of_key = line.more ? kAbsent : std::exchange(end, kAbsent);
+    if (of_key == kAbsent || (ledger != nullptr && ledger->is_watched(KeyHash()(key)))) return ok();
+    HeldKeys& batch = batches[key.database()];
+    batch.names.push_back(key.bytes());
+    batch.ends.push_back(of_key);
+    return batch.names.size() < kOverlapBatchKeys ? ok() : count(key.database());
   });
   if (!token) return token.error();
   for (uint8_t database = 0; database < kDatabases; ++database)
@@ -76,45 +63,44 @@ Result<Overlap> find_overlap(const backup::Cluster& cluster, RedisSource& source
 
 Status LossGuard::check_overlap() {
   if (allows_all_) return ok();
-  const auto overlap = find_overlap(cluster_, source_);
+  ledger_.advance(wall_now_ms());
+  const auto overlap = find_overlap(cluster_, source_, &ledger_);
   if (!overlap) return overlap.error();
-  // A session may have ended before it has made the deletions that were admitted.
-  const uint64_t held = overlap->shared + overlap->lacking;
-  deficit_.forgive(excess(held, held_));
-  held_ = held;
-  const uint64_t lost = excess(overlap->lacking, confirmed_);
+  ledger_.recount(overlap->keys());
+  const uint64_t lost = excess(overlap->lost(), ledger_.confirmed());
   if (lost <= overlap->shared) return ok();
   return loss((source_.has_restarted() ? "has restarted with " : "is left with ") +
               std::to_string(overlap->shared) + " of its " + std::to_string(overlap->shared + lost) +
-              " keys");
+              " keys" + (overlap->cut_short > 0 ? ", apart from keys with shortened TTLs" : ""));
 }
 
-Status LossGuard::admit(const Changes& changes) {
-  if (allows_all_) return ok();
-  const int64_t growth = changes.permanent + changes.timed;
-  const uint64_t held = grown(held_, growth), confirmed = std::min(changes.deleted, confirmed_);
-  Deficit deficit{grown(deficit_.permanent, -changes.permanent), grown(deficit_.timed, -changes.timed)};
-  deficit.change_kinds(changes.made_timed);
-  deficit.forgive(confirmed);
-  scanned_ += grown(0, growth);
-  if (changes.deleted > confirmed && deficit.keys() >= kLostKeysMin) {
-    const auto remaining = count_source();
+// The source's count shows a loss earlier than its notices do, and it lacks the keys that have expired.
+Status LossGuard::admit() {
+  const LossLedger::Balance balance = ledger_.balance();
+  if (ledger_.has_new_losses() && balance.lost >= kLostKeysMin) {
+    const auto remaining = count_source(balance.kept + balance.replaced);
     if (!remaining) return remaining.error();
-    if (const uint64_t kept = std::min(held, *remaining); deficit.keys() > kept)
-      return loss("has lost at least " + std::to_string(deficit.keys()) + " keys, and is left with " +
-                  std::to_string(kept));
+    // New keys do not make up for the keys that they have evicted.
+    const auto evicted = balance.replaced > 0 ? source_.count_evictions() : uint64_t{0};
+    if (!evicted) return evicted.error();
+    const uint64_t replaced = std::min(balance.replaced, excess(balance.lost, *evicted));
+    const uint64_t lost = balance.lost - replaced;
+    const uint64_t kept =
+        replaced + std::min(balance.kept, excess(*remaining, balance.doomed + balance.replaced));
+    if (lost >= kLostKeysMin && lost > kept)
+      return loss(
+          (balance.doomed > 0 ? "has lost, or has shortened the TTLs of, at least " : "has lost at least ") +
+          std::to_string(lost) + " keys, and is left with " + std::to_string(kept) + " of the copied keys");
   }
-  confirmed_ -= confirmed;
-  held_ = held;
-  deficit_ = deficit;
+  ledger_.accept_losses();
   return ok();
 }
 
 // Only a scan can count the keys with a prefix. Such scans take at most about a twentieth of the time.
-Result<uint64_t> LossGuard::count_source() {
+Result<uint64_t> LossGuard::count_source(uint64_t kept) {
   if (source_.selection().prefix.empty()) return source_.count_keys();
   const Instant began = monotonic_now();
-  if (began < next_scan_at_) return scanned_;
+  if (began < next_scan_at_) return scanned_ + excess(kept, kept_at_scan_);
   uint64_t keys = 0;
   const Status scanned = source_.scan([&keys](uint64_t, Names names) {
     keys += names.size();
@@ -122,6 +108,7 @@ Result<uint64_t> LossGuard::count_source() {
   });
   if (!scanned) return scanned.error();
   next_scan_at_ = began + (monotonic_now() - began) * 20;
+  kept_at_scan_ = kept;
   return scanned_ = keys;
 }
 
@@ -130,9 +117,8 @@ Error LossGuard::loss(const std::string& finding) const {
       Errc::refused,
       source_.name() + " " + finding +
           ". The import stops, so that Atoll keeps the keys that Redis has lost.\n"
-          "If the loss is an accident, take a backup of the cluster now, because a new import with "
-          "--follow deletes these keys once it is confirmed. If the loss is intended, run the import again; "
-          "with --allow-mass-deletion it follows any loss."};
+          "If the loss is an accident, take a backup of the cluster now. If the loss is intended, run the "
+          "import again and confirm the loss at the prompt, or pass --allow-mass-deletion."};
 }
 
 }  // namespace atolldb::tools::migration

@@ -1,12 +1,13 @@
 #pragma once
 // Keeps the follower from deleting most of the copy, which may be the only one left. The guard judges the
-// deletions themselves, and not their cause, so it covers restarts, flushes, failovers, evictions and clients
-// alike. It does not count keys that reach their TTL, and it sets new keys off against deleted keys.
+// losses themselves, and not their cause, so it covers restarts, flushes, failovers, evictions, deletions and
+// shortened TTLs alike. A key that expires at the time with which it was copied is no loss.
 
+#include <algorithm>
 #include <cstdint>
 
 #include "tools/atoll/backup/cluster.h"
-#include "tools/atoll/import/follow/presence.h"
+#include "tools/atoll/import/follow/loss_ledger.h"
 #include "tools/atoll/import/source/redis_source.h"
 
 namespace atolldb::tools::migration {
@@ -15,65 +16,51 @@ namespace atolldb::tools::migration {
 struct Overlap {
   uint64_t shared = 0;       // The source has these keys too.
   uint64_t lacking = 0;      // The source lacks these keys.
+  uint64_t cut_short = 0;    // The source has these keys with much shorter lives.
   bool is_occupied = false;  // The cluster has a selected key, even if only one that is about to expire.
+
+  uint64_t lost() const { return lacking + cut_short; }
+  uint64_t keys() const { return shared + lost(); }
+  // Exactly half counts, because an import that the guard has stopped may have followed the other half.
+  bool is_mass_loss() const { return lost() >= std::max(kLostKeysMin, shared); }
 };
 
-// Reads all selected keys of the cluster, and changes nothing.
-Result<Overlap> find_overlap(const backup::Cluster& cluster, RedisSource& source);
-
-// Whether a key without a TTL is now about to expire. The guard counts that as a deletion.
-inline bool is_doomed(Presence before, Presence after) {
-  return before == Presence::permanent && after == Presence::expiring;
-}
-
-// What some copies do to the cluster's keys, apart from those that are about to expire.
-struct Changes {
-  int64_t permanent = 0, timed = 0;  // These count the new keys minus the deleted keys of each kind.
-  int64_t made_timed = 0;            // This counts the keys that got a TTL minus the keys that lost theirs.
-  uint64_t deleted = 0;
-
-  void add(Presence before, Presence after);
-};
+// Reads all selected keys of the cluster, and changes nothing. Leaves out the keys that the ledger watches.
+Result<Overlap> find_overlap(const backup::Cluster& cluster, RedisSource& source,
+                             const LossLedger* ledger = nullptr);
 
 class LossGuard {
  public:
-  // The operator has agreed to delete the keys that the source lacks in `confirmed`.
+  // The operator has agreed to the losses in `confirmed`.
   LossGuard(const backup::Cluster& cluster, RedisSource& source, Overlap confirmed, bool allows_all)
       : cluster_(cluster),
         source_(source),
         allows_all_(allows_all),
-        held_(confirmed.shared + confirmed.lacking),
-        confirmed_(confirmed.lacking) {}
+        ledger_(confirmed.keys(), confirmed.lost()) {}
 
-  // Must precede any write after changes may have been missed. Fails if the source lacks most of the
+  // Must precede any write after changes may have been missed. Fails if the source has lost most of the
   // cluster's keys, however many other keys it has gained.
   Status check_overlap();
-  // Must precede the deletions. Fails if the copy would have shrunk by more keys than it keeps.
-  Status admit(const Changes& changes);
-  // The cluster no longer has any of the keys whose deletion the operator has confirmed.
-  void end_confirmation() { confirmed_ = 0; }
+  // Takes the ends of a key before and after its copy.
+  void note(KeyView key, uint64_t before, uint64_t after, uint64_t now_ms) {
+    if (!allows_all_) ledger_.note(KeyHash()(key), before, after, now_ms);
+  }
+  // Must precede the deletions, and the copies that cut lives short. Fails if the copy would have lost more
+  // keys than it keeps.
+  Status admit();
+  // The cluster has caught up with the source.
+  void begin_following() { ledger_.begin_following(); }
 
  private:
-  // The deletions for which no new key has made up. A new key with a TTL cannot make up for a key without
-  // one, because a stream of short-lived keys would then hide any slow loss.
-  struct Deficit {
-    uint64_t permanent = 0, timed = 0;
-
-    uint64_t keys() const { return permanent + timed; }
-    void forgive(uint64_t count);
-    void change_kinds(int64_t made_timed);
-  };
-
-  Result<uint64_t> count_source();
+  Result<uint64_t> count_source(uint64_t kept);
   Error loss(const std::string& finding) const;
 
   const backup::Cluster& cluster_;
   RedisSource& source_;
   const bool allows_all_;
-  uint64_t held_;       // The cluster has at most this many keys. It has fewer once keys have expired.
-  uint64_t confirmed_;  // This many deletions do not count.
-  Deficit deficit_;
-  uint64_t scanned_ = 0;  // This counts the keys of the latest scan, and the keys that were added since.
+  LossLedger ledger_;
+  uint64_t scanned_ = 0;       // the keys of the latest scan
+  uint64_t kept_at_scan_ = 0;  // The ledger had this many established and replacing keys then.
   Instant next_scan_at_;
 };
 

@@ -11,10 +11,10 @@ namespace {
 
 constexpr size_t kLookUpsInFlight = 500;
 
-Presence presence_of(const region::Response& response) {
-  if (!response.found) return Presence::absent;
+uint64_t end_in(const region::Response& response) {
+  if (!response.found) return kAbsent;
   const int64_t until_ms = response.values.empty() ? 0 : parse_integer(response.values[0]).value_or(0);
-  return presence_until(static_cast<uint64_t>(until_ms));
+  return end_of(static_cast<uint64_t>(until_ms));
 }
 
 }  // namespace
@@ -23,14 +23,9 @@ bool is_about_to_expire(uint64_t until_ms) {
   return until_ms != 0 && until_ms <= wall_now_ms() + kTimeSlackMs;
 }
 
-Presence presence_until(uint64_t until_ms) {
-  if (until_ms == 0) return Presence::permanent;
-  return is_about_to_expire(until_ms) ? Presence::expiring : Presence::timed;
-}
-
-Result<std::vector<Presence>> look_up(const backup::Cluster& cluster, uint64_t database, Names names,
+Result<std::vector<uint64_t>> look_up(const backup::Cluster& cluster, uint64_t database, Names names,
                                       const char* verb) {
-  std::vector<Presence> found(names.size(), Presence::absent);
+  std::vector<uint64_t> found(names.size(), kAbsent);
   backup::Calls calls(cluster.client());
   for (size_t i = 0; i < names.size(); ++i) {
     std::optional<Key> key = Entry{database, names[i]}.key();
@@ -38,7 +33,7 @@ Result<std::vector<Presence>> look_up(const backup::Cluster& cluster, uint64_t d
     calls.start({.op = region::Op::type, .key = std::move(*key), .deadline_ms = cluster.retry_limit_ms()},
                 cluster.region().id, [&, i](region::Response&& response) -> Status {
                   if (response.outcome == region::Outcome::done) {
-                    found[i] = presence_of(response);
+                    found[i] = end_in(response);
                     return ok();
                   }
                   const Error error = cluster.failure(response);

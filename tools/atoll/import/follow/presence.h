@@ -16,15 +16,14 @@ inline constexpr uint64_t kTimeSlackMs = 5'000;
 // Whether one side may already have dropped a key with this expiry time, which is 0 for no TTL.
 bool is_about_to_expire(uint64_t until_ms);
 
-// A key with a TTL is `timed` until it is about to expire.
-enum class Presence : uint8_t { absent, expiring, timed, permanent };
+// The *end* of a key is its expiry time, or one of these two.
+inline constexpr uint64_t kAbsent = 0, kPermanent = UINT64_MAX;
+// Returns the end of a key that exists.
+constexpr uint64_t end_of(uint64_t until_ms) { return until_ms == 0 ? kPermanent : until_ms; }
 
-// Returns the presence of a key that exists.
-Presence presence_until(uint64_t until_ms);
-
-// Returns one answer for each name. A name that Atoll cannot hold is absent. An error says that the
-// import cannot `verb` the key.
-Result<std::vector<Presence>> look_up(const backup::Cluster& cluster, uint64_t database, Names names,
+// Returns the end of each key. A name that Atoll cannot hold is absent. An error says that the import cannot
+// `verb` the key.
+Result<std::vector<uint64_t>> look_up(const backup::Cluster& cluster, uint64_t database, Names names,
                                       const char* verb);
 
 }  // namespace atolldb::tools::migration

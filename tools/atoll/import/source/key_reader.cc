@@ -1,6 +1,7 @@
 #include "tools/atoll/import/source/key_reader.h"
 
 #include "tools/atoll/base/clock.h"
+#include "tools/atoll/import/source/portion_reader.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -10,6 +11,8 @@ constexpr uint64_t kMeasuredBytesMax = 8u << 20;
 // An estimate rests on five items. A key with more items than that takes more memory than this.
 constexpr uint64_t kEstimateIsExactBytes = 128;
 constexpr uint64_t kReplyOverheadBytes = 48;
+// The size that is assumed for each key of a server that does not tell sizes.
+constexpr uint64_t kGuessedBytes = 32u << 10;
 constexpr int kBreaksMax = 3;
 
 }  // namespace
@@ -17,7 +20,7 @@ constexpr int kBreaksMax = 3;
 Status KeyReader::read(std::span<const size_t> indexes, const KeyVisitor& visit) {
   std::vector<Wanted> all;
   all.reserve(indexes.size());
-  for (const size_t index : indexes) all.push_back({index});
+  for (const size_t index : indexes) all.push_back({index, kGuessedBytes});
   if (!server_.tells_sizes()) return read_measured(all, visit);
   if (Status estimated = measure(all, false); !estimated) return estimated;
   for (Batch rest = all; !rest.empty();) {
@@ -57,13 +60,12 @@ Status KeyReader::measure(Batch keys, bool is_exact) {
 
 Status KeyReader::read_measured(Batch keys, const KeyVisitor& visit) {
   for (int breaks = 0; !keys.empty();) {
-    Batch batch = keys.first(1);
-    if (server_.tells_sizes()) {
-      if (Status asked = server_.ask_free_memory(); !asked) return asked;
-      batch = take_within(keys, server_.limits().batch_bytes());
-      if (Status fits = check_fits(batch.front()); !fits) return fits;
-    }
-    const auto arrived = dump(batch, visit);
+    if (Status asked = server_.ask_free_memory(); !asked) return asked;
+    const bool may_batch = server_.tells_sizes() || server_.limits().has_room_for_all_keys();
+    const Batch batch = may_batch ? take_within(keys, server_.limits().batch_bytes()) : keys.first(1);
+    const auto portions = read_if_large(batch.front());
+    if (!portions) return portions.error();
+    const auto arrived = dump(batch, *portions, visit);
     if (!arrived) return arrived.error();
     if (*arrived) {
       keys = keys.subspan(batch.size());
@@ -78,26 +80,34 @@ Status KeyReader::read_measured(Batch keys, const KeyVisitor& visit) {
   return ok();
 }
 
-Status KeyReader::check_fits(const Wanted& key) const {
+// A DUMP is often much smaller than its key, so it is worth a try at a limit that only closes the connection.
+Result<std::optional<Bytes>> KeyReader::read_if_large(const Wanted& key) {
   const uint64_t room = server_.limits().reply_bytes_max();
-  if (may_evict_ || key.bytes <= room) return ok();
+  const bool may_be_dumped = may_evict_ || key.bytes <= room;
+  if (!server_.tells_sizes() || (may_be_dumped && key.bytes <= server_.limits().output_bytes_max()))
+    return std::optional<Bytes>();
+  auto portions = read_in_portions(server_, database_, names_[key.index], key.bytes);
+  if (portions) return std::optional(std::move(*portions));
+  if (portions.error().code != Errc::refused) return portions.error();
+  if (may_be_dumped) return std::optional<Bytes>();
   return {Errc::refused,
           "found " + std::to_string(key.bytes) + " bytes in the key " +
               Entry{database_, names_[key.index]}.text() + ", expected at most " + std::to_string(room) +
               ": a larger reply could take " + server_.address().text() +
-              " beyond its maxmemory, where it evicts keys or refuses writes. Raise maxmemory, import from a "
-              "replica or an RDB file, or pass --allow-eviction."};
+              " beyond its maxmemory, where it evicts keys or refuses writes. The key cannot be read in "
+              "portions (" +
+              portions.error().message +
+              "). Raise maxmemory, import from a replica or an RDB file, or pass --allow-eviction."};
 }
 
-Result<bool> KeyReader::dump(Batch keys, const KeyVisitor& visit) {
-  constexpr int64_t kNoTtl = -1, kNoKey = -2;
+Result<bool> KeyReader::dump(Batch keys, const std::optional<Bytes>& portions, const KeyVisitor& visit) {
   bool is_exact = false;
   const auto replies = server_.ask(
       [&](Connection& connection) {
         is_exact = server_.has_exact_times();
         connection.queue({"SELECT", std::to_string(database_)});
         for (const Wanted& key : keys) {
-          connection.queue({"DUMP", names_[key.index]});
+          connection.queue({portions ? "TYPE" : "DUMP", names_[key.index]});
           connection.queue({is_exact ? "PEXPIRETIME" : "PTTL", names_[key.index]});
         }
         connection.queue({"INFO", "commandstats"});
@@ -115,8 +125,8 @@ Result<bool> KeyReader::dump(Batch keys, const KeyVisitor& visit) {
     const bool exists = !payload.is_null() && time != kNoKey;
     const uint64_t until_ms = !exists || time == kNoTtl ? 0 : base_ms + static_cast<uint64_t>(time);
     const Entry entry{database_, names_[keys[i].index], until_ms};
-    if (Status visited = visit(keys[i].index, entry, exists ? BytesView(payload.text) : BytesView());
-        !visited)
+    const Bytes& content = portions ? *portions : payload.text;
+    if (Status visited = visit(keys[i].index, entry, exists ? BytesView(content) : BytesView()); !visited)
       return visited.error();
   }
   return true;

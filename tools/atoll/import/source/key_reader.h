@@ -1,10 +1,12 @@
 #pragma once
 // Reads keys whole from one server with DUMP, within the server's ReplyLimits. The reader learns the size of
-// each key before it asks for the key, because the size of one key says nothing about the next. If the server
-// does not tell sizes, the reader asks for one key at a time.
+// each key before it asks for the key, because the size of one key says nothing about the next. A key that
+// is too large is read in portions. If the server does not tell sizes and is short of memory, the reader asks
+// for one key at a time.
 
 #include <cstdint>
 #include <functional>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -35,9 +37,11 @@ class KeyReader {
   static Batch take_within(Batch keys, uint64_t bytes);
   Status measure(Batch keys, bool is_exact);
   Status read_measured(Batch keys, const KeyVisitor& visit);
-  Status check_fits(const Wanted& key) const;
+  // Returns nothing if the key may be dumped.
+  Result<std::optional<Bytes>> read_if_large(const Wanted& key);
   // Returns false if the server has closed the connection instead of sending the replies.
-  Result<bool> dump(Batch keys, const KeyVisitor& visit);
+  // `portions` takes the place of the DUMP of a single key.
+  Result<bool> dump(Batch keys, const std::optional<Bytes>& portions, const KeyVisitor& visit);
   Error undeliverable(const Wanted& key) const;
 
   Server& server_;

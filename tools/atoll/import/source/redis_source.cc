@@ -89,8 +89,8 @@ Result<std::vector<std::string>> RedisSource::confirm() {
   if (!layout_.server_of_slot.empty()) {
     const std::vector<Bytes> probes = slot_probes(selection().prefix);
     const Status probed = share_out(probes, [&](Server& server, std::span<const size_t> indexes) -> Status {
-      const auto existing = server.count_existing(0, probes, indexes);
-      return existing ? ok() : existing.error();
+      const auto ttls = server.ask_ttls(0, probes, indexes);
+      return ttls ? ok() : ttls.error();
     });
     if (!probed) return probed.error();
   }
@@ -187,18 +187,29 @@ Status RedisSource::fetch(uint64_t database, Names names, const KeyVisitor& visi
   return ok();
 }
 
-Result<uint64_t> RedisSource::count_existing(uint64_t database, Names names) {
-  uint64_t all = 0;
+Result<std::vector<int64_t>> RedisSource::ask_ttls(uint64_t database, Names names) {
+  std::vector<int64_t> all(names.size(), kNoKey);
   const auto in_use = names.empty() ? false : is_in_use(database);
   if (!in_use) return in_use.error();
   if (!*in_use) return all;
-  const Status counted = share_out(names, [&](Server& server, std::span<const size_t> indexes) -> Status {
-    const auto existing = server.count_existing(database, names, indexes);
-    if (!existing) return existing.error();
-    all += *existing;
+  const Status asked = share_out(names, [&](Server& server, std::span<const size_t> indexes) -> Status {
+    const auto ttls = server.ask_ttls(database, names, indexes);
+    if (!ttls) return ttls.error();
+    for (size_t i = 0; i < indexes.size(); ++i) all[indexes[i]] = (*ttls)[i];
     return ok();
   });
-  if (!counted) return counted.error();
+  if (!asked) return asked.error();
+  return all;
+}
+
+Result<uint64_t> RedisSource::count_evictions() {
+  uint64_t all = 0;
+  for (Server& server : servers_) {
+    const auto statistics = server.ask_info("stats");
+    if (!statistics) return statistics.error();
+    const uint64_t now = statistics->number("evicted_keys");
+    all += now - std::min(now, server.info().number("evicted_keys"));
+  }
   return all;
 }
 

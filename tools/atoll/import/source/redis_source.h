@@ -60,8 +60,10 @@ class RedisSource {
   Status scan(const NamesVisitor& visit);
   // Reads each key whole, at one moment. The visitors may use the source.
   Status fetch(uint64_t database, Names names, const KeyVisitor& visit);
-  // Returns how many of the keys exist.
-  Result<uint64_t> count_existing(uint64_t database, Names names);
+  // Returns the reply to PTTL for each key.
+  Result<std::vector<int64_t>> ask_ttls(uint64_t database, Names names);
+  // Returns how many keys the servers have evicted since the latest connect().
+  Result<uint64_t> count_evictions();
 
  private:
   using ShareVisitor = std::function<Status(Server&, std::span<const size_t> indexes)>;

@@ -16,7 +16,6 @@ void ReplyLimits::configure(const Info& info, const std::vector<Reply>& settings
     if (bytes > 0) output_bytes_ = std::min(output_bytes_, bytes);
   };
   ignores_maxmemory_ = info.is_replica();
-  has_evicted_ = info.number("evicted_keys") > 0;
   for (size_t i = 0; i + 1 < settings.size(); i += 2) {
     const Bytes &name = settings[i].text, &text = settings[i + 1].text;
     std::istringstream value(text);
@@ -31,12 +30,15 @@ void ReplyLimits::configure(const Info& info, const std::vector<Reply>& settings
     if (name == "replica-ignore-maxmemory" && text == "no") ignores_maxmemory_ = false;
   }
   note_memory(info);
+  const bool refuses_writes = free_bytes_ == 0 && info.text("maxmemory_policy") == "noeviction";
+  is_full_ = refuses_writes || info.number("evicted_keys") > 0;
 }
 
 void ReplyLimits::note_memory(const Info& info) {
   maxmemory_ = ignores_maxmemory_ ? 0 : info.number("maxmemory");
   const uint64_t allowed = maxmemory_ + info.number("mem_not_counted_for_evict");
-  free_bytes_ = maxmemory_ == 0 ? kUnlimited : allowed - std::min(allowed, info.number("used_memory"));
+  used_bytes_ = info.number("used_memory");
+  free_bytes_ = maxmemory_ == 0 ? kUnlimited : allowed - std::min(allowed, used_bytes_);
 }
 
 bool ReplyLimits::lower() {
@@ -48,10 +50,10 @@ uint64_t ReplyLimits::batch_bytes() const {
   return std::clamp(std::min(output_bytes_, free_bytes_) / 4, kBatchBytesMin, kBatchBytesMax);
 }
 
-// The allocator rounds a reply up by as much as a quarter. A cache that already evicts keys never has free
-// memory, and a reply displaces as little of it as a write of the same size does.
+// The allocator rounds a reply up by as much as a quarter. A server that already evicts keys or refuses
+// writes has no free memory, and a reply displaces as little as a write of the same size does.
 uint64_t ReplyLimits::reply_bytes_max() const {
-  return std::max({free_bytes_ / 5 * 4, kBatchBytesMin, has_evicted_ ? maxmemory_ / 100 : 0});
+  return std::max({free_bytes_ / 5 * 4, kBatchBytesMin, is_full_ ? maxmemory_ / 100 : 0});
 }
 
 }  // namespace atolldb::tools::migration

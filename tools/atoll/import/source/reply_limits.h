@@ -24,12 +24,16 @@ class ReplyLimits {
   uint64_t batch_bytes() const;
   // Returns the size of the largest single reply that fits below `maxmemory`.
   uint64_t reply_bytes_max() const;
+  // Returns the size beyond which the server may close the connection.
+  uint64_t output_bytes_max() const { return output_bytes_; }
+  // Whether the replies for any keys, however large, fit below `maxmemory`.
+  bool has_room_for_all_keys() const { return free_bytes_ / 2 >= used_bytes_; }
 
  private:
   static constexpr uint64_t kUnlimited = UINT64_MAX;
 
-  uint64_t output_bytes_ = kUnlimited, free_bytes_ = kUnlimited, maxmemory_ = 0;
-  bool ignores_maxmemory_ = false, has_evicted_ = false;
+  uint64_t output_bytes_ = kUnlimited, free_bytes_ = kUnlimited, maxmemory_ = 0, used_bytes_ = 0;
+  bool ignores_maxmemory_ = false, is_full_ = false;
 };
 
 }  // namespace atolldb::tools::migration

@@ -113,14 +113,18 @@ Status Server::ask_free_memory() {
   return ok();
 }
 
-// PTTL needs no right beyond those for reading keys, and answers -2 for an absent key.
-Result<uint64_t> Server::count_existing(uint64_t database, Names names, std::span<const size_t> indexes) {
+// Unlike EXISTS, PTTL needs no right beyond those for reading keys.
+Result<std::vector<int64_t>> Server::ask_ttls(uint64_t database, Names names,
+                                              std::span<const size_t> indexes) {
   const auto replies = ask([&](Connection& connection) {
     connection.queue({"SELECT", std::to_string(database)});
     for (const size_t index : indexes) connection.queue({"PTTL", names[index]});
   });
   if (!replies) return replies.error();
-  return indexes.size() - static_cast<uint64_t>(std::ranges::count(*replies, "-2", &Reply::text));
+  std::vector<int64_t> ttls;
+  for (size_t i = 1; i < replies->size(); ++i)
+    ttls.push_back(parse_integer((*replies)[i].text).value_or(kNoTtl));
+  return ttls;
 }
 
 }  // namespace atolldb::tools::migration

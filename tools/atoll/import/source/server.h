@@ -17,6 +17,9 @@ namespace atolldb::tools::migration {
 
 using Names = std::span<const Bytes>;
 
+// The replies to PTTL and PEXPIRETIME that are no time.
+inline constexpr int64_t kNoTtl = -1, kNoKey = -2;
+
 struct KeyCount {
   uint64_t keys = 0, with_ttl = 0;
 };
@@ -59,8 +62,8 @@ class Server {
   Status check_swaps(const Info& statistics);
   // Updates limits().
   Status ask_free_memory();
-  // Returns how many of the keys at these positions among the names exist.
-  Result<uint64_t> count_existing(uint64_t database, Names names, std::span<const size_t> indexes);
+  // Returns the replies to PTTL for the keys at these positions among the names.
+  Result<std::vector<int64_t>> ask_ttls(uint64_t database, Names names, std::span<const size_t> indexes);
 
  private:
   Result<std::vector<Reply>> ask_once(const std::function<void(Connection&)>& queue);
