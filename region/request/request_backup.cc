@@ -5,6 +5,7 @@
 #include <string>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/encoding/codec.h"
 #include "crdt/encoding/fields.h"
 #include "crdt/rows/row_key.h"
 
@@ -39,6 +40,11 @@ namespace {
 
 constexpr uint8_t kPieceVersion = 1;
 constexpr size_t kPageKeysBytes = 2;
+// Nodes of version 0.4 take this page size for the largest one.
+constexpr uint64_t kOneKeyWithCounters = 0x8001;
+// A context begins with 1.
+constexpr uint64_t kCounterTag = 2;
+constexpr size_t kValueFields = 3, kTotalFields = 5;
 
 template <typename Message>
 Status decode_versioned(BytesView bytes, const char* what, Message& message) {
@@ -95,9 +101,11 @@ Request dump_request(const Key& routing_key, const DumpQuery& query) {
   request.op = Op::dump;
   request.key = routing_key;
   request.value = query.prefix;
-  const bool is_smaller = query.page_keys < kDumpKeysMax;
+  const bool is_smaller = query.page_keys < kDumpKeysMax || query.shows_counters;
   if (!query.cursor.empty() || is_smaller) request.args = {query.cursor};
-  if (is_smaller) append_big_endian(request.args.emplace_back(), query.page_keys, kPageKeysBytes);
+  if (is_smaller)
+    append_big_endian(request.args.emplace_back(),
+                      query.shows_counters ? kOneKeyWithCounters : query.page_keys, kPageKeysBytes);
   request.amount = query.database ? *query.database + 1 : 0;
   return request;
 }
@@ -114,7 +122,9 @@ Result<DumpQuery> dump_query_of(const Request& request) {
   if (request.args.size() == 2) {
     const uint64_t keys = request.args[1].size() == kPageKeysBytes ? read_big_endian(request.args[1]) : 0;
     if (keys == 0) return {Errc::invalid, "the page size of a dump has 2 bytes, and is at least 1"};
-    query.page_keys = static_cast<uint32_t>(std::min<uint64_t>(keys, kDumpKeysMax));
+    query.shows_counters = keys == kOneKeyWithCounters;
+    query.page_keys =
+        query.shows_counters ? 1 : static_cast<uint32_t>(std::min<uint64_t>(keys, kDumpKeysMax));
   }
   if (request.amount > 0) query.database = static_cast<uint8_t>(request.amount - 1);
   return query;
@@ -174,6 +184,51 @@ std::optional<uint64_t> collection_size_of(const Response& response) {
   const Bytes& text = response.value;
   const bool is_number = std::from_chars(text.data(), text.data() + text.size(), size).ec == std::errc();
   return is_number ? std::optional(size) : std::nullopt;
+}
+
+Bytes encode_counter(const crdt::Row& row) {
+  Bytes out;
+  crdt::Writer writer(out);
+  writer.array(1 + row.live.size());
+  writer.uint(kCounterTag);
+  for (const crdt::Live& live : row.live) {
+    const crdt::Baseline baseline = row.baseline_of(live.dot.actor).value_or(crdt::Baseline{});
+    writer.array(!live.is_total() ? kValueFields : kTotalFields + (baseline.is_folded() ? 1 : 0));
+    write(writer, live.dot);
+    if (!live.is_total()) {
+      writer.uint(live.hlc.value);
+      writer.bin(live.value);
+      continue;
+    }
+    writer.uint(live.started);
+    writer.int128(live.sum);
+    writer.uint(baseline.counter);
+    writer.int128(baseline.sum);
+    if (baseline.is_folded()) write(writer, baseline.since);
+  }
+  return out;
+}
+
+std::optional<crdt::Row> decode_counter(BytesView bytes) {
+  crdt::Reader reader(bytes);
+  const size_t elements = reader.array();
+  if (reader.uint() != kCounterTag) return std::nullopt;
+  crdt::Row row;
+  for (size_t i = 1; i < elements && reader.ok(); ++i) {
+    const size_t fields = reader.array();
+    crdt::Live& live = row.live.emplace_back(crdt::Live{.dot = crdt::read_dot(reader)});
+    if (fields == kValueFields) {
+      live.hlc = {reader.uint()};
+      live.value = reader.bin();
+      continue;
+    }
+    live.started = reader.uint();
+    live.sum = reader.int128();
+    const crdt::Baseline baseline{reader.uint(), reader.int128(),
+                                  fields > kTotalFields ? crdt::read_dot(reader) : Dot{}};
+    if (baseline.counter > 0) crdt::join_baseline(row.baselines, live.dot.actor, baseline);
+  }
+  return reader.done() ? std::optional(std::move(row)) : std::nullopt;
 }
 
 Result<crdt::Piece> decode_piece(BytesView bytes) {

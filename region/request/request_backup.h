@@ -7,6 +7,7 @@
 
 #include "crdt/base/placement.h"
 #include "crdt/deltas/piece.h"
+#include "crdt/rows/row.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
@@ -19,6 +20,9 @@ struct DumpQuery {
   Bytes prefix;  // of the keys; the user must have the right to read every key that begins with it
   std::optional<uint8_t> database;    // nothing: all databases
   uint32_t page_keys = kDumpKeysMax;  // A page takes the work of this many plain strings.
+  // Asks for a page of one key, in which each sum has encode_counter() in place of its context. Nodes of
+  // version 0.4 send an ordinary page.
+  bool shows_counters = false;
 };
 
 // Pieces ascend by hash, database, length of the key and key. The pieces of one key are consecutive, also
@@ -62,6 +66,11 @@ Result<crdt::PutBackResult> put_back_result_of(const Response& response);
 
 // The number of items in the collection, if the result is `equal` and the node has said it.
 std::optional<uint64_t> collection_size_of(const Response& response);
+
+// What a sum consists of: the values, the running totals and the baselines of a string or field.
+Bytes encode_counter(const crdt::Row& row);
+// Returns nothing for any other bytes, such as a context.
+std::optional<crdt::Row> decode_counter(BytesView bytes);
 
 // The form of a piece in Response::values.
 Bytes encode(const crdt::Piece& piece);

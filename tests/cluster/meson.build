@@ -171,8 +171,10 @@ backup_environment = {'ATOLL': atoll_exe.full_path(), 'CLUSTER_LOAD': cluster_lo
                       'ATOLL_RELEASE_DIR': meson.project_build_root()}
 test('cluster backup', python, args: [files('backup_test.py'), '-k', 'bring_everything_back'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
-test('cluster restore', python, args: [files('restore_test.py')],
+test('cluster restore', python, args: [files('restore_test.py'), 'Restores'],
   env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)
+test('cluster restore into a rebuilt cluster', python, args: [files('restore_test.py'), 'Rebuilt'],
+  env: backup_environment, depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 600)
 # The last of these builds the last release, as the upgrade test does.
 foreach name : ['backup', 'backup_faults', 'backup_upgrade']
   test('cluster ' + name.replace('_', ' ') + ', all cases', python,

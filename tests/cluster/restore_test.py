@@ -107,6 +107,21 @@ class Restores(BackupTest):
             for key in lost:
                 self.assertIn('the key "%s" is not as it was restored, although no client' % key.decode(), said)
 
+    def test_the_read_back_tells_a_wrong_counter_from_one_that_has_grown(self):
+        def adding(amount):
+            return [("INCRBY", "n", amount), ("HINCRBY", "h", "f", amount), ("ZINCRBY", "z", amount / 4, "m")]
+
+        self.back_up([*adding(100), ("SET", "own", 1), ("INCR", "own")])
+        write(self.cluster, [("FLUSHALL",), *adding(2), ("SET", "own", 7)])
+        for _ in range(2):
+            with self.repeating(*adding(1), ("INCR", "own")):
+                found = self.restore()[0]["read_back"]
+            self.assertEqual((found["different"], found["changed"], found["missing"]), (4, 0, 0))
+        # A node cannot write this number, so the counter stays wrong.
+        self.back_up([("FLUSHALL",), ("HINCRBY", "h", "f", 2 ** 63 - 1)])
+        write(self.cluster, [("FLUSHALL",), ("HINCRBY", "h", "f", 2)])
+        self.assertEqual(self.restore(status=1)[0]["read_back"]["missing"], 1)
+
     def test_clients_and_expiring_keys_raise_no_alarm(self):
         soon_ms = int(1000 * time.time()) + 2000
         self.back_up([*(("SET", "soon:%d" % n, n, "PXAT", soon_ms + 30 * n) for n in range(100)),
@@ -131,6 +146,40 @@ class Restores(BackupTest):
             lines = map(json.loads, self.atoll(self.cluster, "export", "--from", self.folder)[0].splitlines())
             items = [int(item["value"]) for line in lines for item in line["items"]]
             self.assertTrue(items == [(items[0] + n) % size for n in range(size)], "found %d items" % len(items))
+
+
+class Rebuilt(BackupTest):
+    def test_counters_are_restored_after_the_rebuilt_cluster_has_folded_their_totals(self):
+        def restart():
+            cluster.kill("eu-1")
+            cluster.start("eu-1")
+
+        def add(amount):
+            return write(cluster, [("INCRBY", "k", amount), ("HINCRBY", "k2", "f", amount)])
+
+        cluster = self.enterContext(Cluster(regions="eu", nodes=1))
+        folder = Path(cluster.root) / "backups"
+        restart()
+        restart()
+        add(100)
+        self.atoll(cluster, "backup", "--to", folder)
+        cluster.kill("eu-1")
+        cluster.wipe("eu-1")
+        cluster.start("eu-1")
+        for _ in range(6):
+            add(1)
+            restart()
+
+        def totals(key):
+            add(0)
+            return cluster.atoll("inspect", key, "--json").count('"started"')
+
+        wait_until("the totals are folded", lambda: max(totals("k"), totals("k2")) <= 3)
+        self.assertIn("with --rebuilt", self.atoll(cluster, "restore", folder, "--yes", status=1)[1])
+        self.assertEqual(add(0), [6, 6])
+        for _ in range(2):
+            self.atoll(cluster, "restore", folder, "--yes", "--rebuilt")
+            self.assertEqual(add(0), [106, 106])
 
 
 @contextlib.contextmanager

@@ -11,6 +11,7 @@ tools_tests = executable('tools_test',
   'package_index_test.cc',
   'process_test.cc',
   'redis_users_test.cc',
+  'saved_number_test.cc',
   'topology_needs_test.cc',
   'topology_remarks_test.cc',
   dependencies: [backup_dep, catch_main_dep, dev_tools_dep, import_dep], override_options: batch_options)

@@ -5,6 +5,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/ensure.h"
+#include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/replica/partition.h"
@@ -196,8 +197,19 @@ class DumpWalk {
 
   void add(crdt::Piece&& piece) {
     piece.hash = hash_;
+    if (query_.shows_counters) show_counters(piece);
     work_ += kWorkOfItem * piece.items.size();
     bytes_ += page_.values.emplace_back(encode(piece)).size();
+  }
+
+  // The rows are the present ones, even if the piece is from a snapshot.
+  void show_counters(crdt::Piece& piece) const {
+    const auto is_sum = [](const crdt::PieceItem& item) { return !item.context.empty(); };
+    if (std::ranges::none_of(piece.items, is_sum)) return;
+    const crdt::KeyState key(partition_.data(), piece.key, crdt::KeyState::to_read);
+    const crdt::PieceType& type = crdt::piece_type(static_cast<crdt::Type>(piece.kind));
+    for (crdt::PieceItem& item : piece.items)
+      if (is_sum(item)) item.context = encode_counter(type.held(key, type.row_of(item.name)));
   }
 
   const NodeState& node_;

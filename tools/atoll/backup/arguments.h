@@ -31,7 +31,7 @@ struct Arguments {
 
   // atoll restore, export and import
   std::optional<uint64_t> before_ms;
-  bool dry_run = false, replace = false, deletes = false, yes = false;
+  bool dry_run = false, replace = false, deletes = false, yes = false, rebuilt = false;
   std::string lost_region;
   uint32_t wait_seconds = 30;
 

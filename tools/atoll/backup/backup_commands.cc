@@ -80,6 +80,9 @@ void register_restore(CLI::App& app, Globals& globals) {
       .add_option("--lost-region", arguments.lost_region,
                   "Do not wait for the increments of this region, which took the backup and is gone for good")
       ->type_name("NAME");
+  command.app.add_flag(
+      "--rebuilt", arguments.rebuilt,
+      "All regions have lost their disks since the backup, so add the saved numbers that nodes refuse");
   command.add_cluster_options();
 }
 

@@ -165,6 +165,8 @@ Status Loader::take_result(const JobPointer& job, const region::Response& respon
     job->put.mode = adding_mode(*job);
   } else if (*result == PutBackResult::expired && job->put.mode == PutBackMode::replace) {
     job->put.piece.items.clear();  // The replacement of the key has expired, so the key must be gone.
+  } else if (options_.is_rebuilt && drop_contexts(*job, response.values)) {
+    job->sibling_rounds += *result == PutBackResult::written ? 1 : 0;
   } else {
     return end_with(*job, *result, response);
   }
@@ -172,16 +174,26 @@ Status Loader::take_result(const JobPointer& job, const region::Response& respon
   return ok();
 }
 
+// Without a context, the whole number goes beneath the increments. Returns false if nothing has changed.
+bool Loader::drop_contexts(Job& job, const std::vector<Bytes>& names) {
+  bool has_changed = false;
+  for (crdt::PieceItem& item : job.put.piece.items)
+    if (std::ranges::count(names, item.name) > 0) has_changed |= !std::exchange(item.context, {}).empty();
+  return has_changed;
+}
+
 Status Loader::end_with(Job& job, PutBackResult result, const region::Response& response) {
   if (!response.values.empty()) {
     const bool is_string = job.put.piece.kind == crdt::Piece::Kind::string;
-    return refuse(job, "the saved number" +
-                           (is_string ? "" : " of \"" + printable(response.values.front()) + "\"") +
-                           " cannot be added to the increments that the cluster has. The sum would not be a "
-                           "valid integer, or the node "
-                           "cannot tell which of those increments the backup includes. `atoll export --from` "
-                           "prints the saved "
-                           "number, and --replace restores it without the later increments");
+    return refuse(
+        job, "the saved number" + (is_string ? "" : " of \"" + printable(response.values.front()) + "\"") +
+                 " cannot be added to the increments that the cluster has. The sum would not be a "
+                 "valid integer, or the node cannot tell which of those increments the backup includes. " +
+                 (options_.is_rebuilt ? ""
+                                      : "If all regions have lost their disks since the backup, run the same "
+                                        "command with --rebuilt. ") +
+                 "`atoll export --from` prints the saved number, and --replace restores it without the later "
+                 "increments");
   }
   const Fate fate = job.sibling_rounds > 0 ? Fate::written : fate_of(result);
   job.has_further_items = fate == Fate::equal && job.counted.value_or(fate) <= fate &&

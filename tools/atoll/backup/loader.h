@@ -44,6 +44,9 @@ class Loader {
     // the pieces are written conditionally, so that an attempt that a failover has lost stays lost.
     std::function<void(KeyView)> on_unanswered;
     std::function<void(KeyView)> on_update;  // Learns of each update that a node has confirmed.
+    // The cluster has none of the increments that the contexts name. Its nodes use the same incarnation
+    // numbers again, so they cannot always tell that.
+    bool is_rebuilt = false;
   };
 
   Loader(const Cluster& cluster, Options options, Meter& meter);
@@ -81,6 +84,7 @@ class Loader {
   void send(const JobPointer& job);
   Status take_result(const JobPointer& job, const region::Response& response);
   Status take_failure(const JobPointer& job, const region::Response& response);
+  static bool drop_contexts(Job& job, const std::vector<Bytes>& names);
   Status end_with(Job& job, crdt::PutBackResult result, const region::Response& response);
   Status refuse(Job& job, const std::string& reason);
   Status end(Job& job, Fate fate);

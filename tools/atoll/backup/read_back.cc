@@ -1,10 +1,14 @@
 #include "tools/atoll/backup/read_back.h"
 
 #include <algorithm>
+#include <unordered_map>
 #include <utility>
 
+#include "crdt/base/decimal.h"
+#include "crdt/deltas/context_codec.h"
 #include "tools/atoll/backup/dump.h"
 #include "tools/atoll/backup/plan.h"
+#include "tools/atoll/backup/saved_number.h"
 #include "tools/atoll/base/times.h"
 
 namespace atolldb::tools::backup {
@@ -34,14 +38,23 @@ struct ReadBack::Check {
   uint64_t until_ms = 0;
   uint64_t first_expiry_ms = UINT64_MAX, last_expiry_ms = 0;  // of its values
   std::vector<ItemHashes> items;
+  std::unordered_map<uint64_t, SavedNumber> numbers;  // by the hashes of the items' names
   size_t bytes = 0;
 
-  bool exists = false, has_other_type = false, has_other_content = false;
+  bool exists = false, has_other_type = false, has_other_content = false, has_wrong_counter = false;
   size_t items_found = 0;
 
   void note_expiry(uint64_t at_ms) {
     first_expiry_ms = std::min(first_expiry_ms, at_ms == 0 ? UINT64_MAX : at_ms);
     last_expiry_ms = std::max(last_expiry_ms, at_ms == 0 ? UINT64_MAX : at_ms);
+  }
+
+  void note_number(const crdt::PieceItem& item, uint64_t time_ms) {
+    if (item.values.empty() || !Decimal::parse(item.values.front().value)) return;
+    const crdt::PieceValue& value = item.values.front();
+    auto totals = item.context.empty() ? crdt::NamedContext() : crdt::decode_context(item.context, key);
+    const crdt::Hlc stamp = value.stamp != 0 ? crdt::Hlc{value.stamp} : crdt::Hlc::from_wall(time_ms);
+    if (totals) numbers[ItemHashes(item).name] = {value.value, stamp, std::move(*totals)};
   }
 
   void compare(const crdt::Piece& held) {
@@ -54,13 +67,18 @@ struct ReadBack::Check {
       const bool is_saved = saved != items.end() && saved->name == hashes.name;
       items_found += is_saved ? 1 : 0;
       has_other_content = has_other_content || !is_saved || saved->content != hashes.content;
+      if (item.context.empty() || has_other_type) continue;
+      const auto number = numbers.find(hashes.name);
+      const std::optional<crdt::Row> counter = region::decode_counter(item.context);
+      has_wrong_counter |= number != numbers.end() && counter && number->second.is_wrong_in(*counter);
     }
   }
 
-  bool is_equal() const { return !has_other_content && items_found == items.size(); }
+  bool is_equal() const { return !has_other_content && !has_wrong_counter && items_found == items.size(); }
 
   bool fails_duty(uint64_t expired_by_ms) const {
     if (items.empty()) return exists;
+    if (has_wrong_counter && first_expiry_ms > expired_by_ms) return true;
     if (duty == Duty::nothing || last_expiry_ms <= expired_by_ms) return false;
     if (duty == Duty::content && first_expiry_ms > expired_by_ms) return !is_equal();
     return !has_other_type && items_found < items.size();
@@ -121,6 +139,8 @@ void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
   }
   for (const crdt::PieceItem& item : piece.items) {
     next_->items.emplace_back(item);
+    if (sums_time_ms_ && duty != Duty::content && piece.kind != crdt::Piece::Kind::list)
+      next_->note_number(item, *sums_time_ms_);
     next_->bytes += item.name.size() + value_bytes(item);
     for (size_t i = 1; i < item.values.size() && piece.kind == crdt::Piece::Kind::string; ++i)
       next_->note_expiry(item.values[i].until_ms);
@@ -150,7 +170,7 @@ Status ReadBack::end_key() {
 
 void ReadBack::read(const CheckPointer& check, Bytes cursor) {
   const Key& key = check->key;
-  read_page(index_of(key), {std::move(cursor), key.bytes(), key.database(), 1},
+  read_page(index_of(key), {std::move(cursor), key.bytes(), key.database(), 1, !check->numbers.empty()},
             [this, check](region::DumpPage&& page) {
               for (const crdt::Piece& piece : page.pieces)
                 if (piece.key == check->key && piece.state == crdt::Piece::State::shown)

@@ -207,13 +207,15 @@ class Restore {
   Result<Tally> write() {
     Meter meter("restoring", arguments_.rate);
     const uint64_t time_ms = std::min(header().began_ms, wall_now_ms());
+    if (is_same_cluster()) read_back_.check_counters(time_ms);
     Loader loader(cluster_,
                   {arguments_.replace,
                    is_same_cluster(),
                    token_,
                    time_ms,
                    {},
-                   [this](KeyView key) { read_back_.note_update(key); }},
+                   [this](KeyView key) { read_back_.note_update(key); },
+                   arguments_.rebuilt},
                   meter);
     const auto skipped =
         load(source(), survey_, loader, meter, [this](KeyView key) { return must_send(key); });
