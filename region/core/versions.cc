@@ -106,8 +106,12 @@ void Versions::judge_protection() {
   Protection& protection = configurations_.protection();
   std::vector<NodeNumber> peers;
   for (const auto& [node, peer] : peers_.all()) peers.push_back(node);
-  protection.judge(peers);
   const DeclaredProtection& own = protection.declared();
+  const Protections was_required = own.memory.required;
+  protection.judge(peers);
+  const auto ended = static_cast<Protections>(was_required & ~own.memory.required & ~own.memory.waived);
+  for (const std::string& name : names_of_protections(ended))
+    node_.note(LogLevel::warn, "no node has this protection any more protection=" + name);
   if (std::exchange(told_protection_, own) != own) tell_again();
   if (kept_protection_ != own.memory && node_.host.keep_protection(own.memory)) kept_protection_ = own.memory;
   log_refusal_of_clients();

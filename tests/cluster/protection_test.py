@@ -75,14 +75,24 @@ class ProtectionTest(ClusterTest):
             wait_until("all nodes remember that users are required",
                        lambda: all(os.path.exists(site.path(name, "protection")) for name in NODES))
             self.check_request_that_waits_for_the_start(site, file)
-            for name in NODES:  # A deployment has lost the settings of all nodes.
+            site.kill(*NODES)
+            for name in NODES[:2]:  # The third node may still have users.
                 site.start(name, file)
-            for name in NODES:
+            for name in NODES[:2]:
                 self.assert_refuses(site, name, "no users file")
-
+            site.start("eu-3", file)
             for name in NODES:
-                site.start(name, file, "--allow-unprotected")
+                self.wait_until_open(site, name)
+            site.kill("eu-3")
+            site.start("eu-1", file)
             self.wait_until_open(site, "eu-1")
+
+    def test_the_only_node_of_a_cluster_may_drop_its_users(self):
+        with Installation() as site:
+            site.make_users_and_certificate()
+            file = site.topology("topology.toml", "eu-1")
+            site.start("eu-1", file, *BOTH)
+            site.atoll("set", "card", "private", "--deadline", "60000", *KEY)
             site.start("eu-1", file)
             self.wait_until_open(site, "eu-1")
 

@@ -31,6 +31,7 @@ test('model forms', python, args: [files('forms_model.py')], suite: specificatio
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
 test('model moves', python, args: [files('move_model.py')], suite: specifications, timeout: 120)
 test('model pub/sub', python, args: [files('pubsub_model.py')], suite: specifications, timeout: 120)
+test('model protection', python, args: [files('protection_model.py')], suite: specifications, timeout: 120)
 test('model repair', python, args: [files('repair_model.py')], suite: specifications, timeout: 120)
 test('model difference', python, args: [files('difference_model.py')], suite: specifications, timeout: 300)
 

@@ -85,6 +85,19 @@ TEST_CASE("protection: a node that hears nobody, its disk remembers", "[region]"
   CHECK(cluster.refusing() == Refusing{1});
 }
 
+TEST_CASE("protection: taken from all nodes, they serve, and it can be introduced again", "[region]") {
+  ProtectedCluster cluster(kNeedsUsers);
+  for (const uint16_t node : {1, 2, 3}) cluster.stop(node);
+  cluster.start(1, 0, GENERATE(false, true));
+  CHECK(cluster.refusing() == Refusing{1});
+  cluster.start(2, 0);
+  CHECK(cluster.refusing() == Refusing{1, 2});
+  cluster.start(3, 0);
+  CHECK(cluster.refusing().empty());
+  cluster.start(1, kNeedsUsers);
+  CHECK(cluster.refusing().empty());
+}
+
 TEST_CASE("protection: a waiver counts for its own node, until no node has the protection", "[region]") {
   ProtectedCluster cluster(kNeedsUsers);
   cluster.start(1, 0, false, true);

@@ -59,7 +59,6 @@ Protection::Survey Protection::survey(const std::vector<NodeNumber>& peers) {
     if (!declared.is_said() && other.refuses_strangers) declared.has = kNeedsUsers;
     found.some_have |= declared.has;
     found.required |= declared.memory.required;
-    found.waived |= declared.memory.waived;
   }
   return found;
 }
@@ -69,24 +68,16 @@ void Protection::judge(const std::vector<NodeNumber>& peers) {
   const Survey found = survey(peers);
   const Protections lacks = except(kAllProtections, own_.has);
   ProtectionMemory& memory = own_.memory;
-  // Once the operator has taken a protection from all other nodes, it is not required of this node either.
-  if (found.is_complete)
-    memory.waived |= except(found.waived & (memory.required | found.required), found.some_have);
+  const Protections abandoned = found.is_complete ? except(lacks, found.some_have) : 0;
   memory.waived &= lacks;
-  // The operator may have changed the users file of all nodes while this node was stopped. Only its peers can
-  // tell, so the node does not hold its own memory against the file.
-  const auto forgotten =
-      static_cast<Protections>(memory.waived | (has_users_file_ ? lacks & kOfUsersFile : 0));
   memory.required |= found.required;
   memory.required |= own_.has & found.all_have;
-  memory.required = except(memory.required, forgotten);
+  memory.required = except(memory.required, memory.waived | abandoned);
 
   if (peers.empty()) was_alone_ = kAllProtections;
-  unproven_ = except(lacks, memory.waived | was_alone_);
+  unproven_ = except(lacks, memory.waived | was_alone_ | abandoned);
   for (const auto& [peer, other] : others_) unproven_ = except(unproven_, other.was_open);
-  const auto demanded =
-      static_cast<Protections>(memory.required | found.required | (found.some_have & unproven_));
-  own_.missing = except(lacks & demanded, memory.waived);
+  own_.missing = lacks & (memory.required | (found.some_have & unproven_));
   own_.open = except(lacks, own_.missing);
 }
 

@@ -6,12 +6,15 @@
 //
 // - The protection is *required*: some node has seen that all nodes have it. Nodes remember that on their
 //   disks and tell each other, so it holds for a node that is cut off, and for several nodes that start
-//   together.
+//   together. The requirement ends when all nodes have declared that they lack the protection, because no
+//   node is then less protected than the others.
 // - A peer has the protection, and this process has never heard of a peer that serves without it. Nodes that
 //   are still running while a protection is introduced node by node have heard of such peers.
 //
 // The operator overrules both cases with a waiver. A node that refuses clients still works as a replica, so
 // that a mistake in its settings costs no quorum.
+//
+// tests/model/protection_model.py is the executable specification.
 
 #include <map>
 #include <optional>
@@ -60,7 +63,7 @@ class Protection {
     bool refuses_strangers = false;
   };
   struct Survey {
-    Protections some_have = 0, all_have = kAllProtections, required = 0, waived = 0;
+    Protections some_have = 0, all_have = kAllProtections, required = 0;
     bool is_complete = true;  // Every peer has declared its protections.
   };
 
