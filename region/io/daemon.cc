@@ -310,6 +310,7 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.region_id = daemon.self->region;
   out.make_token = [&tokens = *daemon.tokens](const Seen& seen) { return tokens.make(seen); };
   out.open_token = [&tokens = *daemon.tokens](BytesView token) { return tokens.open(token); };
+  out.predates_disks = [&daemon](const SeenIn& seen) { return daemon.engine->predates_disks(seen); };
   out.region_name = [&topology = daemon.topology](RegionId id) { return topology.region(id).name; };
   out.region_of = [&revision = daemon.revision](NodeNumber node) { return revision.region_name_of(node); };
   out.scripts = daemon.scripts;

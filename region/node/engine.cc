@@ -421,6 +421,9 @@ std::string Engine::status() const {
                      impl_->departures, impl_->cuts, impl_->broker);
 }
 bool Engine::takes_transactions() const { return region::takes_transactions(impl_->node.state()); }
+bool Engine::predates_disks(const region::SeenIn& seen) const {
+  return impl_->node.state().predates_disks(seen);
+}
 Result<int64_t> Engine::audience(pubsub::Kind kind, BytesView channel) const {
   return impl_->broker.audience(kind, channel);
 }

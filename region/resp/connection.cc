@@ -441,7 +441,7 @@ void Connection::prepare(region::Request& request, bool names_database) const {
 }
 
 void Connection::heard(Slot& slot, const region::Response& response) {
-  region::join(session_.seen, {node_.region_id, response.seen});
+  if (!session_.has_lost_history) region::join(session_.seen, {node_.region_id, response.seen});
   if (response.behind && (!slot.behind || slot.behind->ms < response.behind->ms))
     slot.behind = response.behind;
 }

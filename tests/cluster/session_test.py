@@ -166,10 +166,14 @@ class OwnRegion(ClusterTest):
         self.assertEqual(self.continuing(cluster, self.write(cluster, "old"), "FAIL").call("GET", "k"), b"old")
         for command in ("GET", "k"), ("MGET", "k", "other"), ("SET", "k", 1):
             self.assertIn("lost all of its disks", str(self.continuing(cluster, lost, "FAIL").call(*command)))
-        client = self.continuing(cluster, lost)
-        for _ in range(2):
-            self.assertEqual(client.call("GET", "k"), b"old")
-            self.assertEqual(client.call("ATOLL.TOKEN", "BEHIND"), [b"eu", None])
+        current = self.write(cluster, "old")
+        pooled = self.continuing(cluster, current)
+        for token, behind in (lost, [b"eu", None]), (current, None), (lost, [b"eu", None]):
+            pooled.raw(pooled.encode("GET", "k") + pooled.encode("ATOLL.TOKEN", token))
+            self.assertEqual([pooled.read(), pooled.read()], [b"old", "OK"])
+            for _ in range(2):
+                self.assertEqual(pooled.call("GET", "k"), b"old")
+                self.assertEqual(pooled.call("ATOLL.TOKEN", "BEHIND"), behind)
 
     def test_a_token_of_the_own_region_leaves_small_quorums_available(self):
         cluster = self.enterContext(Cluster(regions="eu"))

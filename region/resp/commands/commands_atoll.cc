@@ -96,6 +96,19 @@ std::optional<region::OnBehind> on_behind_of(BytesView word) {
   return std::nullopt;
 }
 
+// A pooled connection may have seen a region after that region lost its disks. The connection's later
+// timestamp would hide the loss from the token's session.
+void continue_session(Session& session, const region::Seen& token, const Node& node) {
+  for (const region::SeenIn& seen : token) {
+    const bool is_lost = node.predates_disks(seen);
+    if (is_lost)
+      std::erase_if(session.seen, [&](const region::SeenIn& own) { return own.region == seen.region; });
+    if (seen.region == node.region_id) session.has_lost_history = is_lost;
+    region::join(session.seen, seen);
+    session.continued = true;
+  }
+}
+
 // ATOLL.TOKEN, ATOLL.TOKEN BEHIND, ATOLL.TOKEN [token] [WAIT|STALE|FAIL]
 void token(Call& call) {
   const auto& words = call.words;
@@ -110,8 +123,7 @@ void token(Call& call) {
     if (!bytes) return call.reply.error("ERR found no token, expected a token that ATOLL.TOKEN returned");
     const auto seen = call.node.open_token(*bytes);
     if (!seen) return call.reply.error("ERR " + seen.error().message);
-    region::join(call.session.seen, *seen);
-    if (!seen->empty()) call.session.continued = true;
+    continue_session(call.session, *seen, call.node);
   }
   if (choice) call.session.on_behind = *choice;
   call.reply.ok();

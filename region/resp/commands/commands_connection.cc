@@ -34,7 +34,7 @@ void reset(Call& call) {
   call.session.name.clear();
   call.session.r = call.session.w = call.session.database = 0;
   call.session.seen.clear();
-  call.session.continued = false;
+  call.session.continued = call.session.has_lost_history = false;
   call.session.on_behind = region::OnBehind::wait;
   call.reply.simple("RESET");
 }

@@ -49,7 +49,8 @@ struct Session {
   std::unique_ptr<Subscriber> subscriber;  // while it has subscriptions
   // What it was answered at, here and, where it has continued a token, in other regions before.
   region::Seen seen;
-  bool continued = false;  // true once the client has passed a token; requests then carry `seen`
+  bool continued = false;         // true once the client has passed a token; requests then carry `seen`
+  bool has_lost_history = false;  // The latest token is from before this region lost its disks.
   region::OnBehind on_behind = region::OnBehind::wait;
   std::optional<region::Behind> behind;  // of the last answer
 };
@@ -101,6 +102,8 @@ struct Node {
   RegionId region_id{};
   std::function<Bytes(const region::Seen&)> make_token;
   std::function<Result<region::Seen>(BytesView)> open_token;
+  // Whether a session has seen a region before that region lost all of its disks.
+  std::function<bool(const region::SeenIn&)> predates_disks = [](const region::SeenIn&) { return false; };
   std::function<std::string(RegionId)> region_name;
   std::function<std::string(NodeNumber)> region_of;  // the name of a node's region
 };
