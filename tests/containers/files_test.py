@@ -161,6 +161,13 @@ class Files(unittest.TestCase):
         self.done("kubernetes", "shop")
         self.assertNotEqual(self.template(), before)
 
+    def test_unguarded_updates_need_only_the_objects_of_older_kubernetes_versions(self):
+        self.assertIn("older-versions", self.done("kubernetes", "shop", "--regions", "eu"))
+        self.assertIn("does not wait", self.done("kubernetes", "shop", "--updates", "unguarded"))
+        self.assertEqual({kind for kind, _ in self.objects()},
+                         {"ConfigMap", "Secret", "Service", "PodDisruptionBudget", "StatefulSet"})
+        self.assertEqual(self.objects()["StatefulSet", "atoll-eu"]["spec"]["updateStrategy"]["type"], "RollingUpdate")
+
     def test_other_volumes_need_new_stateful_sets(self):
         self.done("kubernetes", "shop", "--regions", "eu", "--storage", "1Ti")
         self.done("kubernetes", "shop", "--storage", "1024Gi")

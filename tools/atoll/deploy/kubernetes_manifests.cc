@@ -280,7 +280,7 @@ std::string storage_class_line(const std::string& storage_class, size_t indent) 
 std::string region_manifest(const RegionObjects& objects, const KubernetesOptions& options) {
   const Placeholders values = shared_placeholders(objects, options);
   std::string out(kManifestMark);
-  if (options.updates_automatically()) out += update_guard_objects(values);
+  if (options.guards_updates()) out += update_guard_objects(values);
   if (options.clients != kOptionOff) out += network_policy_object(options, values);
   if (objects.is_anchored(options)) out += anchor_objects(objects, values);
   if (options.has_backups()) out += backup_objects(objects, options, values);

@@ -122,8 +122,8 @@ Status KubernetesOptions::check() const {
     return wrong_option("context", context, "a kubectl context such as prod-{region}");
   if (!is_label_key(zone_label))
     return wrong_option("zone-label", zone_label, "a label such as example.com/rack");
-  if (!updates_automatically() && updates != "manual")
-    return wrong_option("updates", updates, "automatic or manual");
+  if (updates != "automatic" && updates != "unguarded" && updates != "manual")
+    return wrong_option("updates", updates, "automatic, unguarded or manual");
   if (has_backups() && !gibibytes_of(backup))
     return wrong_option("backup", backup, "a size such as 100Gi, or none");
   if (!backup_class.empty() && !is_dns_name(backup_class))

@@ -35,7 +35,8 @@ struct KubernetesOptions {
   bool has_separate_clusters() const;
   // The kubectl context of a region, or an empty text for the current context.
   std::string context_of(const std::string& region) const;
-  bool updates_automatically() const { return updates == "automatic"; }
+  bool updates_automatically() const { return updates != "manual"; }
+  bool guards_updates() const { return updates == "automatic"; }
   bool has_backups() const { return backup != kOptionOff; }
 };
 
@@ -60,7 +61,7 @@ inline constexpr std::array<KubernetesOption, 13> kKubernetesOptions{{
     {"zone-label", &KubernetesOptions::zone_label, kOptionOff,
      "The label that gives the zone of a machine; --zones sets it to topology.kubernetes.io/zone", 2},
     {"updates", &KubernetesOptions::updates, "automatic",
-     "Whether Kubernetes replaces outdated pods, which needs admission policies: automatic or manual", 2},
+     "How outdated pods are replaced: automatic (needs Kubernetes 1.31), unguarded or manual", 2},
     {"clients", &KubernetesOptions::clients, kOptionOff,
      "Add a NetworkPolicy that admits clients only from these namespaces, separated by commas", 2},
     {"peers", &KubernetesOptions::peers, kOptionOff,

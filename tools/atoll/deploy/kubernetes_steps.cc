@@ -166,7 +166,15 @@ std::string kubernetes_warnings(const KubernetesCluster& cluster, const SharedFi
         "this command without --allow-unprotected, and apply the manifests again.\n";
   if (options.clients == kOptionOff) text += "The manifests have no NetworkPolicy. --clients adds one.\n";
   if (!options.has_backups()) text += "The manifests have no backup job. --backup adds one.\n";
-  if (!options.updates_automatically())
+  if (options.guards_updates())
+    text +=
+        "The manifests need Kubernetes 1.31. For older versions, see "
+        "docs/kubernetes.md#older-versions-of-kubernetes\n";
+  else if (options.updates_automatically())
+    text +=
+        "An update does not wait for a pod that is down, so apply the manifests only while all pods are "
+        "ready.\n";
+  else
     text +=
         "Pods keep their image and settings until you replace them: see docs/kubernetes.md#manual-updates\n";
   if (options.has_separate_clusters() && options.context == kOptionOff)
