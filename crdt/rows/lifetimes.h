@@ -48,7 +48,7 @@ class Lifetimes {
     // True if the time comes from timers whose writers had not seen the value, and the value's writer had
     // expected a later time. The removal of such a value writes a journal record.
     bool is_concurrent = false;
-    // Of a total: the increments from earlier lives that have expired, and when they have expired.
+    // A total can include increments from earlier lives. These fields give their sum and their expiry time.
     std::optional<Baseline> expired_sum = {};
     uint64_t expired_sum_ms = 0;
   };

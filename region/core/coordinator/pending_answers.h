@@ -31,7 +31,7 @@ struct PendingAnswer {
   uint32_t sloppy_copies = 0;
   storage::LogPosition logged_at;
   crdt::Hlc raised;  // it depends on a deadline that has passed: W logs have a stamp at that time or above
-  Epoch entered;     // Of a read: this node's synced log has to say that the epoch has entered (rule 12).
+  Epoch entered;     // A read waits until the synced log says that this epoch has entered (rule 12).
   // It needs other replicas to confirm the epoch, so that `r` answer for it at the least; and the round that
   // asks for them; 0: not asked yet.
   bool confirm = false;

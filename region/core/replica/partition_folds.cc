@@ -1,5 +1,6 @@
-// What a replica does about floors (rules 38 and 39 of docs/internals/replication.md). A fold is merged like
-// any other update. Its fillers have no keys, so they are settled in bulk, like the updates of an exchange.
+// A replica merges folds, and empties a partition that an outdated disk may have spoiled (rules 21, 38 and 39
+// of docs/internals/replication.md). A fold is merged like any other update. Its fillers have no keys, so
+// they are settled in bulk, like the updates of an exchange.
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/floors.h"
