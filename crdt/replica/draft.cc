@@ -222,8 +222,8 @@ Part Draft::part_for(const Part& seen) const {
     // A value that was written with an expiry time in the past must not get the draft's later timer.
     if (!is_own(l.dot) || (part.name.tag == RowTag::string && l.until_ms <= data_->time())) continue;
     insert_sorted(part.live, std::move(l));
-    part.subject = row.subject;
   }
+  if (!part.live.empty()) part.subject = std::move(row.subject);
   return part;
 }
 

@@ -11,7 +11,6 @@ namespace {
 
 constexpr size_t kSeekRows = 16, kBytesOfRow = 1024;  // a seek, or so many bytes, cost as much as these rows
 constexpr size_t kCountFields = 5;
-constexpr size_t kRenewedRowsMax = 32'768;  // in all collections of a partition
 
 BytesView collection_of(BytesView row_key) { return row_key.substr(0, row_key.size() - sizeof(RowId)); }
 BytesView prefix_of(BytesView collection) { return collection.substr(0, collection.size() - 1); }
@@ -49,28 +48,59 @@ void ItemCounts::Count::add(const Row& row) {
 // -- reading
 
 std::optional<uint64_t> ItemCounts::count(const Replica& replica, BytesView prefix, RowTag tag) {
-  if (replica.dated_ && replica.lifetimes(prefix).items_ended_at() != 0) return std::nullopt;
+  if (replica.dated_ && replica.lifetimes(prefix).items_ended_at() != 0) {
+    const std::shared_ptr<NewLife> life = new_life(replica, prefix, tag);
+    if (life == nullptr || !life->is_exact(replica.lifetimes(prefix))) return std::nullopt;
+    replica.time_.passed = std::max(replica.time_.passed, life->from_ms());
+    return life->size();
+  }
   const Bytes collection = tag_begin(prefix, tag);
   const Count count = complete_count(replica, collection);
   if (!none_has_expired(replica, collection, count)) return std::nullopt;
   return static_cast<uint64_t>(count.items);
 }
 
-std::optional<std::vector<RowName>> ItemCounts::unexpired_rows(const Replica& replica, BytesView prefix,
-                                                               RowTag tag) {
+std::shared_ptr<NewLife> ItemCounts::new_life(const Replica& replica, BytesView prefix, RowTag tag) {
+  if (!replica.dated_ || replica.sweep_of(prefix) != nullptr) return nullptr;
+  const Bytes collection = tag_begin(prefix, tag);
+  if (base_ != nullptr) return drafted_life(collection);
+  const uint64_t ended_ms = counts_.contains(collection) ? replica.lifetimes(prefix).items_ended_at() : 0;
+  if (ended_ms == 0) return nullptr;
+  if (auto life = lives_.find(collection); life && life->from_ms() >= ended_ms) return life;
+
+  const std::shared_ptr<const ItemWrites> writes = writes_of(replica, collection);
+  if (!counts_.contains(collection)) return nullptr;
+  const bool is_empty = writes->renewed_ms < ended_ms;
+  lives_.put(collection, std::make_shared<NewLife>(tag, ended_ms, is_empty ? *writes : ItemWrites()));
+  const auto visit = [&](BytesView key, BytesView bytes) {
+    return lives_.note_row(collection, name_in(key).id, stored_item(nullptr, key, bytes));
+  };
+  if (!is_empty) replica.rows_.walk_live(prefix, collection, tag_end(prefix, tag), std::cref(visit));
+  return lives_.find(collection);
+}
+
+// A draft copies the index of its base before it changes the first item. It cannot get an index later.
+std::shared_ptr<NewLife> ItemCounts::drafted_life(BytesView collection) {
+  std::shared_ptr<NewLife> life = lives_.find(collection);
+  if (life != nullptr || counts_.contains(collection)) return life;
+  if (auto stored = base_->counts_.new_life(*base_, prefix_of(collection), tag_of(collection)))
+    lives_.put(collection, std::make_shared<NewLife>(std::move(stored)));
+  return lives_.find(collection);
+}
+
+bool ItemCounts::have_expired(const Replica& replica, BytesView prefix, RowTag tag) {
   const Bytes collection = tag_begin(prefix, tag);
   const auto stored =
       base_ != nullptr ? base_->counts_.writes_of(*base_, collection) : writes_of(replica, collection);
-  std::vector<RowName> rows;
-  for (const ItemWrites* writes : {stored.get(), static_cast<const ItemWrites*>(&drafted_)}) {
-    if (!replica.lifetimes(prefix).have_expired(writes->rest())) return std::nullopt;
-    const auto before = std::ssize(rows);
-    std::ranges::copy_if(writes->renewed(), std::back_inserter(rows),
-                         [tag](const RowName& name) { return name.tag == tag; });
-    std::inplace_merge(rows.begin(), rows.begin() + before, rows.end());
-  }
-  rows.erase(std::unique(rows.begin(), rows.end()), rows.end());
-  return rows;
+  const Lifetimes& of_key = replica.lifetimes(prefix);
+  return of_key.have_expired(*stored) && of_key.have_expired(drafted_);
+}
+
+bool ItemCounts::may_outlive(BytesView prefix, RowTag tag, const Timer& timer) const {
+  if (base_ != nullptr) return drafted_.may_outlive(timer) || base_->counts_.may_outlive(prefix, tag, timer);
+  const auto at = counts_.find(tag_begin(prefix, tag));
+  if (at == counts_.end() || at->second.stage != Stage::complete) return true;
+  return at->second.writes == nullptr || at->second.writes->may_outlive(timer);
 }
 
 // A collection that is small, or was counted before the last restart, is walked.
@@ -81,19 +111,6 @@ std::shared_ptr<const ItemWrites> ItemCounts::writes_of(const Replica& replica, 
   advance(replica, collection, count, SIZE_MAX);
   keep(collection, count);
   return count.writes;
-}
-
-void ItemCounts::describe(ItemWrites& writes, BytesView row_key, const Row& row) {
-  if (!writes.add(name_in(row_key), row) || ++renewed_rows_ <= kRenewedRowsMax) return;
-  renewed_rows_ = 0;
-  for (const auto& [collection, count] : counts_)
-    if (count.writes) renewed_rows_ += count.writes->renewed().size();
-  if (renewed_rows_ + kRenewedRowsMax / 8 <= kRenewedRowsMax && writes.renewed().size() < kRenewedRowsMax)
-    return;
-  renewed_rows_ = 0;
-  writes.forget_renewed();
-  for (auto& [collection, count] : counts_)
-    if (count.writes) count.writes->forget_renewed();
 }
 
 std::vector<Bytes> ItemCounts::at_least(int64_t items) const {
@@ -148,7 +165,7 @@ size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& 
     if (sweep != nullptr || is_dated(bytes) || count.writes) {
       const Row row = stored_item(sweep, key, bytes);
       count.add(row);
-      if (count.writes) describe(*count.writes, key, row);
+      if (count.writes) count.writes->add(row);
     } else {
       count.items += holds_live(bytes) ? 1 : 0;
     }
@@ -177,7 +194,11 @@ size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& 
 
 void ItemCounts::note_change(const Replica& replica, const Change& change) {
   const BytesView collection = collection_of(change.row_key);
-  if (base_ != nullptr && replica.dated_) describe(drafted_, change.row_key, change.row);
+  if (base_ != nullptr && replica.dated_) {
+    drafted_.add(change.row);
+    drafted_life(collection);
+  }
+  if (!lives_.empty()) lives_.note_row(collection, name_in(change.row_key).id, change.row);
   auto at = counts_.find(collection);
   if (at == counts_.end()) {
     if (base_ == nullptr) {
@@ -189,7 +210,7 @@ void ItemCounts::note_change(const Replica& replica, const Change& change) {
   }
   Count& count = at->second;
   if (count.stage == Stage::counting && change.row_key > count.cursor) return;
-  if (count.writes) describe(*count.writes, change.row_key, change.row);
+  if (count.writes) count.writes->add(change.row);
   if (change.first_deadline_before != kNever && change.first_deadline_before <= count.first_deadline)
     count.deadline_may_be_later = true;
   if (const Sweep* sweep = replica.sweep_of(prefix_of(collection))) {
@@ -224,6 +245,7 @@ void ItemCounts::begin_count(BytesView collection) {
 }
 
 void ItemCounts::restart(BytesView collection) {
+  lives_.drop(collection);
   counts_.insert_or_assign(Bytes(collection),
                            Count{.writes = base_ == nullptr ? std::make_shared<ItemWrites>() : nullptr});
   unfinished_.emplace(collection);
@@ -237,12 +259,15 @@ void ItemCounts::keep(BytesView collection, const Count& count) {
   while (counts_.size() - unfinished_.size() >= kCountsMax) {
     counted_from_ *= 2;
     std::erase_if(counts_, [this](const auto& one) {
-      return one.second.stage == Stage::complete && one.second.items < counted_from_;
+      const bool is_small = one.second.stage == Stage::complete && one.second.items < counted_from_;
+      if (is_small) lives_.drop(one.first);
+      return is_small;
     });
   }
 }
 
 void ItemCounts::forget(BytesView collection) {
+  lives_.drop(collection);
   if (const auto at = counts_.find(collection); at != counts_.end()) counts_.erase(at);
   if (const auto at = unfinished_.find(collection); at != unfinished_.end()) unfinished_.erase(at);
   if (counts_.size() < kCountsMax / 4) counted_from_ = kCountedFrom;

@@ -19,6 +19,7 @@
 
 #include "crdt/base/result.h"
 #include "crdt/rows/item_writes.h"
+#include "crdt/rows/new_lives.h"
 #include "crdt/rows/row.h"
 
 namespace atolldb::crdt {
@@ -35,9 +36,13 @@ class ItemCounts {
   // count is not complete yet, this call completes it.
   std::optional<uint64_t> count(const Replica& replica, BytesView prefix, RowTag tag);
 
-  // For a collection with a timer that has passed: returns the only rows that may hold unexpired items, in
-  // row order. Returns nothing if any row may hold one, or if an expired item may need a journal record.
-  std::optional<std::vector<RowName>> unexpired_rows(const Replica& replica, BytesView prefix, RowTag tag);
+  // Returns the index of what was written to a large collection since its latest passed timer, or null. The
+  // index is built on demand, which takes a walk over the rows if such writes exist already.
+  std::shared_ptr<NewLife> new_life(const Replica& replica, BytesView prefix, RowTag tag);
+  // Whether it is certain that all items have expired, and that none of them needs a journal record.
+  bool have_expired(const Replica& replica, BytesView prefix, RowTag tag);
+  // Returns false if it is known without a walk that no item depends on the timer's anchor.
+  bool may_outlive(BytesView prefix, RowTag tag, const Timer& timer) const;
 
   // The collections that have so many items, or whose count is not complete.
   std::vector<Bytes> at_least(int64_t items) const;
@@ -50,6 +55,10 @@ class ItemCounts {
     uint64_t first_deadline_before;
   };
   void note_change(const Replica& replica, const Change& change);
+  // The key's string row is about to become `string`.
+  void note_timers(BytesView prefix, const Row& string) {
+    if (base_ == nullptr && !lives_.empty()) lives_.note_timers(prefix, string);
+  }
   // A clear in steps has excluded items of the key.
   void note_clear(BytesView prefix);
   // Rows of the leaf were found missing, or were replaced.
@@ -94,7 +103,7 @@ class ItemCounts {
   static bool none_has_expired(const Replica& replica, BytesView collection, const Count& count);
   size_t advance(const Replica& replica, BytesView collection, Count& count, size_t rows_max);
   std::shared_ptr<const ItemWrites> writes_of(const Replica& replica, BytesView collection);
-  void describe(ItemWrites& writes, BytesView row_key, const Row& row);
+  std::shared_ptr<NewLife> drafted_life(BytesView collection);
   size_t survey(const Replica& replica, size_t rows_max);
   void begin_count(BytesView collection);
   void restart(BytesView collection);
@@ -105,7 +114,7 @@ class ItemCounts {
   std::set<Bytes, std::less<>> unfinished_;  // the collections whose stage is `counting`
   int64_t counted_from_ = kCountedFrom;
   std::optional<Bytes> survey_from_;  // the rows from this key on have not been surveyed
-  size_t renewed_rows_ = 0;           // at least the number of rows that all ItemWrites list
+  NewLives lives_;                    // only of collections that have a count
   const Replica* base_ = nullptr;
   ItemWrites drafted_;  // the writes of a draft
 };

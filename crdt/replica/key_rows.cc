@@ -21,7 +21,9 @@ std::optional<Row> KeyRows::get(const RowName& row_name) const {
 }
 
 template <bool kBack>
-void KeyRows::walk_range(RowTag tag, const Bytes& begin, const Rows::Visitor& visit) const {
+void KeyRows::walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
+  Bytes begin = tag_begin(prefix_, tag);
+  if (!after.empty()) begin.append(after).push_back('\0');
   Rows& rows = replica_.rows_;
   const bool dated = replica_.dated_;
   const Bytes end = tag_end(prefix_, tag);
@@ -38,34 +40,34 @@ void KeyRows::walk_range(RowTag tag, const Bytes& begin, const Rows::Visitor& vi
     if (!strip(item, row)) return visit(key, bytes);
     return row.empty() || visit(key, encode(row, item));
   };
-  const auto walk_listed = [&](const auto& names) {
-    Bytes bytes;
-    const auto ends_walk = [&](const RowName& item) {
-      if (item.tag != tag) return false;
-      const Bytes key = row_key(prefix_, item);
-      return key >= begin && rows.get(key, bytes) && !visit_counting(key, bytes);
-    };
-    static_cast<void>(kBack ? std::any_of(names.rbegin(), names.rend(), ends_walk)
-                            : std::any_of(names.begin(), names.end(), ends_walk));
+  Bytes bytes;
+  const auto visit_listed = [&](const RowId& id) {
+    const Bytes key = row_key(prefix_, {tag, id});
+    return key < begin || !rows.get(key, bytes) || visit_counting(key, bytes);
   };
-  if (sweep != nullptr && sweep->live) return walk_listed(*sweep->live);
+  if (sweep != nullptr && sweep->live) {
+    const auto goes_on = [&](const RowName& item) { return item.tag != tag || visit_listed(item.id); };
+    static_cast<void>(kBack ? std::all_of(sweep->live->rbegin(), sweep->live->rend(), goes_on)
+                            : std::all_of(sweep->live->begin(), sweep->live->end(), goes_on));
+    return;
+  }
   if (const uint64_t ended_ms = dated ? lifetimes().items_ended_at() : 0; ended_ms != 0) {
-    if (const auto unexpired = replica_.counts_.unexpired_rows(replica_, prefix_, tag)) {
+    const std::shared_ptr<NewLife> life = replica_.counts_.new_life(replica_, prefix_, tag);
+    if (life != nullptr && life->lists_all(lifetimes())) {
       replica_.time_.passed = std::max(replica_.time_.passed, ended_ms);
-      return walk_listed(*unexpired);
+      return kBack ? life->walk_ids_back(std::cref(visit_listed))
+                   : life->walk_ids(after, std::cref(visit_listed));
     }
   }
   walk_live(std::cref(visit_counting));
 }
 
 void KeyRows::walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
-  Bytes begin = tag_begin(prefix_, tag);
-  if (!after.empty()) begin.append(after).push_back('\0');
-  walk_range<false>(tag, begin, visit);
+  walk_range<false>(tag, after, visit);
 }
 
 void KeyRows::walk_items_back(RowTag tag, const Rows::Visitor& visit) const {
-  walk_range<true>(tag, tag_begin(prefix_, tag), visit);
+  walk_range<true>(tag, {}, visit);
 }
 
 bool KeyRows::has_items(RowTag tag) const {
@@ -93,6 +95,10 @@ std::optional<KeyRows::SortIndex> KeyRows::sort_index(RowTag tag) const {
   if (replica_.sweep_of(prefix_) != nullptr) return std::nullopt;
   const std::optional<uint64_t> count = replica_.counts_.count(replica_, prefix_, tag);
   if (!count) return std::nullopt;
+  if (replica_.dated_ && lifetimes().items_ended_at() != 0) {
+    const std::shared_ptr<NewLife> life = replica_.counts_.new_life(replica_, prefix_, tag);
+    return SortIndex{life->order(), *count, life};
+  }
   if (tree.size() == count) return SortIndex{std::move(tree), *count};
   note_broken_index();
   return std::nullopt;

@@ -4,6 +4,7 @@
 // Unless a function says otherwise, it returns rows *as they count*: without timers, without what has expired
 // at the replica's time, and without what a clear in steps has excluded.
 
+#include <memory>
 #include <optional>
 
 #include "crdt/base/result.h"
@@ -42,9 +43,10 @@ class KeyRows {
   struct SortIndex {
     SortTree tree;
     uint64_t size = 0;
+    std::shared_ptr<const void> owner = {};  // keeps the nodes of a tree in memory alive
   };
   // Returns the index of a sorted collection, if it holds exactly the items that count. It does not while
-  // some items have expired or a clear in steps runs, or if it is broken. Callers must not change the tree.
+  // single items have expired or a clear in steps runs, or if it is broken. Callers must not change the tree.
   std::optional<SortIndex> sort_index(RowTag tag) const;
   // Makes the next write of the key rebuild the index.
   void note_broken_index() const;
@@ -83,7 +85,7 @@ class KeyRows {
 
  private:
   template <bool kBack>
-  void walk_range(RowTag tag, const Bytes& begin, const Rows::Visitor& visit) const;
+  void walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit) const;
 };
 
 // Checks a position that a client has passed for walk_items(). Errc::invalid.

@@ -160,7 +160,9 @@ class Replica {
   // Removes what has expired by the replica's time. Requires: no coordinator can still extend such a TTL.
   Expired remove_expired(KeyView key, const Dot& dot);
   // Bounds the number of expired lives that a key keeps while removals have to wait (kExpiredLivesKept).
-  std::optional<Delta> remove_surplus_lives(KeyView key, const Dot& dot);
+  // The watermarks say up to when this replica has heard from each other region.
+  std::optional<Delta> remove_surplus_lives(KeyView key, const Dot& dot,
+                                            const std::vector<uint64_t>& watermarks_ms);
 
   // Takes the baselines that bear on no total from a row, if they are still those that Rows was told of.
   // Requires: nobody can need them any more (rule 13).
@@ -309,6 +311,7 @@ class Replica {
 
   struct At;  // a key, placed
   class AnyTime;
+  struct Dependents;
   class Removal;
   struct Remembered;  // what a plain operation needs to know of a key
   struct Pull {
@@ -335,7 +338,7 @@ class Replica {
   bool strip(BytesView prefix, const RowName& name, Row& row) const;
   bool is_awaited(const Row& string, const Dot& named) const;
   void keep_timers(const Row& string, const std::vector<Dot>& replaced, bool ends, Delta& delta) const;
-  bool holds_anchor(BytesView prefix, const TimerScope& scope) const;
+  static void leave_expired_item(const KeyState& key, Part& part);
   TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& replaced,
                             const Actor& own) const;
   bool keeps_expired() const;
@@ -343,6 +346,12 @@ class Replica {
   void continue_total(const KeyState& key, RowName name, Delta& delta) const;
   size_t record_expiry(const RowName& name, const Row& stored, const Live& l, Delta& delta) const;
   void remove_expired_with(const KeyState& key, Delta& delta) const;
+
+  // -- the anchors of timers (replica_anchors.cc)
+  bool holds_anchor(BytesView prefix, const TimerScope& scope) const;
+  static void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope);
+  Dependents find_dependents(const KeyState& key, const Timer& timer, const Delta& delta) const;
+  void keep_anchors(const KeyState& key, const Row& string, Delta& delta) const;
   void note_deadline(const At& at, const HeldRow& held);
 
   // -- merging (replica_merge.cc)

@@ -3,7 +3,6 @@
 // their updates, so that they leave expired values in place: the writer may not know that another coordinator
 // has extended the TTL. Only replica_removal.cc removes expired values.
 #include <algorithm>
-#include <tuple>
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/data_type.h"
@@ -15,8 +14,6 @@ namespace atolldb::crdt {
 
 namespace {
 
-// EXPIRE chooses its anchor among so many items.
-constexpr size_t kAnchorSample = 8;
 // The expired siblings that a row keeps between the first and the latest have at most so many bytes.
 constexpr size_t kExpiredSiblingBytesMax = 256U << 10;
 constexpr uint64_t kExpiryRecordMs = uint64_t{7} * 24 * 3'600'000;
@@ -79,40 +76,6 @@ std::optional<Int128> add_sums(Int128 a, Int128 b) {
   return pack_decimal_sum(sum);
 }
 
-// Returns the first dot that counts of a sibling or total.
-Dot first_dot(const Row& row, const Live& l) {
-  if (!l.is_total()) return l.dot;
-  const std::optional<Baseline> baseline = row.baseline_of(l.dot.actor);
-  return {l.dot.actor,
-          baseline && !baseline->is_folded() ? std::max(l.started, baseline->counter + 1) : l.started};
-}
-
-// The anchor should be a value that every concurrent delete has seen, so it is the oldest one. The values of
-// the timer's own actor come last, because they may not have left the node.
-void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
-  std::optional<std::tuple<bool, uint64_t, Dot>> best;
-  const auto consider = [&](const RowName& name, const Row& row) {
-    for (const Live& l : row.live) {
-      const Dot dot = first_dot(row, l);
-      const std::tuple age{dot.actor == own, dot.actor == own ? dot.counter : l.hlc.value, dot};
-      if (best && *best <= age) continue;
-      best = age;
-      scope.anchor_row = name;
-      scope.anchor = dot;
-    }
-  };
-  for (const HeldRow& total : key.totals()) consider(total.name, total.row);
-  if (key.has_value()) return;
-  size_t left = kAnchorSample;
-  const auto visit = [&](BytesView row_key, BytesView bytes) {
-    if (!holds_live(bytes)) return true;
-    const RowName name = name_in(row_key);
-    consider(name, decode_stored(name, bytes));
-    return --left > 0;
-  };
-  key.walk_items(find_collection(&Collection::type, key.type())->tag, {}, std::cref(visit));
-}
-
 bool has_passed_timers(const KeyRows& key) {
   const Lifetimes& of_key = key.lifetimes();
   return std::ranges::any_of(of_key.timers(), [&](const Timer& timer) { return !of_key.is_in_force(timer); });
@@ -132,14 +95,6 @@ void Replica::enter_key(BytesView prefix, const Row& string) const {
 Lifetimes& Replica::lifetimes(BytesView prefix) const {
   if (BytesView(time_.prefix) != prefix) enter_key(prefix, stored(prefix, string_row()));
   return time_.of_key;
-}
-
-bool Replica::holds_anchor(BytesView prefix, const TimerScope& scope) const {
-  if (scope.anchor.counter == 0) return false;
-  Row row = stored(prefix, scope.anchor_row);
-  strip_cleared(prefix, scope.anchor_row, row);
-  return std::ranges::any_of(
-      row.live, [&](const Live& l) { return first_dot(row, l) <= scope.anchor && scope.anchor <= l.dot; });
 }
 
 // A row as it counts now. True: it is not as it was stored.
@@ -263,6 +218,31 @@ void Replica::renew(const KeyState& key, const Row& string, bool begins, Delta& 
   if (!std::ranges::is_sorted(delta.parts, {}, &Part::name)) sort_parts(delta.parts);
 }
 
+// Makes the part of an item keep the item's expired values.
+void Replica::leave_expired_item(const KeyState& key, Part& part) {
+  if (part.context == Part::kNoContext) return;
+  const Row stored = key.stored(part.name);
+  const auto has_expired = [&](const Live& l) {
+    return key.lifetimes().has_passed(key.lifetimes().expiry_of(part.name.tag, stored, l).until_ms);
+  };
+  if (!is_item_with_value(part.name.tag)) {
+    // Such a part cannot leave dots standing, so it names the others.
+    part.context = Part::kNoContext;
+    part.extra = {};
+    for (const Live& l : stored.live)
+      if (!has_expired(l)) part.extra.insert(l.dot);
+    return;
+  }
+  leave_expired(key, stored, part);
+  for (const Live& l : stored.live) {
+    if (!l.is_total() || !has_expired(l)) continue;
+    let_stand(part, l.dot);
+    leave_expired_sum(key, stored, l.dot.actor, part);
+  }
+  // A part with dots is encoded without its row's id, which is derived from the subject.
+  if (!part.live.empty() && part.subject.empty()) part.subject = stored.subject;
+}
+
 void Replica::spare_expired(Delta& delta) const {
   if (!dated_ || !keeps_expired()) return;
   const KeyState key(*this, delta.key, KeyState::to_read);
@@ -275,17 +255,8 @@ void Replica::spare_expired(Delta& delta) const {
       });
     return;
   }
-  for (Part& part : delta.parts) {
-    if (!items_have_ended || !is_item_with_value(part.name.tag) || part.context == Part::kNoContext) continue;
-    const Row stored = key.stored(part.name);
-    leave_expired(key, stored, part);
-    for (const Live& l : stored.live) {
-      if (!l.is_total() || key.lifetimes().expiry_of(part.name.tag, stored, l).until_ms > time_.now_ms)
-        continue;
-      let_stand(part, l.dot);
-      leave_expired_sum(key, stored, l.dot.actor, part);
-    }
-  }
+  for (Part& part : delta.parts)
+    if (items_have_ended && is_item_with_value(part.name.tag)) leave_expired_item(key, part);
 }
 
 void Replica::date(Delta& delta, std::optional<uint64_t> until_ms, bool with_context) {
@@ -321,6 +292,7 @@ void Replica::date(Delta& delta, std::optional<uint64_t> until_ms, bool with_con
     remove_expired_with(key, delta);
   }
   keep_timers(string, replaced, overwrites && !timers_outlive_writes(), delta);
+  if (renews) keep_anchors(key, string, delta);
 }
 
 void Replica::add_timer(Delta& delta, uint64_t until_ms, Hlc hlc) const {

@@ -287,6 +287,7 @@ void Replica::store(const At& at, HeldRow& held) {
     waiting_.wait(held.row_key, {row.context.entries().back().actor, row.context.entries().back().last()});
   else if (!waiting_.empty())
     waiting_.remove(held.row_key);
+  if (held.name.tag == RowTag::string) counts_.note_timers(at.prefix, row);
   if (is_item(held.name.tag))
     counts_.note_change(*this, {held.row_key, row, held.digest.has_value(), held.first_deadline});
   if (is_item_with_value(held.name.tag) && !(held.present && canary(Canary::changed_field_not_named)))

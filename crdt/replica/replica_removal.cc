@@ -1,6 +1,7 @@
 // Builds the updates that remove expired values (rules 6 and 7 of tests/model/EXPIRY.md). Whether a removal
 // is safe yet is the decision of the coordinator, which chooses the replica's time accordingly.
 #include <algorithm>
+#include <tuple>
 
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/replica_impl.h"
@@ -45,6 +46,20 @@ uint64_t next_look(const KeyState& key, const Timer& timer, uint64_t now_ms) {
   const bool is_alone = key.type() == Type::none;
   if (!key.lifetimes().is_in_force(timer) || (is_alone && !timer.names.empty())) return now_ms + kLookAgainMs;
   return timer.until_ms;
+}
+
+// Returns the expiry times of the passed timers without names, in order. Concurrent timers of one life all
+// count with the latest time of that life.
+std::vector<uint64_t> ends_of_lives(const Lifetimes& of_key) {
+  std::vector<uint64_t> ends;
+  size_t life = 0;  // where the timers of the latest life begin
+  for (const Timer& timer : of_key.timers()) {
+    if (!timer.names.empty() || of_key.is_in_force(timer)) continue;
+    if (!ends.empty() && timer.since >= Hlc::from_wall(ends.back())) life = ends.size();
+    ends.push_back(std::max(ends.empty() ? 0 : ends.back(), timer.until_ms));
+    std::fill(ends.begin() + static_cast<ptrdiff_t>(life), ends.end(), ends.back());
+  }
+  return ends;
 }
 
 }  // namespace
@@ -103,8 +118,7 @@ class Replica::Removal {
   bool needs_no_item_records() const {
     return key_.lifetimes().items_ended_at() == 0 ||
            std::ranges::all_of(kCollections, [&](const Collection& one) {
-             const auto rows = replica_.counts_.unexpired_rows(replica_, key_.prefix(), one.tag);
-             return rows && rows->empty();
+             return replica_.counts_.have_expired(replica_, key_.prefix(), one.tag);
            });
   }
 
@@ -195,10 +209,8 @@ Replica::Expired Replica::remove_expired(KeyView name, const Dot& dot) {
   for (const Collection& one : kCollections) {
     if (!one.has_values || !key.has_item_rows() || key.type() != Type::none) continue;
     if (named_.find(tag_begin(key.prefix(), one.tag)) != nullptr) continue;  // Few of its items hold totals.
-    if (key.lifetimes().items_ended_at() != 0) {
-      const auto rows = counts_.unexpired_rows(*this, key.prefix(), one.tag);
-      if (!rows || !rows->empty()) continue;  // Some items may need journal records.
-    }
+    if (key.lifetimes().items_ended_at() != 0 && !counts_.have_expired(*this, key.prefix(), one.tag))
+      continue;  // Some items may need journal records.
     if (std::optional<Delta> portion = remove_portion_of_totals(key, one.tag, dot))
       return {std::move(portion), time_.now_ms + kNextPortionMs};
   }
@@ -208,22 +220,22 @@ Replica::Expired Replica::remove_expired(KeyView name, const Dot& dot) {
   return removal.finish();
 }
 
-// The first life stays, because a region that was cut off has most likely seen that life. The latest lives
-// stay, because an extension of their TTL may be on its way.
-std::optional<Delta> Replica::remove_surplus_lives(KeyView name, const Dot& dot) {
-  std::vector<uint64_t> ends;
-  uint64_t first_end = 0;
-  const Lifetimes& of_key = KeyRows(*this, name).lifetimes();
-  for (const Timer& timer : of_key.timers()) {
-    if (!timer.names.empty() || of_key.is_in_force(timer)) continue;
-    if (ends.empty() || timer.since < Hlc::from_wall(first_end))
-      first_end = std::max(first_end, timer.until_ms);
-    ends.push_back(timer.until_ms);
-  }
-  if (ends.size() < 2 * kExpiredLivesKept) return std::nullopt;
-  std::ranges::sort(ends);
+// A silent region can have extended only a life that it had heard of, which is most likely the life that
+// was current at the region's watermark. Those lives stay, and so does the first life. The latest lives stay,
+// because an extension of their TTL may be on its way. One call removes the longest run of other lives.
+std::optional<Delta> Replica::remove_surplus_lives(KeyView name, const Dot& dot,
+                                                   const std::vector<uint64_t>& watermarks_ms) {
   const KeyState key(*this, name, KeyState::to_read);
-  Removal removal(*this, key, dot, first_end, ends[ends.size() - kExpiredLivesKept]);
+  const std::vector<uint64_t> ends = ends_of_lives(key.lifetimes());
+  if (ends.size() < 2 * kExpiredLivesKept) return std::nullopt;
+  size_t first = 1, count = 0;  // the longest run
+  for (size_t i = 1, run = 0; i <= ends.size() - kExpiredLivesKept; ++i) {
+    const auto is_during_life = [&](uint64_t ms) { return ends[i - 1] <= ms && ms < ends[i]; };
+    run = std::ranges::any_of(watermarks_ms, is_during_life) ? 0 : run + 1;
+    if (run > count) std::tie(first, count) = std::pair(i + 1 - run, run);
+  }
+  if (count == 0) return std::nullopt;
+  Removal removal(*this, key, dot, ends[first - 1], ends[first + count - 1]);
   removal.take_values(kItemsOfRemoval);
   return removal.finish().delta;
 }

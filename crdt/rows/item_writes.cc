@@ -1,13 +1,12 @@
 #include "crdt/rows/item_writes.h"
 
 #include <algorithm>
-#include <utility>
 
 namespace atolldb::crdt {
 
 namespace {
 
-constexpr size_t kBoundsMax = 256, kBoundsOfActorMax = 4;
+constexpr size_t kBoundsOfActorMax = 4;
 
 bool covers(const ItemWrites::Bound& a, const ItemWrites::Bound& b) {
   return a.dot.actor == b.dot.actor && a.dot.counter >= b.dot.counter && a.until_ms >= b.until_ms;
@@ -15,8 +14,13 @@ bool covers(const ItemWrites::Bound& a, const ItemWrites::Bound& b) {
 
 }  // namespace
 
+bool ItemWrites::Bound::is_seen_by(const TimerScope& scope) const {
+  const DotSet::Entry* seen = scope.seen.find(dot.actor);
+  return seen != nullptr && seen->base >= dot.counter;
+}
+
 // An actor usually has two bounds: one for its values from before the key had a TTL, and one for the others.
-void ItemWrites::Summary::add(const Live& l) {
+void ItemWrites::add(const Live& l) {
   renewed_ms = std::max(renewed_ms, l.renewed_ms);
   const Bound added{l.dot, l.until_ms};
   if (!is_complete || std::ranges::any_of(bounds, [&](const Bound& bound) { return covers(bound, added); }))
@@ -32,29 +36,14 @@ void ItemWrites::Summary::add(const Live& l) {
   is_complete = bounds.size() <= kBoundsMax;
 }
 
-bool ItemWrites::add(const RowName& name, const Row& row) {
-  bool is_listed = false;
-  if (const auto at = std::ranges::lower_bound(renewed_, name);
-      row.live.empty() && at != renewed_.end() && *at == name)
-    renewed_.erase(at);
-  for (const Live& l : row.live) {
-    if (l.renewed_ms == 0) {
-      rest_.add(l);
-    } else if (const auto at = std::ranges::lower_bound(renewed_, name);
-               at == renewed_.end() || *at != name) {
-      if (renewed_.empty()) all_ = rest_;
-      renewed_.insert(at, name);
-      is_listed = true;
-    }
-    if (!renewed_.empty()) all_.add(l);
-  }
-  return is_listed;
+void ItemWrites::add(const Row& row) {
+  for (const Live& l : row.live) add(l);
 }
 
-void ItemWrites::forget_renewed() {
-  if (renewed_.empty()) return;
-  rest_ = std::exchange(all_, {});
-  renewed_ = std::vector<RowName>();
+bool ItemWrites::may_outlive(const Timer& timer) const {
+  return !is_complete || std::ranges::any_of(bounds, [&](const Bound& bound) {
+    return bound.until_ms > timer.until_ms && timer.scope && !bound.is_seen_by(*timer.scope);
+  });
 }
 
 }  // namespace atolldb::crdt

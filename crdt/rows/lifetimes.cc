@@ -44,6 +44,11 @@ void raise_baseline(RowTag tag, Row& row, const Actor& actor, const Baseline& ob
 
 bool timers_outlive_writes() { return canary(Canary::timer_outlives_write); }
 
+bool depends_on_anchor(const Timer& timer, const Live& l) {
+  return timer.scope && l.renewed_ms < timer.until_ms && timer.until_ms < l.until_ms &&
+         lived_at(timer.since, l) && !timer.scope->seen.contains(l.dot);
+}
+
 Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_anchor)
     : now_ms_(now_ms), timers_(string.timers), holds_anchor_(std::move(holds_anchor)) {
   for (const Live& l : string.live) {
@@ -61,12 +66,15 @@ Lifetimes::Lifetimes(const Row& string, uint64_t now_ms, HoldsAnchor holds_ancho
 Lifetimes::Reach Lifetimes::reach(size_t index, RowTag tag, const Live& l) const {
   const Timer& timer = timers_[index];
   if (!is_about(timer, tag, l)) return Reach::none;
-  const auto is_named = [&](const Sibling& one) { return lived_at(one.hlc, l) && names(timer, one.dot); };
+  const bool has_seen = timer.scope && timer.scope->seen.contains(l.dot);
+  const auto is_named = [&](const Sibling& one) {
+    return (has_seen || lived_at(one.hlc, l)) && names(timer, one.dot);
+  };
   if (!timer.names.empty() && std::ranges::none_of(siblings_, is_named)) return Reach::none;
-  if (timer.scope && timer.scope->seen.contains(l.dot)) return Reach::known;
+  if (has_seen) return Reach::known;
   if (timer.until_ms <= l.renewed_ms) return Reach::none;
   if (!timer.scope || timer.until_ms >= l.until_ms || canary(Canary::timer_takes_unseen)) return Reach::known;
-  return !timer.names.empty() || is_anchored(index) ? Reach::concurrent : Reach::none;
+  return !timer.names.empty() || is_anchored(index) ? Reach::concurrent : Reach::unanchored;
 }
 
 bool Lifetimes::is_anchored(size_t index) const {
@@ -77,18 +85,30 @@ bool Lifetimes::is_anchored(size_t index) const {
   return *anchored;
 }
 
-// The latest time wins. A timer of a new life skips the values that earlier timers had ended by then.
-std::optional<Lifetimes::Expiry> Lifetimes::given_by_timers(RowTag tag, const Live& l) const {
+// The latest time wins. A timer of a new life skips the values that earlier timers had ended by then. An
+// unanchored timer counts only if it ends after `shortened_to_ms`.
+std::optional<Lifetimes::Expiry> Lifetimes::latest_timer(RowTag tag, const Live& l,
+                                                         uint64_t shortened_to_ms) const {
   std::optional<Expiry> given;
   for (size_t i = 0; i < timers_.size(); ++i) {
     const Timer& timer = timers_[i];
     if (given && timer.scope && timer.scope->renews && !is_before(timer.since, given->until_ms)) continue;
     const Reach how = reach(i, tag, l);
-    if (how == Reach::none) continue;
+    if (how == Reach::none || (how == Reach::unanchored && timer.until_ms <= shortened_to_ms)) continue;
     if (!given) given = Expiry{0, true};
     given->until_ms = std::max(given->until_ms, timer.until_ms);
     given->is_concurrent = given->is_concurrent && how == Reach::concurrent;
   }
+  return given;
+}
+
+// A timer needs no anchor to extend a life that another timer has shortened. Otherwise the earlier of two
+// concurrent TTLs would end a part of the key.
+std::optional<Lifetimes::Expiry> Lifetimes::given_by_timers(RowTag tag, const Live& l) const {
+  std::optional<Expiry> given = latest_timer(tag, l, kNever);
+  const auto is_later = [&](const Timer& timer) { return timer.until_ms > given->until_ms; };
+  if (given && std::ranges::any_of(timers_, is_later))
+    given->until_ms = latest_timer(tag, l, given->until_ms).value_or(*given).until_ms;
   return given;
 }
 
@@ -166,7 +186,7 @@ uint64_t Lifetimes::items_ended_at() const {
   return latest;
 }
 
-bool Lifetimes::have_expired(const ItemWrites::Summary& items) const {
+bool Lifetimes::have_expired(const ItemWrites& items) const {
   const uint64_t ended_ms = items_ended_at();
   const auto may_extend = [&](const Timer& timer) {
     return timer.of_items && is_in_force(timer) &&
@@ -176,9 +196,7 @@ bool Lifetimes::have_expired(const ItemWrites::Summary& items) const {
   return std::ranges::all_of(items.bounds, [&](const ItemWrites::Bound& bound) {
     const auto has_ended_it = [&](const Timer& timer) {
       if (!timer.of_items || is_in_force(timer)) return false;
-      if (!timer.scope) return items.renewed_ms < timer.until_ms;
-      const DotSet::Entry* seen = timer.scope->seen.find(bound.dot.actor);
-      return seen != nullptr && seen->base >= bound.dot.counter;
+      return timer.scope ? bound.is_seen_by(*timer.scope) : items.renewed_ms < timer.until_ms;
     };
     return bound.until_ms <= ended_ms || std::ranges::any_of(timers_, has_ended_it);
   });

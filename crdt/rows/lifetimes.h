@@ -20,6 +20,9 @@ namespace atolldb::crdt {
 // False, except under the canary that lets the timer of a counter outlive a SET and take later increments.
 bool timers_outlive_writes();
 
+// Whether a timer without names reaches the value only while the key holds the timer's anchor.
+bool depends_on_anchor(const Timer& timer, const Live& l);
+
 class Lifetimes {
  public:
   // Reports whether the key still holds the anchor of a timer. It is called only for values that the timer's
@@ -41,7 +44,7 @@ class Lifetimes {
   // Returns the latest expiry time among the timers of items that have passed, or 0 if none has passed.
   uint64_t items_ended_at() const;
   // Whether all the summarized items have expired, and none of them needs a journal record.
-  bool have_expired(const ItemWrites::Summary& items) const;
+  bool have_expired(const ItemWrites& items) const;
 
   struct Expiry {
     uint64_t until_ms = kNever;
@@ -70,10 +73,12 @@ class Lifetimes {
     Hlc hlc;
     uint64_t until_ms = kNever, renewed_ms = 0;
   };
-  enum class Reach : uint8_t { none, known, concurrent };
+  // An `unanchored` timer would be `concurrent` if the key still held its anchor.
+  enum class Reach : uint8_t { none, known, concurrent, unanchored };
 
   bool is_anchored(size_t timer) const;
   Reach reach(size_t timer, RowTag tag, const Live& l) const;
+  std::optional<Expiry> latest_timer(RowTag tag, const Live& l, uint64_t shortened_to_ms) const;
   std::optional<Expiry> given_by_timers(RowTag tag, const Live& l) const;
   Expiry expiry_of_value(RowTag tag, const Live& l) const;
 

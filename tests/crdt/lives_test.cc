@@ -5,57 +5,10 @@
 
 #include "crdt/replica/draft.h"
 #include "crdt/types/lists/lists.h"
-#include "tests/crdt/site.h"
+#include "tests/crdt/key_writer.h"
 
 using namespace atolldb;
 using namespace atolldb::crdt;
-
-namespace {
-
-constexpr uint64_t kFirstEnd = 5'000, kExtendedEnd = 900'000;
-
-// A replica of the key "k" whose writes are completed as a coordinator completes them.
-struct KeyWriter {
-  explicit KeyWriter(uint16_t node)
-      : actor{NodeNumber{node}, 1, 7}, replica(PartitionId{0}, Site::placement(), rows) {}
-
-  Dot next() const { return {actor, counter + 1}; }
-  Hlc stamp() const { return {Hlc::from_wall(replica.time()).value + counter % 1'000}; }
-  Delta commit(const Delta& delta) {
-    Result<Delta> sent = decode_delta(encode(delta));
-    REQUIRE(sent);
-    ++counter;
-    replica.apply(*sent);
-    return std::move(*sent);
-  }
-  Delta write(Result<Mutation> made, std::optional<uint64_t> until_ms = {}) {
-    REQUIRE(made);
-    replica.date(made->update(), until_ms, false);
-    return commit(made->update());
-  }
-  Delta add(const Amount& amount) { return write(counters::add(replica, "k", amount, next(), stamp())); }
-  Delta insert(const Bytes& member) { return write(sets::add(replica, "k", {member}, next(), stamp())); }
-  Delta set_if_absent(BytesView value, uint64_t until_ms) {
-    Result<Mutation> made = strings::set(replica, "k", value, next(), stamp());
-    replica.spare_expired(made->update());
-    return write(std::move(made), until_ms);
-  }
-  Delta expire(uint64_t until_ms) {
-    return commit(replica.set_deadline("k", until_ms, next(), stamp())->update());
-  }
-  void remove_expired() {
-    while (const std::optional<Delta> removal = replica.remove_expired("k", next()).delta) commit(*removal);
-  }
-  Bytes value() { return strings::read(replica, "k")->value; }
-  uint64_t members() { return *sets::count(replica, "k"); }
-
-  MapRows rows;
-  Actor actor;
-  uint64_t counter = 0;
-  Replica replica;
-};
-
-}  // namespace
 
 TEST_CASE("lives: a large set expires and is written, requests pass none of the expired rows", "[crdt]") {
   constexpr size_t kMembers = 25'000;
@@ -140,11 +93,74 @@ TEST_CASE("lives: a counter goes through several lives, an extension of the firs
     us.add(amount);
     CHECK(us.value() == (is_decimal ? "0.5" : "1"));
     us.expire((life + 1) * kFirstEnd);
-    if (const auto surplus = us.replica.remove_surplus_lives("k", us.next())) us.commit(*surplus);
+    if (const auto surplus = us.replica.remove_surplus_lives("k", us.next(), {})) us.commit(*surplus);
   }
   CHECK(us.replica.inspect("k", 0).timers.size() <= 2 * kExpiredLivesKept);
   us.replica.apply(extension);
   CHECK(us.value() == (is_decimal ? "10" : "20"));
+}
+
+TEST_CASE("lives: a region that fell silent during a later life extends that life, its members stay",
+          "[crdt][G4]") {
+  KeyWriter eu(1), us(2);
+  std::optional<Delta> extension;
+  for (uint64_t life = 0; life < 40; ++life) {
+    us.replica.set_time(life * kFirstEnd);
+    const Delta added = us.insert(std::to_string(life)), timer = us.expire((life + 1) * kFirstEnd);
+    if (life <= 3) {
+      eu.replica.set_time(life * kFirstEnd);
+      eu.replica.apply(added);
+      eu.replica.apply(timer);
+    }
+    if (life == 3) extension = eu.expire(kExtendedEnd);
+    if (const auto surplus = us.replica.remove_surplus_lives("k", us.next(), {3 * kFirstEnd + 1}))
+      us.commit(*surplus);
+  }
+  CHECK(us.replica.inspect("k", 0).timers.size() <= 2 * kExpiredLivesKept);
+  us.replica.apply(extension.value());
+  CHECK(*sets::contains(us.replica, "k", "3"));
+  CHECK_FALSE(*sets::contains(us.replica, "k", "2"));
+}
+
+TEST_CASE("lives: every member that a TTL had seen is written again, an unseen member keeps the TTL",
+          "[crdt][G4]") {
+  const size_t members = GENERATE(3U, 500U);
+  const bool has_expired = GENERATE(false, true);
+  KeyWriter eu(1), us(2);
+  for (size_t i = 0; i < members; ++i) eu.insert(std::to_string(i));
+  eu.expire(kFirstEnd);
+  eu.replica.apply(us.insert("unseen"));
+  if (has_expired) eu.replica.set_time(kFirstEnd);
+  for (size_t i = 0; i < members; ++i) eu.insert(std::to_string(i));
+  CHECK(*sets::contains(eu.replica, "k", "unseen") == !has_expired);
+  eu.replica.set_time(kFirstEnd);
+  CHECK(eu.members() == (has_expired ? members : 0));
+}
+
+TEST_CASE("lives: the field that anchors a passed TTL is set and deleted, the field is absent",
+          "[crdt][G4]") {
+  const bool uses_draft = GENERATE(false, true);
+  KeyWriter eu(1), us(2);
+  const auto set = [](KeyWriter& at, BytesView field) {
+    return at.write(maps::set(at.replica, "k", {{field, "v"}}, at.next(), at.stamp()));
+  };
+  set(eu, "anchor");
+  eu.expire(kFirstEnd);
+  eu.replica.apply(set(us, "unseen"));
+  eu.replica.set_time(kFirstEnd);
+  set(eu, "new");
+  set(eu, "anchor");
+  if (uses_draft) {
+    Draft draft(eu.replica, "k", eu.next(), DotSharing::within_rows, [](BytesView, bool) { return true; });
+    Result<Mutation> made = maps::remove(draft.data(), "k", {"anchor"}, draft.next_dot(), eu.stamp());
+    draft.data().date(made->update(), {}, false);
+    draft.apply(made->update());
+    eu.commit(draft.update().value().delta);
+  } else {
+    eu.write(maps::remove(eu.replica, "k", {"anchor"}, eu.next(), eu.stamp()));
+  }
+  CHECK_FALSE(maps::get(eu.replica, "k", "anchor")->has_value());
+  CHECK_FALSE(maps::get(eu.replica, "k", "unseen")->has_value());
 }
 
 TEST_CASE("lives: SET NX follows an expired value, they conflict only if its TTL was extended",

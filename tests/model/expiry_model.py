@@ -83,6 +83,8 @@ class Explorer:
              rng.choice((self.write(i, k), ("write", i, *expire[2:])))],  # the value itself is under way
             [("write", i, "expire", k, None, 3), ("exchange", j, i), expire, tick, self.write(i, k),
              ("write", i, *expire[2:]), ("exchange", j, i), ("read", j, k)],  # written where the extension is unknown
+            [("exchange", i, j), expire, self.write(i, k), ("exchange", j, i), tick, self.write(j, k)],
+            [("exchange", i, j), expire, self.write(i, k), ("write", i, *expire[2:5], 3), ("exchange", j, i)],
             [("exchange", i, j), expire, self.write(i, k), self.write(i, k), tick, *news, ("remove", i, k)],
         ]
         if self.days:
@@ -218,6 +220,9 @@ MUTATIONS = [
     "a new life's timer revives the old life", "a timer outlives a delete that it had not seen",
     "a concurrent timer leaves no record", "removal stops waiting after a day",
     "a new life's deadline brings back what expired",
+    # anchors
+    "without its anchor the later of two timers loses", "a new life overwrites an expired anchor",
+    "a timer goes with its anchor",
     # removal
     "removal waits for no marker", "a marker counts before its updates are here", "a marker raises no stamp",
     "removal deletes the key whole", "baselines stay",

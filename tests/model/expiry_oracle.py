@@ -130,15 +130,22 @@ class Oracle:
         return [e for e in timers if e.string == (op.kind == "add") and self.lived_at(e.since, op.until)]
 
     def givers(self, live: Dots, op: Op) -> list[Op]:
-        """The timers that give an add, element or field its deadline."""
+        """The timers that give an add, element or field its deadline.  Of concurrent timers the latest counts."""
+        givers = self.reaching(live, op, NEVER)
+        if givers and not bug("without its anchor the later of two timers loses"):
+            return self.reaching(live, op, max(e.until for e in givers))
+        return givers
+
+    def reaching(self, live: Dots, op: Op, shortened_to: int) -> list[Op]:
         string = frozenset(s for s in self.of(live, *SETS) if self.lived_at(self.ops[s].time, op.until))
-        about = NONE if bug("EXPIRE leaves out what was added to a string") else string
         out: list[Op] = []
         for e in sorted(self.timers_about(live, op), key=lambda e: e.since):
             ended_before = out and e.renews and e.since >= max(g.until for g in out)
             same_key = e.names or e.anchor in live or bug("a timer outlives a delete that it had not seen")
-            reaches = op.dot in e.saw or e.until > op.renewed and (e.until >= op.until or same_key)
-            if reaches and (not e.names or e.names & about) and \
+            prolongs = e.until >= op.until or e.until > shortened_to
+            reaches = op.dot in e.saw or e.until > op.renewed and (prolongs or same_key)
+            named = e.names & (live if op.dot in e.saw else string)
+            if reaches and (not e.names or named and not bug("EXPIRE leaves out what was added to a string")) and \
                     (not ended_before or bug("a new life's timer revives the old life")):
                 out.append(e)
         return out
@@ -147,13 +154,13 @@ class Oracle:
         """The deadline, and whether it is early only because of timers that had not seen the value.  What was added
         to a string lasts as long as the siblings that no timer had seen."""
         givers = self.givers(live, op)
-        given = [e.until for e in givers]
+        given, concurrent = [e.until for e in givers], self.reaching(live, op, NEVER)
         if givers and op.kind == "add":
             unseen = self.of(live, *SETS).difference(*[e.names for e in self.timers_about(live, op)])
             given += [min(s.until, op.until) for s in map(self.ops.__getitem__, unseen)
                       if self.lived_at(s.time, op.until) and s.renewed < max(e.until for e in givers)]
         until = self.latest(given, op.until)
-        return until, until < op.until and not any(op.dot in e.saw for e in givers)
+        return until, until < op.until and not any(op.dot in e.saw for e in concurrent)
 
     def ended_unseen(self, s: State, dots: Dots, time: int) -> dict[Dot, int]:
         """Those of the expired values that need a journal record, each with the deadline of its record."""
@@ -267,12 +274,38 @@ class Oracle:
             op = self.add(op, s)
             kills = op.kills
         else:
-            kills = self.same_member(s.past, op) - (expired if self.spares(op, s) else NONE)
+            kills = self.same_member(s.past, op)
+            if self.spares(op, s) or self.must_keep_anchor(op, s):
+                kills = kills & s.fresh if op.kind in ("sadd", "srem") else self.less_expired(kills, s)
             hidden = self.last_adds((kills & s.fresh) - s.shown)
         if self.begins_anew(s) and op.kind in (*ADDS, "sadd", "hset") and self.in_force(s, op.time):
             kills |= self.all_but_pending(s, self.of(s.past, "expire", *SETS) - self.left(s, kept))
             kills |= {d for d in self.in_force(s, op.time) if self.ops[d].names and op.kind == "add"}
         return replace(op, kills=kills, hidden={**op.hidden, **{d: s.deadlines[d] for d in hidden}})
+
+    def less_expired(self, values: Dots, s: State) -> Dots:
+        """A total that has not expired goes with its earlier lives."""
+        totals = {self.total(d) for d in self.of(values & s.fresh, "hadd")}
+        return values - {d for d in s.live - s.fresh if self.ops[d].kind != "hadd" or self.total(d) not in totals}
+
+    def must_keep_anchor(self, op: Op, s: State) -> bool:
+        """Whether the write meets the anchor of a passed timer, without which other items would come back."""
+        mine = self.same_member(s.live, op)
+        others = [self.ops[d] for d in self.last_adds(self.of(s.live, "sadd", "hset", "hadd")) - mine]
+        timers = [e for e in map(self.ops.__getitem__, self.passed(s, op.time)) if e.anchor in mine]
+        return not bug("a new life overwrites an expired anchor") and any(
+            self.lived_at(e.since, v.until) and v.dot not in e.saw and v.renewed < e.until < v.until
+            for e in timers for v in others)
+
+    def give_again(self, write: Op, replaced: Dot, anchor: Dot) -> Dot:
+        """Records that a write has given a timer another anchor.  The new timer is an update of its own here."""
+        old, dot = self.ops[replaced], (write.dot[0] + "'", write.dot[1])
+        self.ops[dot] = replace(old, dot=dot, anchor=anchor, kills=frozenset([replaced]), seen=frozenset([replaced]))
+        return dot
+
+    def with_timers(self, dots: Dots) -> Dots:
+        """The updates, and the timers that they have given again."""
+        return dots | {d for d in [(actor + "'", n) for actor, n in dots] if d in self.ops}
 
     def left(self, s: State, kept: Dots) -> Dots:
         """A passed timer with names stays only as long as one of its siblings does."""
@@ -429,6 +462,7 @@ class Oracle:
         s = self.state(known, k, 0)
         timers = [self.ops[d] for d in self.of(known, "expire") if self.ops[d].key == k]
         for d, until in s.deadlines.items():
+            self.audit_latest(s, d)
             given = {op.until for op in timers if op.dot in s.live}
             if self.ops[d].kind == "add":  # it may last as long as the string that it was added to
                 given |= {s.deadlines[e] for e in self.of(s.live, *SETS)}
@@ -440,6 +474,13 @@ class Oracle:
             givers = [op for op in timers if op.until == NEVER] or self.of(s.live, *SETS)
             if until == NEVER and self.ops[d].ttl < NEVER and self.own(d, s.live) == self.ops[d].until and not givers:
                 raise Failure("%s%d was made under a deadline, and has none" % d)
+
+    def audit_latest(self, s: State, d: Dot) -> None:
+        """An item that one timer ends does not expire before the items of a concurrent timer of the same life."""
+        op, timers = self.ops[d], [self.ops[e] for e in self.of(s.live, "expire") if not self.ops[e].string]
+        if op.kind in ("sadd", "hset") and s.deadlines[d] < op.until and any(
+                not e.renews and e.since < op.until and e.until > max(s.deadlines[d], op.renewed) for e in timers):
+            raise Failure("%s%d expires by the earlier of two timers" % d)
 
     def judge_deadline(self, d: Dot, until: int, timer: Op, enders: list[Op], own: int) -> None:
         """No value loses a deadline that somebody gave it, unless an EXPIRE or PERSIST gave another, or a client's

@@ -18,6 +18,7 @@ NEVER = 1 << 40
 IDS_AHEAD = 60  # request ids may name a time so far ahead
 VALUES = "stef"  # rows that a read shows: string, total, element, field
 ADDS = ("add", "hadd", "sadd", "hset")  # updates that may begin a key and give no deadline
+ITEM_WRITES = ("sadd", "srem", "hset", "hdel")  # updates that replace or remove the values of one item
 OVERWRITES = ("set", "set_ctx", "delete")
 RECORD_LIFE = 604_800_000  # of the journal record of a value that a concurrent timer has ended
 
@@ -160,12 +161,20 @@ class Region(Replica):
 
     def given_by_timers(self, rid: Any, dot: Dot, payload: Any) -> tuple[list[int], bool]:
         """A timer reaches what it had seen, what it prolongs, and anything else as long as no concurrent update has
-        deleted the key.  The timers of a new life skip what had expired before them."""
+        deleted the key.  A timer also prolongs what another timer has shortened."""
+        given, concurrent = self.reaching(rid, dot, payload, NEVER)
+        if given and not bug("without its anchor the later of two timers loses"):
+            given = self.reaching(rid, dot, payload, max(given))[0]
+        return given, concurrent
+
+    def reaching(self, rid: Any, dot: Dot, payload: Any, shortened_to: int) -> tuple[list[int], bool]:
+        """The timers of a new life skip what had expired before them."""
         siblings = {d for d, v in self.siblings(rid[1]).items() if self.lived_at(v[1], payload)}
         given: list[int] = []
         concurrent = True
         for t in sorted(self.about(rid, payload), key=lambda t: t.since):
-            if t.names and (t.names.isdisjoint(siblings) or bug("EXPIRE leaves out what was added to a string")):
+            named = t.names & (self.siblings(rid[1]).keys() if dot in t.seen else siblings)
+            if t.names and (not named or bug("EXPIRE leaves out what was added to a string")):
                 continue
             renews = t.renews and not bug("a new life's timer revives the old life")
             if given and renews and t.since >= hlc(max(given), 0):
@@ -173,7 +182,8 @@ class Region(Replica):
             if dot not in t.seen and t.until <= getattr(payload, "renewed", 0):
                 continue
             known = dot in t.seen or t.until >= own(payload)
-            if known or t.names or self.holds_anchor(t) or bug("a timer outlives a delete that it had not seen"):
+            same_key = t.names or self.holds_anchor(t) or bug("a timer outlives a delete that it had not seen")
+            if known or same_key or t.until > shortened_to:
                 given.append(t.until)
                 concurrent = concurrent and not known
         return given, concurrent
@@ -280,7 +290,44 @@ class Region(Replica):
         ends = kind in OVERWRITES and not bug("SET leaves a counter's deadline while the clock has gaps")
         if kind != "expire" or not view.siblings(k):
             self.keep_timers(parts, k, replaced, ends=ends)
+        if kind in ITEM_WRITES:
+            self.keep_anchors(parts, k, time)
         return self.commit(k, parts)
+
+    def keep_anchors(self, parts: Parts, k: str, time: int) -> None:
+        """A write of an anchor's row must not take the timer from the items that depend on the anchor.  An expired
+        anchor stays.  A timer in force is given again, with one of those items as its anchor."""
+        for dot, timer in sorted(self.timers(k).items(), key=lambda entry: (entry[1].until, entry[0]), reverse=True):
+            if timer.string or not timer.anchor or timer.anchor[0] not in parts or not self.holds_anchor(timer):
+                continue
+            dependents = [(rid, d, v) for rid in self.rows_of(k, "ef") if rid not in parts
+                          for d, v in self.live(rid).items() if self.lived_at(timer.since, v)
+                          and d not in timer.seen and v.renewed < timer.until < own(v)]
+            # A row with a context may follow a delete that is still under way.
+            settled = [value for value in dependents if not self.row(value[0]).ctx]
+            if timer.until <= time and dependents and not bug("a new life overwrites an expired anchor"):
+                self.leave_expired(parts, timer.anchor[0], time)
+            elif timer.until > time and settled and ("s", k) not in parts and not bug("a timer goes with its anchor"):
+                again = timer._replace(anchor=self.oldest(settled))
+                parts["s", k] = Part({(self.actor, self.n + 1): again}, frozenset([dot]), None)
+
+    def leave_expired(self, parts: Parts, rid: Any, time: int) -> None:
+        """Makes the part of an item keep the item's expired values.  An element's part cannot name dots as standing, so
+        it names the dots that it removes."""
+        part, expired = parts[rid], {d for at, d in self.expired(rid[1], time) if at == rid}
+        if rid[0] == "e":
+            parts[rid] = part._replace(seen=frozenset(self.live(rid).keys() - expired))
+            return
+        actors = {d[0] for d in expired if self.live(rid)[d][0] == "t"}
+        base = {b for b in part.base or () if b[0] not in actors}
+        base |= {b for b in self.row(rid).base or () if b[0] in actors}
+        parts[rid] = Part({**dict.fromkeys(expired), **part.live}, part.seen, frozenset(base) or None)
+
+    def oldest(self, values: list[tuple[Any, Dot, Any]]) -> tuple[Any, Dot]:
+        """Chooses an anchor.  The values of this actor come last, because they may not have left the node."""
+        firsts = [(self.first_dot(rid, d, v), v[1] if v[0] == "b" else 0, rid) for rid, d, v in values]
+        age = min((d[0] == self.actor, d[1] if d[0] == self.actor else stamp, d, rid) for d, stamp, rid in firsts)
+        return age[3], age[2]
 
     def under(self, part: Any, until: int, **more: Any) -> Any:
         """The part with its deadline on what it adds."""
@@ -297,8 +344,7 @@ class Region(Replica):
                 del parts[rid]
         if any(not t.string and t.until <= time for t in self.timers(k).values()):
             for rid in [rid for rid in parts if rid[0] == "f"]:
-                live = {**dict.fromkeys(self.live(rid)), **parts[rid].live}
-                parts[rid] = Part(live, parts[rid].seen, self.row(rid).base)
+                self.leave_expired(parts, rid, time)
 
     def renew(self, view: "Region", parts: Parts, k: str, time: int) -> None:
         """Makes a write leave expired values and passed timers in place, and marks what the write adds after them."""
@@ -406,9 +452,7 @@ class Region(Replica):
         tag = {"string": "t", "set": "e", "map": "f"}[view.read(k)[0]]
         values = [(rid, d, v) for rid in view.rows_of(k, tag) for d, v in view.live(rid).items()]
         seen = frozenset((d[0], n) for _, d, _ in values for n in range(1, d[1] + 1)) if tag == "t" else self.clock
-        firsts = [(view.first_dot(rid, d, v), v[1] if v[0] == "b" else 0, rid) for rid, d, v in values]
-        ages = [(d[0] == self.actor, d[1] if d[0] == self.actor else stamp, d, rid) for d, stamp, rid in firsts]
-        anchor = None if view.siblings(k) else (min(ages)[3], min(ages)[2])
+        anchor = None if view.siblings(k) else view.oldest(values)
         renews = all(t.renews for t in before) if before else self.has_passed_timers(k, time)
         ended = [self.given_by_timers(rid, d, self.live(rid)[d])[0] for rid, d, _ in values if tag == "t"]
         return seen, anchor, renews and not any(given and max(given) <= time for given in ended)

@@ -11,7 +11,7 @@ from typing import Any, Optional
 
 from data_model import NOTHING, bug
 from expiry_oracle import NEVER, NONE, Dots, Failure, Op, Oracle, State
-from expiry_region import Region, Timer, hlc, merged
+from expiry_region import ITEM_WRITES, Region, Timer, hlc, merged
 
 SKEW = 2  # by how much a coordinator's clock is off at most
 DAY = 200
@@ -85,10 +85,24 @@ class World:
             raise Failure("what a read showed outlives EXPIRE")
         if kind == "add" and not op.shown and region.at(k, time).read(k)[2] != arg:
             raise Failure("an increment of an absent key does not begin at zero")
-        lags = any(self.oracle.ops[d].renewed > time for d in before.live)  # another clock has seen the key expire
+        if op.kind in ITEM_WRITES:
+            self.check_other_items(region, op, before, after)
+        # Another clock may have seen the key expire already.
+        lags = any(o.renewed > time or o.renews and o.since > time for o in map(self.oracle.ops.get, before.live) if o)
         if kind == "add" and after.deadlines[op.dot] < op.ttl and op.shown and not lags:
             raise Failure("an increment expires before the time that TTL answers")
         return True
+
+    def check_other_items(self, region: Region, op: Op, before: State, after: State) -> None:
+        """A write of one item changes the deadline of no other item.  EXPIRY.md names the exceptions as costs."""
+        timers = self.oracle.of(before.live, "expire")
+        anchors = [self.oracle.ops[e].anchor for e in timers]
+        if len(timers) != 1 or anchors[0] in self.oracle.of(before.live, "hadd") \
+                or any(region.row(rid).ctx for rid in region.rows_of(op.key)):
+            return
+        others = before.deadlines.keys() - self.oracle.same_member(before.live, op)
+        if any(after.deadlines[d] != before.deadlines[d] for d in others):
+            raise Failure("a write of one item changes the deadline of another")
 
     def record(self, i: int, delta: Any, kind: str, k: str, arg: Any, time: int, until: int, named: Dots = NONE) -> Op:
         region = self.regions[i]
@@ -97,6 +111,10 @@ class World:
                 spares=kind.endswith("_nx"), anchor=self.anchor_of(delta))
         op = self.oracle.issue(op, self.known[i], named)
         self.known[i] |= {op.dot}
+        if op.anchor and kind != "expire":
+            [named] = delta.parts["s", k].seen
+            [old] = self.oracle.of(self.oracle.with_timers(frozenset([named])), "expire")
+            self.known[i] |= {self.oracle.give_again(op, old, op.anchor)}
         self.deltas.append((delta, i))
         return op
 
@@ -197,7 +215,7 @@ class World:
         if not region.ready(delta):
             return False
         region.apply(delta)
-        self.known[i] |= delta.dots
+        self.known[i] |= self.oracle.with_timers(delta.dots)
         return True
 
     def do_exchange(self, i: int, j: int) -> bool:
@@ -256,7 +274,9 @@ class World:
         region.stamp = max(region.stamp, time)
         self.record(i, region.commit(k, parts), "remove", k, why, time, NEVER)
         after = self.oracle.state(self.known[i], k, time)
-        if (after.shown, self.oracle.expires(after)) != (before.shown, self.oracle.expires(before)):
+        # Values that a timer had not seen get their own deadline back if the timer's anchor is removed.
+        anchors = {self.oracle.ops[e].anchor for e in self.oracle.in_force(before, time)} & (before.live - after.live)
+        if after.shown != before.shown or self.oracle.expires(after) != self.oracle.expires(before) and not anchors:
             raise Failure("removing what has expired changes what a read shows")
         return True
 

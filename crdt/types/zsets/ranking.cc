@@ -64,6 +64,7 @@ Ranking::Ranking(const KeyState& key) : key_(key) {
   if (key.type() != Type::zset) return;
   if (std::optional<KeyRows::SortIndex> index = key.sort_index(RowTag::scored)) {
     index_ = std::move(index->tree);
+    index_owner_ = std::move(index->owner);
     size_ = index->size;
   } else {
     sort_rows();

@@ -6,6 +6,7 @@
 // what it returns. If the index does not describe what a read may show (KeyRows::sort_index()), the Ranking
 // reads and sorts all members instead. It is valid until the replica changes.
 
+#include <memory>
 #include <optional>
 #include <vector>
 
@@ -72,6 +73,7 @@ class Ranking {
 
   const KeyState& key_;
   std::optional<SortTree> index_;
+  std::shared_ptr<const void> index_owner_;
   std::vector<Bytes> sorted_;  // the sort keys, if there is no index
   uint64_t size_ = 0;
 };

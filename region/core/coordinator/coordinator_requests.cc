@@ -414,7 +414,7 @@ uint64_t Coordinator::remove_expired(KeyView key, uint64_t covered_ms) {
   partition_.data().set_time(covered_ms);
   crdt::Replica::Expired found = partition_.data().remove_expired(key, dot);
   partition_.data().set_time(stamp.wall_ms());
-  if (!found.delta) found.delta = partition_.data().remove_surplus_lives(key, dot);
+  if (!found.delta) found.delta = partition_.remove_surplus_lives(key, dot);
   if (!found.delta) return found.next_ms;
   const auto bytes = encode_bounded(*found.delta);
   if (!bytes) return stamp.wall_ms() + kLaterMs;

@@ -343,6 +343,13 @@ uint64_t Partition::look_at_expired(KeyView key, uint64_t now_ms) {
   return found.delta ? (now_ms / kLookAgainMs + 2) * kLookAgainMs : found.next_ms;
 }
 
+std::optional<crdt::Delta> Partition::remove_surplus_lives(KeyView key, const Dot& dot) {
+  std::vector<uint64_t> watermarks_ms;
+  watermarks_ms.reserve(covered_.size());
+  for (const auto& [region, stamp] : covered_) watermarks_ms.push_back(stamp.wall_ms());
+  return data_.remove_surplus_lives(key, dot, watermarks_ms);
+}
+
 void Partition::erase_all(storage::Batch& batch) {
   dirty_ = true;
   entered_ = {};

@@ -148,6 +148,8 @@ class Partition {
   // Looks for expired values where another replica coordinates, and removes nothing. Returns when to look at
   // the key again, or kNever.
   uint64_t look_at_expired(KeyView key, uint64_t now_ms);
+  // Returns an update that bounds the key's expired lives, sparing those that silent regions may extend.
+  std::optional<crdt::Delta> remove_surplus_lives(KeyView key, const Dot& dot);
   // Empties the partition after a damaged row, so that it is fetched again: its state at once, its rows when
   // the caller commits `batch`.
   void reset(storage::Batch& batch);
