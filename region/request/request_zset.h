@@ -33,6 +33,10 @@ inline constexpr size_t kRangePageMembers = 100'000, kRangePageBytes = 8U << 20;
 // The flag of `zrange` and `zrank`.
 inline constexpr int64_t kDescending = 1;
 
+// The flag of `zreplace` and `sreplace`: the members were computed from the key itself, so the request leaves
+// the key's expired values in place.
+inline constexpr int64_t kOntoSource = 1;
+
 // The flags of `zadd_if`, with the names of ZADD's options. `zadd` takes only kCountChanged.
 inline constexpr int64_t kOnlyNew = 1;        // NX
 inline constexpr int64_t kOnlyExisting = 2;   // XX

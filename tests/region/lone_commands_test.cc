@@ -30,6 +30,15 @@ size_t count_in(BytesView text, BytesView part) {
 
 Bytes integer_reply(size_t number) { return ":" + std::to_string(number) + "\r\n"; }
 
+// Gives "k" a TTL that the first region extends. The second region is cut off, and sees the key expire.
+void let_expire_in_second_region(TransactionWorld& world, RedisClient& first) {
+  world.ask(first, {"EXPIRE", "k", "5"});
+  REQUIRE(world.run_until([&] { return world.converged(); }));
+  world.cut_regions(RegionId{0}, RegionId{1});
+  REQUIRE(world.ask(first, {"EXPIRE", "k", "1000"}) == ":1\r\n");
+  world.run_for(Duration::seconds(6));
+}
+
 }  // namespace
 
 TEST_CASE("lone commands: a large hash is rewritten between all requests, a read shows one state",
@@ -128,6 +137,63 @@ TEST_CASE("lone commands: members are added during a STORE onto a source, none i
   CHECK(world.ask(client, {"TTL", "k"}) == ":-1\r\n");
 }
 
+TEST_CASE("lone commands: a STORE onto a source finds an outdated expiry, the extended members stay",
+          "[region][G4]") {
+  struct Case {
+    Commands commands;
+    size_t stored;      // The second region has so many members in the end.
+    size_t shared = 0;  // So many of those are also among the extended members.
+  };
+  const Words unite{"SUNIONSTORE", "k", "k", "other"}, sum{"ZUNIONSTORE", "k", "2", "k", "other"};
+  const Case one = GENERATE_COPY(
+      Case{{unite}, 2}, Case{{unite, {"EXPIRE", "k", "500"}, unite}, 2},
+      Case{{{"SADD", "k", "a", "dropped"}, {"SINTERSTORE", "k", "k", "other"}}, 1},
+      Case{{unite, {"SDIFFSTORE", "k", "k", "other"}}, 0}, Case{{sum}, 2},
+      Case{{{"ZADD", "k", "NX", "9", "x"}, {"ZRANGESTORE", "k", "k", "1", "1"}, {"ZADD", "k", "9", "x"}},
+           1,
+           1},
+      Case{{{"SADD", "k", "dropped"}, {"ZINTERSTORE", "k", "2", "k", "other"}}, 0},
+      Case{{sum, {"EXPIRE", "k", "500"}, sum, {"ZRANGESTORE", "k", "k", "0", "0"}}, 1});
+  const bool is_sorted = one.commands.back()[0][0] == 'Z', in_transaction = GENERATE(false, true);
+  const Words count{is_sorted ? "ZCARD" : "SCARD", "k"};
+  TransactionWorld world(WorldOptions{.regions = 2, .nodes = 1, .n = 1, .r = 1, .w = 1, .partitions = 1});
+  RedisClient &first = world.connect(world.node(0, 0)), &second = world.connect(world.node(1, 0));
+  world.ask(first, is_sorted ? Words{"ZADD", "k", "1", "x", "2", "y"} : Words{"SADD", "k", "x", "y"});
+  world.ask(first, {"SADD", "other", "a", "b"});
+  let_expire_in_second_region(world, first);
+  if (in_transaction)
+    world.exec(second, one.commands);
+  else
+    for (const Words& words : one.commands) world.ask(second, words);
+  CHECK(world.ask(second, count) == integer_reply(one.stored));
+  CHECK(world.ask(second, {"TTL", "k"}) == (one.stored == 0 ? ":-2\r\n" : ":-1\r\n"));
+  world.heal();
+  REQUIRE(world.run_until([&] { return world.converged(); }));
+  for (RedisClient* client : {&first, &second})
+    CHECK(world.ask(*client, count) == integer_reply(2 + one.stored - one.shared));
+}
+
+TEST_CASE("lone commands: a STORE onto a source finds an outdated expiry, the extended scores stay",
+          "[region][G4]") {
+  constexpr size_t kMembers = 1100;  // These are more than one portion of a draft.
+  const int stores = GENERATE(1, 2);
+  TransactionWorld world(WorldOptions{.regions = 2, .nodes = 1, .n = 1, .r = 1, .w = 1, .partitions = 1});
+  RedisClient &first = world.connect(world.node(0, 0)), &second = world.connect(world.node(1, 0));
+  world.ask(first, with_items({"ZADD", "other"}, kMembers, {"1", "#"}));
+  for (const char* member : {"0", "999"}) world.ask(first, {"ZINCRBY", "k", "50", member});
+  world.ask(first, {"ZADD", "k", "50", "1"});
+  let_expire_in_second_region(world, first);
+  for (int i = 0; i < stores; ++i)
+    world.ask(second, {"ZUNIONSTORE", "k", "2", "k", "other", "AGGREGATE", "MAX"});
+  CHECK(world.ask(second, {"ZCOUNT", "k", "1", "1"}) == integer_reply(kMembers));
+  world.heal();
+  REQUIRE(world.run_until([&] { return world.converged(); }));
+  for (RedisClient* client : {&first, &second}) {
+    CHECK(world.ask(*client, {"ZCARD", "k"}) == integer_reply(kMembers));
+    CHECK(world.ask(*client, {"ZCOUNT", "k", "50", "51"}) == ":2\r\n");
+  }
+}
+
 TEST_CASE("lone commands: the other sources take longer than a hold, the STORE needs one attempt",
           "[region]") {
   TransactionWorld world;
@@ -171,7 +237,10 @@ TEST_CASE("lone commands: a large read takes many turns, writes of its key pass 
       Case{with_items({"HSET", "k"}, kItems, {"#", "old"}),
            {"HGETALL", "k"},
            {with_items({"HSET", "k"}, 50, {"#", "new"}), {"DEL", "k"}}},
-      Case{with_items({"SADD", "k"}, kItems), {"SMEMBERS", "k"}, {{"SPOP", "k", "50"}, {"SET", "k", "v"}}});
+      Case{with_items({"SADD", "k"}, kItems), {"SMEMBERS", "k"}, {{"SPOP", "k", "50"}, {"SET", "k", "v"}}},
+      Case{with_items({"ZADD", "k"}, 300, {"#", "#"}),
+           with_items({"ZUNION", "30"}, 30, {"k"}),  // It reads the index in each turn.
+           {{"ZPOPMAX", "k", "50"}, {"ZINCRBY", "k", "1e6", "7"}}});
   WorldOptions options{
       .regions = 1, .nodes = 2, .n = 1, .r = 1, .w = 1, .partitions = 1, .local_delay_us = 10};
   options.clears.at_once_max = 1;

@@ -2,9 +2,11 @@
 
 #include <algorithm>
 
+#include "crdt/replica/data_type.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
+#include "region/request/request_zset.h"
 
 namespace atolldb::region {
 
@@ -26,6 +28,33 @@ bool holds(int64_t conditions, uint64_t before, uint64_t after) {
 bool replaces_all(const Request& request) {
   return has_trait(request.op, op_table::kResetsTtl) ||
          (request.op == Op::set_context && request.args.size() == 1);
+}
+
+// Turns the clear of a replacement into removals of the unexpired items, because a clear would also remove
+// the items of an expired life. The clear stays if the key has too many unexpired items for that.
+void remove_only_unexpired(const crdt::Replica& data, crdt::Delta& delta) {
+  const crdt::KeyState key(data, delta.key, crdt::KeyState::to_read);
+  std::vector<std::pair<crdt::RowName, crdt::Row>> items;
+  const auto collect = [&items](BytesView row_key, BytesView bytes) {
+    const crdt::RowName name = crdt::name_in(row_key);
+    if (crdt::holds_live(bytes)) items.emplace_back(name, crdt::decode_stored(name, bytes));
+    return items.size() <= kElementsMax;
+  };
+  for (const crdt::Collection& collection : crdt::kCollections)
+    if (key.holds(collection)) key.walk_items(collection.tag, {}, std::cref(collect));
+  if (items.size() > kElementsMax || delta.omitted > 0) return;
+
+  std::erase_if(delta.parts, [](const crdt::Part& part) {
+    return part.name.tag == crdt::RowTag::header || (crdt::is_item(part.name.tag) && part.live.empty());
+  });
+  std::vector<crdt::Part> removals, journalled_already;
+  for (const auto& [name, row] : items)
+    if (!std::ranges::binary_search(delta.parts, name, {}, &crdt::Part::name))
+      removals.push_back(
+          crdt::data_type(name.tag).remove_row(key, name, row, delta.dot(), journalled_already));
+  data.spare_expired(delta);
+  std::ranges::move(removals, std::back_inserter(delta.parts));
+  crdt::sort_parts(delta.parts);
 }
 
 }  // namespace
@@ -53,6 +82,15 @@ Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request
   return out;
 }
 
+bool stores_beside_expired(const crdt::Replica& data, const Request& request) {
+  if (!has_trait(request.op, op_table::kRemovesIfEmpty) || request.amount != kOntoSource || !data.dated())
+    return false;
+  const crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
+  const auto has_passed = [&key](const crdt::Timer& timer) { return !key.lifetimes().is_in_force(timer); };
+  return key.expired() || (key.type() == crdt::Type::none && key.has_item_rows()) ||
+         std::ranges::any_of(key.lifetimes().timers(), has_passed);
+}
+
 void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation) {
   if (has_trait(request.op, op_table::kChangesTtl)) return;
   std::optional<uint64_t> until_ms = mutation.until_ms;
@@ -63,6 +101,7 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
   const bool reads_first =
       has_trait(request.op, op_table::kReadsFirst) && !crdt::only_removes(*mutation.delta);
   if (reads_first || request.condition == Condition::absent) data.spare_expired(*mutation.delta);
+  if (stores_beside_expired(data, request)) remove_only_unexpired(data, *mutation.delta);
   data.date(*mutation.delta, until_ms, request.op == Op::set_context && request.args.size() == 1);
 }
 

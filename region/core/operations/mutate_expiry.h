@@ -6,6 +6,9 @@
 
 namespace atolldb::region {
 
+// Whether the request stores a result that was computed from its own key, and that key holds expired values.
+bool stores_beside_expired(const crdt::Replica& data, const Request& request);
+
 // Completes the delta of a write with the key's expiry time. Requires: there is a delta.
 void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp, crdt::Mutation& mutation);
 

@@ -7,6 +7,7 @@
 #include "region/core/cluster/large_updates.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/member_versions.h"
+#include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
@@ -62,7 +63,9 @@ Result<TransactionDraft::Progress> TransactionDraft::run(const Request& transact
 Status TransactionDraft::perform_next(const Request& request) {
   const size_t each = request.op == Op::zreplace ? 2 : 1, size = request.args.size();
   const bool replaces = (request.op == Op::sreplace || request.op == Op::zreplace) && !has_condition(request);
-  if (!replaces || size <= each * kRowsOfPortion || size > each * kElementsMax) {
+  // A first portion would remove the expired values of the members that later portions store.
+  if (!replaces || size <= each * kRowsOfPortion || size > each * kElementsMax ||
+      (replaced_ == 0 && stores_beside_expired(draft().data(), request))) {
     commands_->answer(perform(request));
     return ok();
   }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "region/request/request_zset.h"
 #include "region/resp/commands/set_move.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/scan.h"
@@ -139,6 +140,8 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
   }
   if (store) {
     Request request = request_of(Op::sreplace, c.words[1]);
+    if (std::ranges::count(sets, BytesView(c.words[1]), &Operand::key) > 0)
+      request.amount = region::kOntoSource;
     request.args = std::move(united);
     if (how != Combine::all) request.args.assign(result.begin(), result.end());
     const Response done = co_await c.ask(std::move(request));

@@ -146,7 +146,7 @@ std::vector<Bytes> ranked_pairs(const Scores& scores) {
 }
 
 // Returns nothing after it has replied with an error.
-std::optional<Request> request_to_store(Conversation& c, std::vector<Bytes>&& pairs) {
+std::optional<Request> request_to_store(Conversation& c, std::vector<Bytes>&& pairs, bool is_source) {
   if (pairs.size() / 2 > region::kElementsMax) {
     c.reply.error(kTooLarge + ("the result has " + std::to_string(pairs.size() / 2)) + " members; at most " +
                   std::to_string(region::kElementsMax) + " can be stored at once");
@@ -154,6 +154,7 @@ std::optional<Request> request_to_store(Conversation& c, std::vector<Bytes>&& pa
   }
   Request request = request_of(Op::zreplace, c.words[1]);
   request.args = std::move(pairs);
+  request.amount = is_source ? region::kOntoSource : 0;
   return request;
 }
 
@@ -185,7 +186,9 @@ Routine combine_sorted_sets(Conversation& c, SetOperation how, Destination to) {
   } else if (to == Destination::reply) {
     write_members(c.reply, ranked_pairs(result), combination.with_scores);
   } else {
-    std::optional<Request> request = request_to_store(c, ranked_pairs(result));
+    const bool is_source =
+        std::ranges::count(combination.sources, BytesView(c.words[1]), &WeightedSource::key) > 0;
+    std::optional<Request> request = request_to_store(c, ranked_pairs(result), is_source);
     if (!request) co_return;
     const Response done = co_await c.ask(std::move(*request));
     if (!c.failed(done)) c.reply.integer(count);
@@ -211,7 +214,7 @@ Routine zrangestore(Conversation& c, const Node&) {
     query->request.value = std::move(found.value);
   } while (!query->request.value.empty());
   const auto count = static_cast<int64_t>(pairs.size() / 2);
-  std::optional<Request> request = request_to_store(c, std::move(pairs));
+  std::optional<Request> request = request_to_store(c, std::move(pairs), c.words[1] == c.words[2]);
   if (!request) co_return;
   const Response done = co_await c.ask(std::move(*request));
   if (!c.failed(done)) c.reply.integer(count);
