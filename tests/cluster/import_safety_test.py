@@ -73,6 +73,24 @@ class Limits(OneNode):
         self.assertGreater(server.figure("evicted_keys"), 0)
         self.imported(server.url, "--dry-run")
 
+    def test_a_cache_that_fills_is_followed_and_evicts_its_first_key_itself(self):
+        server = self.redis("--maxmemory-policy", "allkeys-lru", "--latency-tracking", "no")
+        server.run(*(("SET", n, bytes(1 << 20)) for n in range(40)), ("HSET", "page:1", 1, os.urandom(250_000)))
+        follower = self.following(server.url, "--prefix", "page:")
+        self.leave_free(server, 200_000)
+        server.run(("HSET", "page:1", 2, 2))
+        follower.wait("the import has tried portions", lambda: b"cmdstat_hlen" in server.call("INFO", "commandstats"))
+        self.assertEqual(server.figure("evicted_keys"), 0)
+        server.run(("SET", "more", bytes(1 << 20)))
+        self.cut_over(follower)
+
+    def test_the_portions_of_a_key_reach_no_other_key(self):
+        server = self.redis("--client-output-buffer-limit", "normal 4kb 0 0")
+        server.run(*fill(30), *(("SET", n, os.urandom(4500)) for n in range(10)))
+        self.imported(server.url)
+        server.run(("CONFIG", "SET", "client-output-buffer-limit", "normal 0 0 0"))
+        self.assert_copied(server)
+
     def test_a_server_that_refuses_writes_is_imported(self):
         server = self.redis()
         server.run(("SET", "ballast", bytes(8 << 20)), ("HSET", "uneven", "large", os.urandom(30_000), 1, 1))

@@ -1,5 +1,7 @@
 #include "tools/atoll/import/source/key_reader.h"
 
+#include <thread>
+
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/import/source/portion_reader.h"
 
@@ -14,6 +16,10 @@ constexpr uint64_t kReplyOverheadBytes = 48;
 // The size that is assumed for each key of a server that does not tell sizes.
 constexpr uint64_t kGuessedBytes = 32u << 10;
 constexpr int kBreaksMax = 3;
+// A cache that fills has almost no free memory just before its first eviction. The reader waits for that
+// eviction, so that it does not cause it.
+constexpr int kFillingPausesMax = 50;
+constexpr std::chrono::milliseconds kFillingPause(100);
 
 }  // namespace
 
@@ -59,12 +65,19 @@ Status KeyReader::measure(Batch keys, bool is_exact) {
 }
 
 Status KeyReader::read_measured(Batch keys, const KeyVisitor& visit) {
-  for (int breaks = 0; !keys.empty();) {
+  for (int breaks = 0, pauses = 0; !keys.empty();) {
     if (Status asked = server_.ask_free_memory(); !asked) return asked;
-    const bool may_batch = server_.tells_sizes() || server_.limits().has_room_for_all_keys();
+    const bool may_fill = server_.limits().is_nearly_full();
+    const auto portions = read_if_large(keys.front());
+    if (!portions) {
+      if (!may_fill || portions.error().code != Errc::refused || ++pauses > kFillingPausesMax)
+        return portions.error();
+      std::this_thread::sleep_for(kFillingPause);
+      continue;
+    }
+    const bool may_batch =
+        !portions->has_value() && (server_.tells_sizes() || server_.limits().has_room_for_all_keys());
     const Batch batch = may_batch ? take_within(keys, server_.limits().batch_bytes()) : keys.first(1);
-    const auto portions = read_if_large(batch.front());
-    if (!portions) return portions.error();
     const auto arrived = dump(batch, *portions, visit);
     if (!arrived) return arrived.error();
     if (*arrived) {

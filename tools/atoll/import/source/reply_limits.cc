@@ -30,8 +30,6 @@ void ReplyLimits::configure(const Info& info, const std::vector<Reply>& settings
     if (name == "replica-ignore-maxmemory" && text == "no") ignores_maxmemory_ = false;
   }
   note_memory(info);
-  const bool refuses_writes = free_bytes_ == 0 && info.text("maxmemory_policy") == "noeviction";
-  is_full_ = refuses_writes || info.number("evicted_keys") > 0;
 }
 
 void ReplyLimits::note_memory(const Info& info) {
@@ -39,6 +37,8 @@ void ReplyLimits::note_memory(const Info& info) {
   const uint64_t allowed = maxmemory_ + info.number("mem_not_counted_for_evict");
   used_bytes_ = info.number("used_memory");
   free_bytes_ = maxmemory_ == 0 ? kUnlimited : allowed - std::min(allowed, used_bytes_);
+  const bool refuses_writes = free_bytes_ == 0 && info.text("maxmemory_policy") == "noeviction";
+  is_full_ = is_full_ || refuses_writes || info.number("evicted_keys") > 0;
 }
 
 bool ReplyLimits::lower() {

@@ -14,7 +14,7 @@ class ReplyLimits {
  public:
   // Takes the server's whole INFO, and the names and values of its settings, as far as it reveals them.
   void configure(const Info& info, const std::vector<Reply>& settings);
-  // Takes the section "memory" of INFO.
+  // Takes the section "memory" of INFO, and optionally the section "stats".
   void note_memory(const Info& info);
   // Makes batches smaller, for a limit that the server does not reveal. Returns false if they are the
   // smallest.
@@ -28,6 +28,8 @@ class ReplyLimits {
   uint64_t output_bytes_max() const { return output_bytes_; }
   // Whether the replies for any keys, however large, fit below `maxmemory`.
   bool has_room_for_all_keys() const { return free_bytes_ / 2 >= used_bytes_; }
+  // Whether the server has so little free memory that reply_bytes_max() will grow when it is full.
+  bool is_nearly_full() const { return reply_bytes_max() < maxmemory_ / 100; }
 
  private:
   static constexpr uint64_t kUnlimited = UINT64_MAX;

@@ -78,10 +78,15 @@ Result<std::vector<Reply>> Server::ask(const std::function<void(Connection&)>& q
   }
 }
 
-Result<Info> Server::ask_info(BytesView section) {
-  const auto replies = ask([section](Connection& connection) { connection.queue({"INFO", section}); });
+// Redis 6 takes only one section in a command.
+Result<Info> Server::ask_sections(std::initializer_list<BytesView> sections) {
+  const auto replies = ask([sections](Connection& connection) {
+    for (const BytesView section : sections) connection.queue({"INFO", section});
+  });
   if (!replies) return replies.error();
-  return Info(replies->back().text);
+  Bytes text;
+  for (const Reply& reply : *replies) text += reply.text + "\n";
+  return Info(text);
 }
 
 // A server that is loading its data answers INFO with the keys that it has so far, but it refuses SCAN.
@@ -107,9 +112,9 @@ Status Server::check_swaps(const Info& statistics) {
 }
 
 Status Server::ask_free_memory() {
-  const auto memory = ask_info("memory");
-  if (!memory) return memory.error();
-  limits_.note_memory(*memory);
+  const auto info = ask_sections({"memory", "stats"});
+  if (!info) return info.error();
+  limits_.note_memory(*info);
   return ok();
 }
 

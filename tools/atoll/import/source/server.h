@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <initializer_list>
 #include <map>
 #include <optional>
 #include <span>
@@ -56,7 +57,8 @@ class Server {
   // Whether the latest ask() has failed because the connection broke while the commands were in flight.
   bool has_broken() const { return has_broken_; }
 
-  Result<Info> ask_info(BytesView section);
+  Result<Info> ask_sections(std::initializer_list<BytesView> sections);
+  Result<Info> ask_info(BytesView section) { return ask_sections({section}); }
   Result<Keyspace> ask_keyspace();
   // Takes INFO commandstats. Fails with Errc::behind if the server has run SWAPDB since the first connect().
   Status check_swaps(const Info& statistics);
