@@ -136,6 +136,22 @@ class Losses(OneNode):
                 server.run(*commands)
                 self.assert_stops(follower, "Atoll keeps the keys that Redis has lost", kept)
 
+    def test_young_keys_stay_when_the_source_falls_back_to_an_old_state(self):
+        for event in "restart", "restart of the primary", "flush":
+            with self.subTest(event):
+                self.flush()
+                server = self.redis(*SYNCS_AT_ONCE)
+                server.run(*fill(20), ("SAVE",))
+                follower = self.following((self.replica_of(server) if "primary" in event else server).url)
+                server.run(*fill(100, "new:"))
+                wait_until("the new keys are copied", lambda: len(self.held()) == 120)
+                if event == "flush":
+                    server.run(("MULTI",), ("FLUSHDB",), *fill(20), ("EXEC",))
+                else:
+                    server.kill()
+                    server.start()
+                self.assert_stops(follower, "with 20 of its 120 keys", 120)
+
     def test_shortened_ttls_stop_the_import_and_yes_does_not_confirm_them(self):
         for before, after in ((), 4), ((), 3600), (("EX", 86400), 60):
             self.flush()

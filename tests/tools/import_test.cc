@@ -63,7 +63,7 @@ TEST_CASE("import: keys expire, change their TTLs and grow old, only real losses
   constexpr uint64_t kHour = 3'600'000;
   uint64_t now = kHour;
   LossLedger ledger(100, 0);
-  ledger.begin_following();
+  ledger.begin_following(now);
   const auto lost_after = [&](size_t key, uint64_t before, uint64_t after) {
     ledger.note(key, before, after, now);
     return ledger.balance().lost;
@@ -88,6 +88,38 @@ TEST_CASE("import: keys expire, change their TTLs and grow old, only real losses
     ledger.advance(now += LossLedger::kYouthMs);
     CHECK(ledger.balance().lost == 1);
     CHECK(lost_after(4, kPermanent, kAbsent) == 2);
+  }
+  SECTION("a key that comes of age in a quiet time makes up for no later loss") {
+    lost_after(1, kAbsent, kPermanent);
+    now += LossLedger::kYouthMs;
+    CHECK(lost_after(1, kPermanent, kAbsent) == 1);
+  }
+  SECTION("a lost key counts until it would have expired") {
+    lost_after(1, kPermanent, kAbsent);
+    for (const size_t hours : {2, 3, 4}) lost_after(hours, now + hours * kHour, kAbsent);
+    lost_after(5, kAbsent, now + 9 * kHour);
+    for (const uint64_t lost : {3, 3, 2, 1, 1}) {
+      ledger.advance(now += kHour);
+      CHECK(ledger.balance().lost == lost);
+    }
+  }
+  SECTION("the jobs of the first copy are forgotten once, if other jobs have replaced them") {
+    const auto lost_after_turnover = [&](size_t key) {
+      now += LossLedger::kYouthMs / 2;
+      lost_after(key, kPermanent, kAbsent);
+      lost_after(key + 1, kAbsent, kPermanent);
+      now += LossLedger::kYouthMs / 2;
+      return lost_after(key + 1, kPermanent, kAbsent);
+    };
+    SECTION("without evictions") {
+      CHECK(lost_after_turnover(1) == 0);
+      ledger.begin_following(now);
+      CHECK(lost_after_turnover(3) == 1);
+    }
+    SECTION("after evictions") {
+      ledger.forgo_settlement();
+      CHECK(lost_after_turnover(1) == 1);
+    }
   }
 }
 

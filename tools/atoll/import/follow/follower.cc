@@ -79,8 +79,7 @@ Result<Follower::Outcome> Follower::run_session() {
     if (!listener) return listener.error();
     listeners.push_back(std::move(*listener));
   }
-  if (Status checked = is_first && !source_.has_restarted() ? ok() : guard_.check_overlap(); !checked)
-    return checked.error();
+  if (Status checked = guard_.begin_session(is_first); !checked) return checked.error();
   if (Status copied = copy_differences(); !copied) return copied.error();
   guard_.begin_following();
   trouble_.clear();

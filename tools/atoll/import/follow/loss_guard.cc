@@ -49,7 +49,11 @@ Result<Overlap> find_overlap(const backup::Cluster& cluster, RedisSource& source
     overlap.is_occupied = overlap.is_occupied || line.is_shown();
     if (line.is_shown() && !is_about_to_expire(line.piece.until_ms)) end = end_of(line.piece.until_ms);
     const uint64_t of_key = line.more ? kAbsent : std::exchange(end, kAbsent);
-    if (of_key == kAbsent || (ledger != nullptr && ledger->is_watched(KeyHash()(key)))) return ok();
+    if (of_key == kAbsent) return ok();
+    if (ledger != nullptr && ledger->is_watched(KeyHash()(key))) {
+      ++overlap.watched;
+      return ok();
+    }
     HeldKeys& batch = batches[key.database()];
     batch.names.push_back(key.bytes());
     batch.ends.push_back(of_key);
@@ -61,17 +65,36 @@ Result<Overlap> find_overlap(const backup::Cluster& cluster, RedisSource& source
   return overlap;
 }
 
-Status LossGuard::check_overlap() {
+Status LossGuard::begin_session(bool is_first) {
   if (allows_all_) return ok();
+  auto history = source_.ask_history();
+  if (!history) return history.error();
+  if (!is_first || source_.has_restarted())
+    if (Status checked = check_overlap(*history != history_); !checked) return checked;
+  history_ = std::move(*history);
+  return ok();
+}
+
+Status LossGuard::check_overlap(bool has_new_history) {
   ledger_.advance(wall_now_ms());
   const auto overlap = find_overlap(cluster_, source_, &ledger_);
   if (!overlap) return overlap.error();
   ledger_.recount(overlap->keys());
   const uint64_t lost = excess(overlap->lost(), ledger_.confirmed());
-  if (lost <= overlap->shared) return ok();
-  return loss((source_.has_restarted() ? "has restarted with " : "is left with ") +
-              std::to_string(overlap->shared) + " of its " + std::to_string(overlap->shared + lost) +
-              " keys" + (overlap->cut_short > 0 ? ", apart from keys with shortened TTLs" : ""));
+  const auto left_with = [this](uint64_t left, uint64_t all) {
+    return (source_.has_restarted() ? "has restarted with " : "is left with ") + std::to_string(left) +
+           " of its " + std::to_string(all) + " keys";
+  };
+  if (lost > overlap->shared)
+    return loss(left_with(overlap->shared, overlap->shared + lost) +
+                (overlap->cut_short > 0 ? ", apart from keys with shortened TTLs" : ""));
+  if (!has_new_history || overlap->watched == 0) return ok();
+  // Only the number of the young keys matters, because a queue may have replaced all its jobs meanwhile.
+  next_scan_at_ = {};
+  const auto left = count_source(overlap->keys());
+  if (!left) return left.error();
+  const uint64_t all = overlap->shared + lost + overlap->watched, missing = excess(all, *left);
+  return missing >= kLostKeysMin && missing > *left ? loss(left_with(*left, all)) : ok();
 }
 
 // The source's count shows a loss earlier than its notices do, and it lacks the keys that have expired.
@@ -83,6 +106,7 @@ Status LossGuard::admit() {
     // New keys do not make up for the keys that they have evicted.
     const auto evicted = balance.replaced > 0 ? source_.count_evictions() : uint64_t{0};
     if (!evicted) return evicted.error();
+    if (*evicted > 0) ledger_.forgo_settlement();
     const uint64_t replaced = std::min(balance.replaced, excess(balance.lost, *evicted));
     const uint64_t lost = balance.lost - replaced;
     const uint64_t kept =

@@ -5,8 +5,10 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <string>
 
 #include "tools/atoll/backup/cluster.h"
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/import/follow/loss_ledger.h"
 #include "tools/atoll/import/source/redis_source.h"
 
@@ -17,6 +19,7 @@ struct Overlap {
   uint64_t shared = 0;       // The source has these keys too.
   uint64_t lacking = 0;      // The source lacks these keys.
   uint64_t cut_short = 0;    // The source has these keys with much shorter lives.
+  uint64_t watched = 0;      // The ledger watches these keys, so the source was not asked for them.
   bool is_occupied = false;  // The cluster has a selected key, even if only one that is about to expire.
 
   uint64_t lost() const { return lacking + cut_short; }
@@ -25,7 +28,7 @@ struct Overlap {
   bool is_mass_loss() const { return lost() >= std::max(kLostKeysMin, shared); }
 };
 
-// Reads all selected keys of the cluster, and changes nothing. Leaves out the keys that the ledger watches.
+// Reads all selected keys of the cluster, and changes nothing.
 Result<Overlap> find_overlap(const backup::Cluster& cluster, RedisSource& source,
                              const LossLedger* ledger = nullptr);
 
@@ -39,8 +42,9 @@ class LossGuard {
         ledger_(confirmed.keys(), confirmed.lost()) {}
 
   // Must precede any write after changes may have been missed. Fails if the source has lost most of the
-  // cluster's keys, however many other keys it has gained.
-  Status check_overlap();
+  // cluster's established keys, however many other keys it has gained. After a restart, a failover, a flush
+  // or a SWAPDB, it also fails if the source has less than half as many keys as the cluster.
+  Status begin_session(bool is_first);
   // Takes the ends of a key before and after its copy.
   void note(KeyView key, uint64_t before, uint64_t after, uint64_t now_ms) {
     if (!allows_all_) ledger_.note(KeyHash()(key), before, after, now_ms);
@@ -49,9 +53,10 @@ class LossGuard {
   // keys than it keeps.
   Status admit();
   // The cluster has caught up with the source.
-  void begin_following() { ledger_.begin_following(); }
+  void begin_following() { ledger_.begin_following(wall_now_ms()); }
 
  private:
+  Status check_overlap(bool has_new_history);
   Result<uint64_t> count_source(uint64_t kept);
   Error loss(const std::string& finding) const;
 
@@ -59,6 +64,7 @@ class LossGuard {
   RedisSource& source_;
   const bool allows_all_;
   LossLedger ledger_;
+  std::string history_;        // The source had this history when the latest session was admitted.
   uint64_t scanned_ = 0;       // the keys of the latest scan
   uint64_t kept_at_scan_ = 0;  // The ledger had this many established and replacing keys then.
   Instant next_scan_at_;

@@ -20,7 +20,8 @@ bool is_cut_short(uint64_t before, uint64_t after, uint64_t now_ms) {
   return after < before / 2 && after + kTimeSlackMs < before;
 }
 
-void LossLedger::begin_following() {
+void LossLedger::begin_following(uint64_t now_ms) {
+  settles_at_ms_ = std::min(settles_at_ms_, now_ms + kYouthMs);
   confirmed_ = 0;
   has_young_keys_ = kept_ >= kLostKeysMin;
 }
@@ -36,7 +37,7 @@ void LossLedger::note(size_t key_hash, uint64_t before, uint64_t after, uint64_t
   } else if (before != kPermanent && after == kPermanent && account_of(after).lost > 0) {
     // The key makes up for a key of its new kind, and is missing from its old kind instead.
     --account_of(after).lost;
-    ++account_of(before).lost;
+    count_loss(before);
   }
 }
 
@@ -52,10 +53,15 @@ void LossLedger::establish(uint64_t end) {
   ++account_of(end).new_established;
 }
 
+void LossLedger::count_loss(uint64_t end) {
+  ++account_of(end).lost;
+  if (end != kPermanent) lost_ends_.push(end);
+}
+
 void LossLedger::lose_key(size_t key_hash, uint64_t before, uint64_t after) {
   reduce(kept_, after == kAbsent || confirmed_ == 0 ? 1 : 0);
   if (confirmed_ > 0) return reduce(confirmed_, 1);
-  ++account_of(before).lost;
+  count_loss(before);
   has_new_losses_ = true;
   if (after == kAbsent) return;
   ++doomed_;
@@ -80,12 +86,26 @@ void LossLedger::advance(uint64_t now_ms) {
   if (now_ms - advanced_at_ms_ < kAdvanceEveryMs) return;
   advanced_at_ms_ = now_ms;
   if (now_ms > doomed_until_ms_) doomed_ = 0;
+  age_watched(now_ms);
+  if (now_ms >= settles_at_ms_ && !std::exchange(is_settled_, true))
+    for (Account& account : accounts_)
+      reduce(account.lost, std::min(std::exchange(account.replaced, 0), account.young));
+  // New keys have made up for the lost keys with the earliest ends.
+  uint64_t& lost = account_of(now_ms).lost;
+  while (!lost_ends_.empty() && (lost_ends_.size() > lost || lost_ends_.top() <= now_ms)) lost_ends_.pop();
+  lost = lost_ends_.size();
+}
+
+// A key that has come of age does not wait for balance(), where it would make up for later losses too.
+void LossLedger::age_watched(uint64_t now_ms) {
   std::erase_if(watched_, [&](const auto& entry) {
     const Watched& key = entry.second;
     const bool has_expired = key.end <= now_ms;
     if (key.original_end != kAbsent || (!has_expired && now_ms < key.established_at_ms)) return has_expired;
     --account_of(key.end).young;
-    if (!has_expired) establish(key.end);
+    if (has_expired) return true;
+    ++kept_;
+    reduce(account_of(key.end).lost, 1);
     return true;
   });
 }

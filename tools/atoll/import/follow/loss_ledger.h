@@ -4,11 +4,18 @@
 // Only *established* keys can be lost. A key that appears while the import follows is *young* for a minute,
 // so that jobs and locks may come and go in any number. An established key is lost when it is deleted or its
 // life is cut short, and it counts once. A new key makes up for a lost key if both have a TTL or both have
-// none; otherwise a stream of sessions would hide any slow loss of the other keys.
+// none; otherwise a stream of sessions would hide any slow loss of the other keys. A lost key stops
+// counting when it would have expired.
+//
+// The first copy may consist of jobs too, whose ages are unknown. The ledger therefore *settles* once, after
+// a minute of following: it forgets the losses that young keys make up for at that moment.
 
 #include <array>
 #include <cstdint>
+#include <functional>
+#include <queue>
 #include <unordered_map>
+#include <vector>
 
 #include "tools/atoll/import/follow/presence.h"
 
@@ -38,7 +45,8 @@ class LossLedger {
   LossLedger(uint64_t keys, uint64_t confirmed) : kept_(keys), confirmed_(confirmed) {}
 
   // Ends the confirmation. From now on new keys are young, if enough keys exist to show an accident.
-  void begin_following();
+  void begin_following(uint64_t now_ms);
+  void forgo_settlement() { is_settled_ = true; }
   void note(size_t key_hash, uint64_t before, uint64_t after, uint64_t now_ms);
   // Whether the key is young, or has been counted as lost.
   bool is_watched(size_t key_hash) const { return watched_.contains(key_hash); }
@@ -67,14 +75,19 @@ class LossLedger {
   Account& account_of(uint64_t end) { return accounts_[end == kPermanent ? 1 : 0]; }
   void add_key(size_t key_hash, uint64_t end, uint64_t now_ms);
   void lose_key(size_t key_hash, uint64_t before, uint64_t after);
+  void count_loss(uint64_t end);
+  void age_watched(uint64_t now_ms);
   void establish(uint64_t end);
   // Returns false if the key need not be watched any longer.
   bool change_watched(Watched& key, uint64_t after, uint64_t now_ms);
 
   uint64_t kept_, confirmed_;
-  bool has_young_keys_ = false, has_new_losses_ = false;
+  bool has_young_keys_ = false, has_new_losses_ = false, is_settled_ = false;
+  uint64_t settles_at_ms_ = kPermanent;
   std::array<Account, 2> accounts_;
   std::unordered_map<size_t, Watched> watched_;
+  // The original ends of the lost keys with a TTL, with the earliest on top.
+  std::priority_queue<uint64_t, std::vector<uint64_t>, std::greater<>> lost_ends_;
   uint64_t doomed_ = 0, doomed_until_ms_ = 0, advanced_at_ms_ = 0;
 };
 

@@ -213,4 +213,16 @@ Result<uint64_t> RedisSource::count_evictions() {
   return all;
 }
 
+Result<std::string> RedisSource::ask_history() {
+  std::string history;
+  for (Server& server : servers_) {
+    const auto info = server.ask_sections({"replication", "commandstats"});
+    if (!info) return info.error();
+    history += server.run_id() + " " + info->text("master_replid") + " ";
+    for (const char* command : {"cmdstat_flushall", "cmdstat_flushdb", "cmdstat_swapdb"})
+      history += std::to_string(info->number(command)) + " ";
+  }
+  return history;
+}
+
 }  // namespace atolldb::tools::migration

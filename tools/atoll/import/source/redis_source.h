@@ -64,6 +64,8 @@ class RedisSource {
   Result<std::vector<int64_t>> ask_ttls(uint64_t database, Names names);
   // Returns how many keys the servers have evicted since the latest connect().
   Result<uint64_t> count_evictions();
+  // Returns a text that changes with each restart, failover, flush and SWAPDB, also of a replica's primary.
+  Result<std::string> ask_history();
 
  private:
   using ShareVisitor = std::function<Status(Server&, std::span<const size_t> indexes)>;
