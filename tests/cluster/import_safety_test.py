@@ -73,6 +73,24 @@ class Limits(OneNode):
         self.assertGreater(server.figure("evicted_keys"), 0)
         self.imported(server.url, "--dry-run")
 
+    def test_a_cache_that_fills_is_followed_and_evicts_its_first_key_itself(self):
+        server = self.redis("--maxmemory-policy", "allkeys-lru", "--latency-tracking", "no")
+        server.run(*(("SET", n, bytes(1 << 20)) for n in range(40)), ("HSET", "page:1", 1, os.urandom(250_000)))
+        follower = self.following(server.url, "--prefix", "page:")
+        self.leave_free(server, 200_000)
+        server.run(("HSET", "page:1", 2, 2))
+        follower.wait("the import has tried portions", lambda: b"cmdstat_hlen" in server.call("INFO", "commandstats"))
+        self.assertEqual(server.figure("evicted_keys"), 0)
+        server.run(("SET", "more", bytes(1 << 20)))
+        self.cut_over(follower)
+
+    def test_the_portions_of_a_key_reach_no_other_key(self):
+        server = self.redis("--client-output-buffer-limit", "normal 4kb 0 0")
+        server.run(*fill(30), *(("SET", n, os.urandom(4500)) for n in range(10)))
+        self.imported(server.url)
+        server.run(("CONFIG", "SET", "client-output-buffer-limit", "normal 0 0 0"))
+        self.assert_copied(server)
+
     def test_a_server_that_refuses_writes_is_imported(self):
         server = self.redis()
         server.run(("SET", "ballast", bytes(8 << 20)), ("HSET", "uneven", "large", os.urandom(30_000), 1, 1))
@@ -117,6 +135,22 @@ class Losses(OneNode):
                 follower = self.following(server.url, *words)
                 server.run(*commands)
                 self.assert_stops(follower, "Atoll keeps the keys that Redis has lost", kept)
+
+    def test_young_keys_stay_when_the_source_falls_back_to_an_old_state(self):
+        for event in "restart", "restart of the primary", "flush":
+            with self.subTest(event):
+                self.flush()
+                server = self.redis(*SYNCS_AT_ONCE)
+                server.run(*fill(20), ("SAVE",))
+                follower = self.following((self.replica_of(server) if "primary" in event else server).url)
+                server.run(*fill(100, "new:"))
+                wait_until("the new keys are copied", lambda: len(self.held()) == 120)
+                if event == "flush":
+                    server.run(("MULTI",), ("FLUSHDB",), *fill(20), ("EXEC",))
+                else:
+                    server.kill()
+                    server.start()
+                self.assert_stops(follower, "with 20 of its 120 keys", 120)
 
     def test_shortened_ttls_stop_the_import_and_yes_does_not_confirm_them(self):
         for before, after in ((), 4), ((), 3600), (("EX", 86400), 60):
