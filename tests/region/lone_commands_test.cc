@@ -271,6 +271,33 @@ TEST_CASE("lone commands: a large read takes many turns, writes of its key pass 
   CHECK((world.ask(reader, one.read) != before));
 }
 
+TEST_CASE("lone commands: large reads queue up during a split transaction, none shows a part of it",
+          "[region]") {
+  TransactionWorld world(
+      WorldOptions{.regions = 1, .nodes = 2, .n = 1, .r = 1, .w = 1, .partitions = 1, .local_delay_us = 10});
+  world.set_sync_time(Duration::micros(10));
+  RedisClient& writer = world.connect(world.other);
+  world.ask(writer, with_items({"SADD", "k"}, 12'000));
+  std::vector<RedisClient*> readers;
+  size_t restarts = 0;
+  for (size_t i = 0; i < 4; ++i) {
+    readers.push_back(&world.connect(world.other));
+    readers.back()->on_request = [&](const region::Request& r) { restarts += region::is_transaction(r.op); };
+    readers.back()->send({"SMEMBERS", "k"});
+  }
+  for (int steps = 0; restarts < readers.size(); ++steps) {
+    REQUIRE(steps < 100'000);
+    world.run_for(Duration::micros(20));
+    for (RedisClient* reader : readers) reader->pump();
+  }
+  writer.on_request = [&](const region::Request& request) {
+    if (region::is_transaction(request.op) && (request.amount & region::kTransactionContinues) != 0)
+      world.run_for(Duration::millis(200));
+  };
+  world.exec(writer, {{"SADD", "k", "passing"}, {"ATOLL.CONTEXT", "k"}, {"SREM", "k", "passing"}});
+  for (RedisClient* reader : readers) CHECK(world.reply(*reader).substr(0, 8) == "*12000\r\n");
+}
+
 TEST_CASE("lone commands: a forwarded command loses its reply or its coordinator, it ends within seconds",
           "[region]") {
   const BytesView fault = GENERATE("lost reply", "killed", "paused", "cut off", "mute");

@@ -170,7 +170,8 @@ void Coordinator::run_transactions(const Key& key) {
 void Coordinator::read_snapshot(const Key& key) {
   if (!active_ || deposed()) return;
   const crdt::Hlc stamp = next_stamp();
-  std::optional<SnapshotReads::Ended> ended = snapshot_reads_.run(key, stamp, steps_of_turn(node_, true));
+  std::optional<SnapshotReads::Ended> ended =
+      snapshot_reads_.run(key, stamp, steps_of_turn(node_, true), !key_waits_.blocks_reads(key));
   work_.scripts.spend(ScriptTurns::kAtOnce);  // ends this turn of the loop
   if (!ended) return;
   if (ended->response.outcome != Outcome::done)

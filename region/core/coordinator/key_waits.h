@@ -93,6 +93,8 @@ class KeyWaits {
   bool is_holder(const Request& transaction) const;
   bool holds_any() const { return !holds_.empty(); }
   bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
+  // Whether the key is between two parts of a split transaction, where no read may see it.
+  bool blocks_reads(const Key& key) const { return is_held(key) && holds_.at(key).blocks_reads; }
   // These three take a step of a move. hold_member() requires that the step has passed hold().
   bool holds_member(const Request& step) const { return members_.is_holder(step); }
   void hold_member(const Request& step) { members_.hold(step, node_.now.monotonic + kHeldFor); }

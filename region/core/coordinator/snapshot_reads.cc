@@ -30,12 +30,15 @@ void SnapshotReads::add(KeyWaits::Waiter&& read) {
   if (is_new) ask_for_turn(at->first);
 }
 
-std::optional<SnapshotReads::Ended> SnapshotReads::run(const Key& key, crdt::Hlc stamp, uint64_t steps) {
+std::optional<SnapshotReads::Ended> SnapshotReads::run(const Key& key, crdt::Hlc stamp, uint64_t steps,
+                                                       bool may_begin) {
   const auto at = by_key_.find(key);
   if (at == by_key_.end()) return std::nullopt;
   Reads& reads = at->second;
   std::optional<Ended> ended;
-  if (const Result<bool> has_ended = advance(reads, stamp, steps); !has_ended || *has_ended) {
+  const Result<bool> has_ended =
+      reads.draft || may_begin ? advance(reads, stamp, steps) : Result<bool>(false);
+  if (!has_ended || *has_ended) {
     if (has_ended) partition_.data().note_passed(reads.draft->passed());
     ended = Ended{std::move(reads.waiting.front()),
                   has_ended ? reads.draft->take_response() : rejected(has_ended.error())};

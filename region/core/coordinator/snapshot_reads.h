@@ -34,7 +34,7 @@ class SnapshotReads {
   // Requires: the read has passed its key's queue.
   void add(KeyWaits::Waiter&& read);
   // Gives the key's first read a turn of so many steps. A read that begins now sees the key at `stamp`.
-  std::optional<Ended> run(const Key& key, crdt::Hlc stamp, uint64_t steps);
+  std::optional<Ended> run(const Key& key, crdt::Hlc stamp, uint64_t steps, bool may_begin);
   // Rejects the reads whose deadline is not after `due`.
   void expire(Errc code, const char* why, Instant due);
 
