@@ -279,7 +279,10 @@ void BackupStory::judge(const SavedKey& key, const Counter& counter, uint32_t re
   // Only an increment that has arrived late, or was lost, can leave a coordinator in doubt.
   if (counter.is_refused && certain == all) fail("and its restore was refused without a reason");
   const int64_t expected = counter.before_restore | (counter.is_refused ? 0 : counter.in_backup);
-  if (shown != expected)
+  // A delete that was lost with its region takes effect again if the backup had seen that delete.
+  const bool is_delete_lost = key.flushed_in && !serves(*key.flushed_in);
+  const int64_t may_vanish = is_delete_lost ? expected & may_be_flushed & ~counter.in_backup : 0;
+  if ((shown | may_vanish) != expected)
     fail("expected " + std::to_string(expected) + " from the backup's " + std::to_string(counter.in_backup) +
          " and the counter's " + std::to_string(counter.before_restore));
 }

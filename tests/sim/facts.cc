@@ -12,12 +12,20 @@ namespace atolldb::sim {
 namespace {
 const std::vector<uint32_t> kNoUpdates;
 
+// Whether the part only replaces or removes the timers that it names.
+bool names_timers(const crdt::Part& part) {
+  return part.name == crdt::string_row() && part.context == crdt::Part::kNoContext && !part.extra.empty() &&
+         part.live.empty();
+}
+
+// The write of an item may give a timer again, with another anchor. That changes no deadline.
 bool gives_deadline(const crdt::Delta& delta) {
-  return std::ranges::any_of(delta.parts, [](const crdt::Part& part) { return !part.timers.empty(); });
+  return std::ranges::any_of(
+      delta.parts, [](const crdt::Part& part) { return !part.timers.empty() && !names_timers(part); });
 }
 
 void classify(const crdt::Delta& delta, Update& update) {
-  if (gives_deadline(delta)) {
+  if (gives_deadline(delta) || (delta.parts.size() == 1 && names_timers(delta.parts.front()))) {
     update.kind = UpdateKind::journal;
     return;
   }
@@ -25,6 +33,7 @@ void classify(const crdt::Delta& delta, Update& update) {
   for (const crdt::Part& part : delta.parts) {
     switch (part.name.tag) {
       case crdt::RowTag::string:
+        if (!part.timers.empty()) break;
         string = true;
         for (const crdt::Live& l : part.live)
           if (!l.standing) {

@@ -164,7 +164,7 @@ class Runner {
       if (expires_soon(o.key)) keys.insert(o.key);
     const bool has_only_expiring =
         std::ranges::all_of(expiring_, [](const Operation& o) { return expires_soon(o.key); }) &&
-        expiring_.size() == result_.history.size();
+        expiring_.size() == result_.history.size() && !plan_.backup;
     const auto look = [&] {
       left_behind_.clear();
       for (uint32_t i = 0; i < world_.machines(); ++i)
