@@ -114,6 +114,8 @@ namespace atolldb {
   X(deadline_not_indexed, "a key that expires is not found when its time has come")                         \
   X(timer_outlives_write, "the EXPIRE of a counter outlives a SET, and takes later increments")             \
   X(write_removes_expired, "a write removes what has expired in its own view")                              \
+  X(anchor_not_kept, "a write of one item takes the TTL from items that the TTL had not seen")              \
+  X(heard_life_removed, "a life whose TTL a region may have extended is removed as surplus")                \
   X(timer_takes_unseen, "a TTL removes what was written after a delete that it had not seen")               \
   X(expiry_not_journalled, "a TTL removes a concurrent write without a record")                             \
   X(removal_stops_waiting, "a key is removed after a day, although a silent region has extended its TTL")   \

@@ -82,7 +82,8 @@ uint64_t KeyState::deadline() const {
   const CollectionType& items = collection_type(first_collection_->tag);
   const uint64_t last = lifetimes().of_items().value_or(kNever);  // usually, the first item reaches this
   // Items that the timer does not reach are rare, so only the beginning of a collection is searched for them.
-  size_t left = lifetimes().items_may_outlive() ? kItemsSearchedForTtl : 1;
+  const bool may_outlive = lifetimes().items_may_outlive();
+  size_t left = may_outlive ? kItemsSearchedForTtl : 1;
   uint64_t latest = 0;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowName item = name_in(row_key);
@@ -94,7 +95,9 @@ uint64_t KeyState::deadline() const {
     return latest < last || (left > 0 && latest != kNever);
   };
   walk_items(first_collection_->tag, {}, std::cref(visit));
-  return latest;
+  // A coordinator whose clock is ahead may have begun the next life, but the present life ends with its
+  // timer.
+  return may_outlive ? latest : std::min(latest, last);
 }
 
 // -- Building deltas

@@ -159,10 +159,13 @@ class Replica {
   };
   // Removes what has expired by the replica's time. Requires: no coordinator can still extend such a TTL.
   Expired remove_expired(KeyView key, const Dot& dot);
+  // The period in which another region may have changed TTLs without this replica's knowledge. It lasts from
+  // the region's watermark until the region has last received updates.
+  struct Unheard {
+    uint64_t from_ms = 0, until_ms = 0;
+  };
   // Bounds the number of expired lives that a key keeps while removals have to wait (kExpiredLivesKept).
-  // The watermarks say up to when this replica has heard from each other region.
-  std::optional<Delta> remove_surplus_lives(KeyView key, const Dot& dot,
-                                            const std::vector<uint64_t>& watermarks_ms);
+  std::optional<Delta> remove_surplus_lives(KeyView key, const Dot& dot, const std::vector<Unheard>& regions);
 
   // Takes the baselines that bear on no total from a row, if they are still those that Rows was told of.
   // Requires: nobody can need them any more (rule 13).

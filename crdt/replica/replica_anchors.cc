@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "crdt/base/canary.h"
 #include "crdt/replica/replica_impl.h"
 
 namespace atolldb::crdt {
@@ -21,6 +22,21 @@ Dot first_dot(const Row& row, const Live& l) {
   const std::optional<Baseline> baseline = row.baseline_of(l.dot.actor);
   return {l.dot.actor,
           baseline && !baseline->is_folded() ? std::max(l.started, baseline->counter + 1) : l.started};
+}
+
+// Returns the value of the anchor's row that is the anchor or includes it, or null.
+const Live* find_anchor(const Row& row, const TimerScope& scope) {
+  const auto found = std::ranges::find_if(
+      row.live, [&](const Live& l) { return first_dot(row, l) <= scope.anchor && scope.anchor <= l.dot; });
+  return found == row.live.end() ? nullptr : &*found;
+}
+
+bool anchor_has_expired(const KeyRows& key, const TimerScope& scope) {
+  const Row row = key.stored(scope.anchor_row);
+  const Live* anchor = find_anchor(row, scope);
+  const Lifetimes& of_key = key.lifetimes();
+  return anchor != nullptr &&
+         of_key.has_passed(of_key.expiry_of(scope.anchor_row.tag, row, *anchor).until_ms);
 }
 
 bool writes_row(const Delta& delta, const RowName& name) {
@@ -63,8 +79,7 @@ bool Replica::holds_anchor(BytesView prefix, const TimerScope& scope) const {
   if (scope.anchor.counter == 0) return false;
   Row row = stored(prefix, scope.anchor_row);
   strip_cleared(prefix, scope.anchor_row, row);
-  return std::ranges::any_of(
-      row.live, [&](const Live& l) { return first_dot(row, l) <= scope.anchor && scope.anchor <= l.dot; });
+  return find_anchor(row, scope) != nullptr;
 }
 
 void Replica::choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
@@ -116,9 +131,11 @@ Replica::Dependents Replica::find_dependents(const KeyState& key, const Timer& t
   return found;
 }
 
-// An anchor that has expired stays beside the value that the update writes. A timer in force is given again,
-// with another anchor. An update has room for one timer, so the latest timer comes first.
+// An anchor that has expired stays beside the value that the update writes. Any other anchor goes, so its
+// timer is given again with another anchor. That includes a passed timer whose anchor is a total that a new
+// life has continued. An update has room for one timer, so the latest timer comes first.
 void Replica::keep_anchors(const KeyState& key, const Row& string, Delta& delta) const {
+  if (canary(Canary::anchor_not_kept)) return;
   std::vector<const Timer*> affected;
   for (const Timer& timer : string.timers) {
     if (!timer.of_items || !timer.scope || timer.until_ms == kNever) continue;
@@ -131,7 +148,7 @@ void Replica::keep_anchors(const KeyState& key, const Row& string, Delta& delta)
   for (const Timer* timer : affected) {
     if (!timer->scope) continue;
     const Dependents found = find_dependents(key, *timer, delta);
-    if (timer->until_ms <= time_.now_ms) {
+    if (timer->until_ms <= time_.now_ms && anchor_has_expired(key, *timer->scope)) {
       if (found.may_exist) leave_expired_item(key, *find_part(delta, timer->scope->anchor_row));
     } else if (found.successor.considered() > 0 && !writes_row(delta, string_row())) {
       TimerScope scope = *timer->scope;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "crdt/base/canary.h"
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/replica_impl.h"
 
@@ -74,6 +75,16 @@ class Replica::Removal {
         from_ms_(from_ms),
         to_ms_(to_ms),
         delta_(key.begin_delta(dot)) {}
+
+  // Leaves the values that stay expired without the removed timers, unless they need a journal record.
+  void spare_values() {
+    Row string = string_;
+    std::erase_if(string.timers,
+                  [this](const Timer& timer) { return timer.names.empty() && is_due(timer.until_ms); });
+    remaining_.emplace(string, replica_.time_.now_ms, [this](const TimerScope& scope) {
+      return replica_.holds_anchor(key_.prefix(), scope);
+    });
+  }
 
   // Removes the key's expired values and passed timers. Unless an item's timer has passed, it looks at
   // `items_max` items only.
@@ -156,6 +167,9 @@ class Replica::Removal {
           if (earlier.until_ms > to_ms_) next_ms_ = std::min(next_ms_, earlier.until_ms);
         continue;
       }
+      if (remaining_ && !expiry.is_concurrent &&
+          remaining_->has_passed(remaining_->expiry_of(name.tag, row, l).until_ms))
+        continue;
       l.is_total() ? part.raise_baseline(l.dot.actor, {l.dot.counter, l.sum}) : part.extra.insert(l.dot);
       if (expiry.is_concurrent) record_bytes_ += replica_.record_expiry(name, row, l, delta_);
     }
@@ -197,6 +211,7 @@ class Replica::Removal {
   const Row string_;  // as it is stored
   const uint64_t from_ms_, to_ms_;
   Delta delta_;
+  std::optional<Lifetimes> remaining_;  // the timers that stay, if the removal spares values
   // The rows of anchors go with the last portion, because the timers need them until then.
   std::vector<std::pair<RowName, Row>> anchors_;
   uint64_t next_ms_ = kNever;
@@ -220,22 +235,30 @@ Replica::Expired Replica::remove_expired(KeyView name, const Dot& dot) {
   return removal.finish();
 }
 
-// A silent region can have extended only a life that it had heard of, which is most likely the life that
-// was current at the region's watermark. Those lives stay, and so does the first life. The latest lives stay,
-// because an extension of their TTL may be on its way. One call removes the longest run of other lives.
+// Another region can have extended only a life that was current during its unheard period. The lives at both
+// ends of each period stay, and those between the ends lose only their timers. The first life stays, too, and
+// so do the latest lives. One call removes the longest run of other lives.
 std::optional<Delta> Replica::remove_surplus_lives(KeyView name, const Dot& dot,
-                                                   const std::vector<uint64_t>& watermarks_ms) {
+                                                   const std::vector<Unheard>& regions) {
   const KeyState key(*this, name, KeyState::to_read);
   const std::vector<uint64_t> ends = ends_of_lives(key.lifetimes());
   if (ends.size() < 2 * kExpiredLivesKept) return std::nullopt;
   size_t first = 1, count = 0;  // the longest run
   for (size_t i = 1, run = 0; i <= ends.size() - kExpiredLivesKept; ++i) {
     const auto is_during_life = [&](uint64_t ms) { return ends[i - 1] <= ms && ms < ends[i]; };
-    run = std::ranges::any_of(watermarks_ms, is_during_life) ? 0 : run + 1;
+    const auto borders = [&](const Unheard& period) {
+      return is_during_life(period.from_ms) || is_during_life(period.until_ms);
+    };
+    run = std::ranges::any_of(regions, borders) ? 0 : run + 1;
     if (run > count) std::tie(first, count) = std::pair(i + 1 - run, run);
   }
   if (count == 0) return std::nullopt;
-  Removal removal(*this, key, dot, ends[first - 1], ends[first + count - 1]);
+  const uint64_t from_ms = ends[first - 1], to_ms = ends[first + count - 1];
+  const auto overlaps = [&](const Unheard& period) {
+    return period.from_ms < to_ms && from_ms <= period.until_ms;
+  };
+  Removal removal(*this, key, dot, from_ms, to_ms);
+  if (std::ranges::any_of(regions, overlaps) && !canary(Canary::heard_life_removed)) removal.spare_values();
   removal.take_values(kItemsOfRemoval);
   return removal.finish().delta;
 }

@@ -121,6 +121,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::timer_outlives_write, "renewed", 1, 100},
       {Canary::write_removes_expired, "expiry: paused coordinator", 1, 3},  // hazard 111
       {Canary::timer_takes_unseen, "expiry: late EXPIRE", 1, 3},            // hazard 112
+      {Canary::anchor_not_kept, "expiry: anchor written again", 1, 3},
+      {Canary::heard_life_removed, "expiry: one-way cut", 1, 3},
       {Canary::expiry_not_journalled, "expiry: concurrent TTL", 1, 3},
       {Canary::removal_stops_waiting, "expiry: silent region", 1, 3},
       {Canary::expired_not_raised, "expired_clocks", 1, 700},

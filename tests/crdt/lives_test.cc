@@ -100,26 +100,29 @@ TEST_CASE("lives: a counter goes through several lives, an extension of the firs
   CHECK(us.value() == (is_decimal ? "10" : "20"));
 }
 
-TEST_CASE("lives: a region that fell silent during a later life extends that life, its members stay",
+TEST_CASE("lives: a region that is not heard extends a later life, the members of that life stay",
           "[crdt][G4]") {
   KeyWriter eu(1), us(2);
+  const uint64_t extended = GENERATE(3U, 10U, 20U);
+  const Replica::Unheard unheard{3 * kFirstEnd + 1, 20 * kFirstEnd + 1};
   std::optional<Delta> extension;
-  for (uint64_t life = 0; life < 40; ++life) {
+  for (uint64_t life = 0; life < 60; ++life) {
     us.replica.set_time(life * kFirstEnd);
     const Delta added = us.insert(std::to_string(life)), timer = us.expire((life + 1) * kFirstEnd);
-    if (life <= 3) {
+    if (life <= extended) {
       eu.replica.set_time(life * kFirstEnd);
       eu.replica.apply(added);
       eu.replica.apply(timer);
     }
-    if (life == 3) extension = eu.expire(kExtendedEnd);
-    if (const auto surplus = us.replica.remove_surplus_lives("k", us.next(), {3 * kFirstEnd + 1}))
-      us.commit(*surplus);
+    if (life == extended) extension = eu.expire(kExtendedEnd);
+    if (const auto surplus = us.replica.remove_surplus_lives("k", us.next(), {unheard})) us.commit(*surplus);
   }
   CHECK(us.replica.inspect("k", 0).timers.size() <= 2 * kExpiredLivesKept);
+  CHECK(us.members() == 1);
   us.replica.apply(extension.value());
-  CHECK(*sets::contains(us.replica, "k", "3"));
+  CHECK(*sets::contains(us.replica, "k", std::to_string(extended)));
   CHECK_FALSE(*sets::contains(us.replica, "k", "2"));
+  CHECK_FALSE(*sets::contains(us.replica, "k", "25"));
 }
 
 TEST_CASE("lives: every member that a TTL had seen is written again, an unseen member keeps the TTL",
@@ -161,6 +164,22 @@ TEST_CASE("lives: the field that anchors a passed TTL is set and deleted, the fi
   }
   CHECK_FALSE(maps::get(eu.replica, "k", "anchor")->has_value());
   CHECK_FALSE(maps::get(eu.replica, "k", "unseen")->has_value());
+}
+
+TEST_CASE("lives: a new life increments and sets the field that anchors a TTL, other fields stay expired",
+          "[crdt][G4]") {
+  KeyWriter eu(1), us(2);
+  const auto increment = [&eu] { eu.write(maps::add(eu.replica, "k", "anchor", 1, eu.next(), eu.stamp())); };
+  increment();
+  eu.expire(kFirstEnd);
+  eu.replica.apply(us.write(maps::set(us.replica, "k", {{"unseen", "v"}}, us.next(), us.stamp())));
+  eu.replica.set_time(kFirstEnd);
+  increment();
+  eu.write(maps::set(eu.replica, "k", {{"anchor", "v"}}, eu.next(), eu.stamp()));
+  CHECK_FALSE(maps::get(eu.replica, "k", "unseen")->has_value());
+  eu.remove_expired();
+  CHECK(eu.replica.conflicts("k", journal_place()).size() == 1);
+  CHECK(maps::get(eu.replica, "k", "anchor")->has_value());
 }
 
 TEST_CASE("lives: SET NX follows an expired value, they conflict only if its TTL was extended",

@@ -87,6 +87,9 @@ class Explorer:
             [("exchange", i, j), expire, self.write(i, k), ("write", i, *expire[2:5], 3), ("exchange", j, i)],
             [("exchange", i, j), expire, self.write(i, k), self.write(i, k), tick, *news, ("remove", i, k)],
         ]
+        if self.writes is WRITES["map"]:
+            add: Action = ("write", j, "hadd", k, ("a", 3), None)
+            stories.append([add, expire, self.write(i, k), ("exchange", j, i), tick, add, self.write(j, k)])
         if self.days:
             stories.append([expire, ("day", j), ("remove", i, k), expire, ("read", i, k), *news, ("read", i, k)])
         return rng.choice(stories)
@@ -222,7 +225,7 @@ MUTATIONS = [
     "a new life's deadline brings back what expired",
     # anchors
     "without its anchor the later of two timers loses", "a new life overwrites an expired anchor",
-    "a timer goes with its anchor",
+    "a timer goes with its anchor", "a passed timer goes with a total that a new life continues",
     # removal
     "removal waits for no marker", "a marker counts before its updates are here", "a marker raises no stamp",
     "removal deletes the key whole", "baselines stay",

@@ -73,6 +73,7 @@ class Op:
 class State:
     """What a region's updates say of one key: all that it has heard of, what stands, what has not expired."""
 
+    time: int
     past: Dots
     live: Dots
     deadlines: dict[Dot, int]
@@ -102,7 +103,7 @@ class Oracle:
         deadlines = {d: self.deadline(live, d, last) for d in self.of(live, *VALUES)}
         fresh = frozenset(d for d, until in deadlines.items() if until > time)
         missing = NONE.union(*[self.ops[d].seen for d in mine]) - known
-        return State(past, live, deadlines, fresh, missing, *self.read(fresh))
+        return State(time, past, live, deadlines, fresh, missing, *self.read(fresh))
 
     def total(self, d: Dot) -> tuple[str, str]:
         """An actor's adds to a key or field are one running total: the last one brings those before it."""
@@ -207,7 +208,10 @@ class Oracle:
     def expires(self, s: State) -> Optional[int]:
         """What TTL answers."""
         top = self.of(s.shown, *SETS)
-        return max((s.deadlines[d] for d in top or s.shown), default=None)
+        timers = [e for e in map(self.ops.__getitem__, self.of(s.live, "expire")) if not e.string and s.kind != "string"]
+        last = max((e.until for e in timers), default=0)
+        limit = last if last > s.time and any(e.until == last and e.anchor in s.live for e in timers) else NEVER
+        return max((min(s.deadlines[d], limit) for d in top or s.shown), default=None)
 
     def records(self, known: Dots, k: str, time: int) -> Dots:
         """What the conflict journal lists."""
@@ -292,7 +296,8 @@ class Oracle:
         """Whether the write meets the anchor of a passed timer, without which other items would come back."""
         mine = self.same_member(s.live, op)
         others = [self.ops[d] for d in self.last_adds(self.of(s.live, "sadd", "hset", "hadd")) - mine]
-        timers = [e for e in map(self.ops.__getitem__, self.passed(s, op.time)) if e.anchor in mine]
+        expired = mine - self.less_expired(mine, s)
+        timers = [e for e in map(self.ops.__getitem__, self.passed(s, op.time)) if e.anchor in expired]
         return not bug("a new life overwrites an expired anchor") and any(
             self.lived_at(e.since, v.until) and v.dot not in e.saw and v.renewed < e.until < v.until
             for e in timers for v in others)

@@ -192,9 +192,16 @@ class Region(Replica):
         """Of a total, the first increment that counts."""
         return (dot[0], max(payload[1], baseline(rid, self.row(rid).base, dot[0])[0] + 1)) if payload[0] == "t" else dot
 
-    def holds_anchor(self, timer: Timer) -> bool:
+    def anchor_values(self, timer: Timer) -> list[tuple[Any, Dot, Any]]:
+        """The value that is the timer's anchor or includes it, if the key still holds that value."""
         rid, anchor = timer.anchor or (None, ("", 0))
-        return any(self.first_dot(rid, d, v) <= anchor <= d for d, v in self.live(rid).items())
+        return [(rid, d, v) for d, v in self.live(rid).items() if self.first_dot(rid, d, v) <= anchor <= d]
+
+    def holds_anchor(self, timer: Timer) -> bool:
+        return bool(self.anchor_values(timer))
+
+    def anchor_has_expired(self, timer: Timer, time: int) -> bool:
+        return all(self.deadline(*value) <= time for value in self.anchor_values(timer))
 
     def deadline_of_sibling(self, k: str, dot: Dot, payload: Any) -> int:
         timers = self.timers(k).values()
@@ -246,12 +253,16 @@ class Region(Replica):
         return view
 
     def expires(self, k: str, time: int) -> Optional[int]:
-        """What TTL answers: the deadline of the sibling that a read shows, else the latest of what it shows."""
+        """What TTL answers: the deadline of the sibling that a read shows, else the latest of what it shows.  A
+        collection ends with its anchored timer, even if a clock that is ahead has already begun the next life."""
         view = self.at(k, time)
         shown = view.read(k)[1]
         deadlines = {d: own(v) for rid in view.rows_of(k) for d, v in view.live(rid).items() if d in shown}
         of_sibling = [deadlines[d] for d in shown if d in self.siblings(k)]
-        return max(of_sibling or deadlines.values(), default=None)
+        timers = [t for t in self.timers(k).values() if not t.string and view.read(k)[0] != "string"]
+        last = max((t.until for t in timers), default=0)
+        limit = last if last > time and any(t.until == last and self.holds_anchor(t) for t in timers) else NEVER
+        return max((min(until, limit) for until in of_sibling or deadlines.values()), default=None)
 
     # -- writing
     def command(self, kind: str, k: str, arg: Any, time: int, until: int = NEVER, named: Any = None) -> Any:
@@ -296,7 +307,7 @@ class Region(Replica):
 
     def keep_anchors(self, parts: Parts, k: str, time: int) -> None:
         """A write of an anchor's row must not take the timer from the items that depend on the anchor.  An expired
-        anchor stays.  A timer in force is given again, with one of those items as its anchor."""
+        anchor stays.  Any other anchor goes, and its timer is given again with one of those items as its anchor."""
         for dot, timer in sorted(self.timers(k).items(), key=lambda entry: (entry[1].until, entry[0]), reverse=True):
             if timer.string or not timer.anchor or timer.anchor[0] not in parts or not self.holds_anchor(timer):
                 continue
@@ -305,9 +316,12 @@ class Region(Replica):
                           and d not in timer.seen and v.renewed < timer.until < own(v)]
             # A row with a context may follow a delete that is still under way.
             settled = [value for value in dependents if not self.row(value[0]).ctx]
-            if timer.until <= time and dependents and not bug("a new life overwrites an expired anchor"):
-                self.leave_expired(parts, timer.anchor[0], time)
-            elif timer.until > time and settled and ("s", k) not in parts and not bug("a timer goes with its anchor"):
+            if timer.until <= time and self.anchor_has_expired(timer, time):
+                if dependents and not bug("a new life overwrites an expired anchor"):
+                    self.leave_expired(parts, timer.anchor[0], time)
+            elif timer.until <= time and bug("a passed timer goes with a total that a new life continues"):
+                continue
+            elif settled and ("s", k) not in parts and not bug("a timer goes with its anchor"):
                 again = timer._replace(anchor=self.oldest(settled))
                 parts["s", k] = Part({(self.actor, self.n + 1): again}, frozenset([dot]), None)
 

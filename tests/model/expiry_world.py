@@ -96,9 +96,7 @@ class World:
     def check_other_items(self, region: Region, op: Op, before: State, after: State) -> None:
         """A write of one item changes the deadline of no other item.  EXPIRY.md names the exceptions as costs."""
         timers = self.oracle.of(before.live, "expire")
-        anchors = [self.oracle.ops[e].anchor for e in timers]
-        if len(timers) != 1 or anchors[0] in self.oracle.of(before.live, "hadd") \
-                or any(region.row(rid).ctx for rid in region.rows_of(op.key)):
+        if len(timers) != 1 or any(region.row(rid).ctx for rid in region.rows_of(op.key)):
             return
         others = before.deadlines.keys() - self.oracle.same_member(before.live, op)
         if any(after.deadlines[d] != before.deadlines[d] for d in others):

@@ -240,6 +240,38 @@ void many_lives(uint64_t seed) {
          "rows of expired keys stay");
 }
 
+void anchor_written_again(uint64_t seed) {
+  TtlStage stage(seed, 2, 1);
+  stage.write(0, "anchor");
+  stage.settle();
+  stage.isolate(1, true);
+  stage.expire(0, kShortTtl);
+  stage.write(1, "unseen");
+  stage.isolate(1, false);
+  expect(stage.wait([&] { return stage.world.converged(); }), "the replicas do not converge");
+  stage.write(0, "anchor");
+  expect(stage.count_holders(0, "unseen", 3) == kTtlKeys.size(), "a key has expired early");
+  stage.world.run_for(kShortTtl);
+  expect(stage.count_holders(0, "unseen", 1) == 0, "an item outlives the TTL of its key");
+}
+
+// Region 1 still receives the lives of a key, and extends one of them, but region 0 does not hear that.
+void one_way_cut(uint64_t seed) {
+  constexpr Duration kHalfLife = Duration::millis(150);
+  TtlStage stage(seed, 2, 1);
+  for (int life = 0; life < 60; ++life) {
+    if (life == 20) stage.world.cut(1, 0, false);
+    stage.write(0, "item " + std::to_string(life));
+    stage.expire(0, kHalfLife * 2);
+    stage.world.run_for(kHalfLife);
+    if (life == 22) stage.expire(1, kLongTtl);
+    stage.world.run_for(kHalfLife * 2);
+  }
+  stage.isolate(1, false);
+  stage.settle();
+  expect(stage.count_holders(0, "item 22", -1) == kTtlKeys.size() - 1, "an extended life has been removed");
+}
+
 struct ExpiryRun {
   std::string_view name;
   void (*run)(uint64_t seed);
@@ -252,6 +284,8 @@ constexpr std::array kExpiryRuns{
     ExpiryRun{"expiry: concurrent TTL", concurrent_ttl},
     ExpiryRun{"expiry: silent region", silent_region},
     ExpiryRun{"expiry: many lives", many_lives},
+    ExpiryRun{"expiry: anchor written again", anchor_written_again},
+    ExpiryRun{"expiry: one-way cut", one_way_cut},
 };
 
 }  // namespace

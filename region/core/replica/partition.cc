@@ -344,10 +344,19 @@ uint64_t Partition::look_at_expired(KeyView key, uint64_t now_ms) {
 }
 
 std::optional<crdt::Delta> Partition::remove_surplus_lives(KeyView key, const Dot& dot) {
-  std::vector<uint64_t> watermarks_ms;
-  watermarks_ms.reserve(covered_.size());
-  for (const auto& [region, stamp] : covered_) watermarks_ms.push_back(stamp.wall_ms());
-  return data_.remove_surplus_lives(key, dot, watermarks_ms);
+  std::map<RegionId, Duration> down_for;
+  for (const auto& [number, peer] : node_.peers.all()) {
+    if (peer.local) continue;
+    const Duration down = peer.up ? Duration{} : node_.peers.down_for(node_.now, peer);
+    Duration& shortest = down_for.try_emplace(peer.region, down).first->second;
+    shortest = std::min(shortest, down);
+  }
+  const uint64_t now_ms = data_.time();
+  std::vector<crdt::Replica::Unheard> regions;
+  regions.reserve(down_for.size());
+  for (const auto& [region, down] : down_for)
+    regions.push_back({covered_of(region).wall_ms(), now_ms - static_cast<uint64_t>(down.ns / 1'000'000)});
+  return data_.remove_surplus_lives(key, dot, regions);
 }
 
 void Partition::erase_all(storage::Batch& batch) {
