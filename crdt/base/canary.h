@@ -237,6 +237,7 @@ namespace atolldb {
   X(push_by_clock_alone, "a push ignores an item whose region's clock is ahead")                            \
   X(put_back_without_baselines, "a restored sum leaves the increments that it includes")                    \
   X(put_back_with_fresh_stamps, "restored values get the timestamp of the restore")                         \
+  X(put_back_without_verdict, "a deposed coordinator's restored sum takes effect")                          \
   X(script_sum_in_value, "a script's increment behind its SET becomes part of the value")                   \
   X(lost_updates_pulled_once, "a region that cannot pull its lost updates at once never does")              \
   X(missing_updates_stay, "updates that a replica lacks and nobody sends are not fetched")                  \

@@ -36,6 +36,7 @@ region_core_with_canaries = files(
   'healing/steward.cc',
   'inbox.cc',
   'moves.cc',
+  'operations/conditions.cc',
   'operations/reads.cc',
   'operations/script_batch.cc',
   'operations/write_batch.cc',

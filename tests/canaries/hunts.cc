@@ -244,6 +244,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::push_by_clock_alone, "lists", 1, 20},
       {Canary::put_back_without_baselines, "backups", 1, 40},
       {Canary::put_back_with_fresh_stamps, "backups", 1, 150},
+      {Canary::put_back_without_verdict, "commit: deposed restorer", 1, 3},
       {Canary::lost_updates_pulled_once, "planted: restore", 1, 3},
       {Canary::missing_updates_stay, "planted: region lacks", 1, 1},
       {Canary::lag_is_a_difference, "planted: lag", 1, 1},

@@ -2,8 +2,9 @@
 
 Each run tells the story of one key in three regions, whose updates arrive late and in any order: the key is written,
 one region takes a backup, one region flushes the key, and clients go on incrementing it.  Meanwhile restores begin in
-several regions, stop after any update, and begin again.  The judge knows nothing of rows or baselines.  Each increment
-adds a power of 4, so the digits of a counter tell how often each increment counts.
+several regions, stop after any update, and begin again.  Some of their requests reach a deposed coordinator.  The judge
+knows nothing of rows or baselines.  Each increment adds a power of 4, so the digits of a counter tell how often each
+increment counts.
 
     python3 backup_model.py [RUNS]     random runs; then each rule is left out in turn, and some run must notice
 """
@@ -295,6 +296,15 @@ class Story:
         piece = self.piece._replace(items={x: self.piece.items[x] for x in names})
         return self.note(region.put_back(piece, self.taken, self.now, mode)) is not None
 
+    def restore_at_deposed(self, deposed: Backed) -> None:
+        """Rule 7: a piece with a context carries a verdict, so the late update of a deposed coordinator is void."""
+        if self.piece is None or not any(register and register.totals for register in self.piece.items.values()):
+            return
+        self.now += 1
+        update = deposed.put_back(self.piece, self.taken, self.now, BENEATH)
+        if bug("a deposed coordinator's sum takes effect"):
+            self.note(update)
+
     def restore(self, region: Backed, mode: str = BENEATH) -> None:
         for _ in range(6):
             self.now += 1
@@ -332,7 +342,13 @@ class Story:
                     if any(self.counter(region, name) & int("2" * 62, 4) for name in names):
                         raise Failure("an increment counts twice in " + region.node)
 
-        some(self.random.randint(2, 12), 0)
+        some(self.random.randint(0, 6), 0)
+        deposed = Backed("D", 0)  # It has what one region has now, and hears of nothing later.
+        knows = self.random.choice(self.regions).clock
+        for delta in self.deltas:
+            if delta.dots <= knows:
+                deposed.apply(delta)
+        some(self.random.randint(2, 6), 0)
         self.back_up()
         some(self.random.randint(0, 6), 0)
         flusher, flushed = self.random.choice(self.regions), NOTHING
@@ -347,6 +363,7 @@ class Story:
             self.write(flusher, "delete")
         for region in self.regions:
             region.has_floor = self.random.random() < 0.5
+        self.restore_at_deposed(deposed)
         some(self.random.randint(0, 25), 0.25)
         self.heal()
         for region in self.random.sample(self.regions, self.random.randint(1, 2)):
@@ -420,7 +437,7 @@ MUTATIONS = [
     "an intact counter is written", "values get fresh stamps", "only the winner comes back",
     "a value is written beside a newer one", "the deadline is not restored",
     "expired values are written without a deadline", "a counter beneath a floor counts as intact",
-    "a remainder wins over the whole sum",
+    "a remainder wins over the whole sum", "a deposed coordinator's sum takes effect",
 ]
 
 

@@ -3,6 +3,7 @@
 #include <map>
 
 #include "crdt/deltas/delta.h"
+#include "region/request/request_backup.h"
 #include "tests/sim/replica_stage.h"
 
 namespace atolldb::sim {
@@ -176,6 +177,51 @@ void deposed_coordinator_writes(uint64_t seed) {
   expect(found["conflicts"] == 1, "the index of conflicts lacks a key with siblings");
 }
 
+// Returns the request that restores the present state of "counter". As in `atoll restore` for the region that
+// has taken the backup, the request has no token.
+region::Request back_up_counter(ReplicaStage& s, uint32_t machine) {
+  const region::Response page = s.call(machine, region::dump_request("counter", {.prefix = "counter"}));
+  return region::put_back_request(
+      {region::dump_page_of(page)->pieces.at(0), crdt::PutBackMode::beneath_increments, 1});
+}
+
+// Machine x has not heard of its successor, and restores a counter whose only increment it lacks.
+void deposed_coordinator_restores(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed));
+  s.world.network().loses = [&s](uint32_t from, uint32_t to, BytesView) { return from == s.x || to == s.x; };
+  s.world.pause(s.x);
+  s.world.run_for(Duration::seconds(3));
+  s.call(s.y, s.request(region::Op::add, "counter"));
+  const region::Request restore = back_up_counter(s, s.y);
+  s.world.resume(s.x);
+  expect(!s.is_done(s.start(s.x, restore)), "a deposed coordinator acknowledges a put-back");
+  s.converge();
+  expect(s.get(s.x, "counter") == "1", "a restore counts an increment twice");
+  expect(nlohmann::json::parse(s.world.ask(s.x, region::Op::inspect, "counter"))["conflicts"] == 1,
+         "the deposed coordinator has not made its update");
+}
+
+// Machine x dies while it restores a counter. With `is_logged`, machine y has the update by then. The restore
+// is repeated after a further increment.
+void restoring_coordinator_dies(uint64_t seed, bool is_logged) {
+  ReplicaStage s(ReplicaStage::options(seed));
+  s.call(s.x, s.request(region::Op::add, "counter"));
+  const region::Request restore = back_up_counter(s, s.x);
+  s.call(s.x, s.request(region::Op::del, "counter"));
+  s.world.network().loses = [&](uint32_t from, uint32_t to, BytesView) {
+    return to == s.x || (from == s.x && !(is_logged && to == s.y));
+  };
+  s.start(s.x, restore);
+  s.world.kill(s.x, false);
+  s.world.network().loses = {};
+  s.world.run_for(Duration::seconds(3));
+  s.call(s.y, s.request(region::Op::add, "counter"));
+  s.call(s.y, region::Request(restore));
+  s.world.start(s.x);
+  s.converge();
+  expect(s.holders("counter", "2") == 3, "a counter is not its backup plus the later increment");
+}
+
 // Machines x and y lose their disks, and hear from each other before they hear from z.
 void two_disks_are_lost(uint64_t seed) {
   ReplicaStage s(ReplicaStage::options(seed));
@@ -204,6 +250,9 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: deposed coordinator", deposed_coordinator_lacks_updates},
       {"commit: deposed writer", deposed_coordinator_writes},
+      {"commit: deposed restorer", deposed_coordinator_restores},
+      {"commit: lost put-back", [](uint64_t seed) { restoring_coordinator_dies(seed, false); }},
+      {"commit: inherited put-back", [](uint64_t seed) { restoring_coordinator_dies(seed, true); }},
       {"commit: two lost disks", two_disks_are_lost},
       {"commit: order of increments", [](uint64_t seed) { second_write_overtakes(seed, region::Op::add); }},
       {"commit: order of values", [](uint64_t seed) { second_write_overtakes(seed, region::Op::set); }},

@@ -13,8 +13,9 @@ constexpr bool has_condition(const Request& request) {
   return request.condition != Condition::none || request.want_old;
 }
 
+// A put-back counts as conditional, because only its decoded piece tells whether it carries a verdict.
 constexpr bool is_conditional(const Request& request) {
-  return has_condition(request) || has_trait(request.op, op_table::kReadsFirst);
+  return has_condition(request) || has_trait(request.op, op_table::kReadsFirst) || request.op == Op::put_back;
 }
 
 // `present`: the key or field that the condition speaks of exists.
@@ -28,16 +29,6 @@ inline Error takes_no_condition(Op op) {
 
 // What a write's effect depends on, so that it carries a verdict (docs/internals/replication.md, rule 12).
 // The others do the same whatever is there: at most their answer tells of it.
-constexpr Verdict verdict_of(const Request& request) {
-  switch (request.condition) {
-    case Condition::absent:
-      return Verdict::absent;
-    case Condition::present:
-      return Verdict::present;
-    case Condition::none:
-      break;
-  }
-  return has_trait(request.op, op_table::kNeedsUnchanged) ? Verdict::unchanged : Verdict::none;
-}
+Verdict verdict_of(const Request& request);
 
 }  // namespace atolldb::region
