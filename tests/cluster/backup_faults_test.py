@@ -144,6 +144,24 @@ class Faults(BackupTest):
             self.atoll(cluster, *in_us, "--lost-region", "eu")
             self.assertEqual(write(cluster, [("GET", "counter")], "us-1"), [b"400"])
 
+    def test_a_region_with_new_disks_waits_for_increments_that_other_regions_still_have(self):
+        with Cluster(regions="eu,us", nodes=1) as cluster:
+            folder = os.path.join(cluster.root, "backups")
+            write(cluster, [("INCRBY", "counter", 400)])
+            wait_until("us has the counter", lambda: write(cluster, [("GET", "counter")], "us-1") == [b"400"])
+            self.atoll(cluster, "backup", "--to", folder, "--region", "eu")
+            cluster.kill("us")
+            cluster.kill("eu")
+            cluster.wipe("eu-1")
+            cluster.dev("start", "eu", check=False)
+            in_eu = ["restore", folder, "--region", "eu", "--yes", "--wait", 1]
+            self.assertIn("--lost-region us", self.refusal(cluster, *in_eu, "--retry-limit", 15))
+            self.atoll(cluster, *in_eu, "--lost-region", "us", "--dry-run")
+            cluster.start("us")
+            self.atoll(cluster, *in_eu)
+            wait_until("the regions agree", lambda: content(cluster, "eu-1") == content(cluster, "us-1"))
+            self.assertEqual(write(cluster, [("GET", "counter")], "eu-1"), [b"400"])
+
     def test_a_backup_from_a_removed_region_is_restored_with_an_old_or_a_new_topology_file(self):
         with Cluster(nodes=1) as cluster:
             folder, remaining = (os.path.join(cluster.dir, name) for name in ("backups", "remaining.toml"))

@@ -7,6 +7,7 @@
 #include <iostream>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "region/request/request_backup.h"
 #include "tools/atoll/backup/cluster.h"
@@ -32,7 +33,7 @@ struct Arguments {
   // atoll restore, export and import
   std::optional<uint64_t> before_ms;
   bool dry_run = false, replace = false, deletes = false, yes = false, rebuilt = false;
-  std::string lost_region;
+  std::vector<std::string> lost_regions;
   uint32_t wait_seconds = 30;
 
   void warn(const std::string& text) const {

@@ -77,9 +77,10 @@ void register_restore(CLI::App& app, Globals& globals) {
   command.app.add_flag("--delete", arguments.deletes, "Also delete the selected keys that the backup lacks");
   command.add_writing_options("Also overwrite the keys that differ from the backup");
   command.app
-      .add_option("--lost-region", arguments.lost_region,
-                  "Do not wait for the increments of this region, which took the backup and is gone for good")
-      ->type_name("NAME");
+      .add_option("--lost-region", arguments.lost_regions,
+                  "Do not wait for the increments of this region, whose disks are lost; may be repeated")
+      ->type_name("NAME")
+      ->allow_extra_args(false);
   command.app.add_flag(
       "--rebuilt", arguments.rebuilt,
       "All regions have lost their disks since the backup, so add the saved numbers that nodes refuse");

@@ -34,7 +34,7 @@ class Restore {
 
   // Does everything that comes before the first write.
   Status prepare() {
-    Status status = check_lost_region();
+    Status status = check_lost_regions();
     if (status) status = read_back_.begin();
     if (status) status = decide_on_plan();
     if (status) status = read_backup();
@@ -91,11 +91,18 @@ class Restore {
     };
   }
 
-  Status check_lost_region() const {
-    const std::string& lost = arguments_.lost_region;
-    if (lost.empty() || lost == header().region) return ok();
-    return {Errc::invalid, "--lost-region: found \"" + lost + "\", expected " + header().region +
-                               ", the region in which the backup was taken"};
+  bool is_lost(const std::string& region) const {
+    return std::ranges::count(arguments_.lost_regions, region) > 0;
+  }
+
+  Status check_lost_regions() const {
+    for (const std::string& lost : arguments_.lost_regions)
+      if (lost != header().region &&
+          std::ranges::count(cluster_.topology().regions, lost, &topology::Region::name) == 0)
+        return {Errc::invalid,
+                "--lost-region: found \"" + lost + "\", expected " + header().region +
+                    ", the region in which the backup was taken, or another region of the cluster"};
+    return ok();
   }
 
   // An empty cluster needs no comparison, so restoring into it takes no memory for each key.
@@ -129,20 +136,37 @@ class Restore {
   }
 
   // An increment that the backup includes, and that reached this region only after the restore, would count
-  // twice. The region in which the backup was taken has all such increments.
+  // twice. The region in which the backup was taken has all such increments, unless it has lost its disks.
   Status await_increments() {
     const std::string& origin = header().region;
-    if (!is_same_cluster() || !survey_.has_contexts || origin == cluster_.region().name ||
-        !arguments_.lost_region.empty())
-      return ok();
-    token_ = chain_.newest().envelope().summary.token;
-    const Status awaited = survey_.witnesses.await(token_);
-    if (awaited) return ok();
-    return {awaited.error().code,
+    const bool is_elsewhere = origin != cluster_.region().name;
+    if (!is_same_cluster() || !survey_.has_contexts || (is_elsewhere && is_lost(origin))) return ok();
+    const Bytes& token = chain_.newest().envelope().summary.token;
+    if (is_elsewhere) token_ = token;
+    const Result<bool> has_lost_disks = survey_.witnesses.await(token);
+    if (has_lost_disks) return *has_lost_disks && !arguments_.rebuilt ? await_surviving_increments() : ok();
+    if (!is_elsewhere) return has_lost_disks.error();
+    return {has_lost_disks.error().code,
             "region " + cluster_.region().name + " may lack increments that the backup from region " +
-                origin + " includes, and would count them twice (" + awaited.error().message +
+                origin + " includes, and would count them twice (" + has_lost_disks.error().message +
                 "). Restore with --region " + origin +
                 ", or wait for replication. If that region is gone for good, pass --lost-region " + origin};
+  }
+
+  // Any other region may hold the only copy of an increment that the backup's region has lost.
+  Status await_surviving_increments() const {
+    for (const topology::Region& other : cluster_.topology().regions) {
+      if (other.id == cluster_.region().id || is_lost(other.name)) continue;
+      const Status awaited = survey_.witnesses.await_region(other.id);
+      if (awaited) continue;
+      return {awaited.error().code, "region " + header().region +
+                                        " has lost its data since the backup, and region " + other.name +
+                                        " may still have saved increments, which would count twice (" +
+                                        awaited.error().message + "). Start region " + other.name +
+                                        " and wait for replication. If its disks are lost, too, " +
+                                        "pass --lost-region " + other.name};
+    }
+    return ok();
   }
 
   Status compare() {
