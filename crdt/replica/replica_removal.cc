@@ -49,6 +49,13 @@ uint64_t next_look(const KeyState& key, const Timer& timer, uint64_t now_ms) {
   return timer.until_ms;
 }
 
+// The timer of a later life has seen items that a concurrent timer had ended before. With several lives, the
+// summary of a collection therefore cannot prove that no item needs a journal record.
+bool has_several_lives(const Lifetimes& of_key) {
+  const auto renews = [](const Timer& timer) { return timer.scope && timer.scope->renews; };
+  return of_key.timers().size() > 1 && std::ranges::any_of(of_key.timers(), renews);
+}
+
 // Returns the expiry times of the passed timers without names, in order. Concurrent timers of one life all
 // count with the latest time of that life.
 std::vector<uint64_t> ends_of_lives(const Lifetimes& of_key) {
@@ -127,7 +134,8 @@ class Replica::Removal {
 
   // Whether it is known without a walk that every timer's writer had seen the items that the timer has ended.
   bool needs_no_item_records() const {
-    return key_.lifetimes().items_ended_at() == 0 ||
+    if (key_.lifetimes().items_ended_at() == 0) return true;
+    return !has_several_lives(key_.lifetimes()) &&
            std::ranges::all_of(kCollections, [&](const Collection& one) {
              return replica_.counts_.have_expired(replica_, key_.prefix(), one.tag);
            });
@@ -224,7 +232,8 @@ Replica::Expired Replica::remove_expired(KeyView name, const Dot& dot) {
   for (const Collection& one : kCollections) {
     if (!one.has_values || !key.has_item_rows() || key.type() != Type::none) continue;
     if (named_.find(tag_begin(key.prefix(), one.tag)) != nullptr) continue;  // Few of its items hold totals.
-    if (key.lifetimes().items_ended_at() != 0 && !counts_.have_expired(*this, key.prefix(), one.tag))
+    if (key.lifetimes().items_ended_at() != 0 &&
+        (has_several_lives(key.lifetimes()) || !counts_.have_expired(*this, key.prefix(), one.tag)))
       continue;  // Some items may need journal records.
     if (std::optional<Delta> portion = remove_portion_of_totals(key, one.tag, dot))
       return {std::move(portion), time_.now_ms + kNextPortionMs};

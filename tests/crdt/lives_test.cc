@@ -182,6 +182,20 @@ TEST_CASE("lives: a new life increments and sets the field that anchors a TTL, o
   CHECK(maps::get(eu.replica, "k", "anchor")->has_value());
 }
 
+TEST_CASE("lives: the next life expires before the removal, a concurrent member is journalled",
+          "[crdt][G4]") {
+  KeyWriter eu(1), us(2);
+  eu.insert("anchor");
+  eu.expire(kFirstEnd);
+  eu.replica.apply(us.insert("unseen"));
+  eu.replica.set_time(kFirstEnd);
+  eu.insert("new");
+  eu.expire(2 * kFirstEnd);
+  eu.replica.set_time(2 * kFirstEnd);
+  eu.remove_expired();
+  CHECK(eu.replica.conflicts("k", journal_place()).size() == 1);
+}
+
 TEST_CASE("lives: SET NX follows an expired value, they conflict only if its TTL was extended",
           "[crdt][G4]") {
   KeyWriter eu(1), us(2);
