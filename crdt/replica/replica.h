@@ -314,7 +314,6 @@ class Replica {
 
   struct At;  // a key, placed
   class AnyTime;
-  struct Dependents;
   class Removal;
   struct Remembered;  // what a plain operation needs to know of a key
   struct Pull {
@@ -353,7 +352,7 @@ class Replica {
   // -- the anchors of timers (replica_anchors.cc)
   bool holds_anchor(BytesView prefix, const TimerScope& scope) const;
   static void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope);
-  Dependents find_dependents(const KeyState& key, const Timer& timer, const Delta& delta) const;
+  bool may_have_dependents(const KeyState& key, const Timer& timer, const Delta& delta) const;
   void keep_anchors(const KeyState& key, const Row& string, Delta& delta) const;
   void note_deadline(const At& at, const HeldRow& held);
 

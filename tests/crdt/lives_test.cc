@@ -125,19 +125,17 @@ TEST_CASE("lives: a region that is not heard extends a later life, the members o
   CHECK_FALSE(*sets::contains(us.replica, "k", "25"));
 }
 
-TEST_CASE("lives: every member that a TTL had seen is written again, an unseen member keeps the TTL",
+TEST_CASE("lives: a new life writes every member that a TTL had seen, an unseen member stays expired",
           "[crdt][G4]") {
   const size_t members = GENERATE(3U, 500U);
-  const bool has_expired = GENERATE(false, true);
   KeyWriter eu(1), us(2);
   for (size_t i = 0; i < members; ++i) eu.insert(std::to_string(i));
   eu.expire(kFirstEnd);
   eu.replica.apply(us.insert("unseen"));
-  if (has_expired) eu.replica.set_time(kFirstEnd);
-  for (size_t i = 0; i < members; ++i) eu.insert(std::to_string(i));
-  CHECK(*sets::contains(eu.replica, "k", "unseen") == !has_expired);
   eu.replica.set_time(kFirstEnd);
-  CHECK(eu.members() == (has_expired ? members : 0));
+  for (size_t i = 0; i < members; ++i) eu.insert(std::to_string(i));
+  CHECK_FALSE(*sets::contains(eu.replica, "k", "unseen"));
+  CHECK(eu.members() == members);
 }
 
 TEST_CASE("lives: the field that anchors a passed TTL is set and deleted, the field is absent",
@@ -166,20 +164,26 @@ TEST_CASE("lives: the field that anchors a passed TTL is set and deleted, the fi
   CHECK_FALSE(maps::get(eu.replica, "k", "unseen")->has_value());
 }
 
-TEST_CASE("lives: a new life increments and sets the field that anchors a TTL, other fields stay expired",
+TEST_CASE("lives: one update increments and sets the anchor of a large expired hash, the new life stays",
           "[crdt][G4]") {
-  KeyWriter eu(1), us(2);
-  const auto increment = [&eu] { eu.write(maps::add(eu.replica, "k", "anchor", 1, eu.next(), eu.stamp())); };
-  increment();
+  KeyWriter eu(1);
+  for (int i = 0; i < 100; ++i)
+    eu.write(maps::add(eu.replica, "k", std::to_string(i), 1, eu.next(), eu.stamp()));
   eu.expire(kFirstEnd);
-  eu.replica.apply(us.write(maps::set(us.replica, "k", {{"unseen", "v"}}, us.next(), us.stamp())));
   eu.replica.set_time(kFirstEnd);
-  increment();
-  eu.write(maps::set(eu.replica, "k", {{"anchor", "v"}}, eu.next(), eu.stamp()));
-  CHECK_FALSE(maps::get(eu.replica, "k", "unseen")->has_value());
-  eu.remove_expired();
-  CHECK(eu.replica.conflicts("k", journal_place()).size() == 1);
-  CHECK(maps::get(eu.replica, "k", "anchor")->has_value());
+  eu.write(maps::set(eu.replica, "k", {{"new", "v"}}, eu.next(), eu.stamp()));
+  Draft draft(eu.replica, "k", eu.next(), DotSharing::within_rows, [](BytesView, bool) { return true; });
+  const auto apply = [&draft](Result<Mutation> made) {
+    draft.data().date(made->update(), {}, false);
+    draft.apply(made->update());
+  };
+  for (int i = 0; i < 100; ++i) {
+    const Bytes field = std::to_string(i);
+    apply(maps::add(draft.data(), "k", field, 1, draft.next_dot(), eu.stamp()));
+    apply(maps::set(draft.data(), "k", {{field, "v"}}, draft.next_dot(), eu.stamp()));
+  }
+  eu.commit(draft.update().value().delta);
+  CHECK(*maps::count(eu.replica, "k") == 101);
 }
 
 TEST_CASE("lives: the next life expires before the removal, a concurrent member is journalled",

@@ -225,7 +225,6 @@ MUTATIONS = [
     "a new life's deadline brings back what expired",
     # anchors
     "without its anchor the later of two timers loses", "a new life overwrites an expired anchor",
-    "a timer goes with its anchor", "a passed timer goes with a total that a new life continues",
     # removal
     "removal waits for no marker", "a marker counts before its updates are here", "a marker raises no stamp",
     "removal deletes the key whole", "baselines stay",

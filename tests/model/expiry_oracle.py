@@ -302,16 +302,6 @@ class Oracle:
             self.lived_at(e.since, v.until) and v.dot not in e.saw and v.renewed < e.until < v.until
             for e in timers for v in others)
 
-    def give_again(self, write: Op, replaced: Dot, anchor: Dot) -> Dot:
-        """Records that a write has given a timer another anchor.  The new timer is an update of its own here."""
-        old, dot = self.ops[replaced], (write.dot[0] + "'", write.dot[1])
-        self.ops[dot] = replace(old, dot=dot, anchor=anchor, kills=frozenset([replaced]), seen=frozenset([replaced]))
-        return dot
-
-    def with_timers(self, dots: Dots) -> Dots:
-        """The updates, and the timers that they have given again."""
-        return dots | {d for d in [(actor + "'", n) for actor, n in dots] if d in self.ops}
-
     def left(self, s: State, kept: Dots) -> Dots:
         """A passed timer with names stays only as long as one of its siblings does."""
         return frozenset(d for d in kept if not self.ops[d].names)

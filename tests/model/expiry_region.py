@@ -306,24 +306,17 @@ class Region(Replica):
         return self.commit(k, parts)
 
     def keep_anchors(self, parts: Parts, k: str, time: int) -> None:
-        """A write of an anchor's row must not take the timer from the items that depend on the anchor.  An expired
-        anchor stays.  Any other anchor goes, and its timer is given again with one of those items as its anchor."""
-        for dot, timer in sorted(self.timers(k).items(), key=lambda entry: (entry[1].until, entry[0]), reverse=True):
-            if timer.string or not timer.anchor or timer.anchor[0] not in parts or not self.holds_anchor(timer):
+        """An expired anchor stays, so that the items which depend on it stay expired."""
+        for timer in self.timers(k).values():
+            if timer.string or timer.until > time or not timer.anchor or timer.anchor[0] not in parts:
                 continue
-            dependents = [(rid, d, v) for rid in self.rows_of(k, "ef") if rid not in parts
-                          for d, v in self.live(rid).items() if self.lived_at(timer.since, v)
-                          and d not in timer.seen and v.renewed < timer.until < own(v)]
-            # A row with a context may follow a delete that is still under way.
-            settled = [value for value in dependents if not self.row(value[0]).ctx]
-            if timer.until <= time and self.anchor_has_expired(timer, time):
-                if dependents and not bug("a new life overwrites an expired anchor"):
-                    self.leave_expired(parts, timer.anchor[0], time)
-            elif timer.until <= time and bug("a passed timer goes with a total that a new life continues"):
-                continue
-            elif settled and ("s", k) not in parts and not bug("a timer goes with its anchor"):
-                again = timer._replace(anchor=self.oldest(settled))
-                parts["s", k] = Part({(self.actor, self.n + 1): again}, frozenset([dot]), None)
+            has_dependents = any(self.lived_at(timer.since, v) and d not in timer.seen
+                                 and v.renewed < timer.until < own(v)
+                                 for rid in self.rows_of(k, "ef") if rid not in parts
+                                 for d, v in self.live(rid).items())
+            if has_dependents and self.holds_anchor(timer) and self.anchor_has_expired(timer, time) \
+                    and not bug("a new life overwrites an expired anchor"):
+                self.leave_expired(parts, timer.anchor[0], time)
 
     def leave_expired(self, parts: Parts, rid: Any, time: int) -> None:
         """Makes the part of an item keep the item's expired values.  An element's part cannot name dots as standing, so

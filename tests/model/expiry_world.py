@@ -96,9 +96,11 @@ class World:
     def check_other_items(self, region: Region, op: Op, before: State, after: State) -> None:
         """A write of one item changes the deadline of no other item.  EXPIRY.md names the exceptions as costs."""
         timers = self.oracle.of(before.live, "expire")
-        if len(timers) != 1 or any(region.row(rid).ctx for rid in region.rows_of(op.key)):
+        mine = self.oracle.same_member(before.live, op)
+        releases = any(self.oracle.ops[e].anchor in self.oracle.less_expired(mine, before) for e in timers)
+        if len(timers) != 1 or releases or any(region.row(rid).ctx for rid in region.rows_of(op.key)):
             return
-        others = before.deadlines.keys() - self.oracle.same_member(before.live, op)
+        others = before.deadlines.keys() - mine
         if any(after.deadlines[d] != before.deadlines[d] for d in others):
             raise Failure("a write of one item changes the deadline of another")
 
@@ -109,10 +111,6 @@ class World:
                 spares=kind.endswith("_nx"), anchor=self.anchor_of(delta))
         op = self.oracle.issue(op, self.known[i], named)
         self.known[i] |= {op.dot}
-        if op.anchor and kind != "expire":
-            [named] = delta.parts["s", k].seen
-            [old] = self.oracle.of(self.oracle.with_timers(frozenset([named])), "expire")
-            self.known[i] |= {self.oracle.give_again(op, old, op.anchor)}
         self.deltas.append((delta, i))
         return op
 
@@ -213,7 +211,7 @@ class World:
         if not region.ready(delta):
             return False
         region.apply(delta)
-        self.known[i] |= self.oracle.with_timers(delta.dots)
+        self.known[i] |= delta.dots
         return True
 
     def do_exchange(self, i: int, j: int) -> bool:

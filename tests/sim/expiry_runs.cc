@@ -249,10 +249,10 @@ void anchor_written_again(uint64_t seed) {
   stage.write(1, "unseen");
   stage.isolate(1, false);
   expect(stage.wait([&] { return stage.world.converged(); }), "the replicas do not converge");
-  stage.write(0, "anchor");
-  expect(stage.count_holders(0, "unseen", 3) == kTtlKeys.size(), "a key has expired early");
+  stage.isolate(1, true);  // The removal has to wait.
   stage.world.run_for(kShortTtl);
-  expect(stage.count_holders(0, "unseen", 1) == 0, "an item outlives the TTL of its key");
+  stage.write(0, "anchor");
+  expect(stage.count_holders(0, "unseen", -1) == 0, "an expired item has come back");
 }
 
 // Region 1 still receives the lives of a key, and extends one of them, but region 0 does not hear that.

@@ -58,8 +58,10 @@ bool Faults::add_region(const PlannedFault& fault) {
   for (const NodeNumber node : file.regions.back().nodes) file.nodes.push_back(*world_.topology().find(node));
   if (!world_.apply(file, fault.amount)) return false;
   answered_before_arrival_.clear();
+  // A weak write that is not committed may reach the new region at any later time.
   for (const Update& update : world_.facts().updates())
-    if (update.op >= 0) answered_before_arrival_.insert(update.index);
+    if (update.op >= 0 && update.held.size() >= world_.least_w())
+      answered_before_arrival_.insert(update.index);
   follow_steps();
   return true;
 }
@@ -199,7 +201,9 @@ void Faults::check_step(const topology::RegionState& state) {
                   " when region r" + std::to_string(region) + when;
   };
   for (const Update& update : world_.facts().updates()) {
-    const bool is_answered = update.op >= 0 && !lost_[update.region];
+    const auto copies = static_cast<uint32_t>(update.held.size());
+    const bool is_lost_weak_write = copies < world_.least_w() && world_.facts().has_lost(update, copies);
+    const bool is_answered = update.op >= 0 && !lost_[update.region] && !is_lost_weak_write;
     if (state.step == RegionStep::arriving && is_answered && answered_before_arrival_.contains(update.index))
       expect(region, update, " opens");
     if (update.region != region) continue;

@@ -18,6 +18,9 @@ constexpr uint64_t kRequestSteps = 400;
 constexpr uint64_t kRowReadSteps = 60, kRowWrittenSteps = 400;
 constexpr size_t kCopiesOfWritten = 6, kReadFaster = 4;
 constexpr size_t kFirstRequests = 6;
+// A collection that is too small for an index of its new life is walked with its expired items, several times
+// in one request. Each request therefore reads so many rows of such a key for free.
+constexpr size_t kFreeReadsBesideExpired = 512;
 
 // Whether the update sets or deletes the whole key. EXPIRE deletes it where the deadline has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
@@ -43,6 +46,7 @@ ScriptBatch::ScriptBatch(const crdt::Replica& data, KeyView key, const Dot& dot,
         return count_row(row, written);
       }) {
   absent_ = data.dated() && draft_.data().type(key) == crdt::Type::none;
+  has_expired_items_ = data.dated() && crdt::KeyRows(data, key).lifetimes().items_ended_at() != 0;
 }
 
 // A script's first requests do not pay for what the key happens to hold, since plain commands could do as
@@ -59,6 +63,8 @@ bool ScriptBatch::count_row(BytesView row, bool written) {
   const bool is_left_over = written ? absent_ && is_dead : absent_ || (is_dead && !row.empty());
   const bool is_first = requests_ <= kFirstRequests;
   if (is_first && is_left_over) return true;
+  if (has_expired_items_ && !written && ++reads_ <= kFreeReadsBesideExpired)
+    return is_first || budget_->spend_bytes(row.size() / kReadFaster);
   if (is_first && (!written || changes_ttl_)) return budget_->spend(steps);
   return budget_->spend(steps) &&
          budget_->spend_bytes(written ? kCopiesOfWritten * row.size() : row.size() / kReadFaster);
@@ -67,6 +73,7 @@ bool ScriptBatch::count_row(BytesView row, bool written) {
 Response ScriptBatch::perform(const Request& request, ScriptBudget& budget) {
   budget_ = &budget;
   ++requests_;
+  reads_ = 0;
   changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
   budget.spend(kRequestSteps);
   crdt::Replica& data = draft_.data();

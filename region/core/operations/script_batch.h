@@ -45,10 +45,12 @@ class ScriptBatch final : private ScriptKey {
   crdt::Draft draft_;
   std::optional<crdt::Delta> update_;
   bool open_ = true, first_ = true;
-  size_t requests_ = 0;       // of the script that runs
-  bool absent_ = false;       // the key, when the batch began, of a partition with deadlines
-  bool changes_ttl_ = false;  // the request that is performed
-  bool wrote_ = false;        // the script that runs
+  size_t requests_ = 0;             // of the script that runs
+  size_t reads_ = 0;                // the rows that the present request has read
+  bool has_expired_items_ = false;  // the key, when the batch began
+  bool absent_ = false;             // the key, when the batch began, of a partition with deadlines
+  bool changes_ttl_ = false;        // the request that is performed
+  bool wrote_ = false;              // the script that runs
 };
 
 }  // namespace atolldb::region
