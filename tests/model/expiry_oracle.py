@@ -208,7 +208,8 @@ class Oracle:
     def expires(self, s: State) -> Optional[int]:
         """What TTL answers."""
         top = self.of(s.shown, *SETS)
-        timers = [e for e in map(self.ops.__getitem__, self.of(s.live, "expire")) if not e.string and s.kind != "string"]
+        timers = [e for e in map(self.ops.__getitem__, self.of(s.live, "expire"))
+                  if not e.string and s.kind != "string"]
         last = max((e.until for e in timers), default=0)
         limit = last if last > s.time and any(e.until == last and e.anchor in s.live for e in timers) else NEVER
         return max((min(s.deadlines[d], limit) for d in top or s.shown), default=None)

@@ -198,7 +198,8 @@ void Faults::check_step(const topology::RegionState& state) {
   const auto expect = [&](uint32_t in, const Update& update, const char* when) {
     if (absent(in) || region_has(in, update) || wrong_step_) return;
     wrong_step_ = "region r" + std::to_string(in) + " lacks " + to_string(update.dot) + " of " + update.key +
-                  " when region r" + std::to_string(region) + when;
+                  " when region r" + std::to_string(region) + when + " (operation #" +
+                  std::to_string(update.op) + ", logged by " + std::to_string(update.held.size()) + " nodes)";
   };
   for (const Update& update : world_.facts().updates()) {
     const auto copies = static_cast<uint32_t>(update.held.size());
