@@ -114,7 +114,7 @@ namespace atolldb {
   X(deadline_not_indexed, "a key that expires is not found when its time has come")                         \
   X(timer_outlives_write, "the EXPIRE of a counter outlives a SET, and takes later increments")             \
   X(write_removes_expired, "a write removes what has expired in its own view")                              \
-  X(anchor_not_kept, "a write of one item takes the TTL from items that the TTL had not seen")              \
+  X(anchor_not_kept, "a write of an expired anchor brings back items that its TTL had not seen")            \
   X(heard_life_removed, "a life whose TTL a region may have extended is removed as surplus")                \
   X(timer_takes_unseen, "a TTL removes what was written after a delete that it had not seen")               \
   X(expiry_not_journalled, "a TTL removes a concurrent write without a record")                             \
@@ -197,6 +197,7 @@ namespace atolldb {
   X(old_ring_goes_on, "a ring ends before its replicas know that")                                          \
   X(way_back_direct, "a change that is taken back ends without asking the other ring")                      \
   X(who_has_left_is_heard, "what a replica says counts after it has left")                                  \
+  X(leaver_is_synced, "a sync with a replica goes on after that replica has left the ring")                 \
   X(old_disk_of_leaver_stays, "an older disk keeps what its node had before it left the ring")              \
   X(empty_disks_vouch, "an empty disk joins on the word of another empty disk")                             \
   X(deposed_write_unexpected, "the conflict index overlooks a write that follows a later epoch's Progress") \
@@ -246,8 +247,10 @@ namespace atolldb {
   X(lag_is_a_difference, "updates that are still being sent count as a lasting difference")                 \
   X(new_region_votes_empty, "the nodes of a new region vote without having fetched the data")               \
   X(region_opens_behind, "a new region serves before it has what the others had acknowledged")              \
+  X(deposed_leader_reports, "a region's step relies on the report of a deposed coordinator")                \
   X(closed_region_serves, "a region that is being removed goes on taking writes")                           \
   X(region_leaves_early, "a region is removed before the others have its writes")                           \
+  X(region_leaves_hints, "a region is removed before its stand-ins have handed off their hints")            \
   X(departed_not_passed_on, "the updates of a departed region stay in the regions that have them")          \
   X(levelling_ends_early, "a departed region is forgotten before its updates are everywhere")               \
   X(removal_waits_for_gone, "expired keys wait for a region that is gone")                                  \

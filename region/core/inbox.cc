@@ -42,7 +42,9 @@ Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
 
 // What the others say to a replica here. A coordinator that is deposed by it is let go of at once.
 void Inbox::on(const Prepare& m) {
-  if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->prepare(from_, m);
+  Acceptor* acceptor = admit_to_acceptor(m);
+  if (acceptor != nullptr && !exchanges_.merges_from_outside(m.partition, m.epoch))
+    acceptor->prepare(from_, m);
   coordinators_.retire_if_deposed(m.partition);
 }
 

@@ -9,14 +9,17 @@ region::RegionReport region_report(const region::Node& node, const wan::Streams&
   out.revision = state.revision.number;
   out.votes = !state.own.joining && state.own.standing == region::Standing::vote;
   out.has_given_notice = state.has_given_notice || !state.host.gives_notice;
-  out.is_idle = state.work.load.waiting == 0;
+  out.is_idle = state.work.load.waiting == 0 && node.hints().all().empty();
   out.shipped_ms = streams.shipments().until_ms(state.topology.placement.partitions);
   for (const auto& [id, partition] : node.partitions()) {
     if (!partition->is_member()) continue;
     ++out.held;
     if (out.votes || node.has_regained(*partition)) ++out.fetched;
     const bool leads = region::leads(*partition);
-    if (!leads && !is_closed) continue;
+    if (!leads && !is_closed) {
+      out.replicas.push_back({.partition = id, .promised = partition->promised()});
+      continue;
+    }
     const bool busy =
         partition->applying() || streams.holds_departed(id) || (is_closed && !partition->pending().empty());
     out.replicas.push_back({id,

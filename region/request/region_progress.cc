@@ -1,6 +1,7 @@
 #include "region/request/region_progress.h"
 
 #include <algorithm>
+#include <set>
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
@@ -51,10 +52,7 @@ uint64_t shipped_until_ms(const RegionReports& reports, RegionId region) {
 // The reports of the voting nodes that use the present revision, by region and partition.
 class RegionProgress::View {
  public:
-  struct Replica {
-    const RegionReport* node;
-    const ReplicaReport* report;
-  };
+  using Replicas = std::vector<const ReplicaReport*>;
 
   View(const topology::Revision& revision, const RegionReports& all)
       : now(revision), nodes(revision.with_leaving()), present(present_regions(revision.file)), reports(all) {
@@ -62,20 +60,25 @@ class RegionProgress::View {
       const topology::Node* node = nodes.find(number);
       if (node == nullptr || report.revision != now.number || !report.votes) continue;
       for (const ReplicaReport& replica : report.replicas)
-        replicas_[{node->region, replica.partition}].push_back({&report, &replica});
+        replicas_[{node->region, replica.partition}].push_back(&replica);
+      if (report.replicas.size() < report.held) older_nodes_.insert(node->region);
     }
   }
 
-  const std::vector<Replica>& replicas(RegionId region, PartitionId partition) const {
+  const Replicas& replicas(RegionId region, PartitionId partition) const {
     const auto at = replicas_.find({region, partition});
     return at == replicas_.end() ? none_ : at->second;
   }
-  // Returns the coordinator under the highest epoch that any reporting replica has promised, or nullptr.
-  const Replica* leader(RegionId region, PartitionId partition) const {
-    const std::vector<Replica>& all = replicas(region, partition);
-    const auto rank = [](const Replica& one) { return std::pair(one.report->promised, one.report->leads); };
+  // Returns the coordinator under the highest epoch that any reporting replica has promised, or nullptr. So
+  // many replicas must report that the others cannot have elected a successor and committed its writes.
+  const ReplicaReport* leader(RegionId region, PartitionId partition) const {
+    const Replicas& all = replicas(region, partition);
+    const topology::Region& quorums = now.file.region(region);
+    const bool may_omit_promises = older_nodes_.contains(region) || canary(Canary::deposed_leader_reports);
+    if (all.size() < std::min(quorums.w, quorums.n - quorums.w + 1) && !may_omit_promises) return nullptr;
+    const auto rank = [](const ReplicaReport* one) { return std::pair(one->promised, one->leads); };
     const auto best = std::ranges::max_element(all, {}, rank);
-    return best != all.end() && best->report->leads ? &*best : nullptr;
+    return best != all.end() && (*best)->leads ? *best : nullptr;
   }
   RegionId region_of(NodeNumber number) const {
     if (const topology::Node* node = nodes.find(number)) return node->region;
@@ -108,8 +111,9 @@ class RegionProgress::View {
   const RegionReports& reports;
 
  private:
-  std::map<std::pair<RegionId, PartitionId>, std::vector<Replica>> replicas_;
-  const std::vector<Replica> none_;
+  std::map<std::pair<RegionId, PartitionId>, Replicas> replicas_;
+  std::set<RegionId> older_nodes_;  // the regions that have a node of version 0.4
+  const Replicas none_;
 };
 
 bool RegionProgress::wait(const std::string& why) {
@@ -153,9 +157,9 @@ bool RegionProgress::has_fetched(const View& view, RegionId region) {
 
 bool RegionProgress::covers(const View& view, RegionId region, PartitionId partition,
                             const crdt::DotSet& dots) {
-  const View::Replica* leader = view.leader(region, partition);
+  const ReplicaReport* leader = view.leader(region, partition);
   if (leader == nullptr) return wait(view.trouble(region));
-  return leader->report->settled.covers(dots) ||
+  return leader->settled.covers(dots) ||
          wait(view.name(region) +
               " lacks updates of other regions; `atoll status` shows whether they are connected");
 }
@@ -167,13 +171,13 @@ const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& 
   Snapshot snapshot;
   for (const RegionId other : view.present) {
     if (other == region) continue;
-    const View::Replica* leader = view.leader(other, partition);
+    const ReplicaReport* leader = view.leader(other, partition);
     if (leader == nullptr) {
       wait(view.trouble(other));
       return nullptr;
     }
-    snapshot.dots.join(leader->report->settled);
-    for (const auto& [of, stamp] : leader->report->covered)
+    snapshot.dots.join(leader->settled);
+    for (const auto& [of, stamp] : leader->covered)
       if (of == region) snapshot.covered = std::max(snapshot.covered, stamp);
   }
   return &snapshots_.emplace(partition, std::move(snapshot)).first->second;
@@ -186,17 +190,31 @@ bool RegionProgress::has_arrived(const View& view, RegionId region, PartitionId 
                 canary(Canary::region_opens_behind) ? crdt::DotSet() : snapshot->dots);
 }
 
+// The nodes do not report at the same moment. A hint that is gone from one report is therefore certain to be
+// in the replicas' version vectors only when the nodes report again.
+bool RegionProgress::has_come_to_rest(const View& view, RegionId region) {
+  if (canary(Canary::region_leaves_hints)) return true;
+  for (const NodeNumber node : view.now.file.region(region).nodes) {
+    const auto report = view.reports.find(node);
+    if (report == view.reports.end() || report->second.is_idle) continue;
+    was_at_rest_ = false;
+    return wait(
+        view.nodes.find(node)->name +
+        " still has requests in flight or hints to hand off; `atoll status` shows what they wait for");
+  }
+  return std::exchange(was_at_rest_, true);
+}
+
 // Every acknowledged write is on one of N-W+1 closed replicas, and they let no coordinator add another.
 bool RegionProgress::has_handed_over(const View& view, RegionId region, PartitionId partition) {
   const topology::Region& leaving = view.now.file.region(region);
-  const std::vector<View::Replica>& replicas = view.replicas(region, partition);
-  const View::Replica* leader = view.leader(region, partition);
+  const View::Replicas& replicas = view.replicas(region, partition);
+  const ReplicaReport* leader = view.leader(region, partition);
   if (leader == nullptr || replicas.size() + leaving.w <= leaving.n) return wait(view.trouble(region));
-  const auto is_busy = [](const View::Replica& one) { return one.report->busy; };
-  if (!leader->node->is_idle || std::ranges::any_of(replicas, is_busy))
+  if (std::ranges::any_of(replicas, &ReplicaReport::busy))
     return wait(view.name(region) + " is finishing its last requests");
   crdt::DotSet held;
-  for (const View::Replica& one : replicas) held.join(one.report->clock);
+  for (const ReplicaReport* one : replicas) held.join(one->clock);
   // The region goes on receiving the updates of others, but its sessions have seen only those up to now.
   crdt::DotSet needed = snapshots_.try_emplace(partition, Snapshot{held, {}}).first->second.dots;
   needed.subtract(view.issued_in(region, needed));
@@ -211,10 +229,10 @@ bool RegionProgress::is_level(const View& view, RegionId region, PartitionId par
   if (snapshot == nullptr) return false;
   crdt::DotSet needed = snapshot->dots;
   for (const RegionId other : view.present) {
-    const View::Replica* leader = view.leader(other, partition);
+    const ReplicaReport* leader = view.leader(other, partition);
     if (leader == nullptr) return wait(view.trouble(other));
-    if (leader->report->busy) return wait(view.name(other) + " is still merging updates");
-    needed.join(view.issued_in(region, leader->report->clock));
+    if (leader->busy) return wait(view.name(other) + " is still merging updates");
+    needed.join(view.issued_in(region, leader->clock));
   }
   return canary(Canary::levelling_ends_early) || std::ranges::all_of(view.present, [&](RegionId other) {
            return covers(view, other, partition, needed);
@@ -238,12 +256,16 @@ bool RegionProgress::is_complete(const View& view, const RegionState& state) {
   done_ = 0;
   for (uint64_t p = 0; p < all_; ++p)
     if ((this->*is_done)(view, region, PartitionId{static_cast<uint16_t>(p)})) ++done_;
-  return done_ == all_;
+  const bool is_at_rest = state.step != RegionStep::closed || has_come_to_rest(view, region);
+  return done_ == all_ && is_at_rest;
 }
 
 std::optional<topology::Revision> RegionProgress::note(const topology::Revision& now,
                                                        const RegionReports& reports) {
-  if (std::exchange(number_, now.number) != std::optional(now.number)) snapshots_.clear();
+  if (std::exchange(number_, now.number) != std::optional(now.number)) {
+    snapshots_.clear();
+    was_at_rest_ = false;
+  }
   waits_.clear();
   const RegionState& state = next_to_step(now);
   if (!is_complete(View(now, reports), state)) return std::nullopt;

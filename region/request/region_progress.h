@@ -35,9 +35,10 @@ struct RegionReport {
   uint64_t revision = 0;
   bool votes = false;
   bool has_given_notice = false;
-  bool is_idle = false;            // no request is in flight at the node
+  bool is_idle = false;            // the node has no request in flight and no hint
   uint32_t held = 0, fetched = 0;  // its partitions, and those of them that it does not have to fetch
-  // The partitions that the node coordinates. A node of a closed region reports all its replicas.
+  // All replicas of the node. A replica that neither leads nor belongs to a closed region reports only its
+  // promise. Nodes of version 0.4 omit such replicas.
   std::vector<ReplicaReport> replicas;
   // For each other region, the time before which this node's region has all its writes; see wan::Shipments.
   std::vector<std::pair<RegionId, uint64_t>> shipped_ms;
@@ -71,6 +72,7 @@ class RegionProgress {
 
   bool has_given_notice(const View& view, RegionId region);
   bool has_fetched(const View& view, RegionId region);
+  bool has_come_to_rest(const View& view, RegionId region);
   bool has_arrived(const View& view, RegionId region, PartitionId partition);
   bool has_handed_over(const View& view, RegionId region, PartitionId partition);
   bool is_level(const View& view, RegionId region, PartitionId partition);
@@ -81,6 +83,7 @@ class RegionProgress {
 
   std::optional<uint64_t> number_;  // of the revision that the snapshots belong to
   std::map<PartitionId, Snapshot> snapshots_;
+  bool was_at_rest_ = false;  // by the previous reports of the closed region
   uint64_t done_ = 0, all_ = 1;
   std::string subject_, waits_;
 };

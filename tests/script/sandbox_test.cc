@@ -115,6 +115,14 @@ TEST_CASE("sandbox: a map has many removed or expired fields, a short script wor
   CHECK(rig.site.rows.visited - before < 100'000);
 }
 
+TEST_CASE("sandbox: a small map has expired, a script fills its new life", "[script]") {
+  ScriptRig rig;
+  for (int i = 0; i < 60; ++i) rig.site.hadd("k", std::to_string(i), 1);
+  rig.site.expire("k", rig.now_ms - 1);
+  CHECK(rig.run("for i = 1, 32 do redis.call('hset', KEYS[1], 'new' .. i, 1) end "
+                "return redis.call('hlen', KEYS[1])") == ":32\r\n");
+}
+
 TEST_CASE("sandbox: nothing leads to files, the network, bytecode or the process", "[script]") {
   ScriptRig rig;
   for (const Bytes name : {"io", "os", "package", "require", "module", "debug", "dofile", "loadfile", "load",

@@ -402,6 +402,7 @@ bool Faults::lose_memory(const PlannedFault& fault) {
     world_.wipe(machine);
   else if (!(dice.chance(1, 3) ? lose_rows(machine, dice) : damage_log(machine, dice)))
     return start_later(fault, machine), true;  // nothing that could be damaged: a power loss
+  world_.facts().note_gone(world_.now(), machine);
   images_.erase(machine);
   memoryless_[machine] = memory_lost_ = true;
   disturb(region, true);

@@ -89,7 +89,7 @@ class Faults {
   bool another_serves(uint32_t region) const;
   void follow_steps();
   void look_at_regions();
-  void check_step(const topology::RegionState& state);
+  void check_step(const topology::RegionState& state, const region::RegionReports& reports);
   bool region_has(uint32_t region, const Update& update) const;
   bool clone_disk(const PlannedFault& fault);
   void watch_clone(uint64_t hears, Instant resumes);

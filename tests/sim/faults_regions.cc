@@ -181,7 +181,7 @@ void Faults::look_at_regions() {
     return;
   }
   for (const topology::RegionState& state : now.regions)
-    if (next->step_of(state.region) != state.step) check_step(state);
+    if (next->step_of(state.region) != state.step) check_step(state, reports);
   world_.take(*next, dice.next());
 }
 
@@ -193,7 +193,7 @@ bool Faults::region_has(uint32_t region, const Update& update) const {
 }
 
 // `state` is the step that has just been completed.
-void Faults::check_step(const topology::RegionState& state) {
+void Faults::check_step(const topology::RegionState& state, const region::RegionReports& reports) {
   const uint32_t region = raw(state.region);
   const auto expect = [&](uint32_t in, const Update& update, const char* when) {
     if (absent(in) || region_has(in, update) || wrong_step_) return;
@@ -209,8 +209,15 @@ void Faults::check_step(const topology::RegionState& state) {
       expect(region, update, " opens");
     if (update.region != region) continue;
     const bool is_kept = !kept_.empty() && kept_[raw(update.partition)].contains(update.dot);
+    // An operator cannot wait for the hints of a node that does not answer.
+    const auto is_silent_stand_in = [&](uint32_t machine) {
+      return !reports.contains(world_.node(machine)) &&
+             !world_.facts().had(machine, update.partition).contains(update.dot);
+    };
+    const bool is_awaited =
+        is_answered && (region_has(region, update) || std::ranges::none_of(update.held, is_silent_stand_in));
     for (uint32_t other = 0; other < world_.options().regions; ++other) {
-      if (state.step == RegionStep::closed && is_answered) expect(other, update, " leaves");
+      if (state.step == RegionStep::closed && is_awaited) expect(other, update, " leaves");
       if (state.step == RegionStep::levelling && is_kept) expect(other, update, " is gone");
     }
   }

@@ -3,8 +3,10 @@
 #include <map>
 #include <utility>
 
+#include "region/request/region_progress.h"
 #include "tests/region/frames.h"
 #include "tests/sim/replica_stage.h"
+#include "topology/places.h"
 
 namespace atolldb::sim {
 namespace {
@@ -26,8 +28,8 @@ class MovingRing : public ReplicaStage {
     };
   }
 
-  // Applies a topology file with these three machines, and with R = W = 2.
-  void move_to(std::vector<uint32_t> machines) {
+  // Applies a topology file with these machines, and with R = W = 2. Three of them are not `out`.
+  void move_to(std::vector<uint32_t> machines, const topology::OutNodes& out = {}) {
     std::ranges::sort(machines);
     topology::Topology file = world.revision().file;
     topology::Region& home = file.regions[0];
@@ -38,7 +40,7 @@ class MovingRing : public ReplicaStage {
       home.nodes.push_back(world.node(machine));
       file.nodes.push_back(world.topology().nodes[machine]);
     }
-    const auto next = topology::next_revision(world.revision(), file, false);
+    const auto next = topology::next_revision_with(world.revision(), file, out, false);
     expect(next.has_value(), "the topology file is refused");
     world.take(*next, 0);
     world.apply_again();
@@ -68,22 +70,30 @@ class MovingRing : public ReplicaStage {
   }
 
   // Machine x logs an increment alone, and is paused. The ring then moves on without x, and the client
-  // repeats the increment there. Returns the frame that carried the first attempt.
-  Bytes repeat_increment_without_x() {
+  // repeats the increment there. Returns the frame that carried the first attempt. `asks_for_sync`: x has
+  // told y to fetch the partition.
+  Bytes repeat_increment_without_x(bool asks_for_sync = false) {
     const region::Response route = call(x, request(Op::route, "counter"));
     region::Request add = request(Op::add, "counter");
     add.id = region::RequestId{RegionId{}, route.epoch, route.stamp_ms, 1};
     add.attempt = 1;
     Bytes lost;
     world.network().loses = [&lost](uint32_t, uint32_t, BytesView frame) {
-      if (ReplicaMessages(frame).appends.empty()) return false;
+      if (ReplicaMessages(frame).appends.empty()) return testing::has(frame, region::MessageType::pull);
       lost = Bytes(frame);
       return true;
     };
     start(x, add);
+    if (asks_for_sync) {
+      Bytes frame = region::encode_header(header_of_x);
+      region::encode(region::NeedExchange{PartitionId{}, route.epoch}, frame);
+      send(x, y, frame);
+      world.run_for(Duration::millis(10));
+    }
     world.pause(x);
     world.network().loses = {};
-    move_to({y, z, kFirstSpare});
+    // Nobody syncs with a node that the topology file has lost.
+    asks_for_sync ? move_to({x, y, z, kFirstSpare}, {{world.node(x), true}}) : move_to({y, z, kFirstSpare});
     expect(wait([this] { return world.has_arrived(); }), "the change does not end without the paused node");
     add.attempt = 2;
     expect(is_done(start(y, add, Duration::seconds(2))), "the new ring does not repeat the increment");
@@ -181,6 +191,21 @@ void leaver_sends_late(uint64_t seed) {
   s.expect_one_increment();
 }
 
+// Machine x answers the sync before it hears that it has left the ring.
+void leaver_answers_sync(uint64_t seed) {
+  MovingRing s(seed);
+  s.repeat_increment_without_x(true);
+  bool has_answered = false;
+  s.world.network().loses = [&](uint32_t from, uint32_t to, BytesView frame) {
+    has_answered = has_answered || (from == s.x && testing::has(frame, region::MessageType::chunk));
+    return to == s.x && testing::has(frame, region::MessageType::fenced);
+  };
+  s.world.resume(s.x);
+  s.world.run_for(Duration::seconds(3));
+  expect(has_answered, "the former replica has not answered the sync");
+  s.expect_one_increment();
+}
+
 void leaver_comes_back(uint64_t seed) {
   MovingRing s(seed);
   s.repeat_increment_without_x();
@@ -204,13 +229,78 @@ void leaver_gets_old_disk(uint64_t seed) {
   s.expect_one_increment();
 }
 
+// -- regions that come and go (rules 27 and 28)
+
+// Takes the steps of a change of the regions for a while, with the reports of all machines but the `silent`
+// ones. Returns whether the change has ended.
+bool follow_steps(World& world, const std::vector<uint32_t>& silent) {
+  region::RegionProgress steps;
+  for (int look = 0; look < 50 && world.revision().changes_regions(); ++look) {
+    world.apply_again();
+    world.run_for(Duration::millis(300));
+    region::RegionReports reports;
+    for (uint32_t i = 0; i < world.machines(); ++i)
+      if (world.serves(i) && world.belongs(i) && std::ranges::count(silent, i) == 0)
+        reports[world.node(i)] = world.report_on_regions(i);
+    if (const auto next = steps.note(world.revision(), reports)) world.take(*next, 0);
+  }
+  world.apply_again();
+  return !world.revision().changes_regions();
+}
+
+// Machine x hears nobody in its region, and does not know that it is deposed. Only x reports to the operator.
+void arrival_beside_deposed_coordinator(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.spare_regions = 1;
+  ReplicaStage s(options);
+  for (const uint32_t other : {s.y, s.z}) s.world.cut(s.x, other);
+  s.world.run_for(Duration::seconds(3));
+  s.set(s.y, "key", "new");
+  expect(s.world.apply(s.world.topology(), 0), "the file with the new region is refused");
+  expect(!follow_steps(s.world, {s.y, s.z}), "a region opens by the report of a deposed coordinator");
+  expect(follow_steps(s.world, {s.x}), "the new region does not open");
+  expect(s.get(s.world.machine(1, 0), "key") == "new", "the new region lacks an acknowledged write");
+}
+
+// A stand-in has the only copy of a sloppy write, and cannot hand it off for a while.
+void departure_with_hints(uint64_t seed) {
+  WorldOptions options = ReplicaStage::options(seed, 2);
+  options.nodes = options.zones = 4;
+  ReplicaStage s(options);
+  s.world.network().loses = [](uint32_t, uint32_t, BytesView frame) {
+    return testing::has(frame, region::MessageType::handoff);
+  };
+  for (const uint32_t machine : {s.x, s.y}) s.world.kill(machine, false);
+  s.world.run_for(Duration::seconds(2));
+  region::Request sloppy = s.request(region::Op::set, "key", "hinted");
+  sloppy.w = 2 + region::kSloppy;
+  s.call(s.z, std::move(sloppy));
+  s.world.kill(s.z, true);
+  s.world.wipe(s.z);
+  for (const uint32_t machine : {s.x, s.y, s.z}) s.world.start(machine);
+  expect(s.wait([&] { return s.world.serving(); }), "the region does not recover");
+  topology::Topology file = s.world.revision().file;
+  vacate(file, RegionId{});
+  expect(s.world.apply(file, 0), "the file without the region is refused");
+  expect(!follow_steps(s.world, {}), "a region leaves although a stand-in has a hint");
+  s.world.network().loses = {};
+  expect(follow_steps(s.world, {}), "the region does not leave");
+  expect(s.get(s.world.machine(1, 0), "key") == "hinted", "a sloppy write has left with its region");
+}
+
 using RingRun = void (*)(uint64_t);
 const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
   static const std::map<std::string, RingRun, std::less<>> kRuns{
-      {"ring: waiting change", change_waits},           {"ring: old promises", old_ring_does_not_promise},
-      {"ring: old readers", old_replicas_could_go_on},  {"ring: missing write", newcomers_lack_a_write},
-      {"ring: late leaver", leaver_sends_late},         {"ring: returning leaver", leaver_comes_back},
-      {"ring: leaver's old disk", leaver_gets_old_disk}};
+      {"ring: waiting change", change_waits},
+      {"ring: old promises", old_ring_does_not_promise},
+      {"ring: old readers", old_replicas_could_go_on},
+      {"ring: missing write", newcomers_lack_a_write},
+      {"ring: late leaver", leaver_sends_late},
+      {"ring: returning leaver", leaver_comes_back},
+      {"ring: leaver's old disk", leaver_gets_old_disk},
+      {"ring: sync with leaver", leaver_answers_sync},
+      {"ring: arrival beside a deposed coordinator", arrival_beside_deposed_coordinator},
+      {"ring: departure with hints", departure_with_hints}};
   return kRuns;
 }
 

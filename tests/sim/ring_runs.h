@@ -1,7 +1,7 @@
 #pragma once
-// Scripted runs for the conditions of a ring change (rule 21 of docs/internals/replication.md). Random runs
-// need hundreds or thousands of seeds to reach these situations. Tests and the hunts for canaries share the
-// runs.
+// Scripted runs for the conditions under which a ring changes, and a region comes or goes (rules 21, 27 and
+// 28 of docs/internals/replication.md). Random runs need hundreds or thousands of seeds to reach these
+// situations. Tests and the hunts for canaries share the runs.
 
 #include <cstdint>
 #include <optional>

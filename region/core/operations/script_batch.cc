@@ -52,8 +52,7 @@ ScriptBatch::ScriptBatch(const crdt::Replica& data, KeyView key, const Dot& dot,
 // A script's first requests do not pay for what the key happens to hold, since plain commands could do as
 // much:
 // - They pass the rows of what was removed or has expired. Such rows stay for as long as a region is away,
-// and
-//   a limiter must not stop working then.
+//   and a limiter must not stop working then.
 // - They do not pay for the size of a value that they only look at, or whose TTL they change. The script pays
 //   for the bytes that it is given in a reply.
 bool ScriptBatch::count_row(BytesView row, bool written) {

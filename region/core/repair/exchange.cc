@@ -154,6 +154,12 @@ void Exchanges::stop(PartitionId id, storage::Batch& batch) {
   pulls_.erase(at);
 }
 
+void Exchanges::give_up(PartitionId id) {
+  storage::Batch batch;
+  stop(id, batch);
+  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+}
+
 void Exchanges::drop(Partition& partition, storage::Batch& batch) {
   batch.records.push_back(to_bytes(PullAbandonRecord{partition.id}));
   partition.drop_staging(batch);
@@ -202,6 +208,10 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
       partition.reset_if_outdated(chunk.clock))
     return;
   if (partition.reset_if_ring_has_changed(chunk.promised)) return;
+  if (is_from_former_replica(partition, from, chunk)) {
+    if (node_.store.has_reserve()) give_up(chunk.partition);
+    return;
+  }
   PullChunkRecord record{
       chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.settled,
       chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered, chunk.stamp, chunk.journalled};
@@ -232,6 +242,23 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   running.unanswered = 0;
   running.held = !may_go_on(chunk.partition);
   if (!running.held) ask(chunk.partition, running);
+}
+
+// A replica that has left the ring may hold an increment that its client has repeated since (rule 21). Only
+// the last chunk tells the sender's stage. A sender in a later stage may count although this replica does not
+// know that yet.
+bool Exchanges::is_from_former_replica(const Partition& partition, NodeNumber from,
+                                       const Chunk& chunk) const {
+  if (!is_near(from) || partition.members().has(from) || canary(Canary::leaver_is_synced)) return false;
+  return chunk.last && stage_of(chunk.promised) <= stage_of(partition.promised());
+}
+
+bool Exchanges::merges_from_outside(PartitionId id, const Epoch& epoch) const {
+  if (!applying_.contains(id) || !node_.rings.moves(id)) return false;
+  const auto pull = pulls_.find(id);
+  if (pull == pulls_.end()) return true;  // After a restart, the sender is unknown.
+  const NodeNumber from = pull->second.from;
+  return is_near(from) && !node_.rings.members(id, stage_of(epoch)).has(from);
 }
 
 // Updates of this region that this replica lacks still: another one does not know their request ids, and
@@ -424,9 +451,7 @@ void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {
   if (at == pulls_.end() || at->second.from != from || at->second.id != gone.id) return;
   if (!node_.store.has_reserve() || applying_.contains(gone.partition)) return;
   const bool lost = at->second.lost;
-  storage::Batch batch;
-  stop(gone.partition, batch);
-  if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+  give_up(gone.partition);
   want(gone.partition, from, lost);
 }
 
@@ -464,9 +489,7 @@ void Exchanges::tick() {
       const uint64_t id = running.begun ? 0 : running.id;
       const Wanted again{partition,          running.from,     running.lost, id,
                          running.unanswered, running.compared, running.lacks};
-      storage::Batch batch;
-      stop((at++)->first, batch);
-      if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
+      give_up((at++)->first);
       queue_.push_back(again);
       continue;
     }

@@ -97,6 +97,9 @@ class Exchanges {
   bool wanted(PartitionId partition) const;
   // False: it has been asked for the partition again and again, in vain.
   bool answers(PartitionId partition, NodeNumber from) const;
+  // Whether the partition is merging rows of a node of this region that may not count in the epoch. A promise
+  // would then omit updates that this replica is about to have.
+  bool merges_from_outside(PartitionId partition, const Epoch& epoch) const;
   bool idle() const { return pulls_.empty() && queue_.empty() && applying_.empty() && later_.empty(); }
   // Everything that runs is abandoned, in the log too once `batch` is committed; the partition begins again.
   void abandon(PartitionId partition, storage::Batch& batch);
@@ -177,6 +180,8 @@ class Exchanges {
 
   bool is_near(NodeNumber node) const { return node_.region_of(node) == node_.region; }
   void stop(PartitionId partition, storage::Batch& batch);
+  void give_up(PartitionId partition);
+  bool is_from_former_replica(const Partition& partition, NodeNumber from, const Chunk& chunk) const;
   void start_next();
   void drop_departed();
   bool gives_way(PartitionId partition, const Running& running, bool silent) const;

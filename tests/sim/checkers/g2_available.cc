@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "region/core/formats/entry.h"
 #include "region/core/formats/forms.h"
 #include "tests/sim/checkers/checker.h"
 #include "tests/sim/field_key.h"
@@ -18,6 +19,15 @@ bool inside(const Calm& calm, const Operation& o) {
   if (calm.but_for && (o.asked >> *calm.but_for % 64 & 1) != 0) return false;
   return calm.region == o.region && o.invoked >= calm.from + kSettles &&
          o.invoked + kAnswersWithin <= calm.to;
+}
+
+// A replica that has made weak writes by itself deposes the coordinator when it is heard again (rule 35).
+bool meets_lone_candidate(const Evidence& e, const Calm& calm, const Operation& o) {
+  constexpr Duration kStandsFor = Duration::seconds(5);
+  return calm.but_for && std::ranges::any_of(e.facts.updates(), [&](const Update& update) {
+           return update.machine == *calm.but_for && update.epoch == region::kLoneEpoch &&
+                  o.invoked <= update.issued + kStandsFor && update.issued <= o.returned;
+         });
 }
 
 // Nodes refuse deadlines, databases, transactions and scripts that write until every node of the cluster has
@@ -58,7 +68,8 @@ Verdict check_available(const Evidence& e) {
       for (const Calm& calm : e.calm) {
         if (!inside(calm, o)) continue;
         ++verdict.judged;
-        if (!answered_for_good(o) || o.returned - o.invoked > kAnswersWithin)
+        const bool is_late = !answered_for_good(o) || o.returned - o.invoked > kAnswersWithin;
+        if (is_late && !meets_lone_candidate(e, calm, o))
           verdict.fail("nothing disturbs the inside of region r" + std::to_string(o.region) +
                            (calm.but_for ? " but for machine " + std::to_string(*calm.but_for) : "") +
                            ", and it does not answer in time: " + describe(o),
