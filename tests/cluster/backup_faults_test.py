@@ -144,23 +144,81 @@ class Faults(BackupTest):
             self.atoll(cluster, *in_us, "--lost-region", "eu")
             self.assertEqual(write(cluster, [("GET", "counter")], "us-1"), [b"400"])
 
+    def back_up_counter_that_us_has(self, cluster):
+        folder = os.path.join(cluster.root, "backups")
+        cluster.atoll("get", "counter", "--region", "eu", check=False)  # This waits for a failover.
+        write(cluster, [("INCRBY", "counter", 400)])
+        wait_until("us has the counter", lambda: write(cluster, [("GET", "counter")], "us-1") == [b"400"])
+        self.atoll(cluster, "backup", "--to", folder, "--region", "eu")
+        return folder
+
+    def assert_waits_for_us(self, cluster, folder, region, *options):
+        """Only the stopped region us has the saved increment."""
+        restore = ["restore", folder, "--region", region, "--yes", "--wait", 0, *options]
+        wait_until("the region serves", lambda: "plan for" in cluster.atoll(
+            *map(str, restore), "--lost-region", "us", "--dry-run", check=False))
+        early = cluster.run(*self.command(cluster, *restore, "--retry-limit", 5)[1:], check=False)
+        cluster.start("us")
+        self.atoll(cluster, *restore)
+        write(cluster, [("INCR", "counter")], region + "-1")
+        wait_until("us has the new increment", lambda: int(write(cluster, [("GET", "counter")], "us-1")[0]) % 2)
+        for node in (region + "-1", "us-1"):
+            self.assertEqual(write(cluster, [("GET", "counter")], node), [b"401"])
+        self.assertEqual(early.returncode, 1)
+        self.assertIn("--lost-region us", early.stderr)
+
     def test_a_region_with_new_disks_waits_for_increments_that_other_regions_still_have(self):
         with Cluster(regions="eu,us", nodes=1) as cluster:
-            folder = os.path.join(cluster.root, "backups")
-            write(cluster, [("INCRBY", "counter", 400)])
-            wait_until("us has the counter", lambda: write(cluster, [("GET", "counter")], "us-1") == [b"400"])
-            self.atoll(cluster, "backup", "--to", folder, "--region", "eu")
+            folder = self.back_up_counter_that_us_has(cluster)
             cluster.kill("us")
             cluster.kill("eu")
             cluster.wipe("eu-1")
             cluster.dev("start", "eu", check=False)
-            in_eu = ["restore", folder, "--region", "eu", "--yes", "--wait", 1]
-            self.assertIn("--lost-region us", self.refusal(cluster, *in_eu, "--retry-limit", 15))
-            self.atoll(cluster, *in_eu, "--lost-region", "us", "--dry-run")
-            cluster.start("us")
-            self.atoll(cluster, *in_eu)
-            wait_until("the regions agree", lambda: content(cluster, "eu-1") == content(cluster, "us-1"))
-            self.assertEqual(write(cluster, [("GET", "counter")], "eu-1"), [b"400"])
+            self.assert_waits_for_us(cluster, folder, "eu")
+
+    def test_a_region_that_has_lost_two_of_three_disks_waits_for_increments_of_other_regions(self):
+        with OtherShape(4) as cluster:
+            cluster.kill("ap")
+            cluster.kill("eu-3")
+            folder = self.back_up_counter_that_us_has(cluster)
+            cluster.kill("us")
+            for node in ("eu-1", "eu-2"):
+                cluster.kill(node)
+                cluster.wipe(node)
+            for region in ("ap", "eu"):
+                cluster.dev("start", region, check=False)
+            self.assert_waits_for_us(cluster, folder, "eu")
+
+    def test_a_restore_without_the_lost_region_waits_for_its_increments_in_a_third_region(self):
+        with Cluster(nodes=1) as cluster:
+            cluster.kill("ap")
+            folder = self.back_up_counter_that_us_has(cluster)
+            cluster.kill("us")
+            cluster.kill("eu")
+            cluster.dev("start", "ap", check=False)
+            self.assert_waits_for_us(cluster, folder, "ap", "--lost-region", "eu")
+
+    def test_a_region_that_has_the_saved_increments_restores_while_another_region_is_down(self):
+        with OtherShape(4, regions="eu,us") as cluster:
+            folder = self.back_up_counter_that_us_has(cluster)
+            write(cluster, [("DEL", "counter"), ("INCR", "counter")])
+            cluster.kill("us")
+            cluster.kill("eu-3")
+            self.atoll(cluster, "restore", folder, "--region", "eu", "--yes", "--wait", 0, "--retry-limit", 15)
+            self.assertEqual(write(cluster, [("GET", "counter")]), [b"401"])
+
+    def test_counters_are_restored_after_the_token_secret_was_replaced(self):
+        with Cluster(regions="eu", nodes=1) as cluster:
+            folder = os.path.join(cluster.root, "backups")
+            write(cluster, [("INCRBY", "counter", 400)])
+            self.atoll(cluster, "backup", "--to", folder)
+            write(cluster, [("FLUSHALL",)])
+            cluster.kill("eu")
+            with open(os.path.join(cluster.dir, "token.key"), "w") as secret:
+                secret.write(os.urandom(32).hex() + "\n")
+            cluster.start("eu")
+            self.atoll(cluster, "restore", folder)
+            self.assertEqual(write(cluster, [("GET", "counter")]), [b"400"])
 
     def test_a_backup_from_a_removed_region_is_restored_with_an_old_or_a_new_topology_file(self):
         with Cluster(nodes=1) as cluster:

@@ -20,13 +20,15 @@ class Calls {
   explicit Calls(client::Client& client) : client_(client) {}
 
   void start(region::Request&& request, RegionId region, Then then) {
+    start(std::move(request), client::Target{std::nullopt, region}, std::move(then));
+  }
+  void start(region::Request&& request, const client::Target& target, Then then) {
     auto arrive = [inbox = inbox_, then = std::move(then)](region::Response&& response) mutable {
       const std::lock_guard lock(inbox->mutex);
       inbox->answers.push_back({std::move(then), std::move(response)});
       inbox->arrived.notify_one();
     };
-    const bool taken =
-        client_.send(std::move(request), client::Target{std::nullopt, region}, std::move(arrive));
+    const bool taken = client_.send(std::move(request), target, std::move(arrive));
     ensure(taken, "callers keep fewer requests in flight than the client allows");
     ++open_;
   }

@@ -77,9 +77,6 @@ bool Survey::add(const Line& line) {
     ++(piece.state == crdt::Piece::State::hidden ? hidden : lost);
     return false;
   }
-  has_contexts = has_contexts || std::ranges::any_of(piece.items, [](const crdt::PieceItem& item) {
-                   return !item.context.empty();
-                 });
   if (!is_first) return false;
   if (!ordered_key && piece.kind >= crdt::Piece::Kind::zset) ordered_key = piece.key;
   if (keys() == 1) common_prefix = piece.key.bytes();

@@ -29,8 +29,7 @@ class Survey {
   uint64_t keys() const { return counter_.keys(); }
 
   uint64_t expired = 0;
-  uint64_t hidden = 0, lost = 0;  // The lines that cannot be written back.
-  bool has_contexts = false;
+  uint64_t hidden = 0, lost = 0;   // The lines that cannot be written back.
   std::optional<Key> ordered_key;  // The first sorted set or list.
   Bytes common_prefix;
   Witnesses witnesses;

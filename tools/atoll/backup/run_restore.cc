@@ -11,6 +11,7 @@
 #include "tools/atoll/backup/load_steps.h"
 #include "tools/atoll/backup/plan.h"
 #include "tools/atoll/backup/read_back.h"
+#include "tools/atoll/backup/saved_increments.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -118,6 +119,7 @@ class Restore {
     Meter meter("verifying");
     Status walked = source()([&](Line&& line) {
       if (survey_.add(line)) meter.count_key();
+      if (is_same_cluster() && line.is_shown()) increments_.add(line.piece);
       if (plan_) plan_->add_of_backup(line);
       meter.advance_to(line.piece.hash);
       return ok();
@@ -136,34 +138,40 @@ class Restore {
   }
 
   // An increment that the backup includes, and that reached this region only after the restore, would count
-  // twice. The region in which the backup was taken has all such increments, unless it has lost its disks.
+  // twice. The backup's token does not prove that the region has all such increments, because disks may have
+  // been lost since.
   Status await_increments() {
+    if (increments_.empty()) return ok();
+    if (Status awaited = await_backup_region(); !awaited || arguments_.rebuilt) return awaited;
+    const Result<bool> has_all = increments_.are_in_own_region();
+    if (!has_all) return has_all.error();
+    return *has_all ? ok() : await_surviving_increments();
+  }
+
+  Status await_backup_region() {
     const std::string& origin = header().region;
-    const bool is_elsewhere = origin != cluster_.region().name;
-    if (!is_same_cluster() || !survey_.has_contexts || (is_elsewhere && is_lost(origin))) return ok();
-    const Bytes& token = chain_.newest().envelope().summary.token;
-    if (is_elsewhere) token_ = token;
-    const Result<bool> has_lost_disks = survey_.witnesses.await(token);
-    if (has_lost_disks) return *has_lost_disks && !arguments_.rebuilt ? await_surviving_increments() : ok();
-    if (!is_elsewhere) return has_lost_disks.error();
-    return {has_lost_disks.error().code,
+    if (origin == cluster_.region().name || is_lost(origin)) return ok();
+    token_ = chain_.newest().envelope().summary.token;
+    const Status awaited = survey_.witnesses.await(token_);
+    if (awaited) return ok();
+    return {awaited.error().code,
             "region " + cluster_.region().name + " may lack increments that the backup from region " +
-                origin + " includes, and would count them twice (" + has_lost_disks.error().message +
+                origin + " includes, and would count them twice (" + awaited.error().message +
                 "). Restore with --region " + origin +
                 ", or wait for replication. If that region is gone for good, pass --lost-region " + origin};
   }
 
-  // Any other region may hold the only copy of an increment that the backup's region has lost.
+  // Any other region may hold the only copy of a saved increment that this region lacks.
   Status await_surviving_increments() const {
     for (const topology::Region& other : cluster_.topology().regions) {
       if (other.id == cluster_.region().id || is_lost(other.name)) continue;
       const Status awaited = survey_.witnesses.await_region(other.id);
       if (awaited) continue;
-      return {awaited.error().code, "region " + header().region +
-                                        " has lost its data since the backup, and region " + other.name +
-                                        " may still have saved increments, which would count twice (" +
+      return {awaited.error().code, "region " + cluster_.region().name +
+                                        " may lack increments that the backup includes, and would " +
+                                        "count them twice if region " + other.name + " still has them (" +
                                         awaited.error().message + "). Start region " + other.name +
-                                        " and wait for replication. If its disks are lost, too, " +
+                                        " and wait for replication. If its disks are lost, " +
                                         "pass --lost-region " + other.name};
     }
     return ok();
@@ -322,6 +330,7 @@ class Restore {
   const Cluster& cluster_;
   const Selection selection_;
   Survey survey_{cluster_};
+  SavedIncrements increments_{cluster_};
   std::optional<Plan> plan_;  // Absent if the cluster has none of the selected keys.
   Bytes token_;
   ReadBack read_back_{cluster_, selection_};

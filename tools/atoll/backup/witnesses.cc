@@ -28,7 +28,6 @@ Result<Witnesses::Answers> Witnesses::read_in(const std::vector<RegionId>& regio
       const auto take = [&answers, &failure](region::Response&& response) -> Status {
         if (response.outcome != region::Outcome::done && !failure)
           failure = {response.code, response.message};
-        answers.is_behind = answers.is_behind || response.behind.has_value();
         auto joined = region::join_tokens(answers.token, response.token);
         if (!joined) return joined.error();
         answers.token = std::move(*joined);
@@ -42,19 +41,18 @@ Result<Witnesses::Answers> Witnesses::read_in(const std::vector<RegionId>& regio
   return answers;
 }
 
-Result<bool> Witnesses::await(const Bytes& token) const {
+Status Witnesses::await(const Bytes& token) const {
   const auto answers = read_in({cluster_.region().id}, token, cluster_.retry_limit_ms());
   if (!answers) return answers.error();
-  if (const std::optional<Error>& failure = answers->failures.front()) return *failure;
-  return answers->is_behind;
+  const std::optional<Error>& failure = answers->failures.front();
+  return failure ? Status(*failure) : ok();
 }
 
 Status Witnesses::await_region(RegionId other) const {
   const auto there = read_in({other}, {}, cluster_.retry_limit_ms());
   if (!there) return there.error();
   if (const std::optional<Error>& failure = there->failures.front()) return *failure;
-  const auto here = await(there->token);
-  return here ? ok() : here.error();
+  return await(there->token);
 }
 
 Result<std::vector<std::string>> Witnesses::await_replication(uint32_t limit_ms) const {

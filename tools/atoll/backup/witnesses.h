@@ -17,9 +17,9 @@ class Witnesses {
       : cluster_(cluster), keys_(cluster.topology().placement.partitions) {}
 
   void add(KeyView key);
-  // Waits until the cluster's own region has everything that the token covers. Returns true if the token's
-  // region has lost its disks or was given up since, so that the wait proves nothing.
-  Result<bool> await(const Bytes& token) const;
+  // Waits until the cluster's own region has everything that the token covers, except what the token's
+  // region has lost since.
+  Status await(const Bytes& token) const;
   // Waits until the cluster's own region has everything that the other region has now.
   Status await_region(RegionId other) const;
   // Waits until the other regions have everything that the own region has now. Returns the names of the
@@ -30,7 +30,6 @@ class Witnesses {
   struct Answers {
     Bytes token;                                 // The join of the tokens in the responses.
     std::vector<std::optional<Error>> failures;  // The first failure of each region that was asked.
-    bool is_behind = false;                      // Whether a response lacks data that the token covers.
   };
   Result<Answers> read_in(const std::vector<RegionId>& regions, const Bytes& token, uint32_t limit_ms) const;
 
