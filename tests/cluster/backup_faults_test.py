@@ -207,6 +207,19 @@ class Faults(BackupTest):
             self.atoll(cluster, "restore", folder, "--region", "eu", "--yes", "--wait", 0, "--retry-limit", 15)
             self.assertEqual(write(cluster, [("GET", "counter")]), [b"401"])
 
+    def test_saved_increments_beneath_a_floor_need_no_other_region(self):
+        with Cluster(regions="eu,us", nodes=1) as cluster:
+            folder = self.back_up_counter_that_us_has(cluster)
+            for _ in range(5):
+                cluster.kill("eu")
+                cluster.start("eu")
+                write(cluster, [("DEL", "counter"), ("INCR", "counter")])
+            wait_until("the starts are folded", lambda: cluster.atoll(
+                "inspect", "counter", "--json", check=False).count('"all"') >= 2)
+            cluster.kill("us")
+            self.atoll(cluster, "restore", folder, "--region", "eu", "--yes", "--wait", 0, "--retry-limit", 15)
+            self.assertEqual(write(cluster, [("GET", "counter")]), [b"401"])
+
     def test_counters_are_restored_after_the_token_secret_was_replaced(self):
         with Cluster(regions="eu", nodes=1) as cluster:
             folder = os.path.join(cluster.root, "backups")
