@@ -155,8 +155,8 @@ class Crossed(TwoRegions):
         self.cluster.run("backup", "verify", folder)
         return folder
 
-    def restore(self, folder, *options, region="eu"):
-        return self.result(self.cluster, "restore", folder, "--yes", "--region", region, *options)
+    def restore(self, folder, *options, region="eu", status=0):
+        return self.result(self.cluster, "restore", folder, "--yes", "--region", region, *options, status=status)
 
     def test_a_restore_adds_items_and_increments_once(self):
         self.eu(("RPUSH", "jobs", "a", "b"), ("RPUSH", "rebuilt", "a", "b"), ("ZINCRBY", "board", "1.5", "m"),
@@ -172,9 +172,9 @@ class Crossed(TwoRegions):
         self.restore(folder, "--dry-run", region="us")  # This waits until us knows that it has the increments.
         self.cluster.cut("eu", "us")
         for region in ("eu", "us", "eu"):
-            self.restore(folder, "--wait", 0, region=region)
+            self.assertEqual(self.restore(folder, "--wait", 0, region=region, status=1)["refused"], 1)
         self.cluster.heal()
-        # Integer increments cannot count on top of a fraction, so "mixed" stays as it is.
+        # Integer increments cannot count on top of a fraction, so "mixed" was refused, and stays as it is.
         self.assertEqual(self.everywhere(*reads), [[b"first", b"a", b"b", b"c"], 2, b"3.5", b"0.3", b"1.1", b"1"])
         self.restore(folder, "--replace")
         self.assertEqual(self.everywhere(*reads), [[b"a", b"b"], 2, b"1.5", b"0.1", b"0.1", b"0.1"])
