@@ -20,7 +20,7 @@ NodeReport ClusterReports::without_report(NodeNumber number) const {
   if (peer == nullptr || !peer->heard_of()) return out;
   if (const auto* configuration = node_.configurations.find(number)) out.version = configuration->version;
   if (peer->up) {
-    out.state = peer->forms < kFormsSelfHealing ? State::too_old : State::awaited;
+    out.state = !has_feature(*peer, Feature::peer_reports) ? State::too_old : State::awaited;
     out.votes = node_.peers.votes(number);
     return out;
   }

@@ -9,7 +9,7 @@
 namespace atolldb::region {
 
 namespace {
-bool counts_hot_keys(const Peer& peer) { return peer.forms >= kFormsSelfHealing; }
+bool counts_hot_keys(const Peer& peer) { return has_feature(peer, Feature::peer_reports); }
 }  // namespace
 
 void HotSurvey::begin(const ReplyTo& to) {

@@ -35,7 +35,7 @@ Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
   const bool joins = held->listens_to(from_) && !node_.rings.is_outdated(epoch, held->promised());
   Partition* partition = admit_sender(id, joins ? epoch : held->promised());
   if (partition == nullptr) return nullptr;
-  partition->hear(epoch);
+  partition->epochs.hear(epoch);
   if (joins && epoch > partition->promised() && node_.store.has_reserve()) partition->promise(epoch);
   return partition;
 }

@@ -22,7 +22,8 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
     : state_(revision, self, seed, store, log, clears, std::move(version)),
       fitness_(state_, state_.peers),
       signs_(state_, state_.work, fitness_),
-      versions_(state_, state_.configurations, state_.forms, state_.work, state_.journal, state_.peers),
+      versions_(state_, state_.configurations, state_.compatibility, state_.work, state_.journal,
+                state_.peers),
       disk_watch_(state_, state_.full),
       partitions_(state_, state_.work, state_.journal, state_.held, [this] { hurry(); }),
       coordinators_(state_, state_.work, fitness_, partitions_, [this] { router_.take_returned(); }),
@@ -48,7 +49,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
             return disk_.checkpoint_runs();
           },
           [this](Partition& partition) { wake(partition); }),
-      disk_(state_, state_.own, state_.forms, state_.work, state_.journal, state_.held, state_.peers,
+      disk_(state_, state_.own, state_.compatibility, state_.work, state_.journal, state_.held, state_.peers,
             partitions_, exchanges_, memory_),
       moves_(
           state_, state_.work, state_.journal, state_.peers, partitions_, coordinators_, exchanges_, hints_,
@@ -275,7 +276,7 @@ void Node::handle_tick(Now now) {
   // to do: all are looked at once a second.
   std::vector<Partition*> again;
   for (Partition* partition : partitions_.take_awake()) {
-    partition->sleep();
+    partition->is_awake = false;
     if (coordinators_.tick(*partition)) again.push_back(partition);
   }
   for (Partition* partition : again) wake(*partition);
@@ -333,14 +334,14 @@ void Node::tick_second() {
   }
   storage::LogPosition keep_from = state_.store.log_end();
   for (auto& [id, partition] : partitions()) {
-    partition->note_update_ages();
-    partition->outbox().drop_before(state_.store.log_begin());
-    if (!partition->outbox().empty())
-      keep_from = std::min(keep_from, partition->outbox().at(partition->outbox().begin()).at);
-    if (const auto oldest = partition->entered().oldest()) keep_from = std::min(keep_from, *oldest);
+    if (partition->backlog.note_ages()) partition->note_changed();
+    partition->backlog.drop_before(state_.store.log_begin());
+    if (!partition->backlog.empty())
+      keep_from = std::min(keep_from, partition->backlog.at(partition->backlog.begin()).at);
+    if (const auto oldest = partition->entered_deltas.oldest()) keep_from = std::min(keep_from, *oldest);
     if (peek_coordinator(id) == nullptr && partition->is_member()) {
       coordinators_.report_vacant(*partition);
-      partitions_.acceptor(id).look_for_unsettled();
+      partitions_.acceptor(id).look_for_uncommitted();
     }
     wake(*partition);
   }
@@ -437,12 +438,12 @@ void Node::exchanged(const Exchanges::Pulled& pulled) {
   memory_.look_for_skipped_starts(partition);
   if (Coordinator* coordinator = wake_coordinator(id)) {
     coordinators_.count_own_log(id);
-    // What its last chunk said is settled was settled without a word; the streams look for themselves.
+    // What its last chunk said is committed was committed without a word; the streams look for themselves.
     for (const topology::Region& region : state_.topology.regions)
-      state_.work.effects.for_streams().settled.emplace(id, region.id);
-    return coordinator->on_exchanged();
+      state_.work.effects.for_streams().committed.emplace(id, region.id);
+    return coordinator->on_synced();
   }
-  partition.unsettled_watch().restart();
+  partition.uncommitted_watch.restart();
   if (state_.own.standing == Standing::vote) partitions_.acceptor(id).acknowledge_all();
 }
 

@@ -16,6 +16,15 @@ constexpr Duration kRest = Duration::seconds(1);
 constexpr uint64_t kFollowsAfterMs = 60'000;
 // Regions take turns, so that mostly one of them removes a key for all.
 constexpr uint64_t kTurnMs = 2'000;
+
+// A replica that does not coordinate removes nothing. Returns when to look at the key again, or kNever.
+uint64_t look_at_expired(Partition& partition, KeyView key, uint64_t now_ms) {
+  constexpr uint64_t kLookAgainMs = 60'000;
+  partition.tell_time();
+  const crdt::Replica::Expired found = partition.data().remove_expired(key, {{}, 1});
+  // The time is rounded, so that several entries of one key become one.
+  return found.delta ? (now_ms / kLookAgainMs + 2) * kLookAgainMs : found.next_ms;
+}
 }  // namespace
 
 bool Removals::step() {
@@ -41,7 +50,7 @@ uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_m
   for (const topology::Region& region : node_.topology.regions) {
     const bool is_gone = node_.revision.step_of(region.id) == topology::RegionStep::gone;
     if (region.id == node_.region || (is_gone && !canary(Canary::removal_waits_for_gone))) continue;
-    const uint64_t covered_ms = partition.covered_of(region.id).wall_ms();
+    const uint64_t covered_ms = partition.remote.covered_of(region.id).wall_ms();
     if (covered_ms >= now_ms) continue;
     if (canary(Canary::removal_stops_waiting) && covered_ms != 0 && now_ms - covered_ms > 86'400'000)
       continue;
@@ -56,9 +65,9 @@ uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_m
 // was deposed and does not know it yet would delete what its successor has prolonged.
 uint64_t Removals::marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const {
   if (canary(Canary::removal_by_deposed)) return now_ms;
-  if (coordinator.marked().wall_ms() < held_.deadlines.first_of(partition))
-    coordinator.mark(crdt::Hlc::from_wall(now_ms), false);
-  return coordinator.marked().wall_ms();
+  if (coordinator.watermark().wall_ms() < held_.deadlines.first_of(partition))
+    coordinator.want_watermark(crdt::Hlc::from_wall(now_ms), false);
+  return coordinator.watermark().wall_ms();
 }
 
 // False: nothing can be removed there now.
@@ -79,7 +88,7 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
   storage::Batch batch;
   for (const DeadlineIndex::Due& one : due) {
     const uint64_t next = coordinator != nullptr ? coordinator->remove_expired(one.key, up_to)
-                                                 : partition.look_at_expired(one.key, now_ms);
+                                                 : look_at_expired(partition, one.key, now_ms);
     if (held_.damaged.contains(partition.id)) {
       held_.deadlines.reload(partition.id);  // nothing of this was written
       return false;

@@ -77,7 +77,7 @@ void Upkeep::index_conflicts() {
     auto at = partitions_.lower_bound(indexed_);
     if (at == partitions_.end()) at = partitions_.begin();
     looked_at += at->second->index_conflicts(kIndexRowsATick - looked_at);
-    const bool whole = at->second->conflicts().whole();
+    const bool whole = at->second->conflicts.whole();
     indexing_ = indexing_ || !whole;
     indexed_ = PartitionId{static_cast<uint16_t>(raw(at->first) + (whole ? 1 : 0))};
   }
@@ -104,7 +104,8 @@ void Upkeep::count_items() {
 
 void Upkeep::forget_old_ids(storage::Batch& batch) {
   size_t left = kForgetASecond;
-  for (const auto& [id, partition] : partitions_) left -= partition->forget_old_ids(left, batch);
+  for (const auto& [id, partition] : partitions_)
+    left -= partition->request_ids.forget_old(node_.now.monotonic, partition->stamp(), left, batch);
 }
 
 // Beyond a million, the partition that has the most forgets its oldest, faster than new ones can come.
@@ -112,11 +113,11 @@ void Upkeep::forget_surplus_ids() {
   if (work_.load.ids <= RequestIds::kCountMax || node_.own.joining || !node_.store.has_room()) return;
   const auto most =
       std::max_element(partitions_.begin(), partitions_.end(), [](const auto& a, const auto& b) {
-        return a.second->request_ids().count() < b.second->request_ids().count();
+        return a.second->request_ids.count() < b.second->request_ids.count();
       });
   storage::Batch batch;
   const uint64_t surplus = work_.load.ids - RequestIds::kCountMax;
-  most->second->forget_oldest_ids(std::min<uint64_t>(surplus, kForgetATick), batch);
+  most->second->request_ids.forget_oldest(std::min<uint64_t>(surplus, kForgetATick), batch);
   if (!batch.empty()) journal_.commit(std::move(batch));
 }
 

@@ -42,46 +42,40 @@ void Versions::tell_again() {
 }
 
 void Versions::look_who_is_older() {
-  forms_.awaited.clear();
-  forms_.lowest_up = kForms;
+  compatibility_.awaited.clear();
+  compatibility_.lowest_up = kForms;
   for (const auto& [node, peer] : peers_.all()) {
-    if (peer.up) forms_.lowest_up = std::min(forms_.lowest_up, peer.forms);
-    if (peer.forms >= kFormsOfNewRows) continue;
-    // Frames of the first 0.2 do not say it, but its Configuration does. One that joins receives no data yet.
-    const bool works = peer.up && !peer.joining && !is_new(peer, node_.now.monotonic);
-    const bool older = works && !configurations_.reads_all(node, peer.random);
-    if (older || (forms_.agreed < kFormsOfNewRows && forms_of(configurations_, node) < kFormsOfNewRows))
-      forms_.awaited.push_back(node);
+    if (peer.up) compatibility_.lowest_up = std::min(compatibility_.lowest_up, peer.forms);
+    if (compatibility_.agreed == 0 && forms_of(configurations_, node) == 0)
+      compatibility_.awaited.push_back(node);
   }
 }
 
-// The newest form that every node has said it reads; 0 while a node has said nothing or reads no new rows.
+// The newest form that every node has said it reads; 0 while a node has said nothing.
 uint32_t Versions::read_by_all() const {
   uint32_t lowest = kForms;
   for (const auto& [node, peer] : peers_.all()) lowest = std::min(lowest, forms_of(configurations_, node));
-  return lowest >= kFormsOfNewRows ? lowest : 0;
+  return lowest;
 }
 
 void Versions::make_final() {
-  const uint32_t form = forms_.logged;
-  if (form < kFormsFinalFrom || form <= forms_.required || !node_.host.refuse_older(form)) return;
-  forms_.required = form;
+  const uint32_t form = compatibility_.logged;
+  if (form < kFormsFinalFrom || form <= compatibility_.required || !node_.host.refuse_older(form)) return;
+  compatibility_.required = form;
 }
 
-// Logs once what all nodes have said, what another one knows, or what a row has shown. The others hear of it
+// Logs once what all nodes have said, or what another node knows. The others hear of it
 // ahead of the first key that this node may take now.
 void Versions::agree() {
   look_who_is_older();
   make_final();
-  if (forms_.logged >= kForms || node_.own.joining || !node_.store.has_reserve()) return;
-  uint32_t agreed = std::max(forms_.agreed, read_by_all());
-  // Frames say that their sender reads the first new rows, even before its Configuration arrives.
-  if (forms_.awaited.empty()) agreed = std::max(agreed, kFormsOfNewRows);
-  if (agreed <= forms_.logged) return;
+  if (compatibility_.logged >= kForms || node_.own.joining || !node_.store.has_reserve()) return;
+  const uint32_t agreed = std::max(compatibility_.agreed, read_by_all());
+  if (agreed <= compatibility_.logged) return;
   storage::Batch batch;
   batch.records.push_back(to_bytes(StandingRecord{static_cast<uint8_t>(node_.own.logged.standing), agreed}));
   journal_.commit_from_reserve(std::move(batch));
-  forms_.agreed = forms_.logged = agreed;
+  compatibility_.agreed = compatibility_.logged = agreed;
   look_who_is_older();
   tell_again();
 }
@@ -90,7 +84,7 @@ void Versions::agree() {
 void Versions::tell_if_some_wait() {
   constexpr uint32_t kSeconds = 10;
   if (node_.own.joining) return;
-  if (forms_.awaited.empty()) {
+  if (compatibility_.awaited.empty()) {
     if (std::exchange(wait_seconds_, 0) >= kSeconds)
       node_.note(LogLevel::info, "deadlines and databases other than 0 are taken again");
     return;
@@ -99,7 +93,7 @@ void Versions::tell_if_some_wait() {
     node_.note(LogLevel::warn,
                "deadlines and databases other than 0 are refused: not every node has said "
                "that it knows them; start or upgrade it peer=" +
-                   node_.name_of(forms_.awaited.front()));
+                   node_.name_of(compatibility_.awaited.front()));
 }
 
 void Versions::judge_protection() {
@@ -143,7 +137,7 @@ void Versions::on_configuration(NodeNumber from, uint32_t process, const Configu
   const bool same = peers_.find(from)->revision == node_.revision.number;
   const auto news = configurations_.hear(from, process, m, same);
   judge_protection();
-  forms_.agreed = std::max(forms_.agreed, m.common);
+  compatibility_.agreed = std::max(compatibility_.agreed, m.common);
   agree();  // before it receives a key of such a form
   const std::string who = " peer=" + node_.name_of(from);
   if (news.version)
@@ -158,7 +152,7 @@ void Versions::on_configuration(NodeNumber from, uint32_t process, const Configu
 }
 
 bool Versions::refuse_if_too_old(NodeNumber from, const FrameHeader& header) {
-  if (header.forms >= forms_.required) return false;
+  if (header.forms >= std::max(compatibility_.required, kFormsOfOldestPeer)) return false;
   if (!std::exchange(peers_.find(from)->too_old, true))
     node_.note(LogLevel::error, "a peer runs a version that is too old for this cluster peer=" +
                                     node_.name_of(from) + " remedy=\"install version " +
@@ -166,7 +160,8 @@ bool Versions::refuse_if_too_old(NodeNumber from, const FrameHeader& header) {
   work_.out.send(from, node_.configuration());
   // Versions up to 0.3 exit only when they are told that another process has their node's number. The
   // message names the sender's own start, so that it cannot end an upgraded successor if the frame was late.
-  if (!header.joining) work_.out.send(from, Refuse{header.start, ~header.random});
+  if (!header.joining && compatibility_.required > 0)
+    work_.out.send(from, Refuse{header.start, ~header.random});
   return true;
 }
 

@@ -13,11 +13,11 @@ namespace atolldb::region {
 
 class Versions {
  public:
-  Versions(const NodeState& node, Configurations& configurations, AgreedForms& forms, Work& work,
+  Versions(const NodeState& node, Configurations& configurations, Compatibility& forms, Work& work,
            Journal& journal, Peers& peers)
       : node_(node),
         configurations_(configurations),
-        forms_(forms),
+        compatibility_(forms),
         work_(work),
         journal_(journal),
         peers_(peers) {}
@@ -47,7 +47,7 @@ class Versions {
 
   const NodeState& node_;
   Configurations& configurations_;
-  AgreedForms& forms_;
+  Compatibility& compatibility_;
   Work& work_;
   Journal& journal_;
   Peers& peers_;

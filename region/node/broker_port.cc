@@ -19,7 +19,7 @@ uint64_t process_name(uint32_t start, uint32_t random) {
 // Every program that reads this form has pub/sub.
 uint64_t BrokerPort::process() const {
   const region::NodeState& state = node_.state();
-  if (state.own.joining || state.forms.agreed < region::kFormsOrderedTypes) return 0;
+  if (state.own.joining || !state.compatibility.has_agreed_on(region::Feature::pubsub)) return 0;
   return process_name(state.own.start, state.own.random);
 }
 
@@ -28,7 +28,7 @@ std::string BrokerPort::why_unavailable() const {
   if (state.own.joining) return "this node is starting, and has not joined its region yet; use another node";
   std::string why = "pub/sub works once every node of all regions runs version 0.4 or later";
   for (const auto& [number, other] : state.peers.all())
-    if (other.forms < region::kFormsOrderedTypes)
+    if (!has_feature(other, region::Feature::pubsub))
       return why + (other.heard_of() ? ": upgrade " : ": start ") + state.name_of(number);
   return why;
 }

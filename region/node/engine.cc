@@ -178,8 +178,8 @@ class Engine::Impl {
   bool tell_streams() {
     const Now now = node.state().now;
     region::Effects::StreamNews& news = node.work().effects.for_streams();
-    if (!news.settled.empty())
-      streams.handle_settled(now, std::exchange(news.settled, {}));
+    if (!news.committed.empty())
+      streams.handle_committed(now, std::exchange(news.committed, {}));
     else if (!news.marked.empty())
       streams.handle_marked(now, std::exchange(news.marked, {}));
     else if (std::exchange(news.sessions, false))
@@ -420,7 +420,7 @@ std::string Engine::status() const {
   return status_json(impl_->node, impl_->streams, impl_->reach, impl_->detours, impl_->health,
                      impl_->departures, impl_->cuts, impl_->broker);
 }
-bool Engine::takes_transactions() const { return region::takes_transactions(impl_->node.state()); }
+bool Engine::takes_transactions() const { return impl_->node.state().takes_transactions(); }
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);
 }

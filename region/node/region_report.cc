@@ -20,15 +20,15 @@ region::RegionReport region_report(const region::Node& node, const wan::Streams&
       out.replicas.push_back({.partition = id, .promised = partition->promised()});
       continue;
     }
-    const bool busy =
-        partition->applying() || streams.holds_departed(id) || (is_closed && !partition->pending().empty());
+    const bool busy = partition->staging.complete() || streams.holds_departed(id) ||
+                      (is_closed && !partition->conditional.pending().empty());
     out.replicas.push_back({id,
                             leads,
                             busy,
                             partition->promised(),
                             partition->data().clock(),
-                            partition->settled(),
-                            {partition->covered().begin(), partition->covered().end()}});
+                            partition->commits.committed(),
+                            {partition->remote.covered().begin(), partition->remote.covered().end()}});
   }
   return out;
 }

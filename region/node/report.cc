@@ -119,7 +119,7 @@ Differing differing_of(const region::NodeState& state) {
 // Nodes that keep new forms of data from being written (region/core/formats/forms.h).
 json awaited_of(const region::NodeState& state) {
   json out = json::array();
-  for (const NodeNumber node : state.forms.awaited) out.push_back(state.name_of(node));
+  for (const NodeNumber node : state.compatibility.awaited) out.push_back(state.name_of(node));
   return out;
 }
 
@@ -178,7 +178,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
                         const Cuts& cuts, const pubsub::Broker& broker) {
   const region::NodeState& state = node.state();
   const uint64_t now_ms = state.peers.clamped_wall(state.now);
-  uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, unsettled = 0,
+  uint64_t held = 0, coordinated = 0, expired_waiting = 0, conflicts_open = 0, uncommitted = 0,
            outbox_entries = 0, outbox_bytes = 0, unserved = 0;
   json why_unserved = json::object(), unserved_partitions = json::array();
   json arrived = json::array(), moving = json::array(), leaving = json::array();
@@ -190,14 +190,15 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       leaving.push_back(raw(id));
     if (coordinator != nullptr && coordinator->active()) {
       ++coordinated;
-      if (state.revision.moves()) (coordinator->has_arrived() ? arrived : moving).push_back(raw(id));
-      conflicts_open += partition->conflicts().open();
+      if (state.revision.moves())
+        (coordinator->ring_change().has_arrived() ? arrived : moving).push_back(raw(id));
+      conflicts_open += partition->conflicts.open();
       if (expired_waiting < kExpiredCountedMax)
         expired_waiting += state.held.deadlines.count_due(id, now_ms, kExpiredCountedMax - expired_waiting);
     }
-    unsettled += partition->unsettled().size() + (partition->unsettled_bulk().empty() ? 0 : 1);
-    outbox_entries += partition->outbox().end() - partition->outbox().begin();
-    outbox_bytes += partition->outbox().bytes();
+    uncommitted += partition->commits.uncommitted().size() + (partition->commits.bulk().empty() ? 0 : 1);
+    outbox_entries += partition->backlog.end() - partition->backlog.begin();
+    outbox_bytes += partition->backlog.bytes();
     const std::string waits_for = node.waits_for(id);
     if (waits_for.empty()) continue;
     unserved_partitions.push_back(raw(id));
@@ -273,7 +274,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"other_version", differing.version},
       {"awaits_upgrade_of", awaited_of(state)},
       {"too_old", too_old_of(state)},
-      {"data_format", state.forms.logged},
+      {"data_format", state.compatibility.logged},
       {"data_format_max", region::kForms},
       {"region_step", step_name(state.step)},
       {"regions_apart", state.host.regions_apart()},
@@ -301,7 +302,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"unserved", unserved},
       {"unserved_partitions", unserved_partitions},
       {"why_unserved", why_unserved},
-      {"unsettled", unsettled},
+      {"unsettled", uncommitted},
       {"weak", weak_json(node)},
       {"pubsub", pubsub_json(broker, state.now.monotonic)},
       {"folding", folding_json(node)},
@@ -364,7 +365,8 @@ std::string digest_json(region::Node& node) {
     total += digest;
     Bytes clock;
     crdt::encode(partition->data().clock(), clock);
-    for (const auto& [dot, pending] : partition->pending()) clock += to_string(dot);  // in no row yet
+    for (const auto& [dot, pending] : partition->conditional.pending())
+      clock += to_string(dot);  // in no row yet
     const crdt::Digest clock_hash = crdt::hash_of(std::to_string(raw(id)), clock);
     clocks += clock_hash;
     partition_clocks[std::to_string(raw(id))] = crdt::to_hex(clock_hash);
@@ -436,11 +438,11 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
         {{"dot", to_string(dot)}, {"expires_ms", until_ms == crdt::kNever ? json() : json(until_ms)}});
   const crdt::Replica::Life life = partition->data().life(key);
   out["expires_ms"] = life.until_ms == crdt::kNever ? json() : json(life.until_ms);
-  const region::ConflictIndex& index = partition->conflicts();
+  const region::ConflictIndex& index = partition->conflicts;
   out["conflicts"] = index.whole() ? json(index.places_of(key).size()) : json();
   out["context"] = clock_json(found.context);
   out["clock"] = clock_json(partition->data().clock());
-  out["settled"] = partition->unsettled_of(key) == nullptr && partition->unsettled_bulk().empty();
+  out["settled"] = partition->commits.uncommitted_of(key) == nullptr && partition->commits.bulk().empty();
   out["epoch"] = to_string(partition->highest());
   out["coordinator"] = partition->highest().number > 0 ? state.name_of(partition->highest().node) : "";
   return out.dump();

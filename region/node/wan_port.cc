@@ -27,30 +27,30 @@ std::vector<PartitionId> WanPort::coordinated() const {
 
 crdt::DotSet WanPort::entered(PartitionId id) const {
   crdt::DotSet out = clock(id);
-  for (const auto& [dot, pending] : node_.peek(id)->pending()) out.insert(dot);
+  for (const auto& [dot, pending] : node_.peek(id)->conditional.pending()) out.insert(dot);
   return out;
 }
 
-std::optional<crdt::Hlc> WanPort::settled_stamp(PartitionId id) const {
+std::optional<crdt::Hlc> WanPort::committed_stamp(PartitionId id) const {
   const region::Partition* partition = node_.peek(id);
-  if (!partition->unsettled().empty() || !partition->unsettled_bulk().empty()) return std::nullopt;
+  if (!partition->commits.uncommitted().empty() || !partition->commits.bulk().empty()) return std::nullopt;
   return partition->stamp();
 }
 
 bool WanPort::enter(PartitionId id, BytesView delta) {
   region::Coordinator* coordinator = node_.wake_coordinator(id);
-  return coordinator != nullptr && coordinator->active() && coordinator->takes_arrivals() &&
-         coordinator->enter({{}, {}, delta});
+  return coordinator != nullptr && coordinator->active() && coordinator->incoming().takes_arrivals() &&
+         coordinator->incoming().enter({{}, {}, delta});
 }
 
 bool WanPort::mark(PartitionId id, crdt::Hlc at_least, bool entered) {
   region::Coordinator* coordinator = node_.wake_coordinator(id);
-  return coordinator == nullptr || coordinator->mark(at_least, entered);
+  return coordinator == nullptr || coordinator->want_watermark(at_least, entered);
 }
 
 void WanPort::cover(PartitionId id, RegionId region, crdt::Hlc stamp) {
   region::Partition* partition = node_.wake(id);
-  if (partition == nullptr || !partition->cover(region, stamp)) return;
+  if (partition == nullptr || !partition->remote.cover(region, stamp)) return;
   if (region::Coordinator* coordinator = node_.wake_coordinator(id)) coordinator->on_covered();
 }
 
@@ -60,14 +60,14 @@ crdt::Hlc WanPort::stamp() {
 }
 
 std::optional<crdt::Hlc> WanPort::first_stamp(PartitionId id, const crdt::DotSet& dots) const {
-  const auto ms = node_.peek(id)->oldest_ms(dots);
+  const auto ms = node_.peek(id)->backlog.oldest_ms(dots);
   return ms ? std::optional(crdt::Hlc::from_wall(*ms)) : std::nullopt;
 }
 
 bool WanPort::read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) {
-  const auto sendable = node_.peek(partition)->read(entry);
+  const auto sendable = node_.peek(partition)->backlog.read(entry);
   if (!sendable) {
-    node_.wake(partition)->outbox().lose(entry);
+    node_.wake(partition)->backlog.lose(entry);
     return false;
   }
   delta = Bytes(sendable->record.delta);
@@ -76,8 +76,8 @@ bool WanPort::read_or_mark_lost(PartitionId partition, const storage::Outbox::En
 
 bool WanPort::may_enter(PartitionId id) const {
   const region::Coordinator* coordinator = node_.peek_coordinator(id);
-  return coordinator != nullptr && coordinator->takes_arrivals() && has_room() &&
-         !coordinator->has_deferred_arrival();
+  return coordinator != nullptr && coordinator->incoming().takes_arrivals() && has_room() &&
+         !coordinator->incoming().has_deferred();
 }
 
 // Of a row that the receiver has seen, a sync sends little more than the name and the dots.

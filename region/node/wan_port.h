@@ -29,43 +29,43 @@ class WanPort final : public wan::Port {
   std::vector<PartitionId> coordinated() const override;
   bool coordinates(PartitionId partition) const override;
   bool leads_surely(PartitionId partition) const override {
-    return coordinates(partition) && !node_.peek_coordinator(partition)->may_be_passed_over();
+    return coordinates(partition) && !node_.peek_coordinator(partition)->term().quorum.may_be_passed_over();
   }
-  const crdt::DotSet& settled(PartitionId partition) const override {
-    return node_.peek(partition)->settled();
+  const crdt::DotSet& committed(PartitionId partition) const override {
+    return node_.peek(partition)->commits.committed();
   }
   const crdt::DotSet& clock(PartitionId partition) const override {
     return node_.peek(partition)->data().clock();
   }
   crdt::DotSet entered(PartitionId partition) const override;
-  std::optional<crdt::Hlc> settled_stamp(PartitionId partition) const override;
+  std::optional<crdt::Hlc> committed_stamp(PartitionId partition) const override;
   const storage::Outbox& outbox(PartitionId partition) const override {
-    return node_.peek(partition)->outbox();
+    return node_.peek(partition)->backlog;
   }
   const crdt::DotSet& confirmed(PartitionId partition) const override {
-    return node_.peek(partition)->confirmed();
+    return node_.peek(partition)->backlog.confirmed();
   }
   std::optional<crdt::Hlc> first_stamp(PartitionId partition, const crdt::DotSet& dots) const override;
   bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry, Bytes& delta) override;
   bool enter(PartitionId partition, BytesView delta) override;
   bool may_enter(PartitionId partition) const override;
-  crdt::DotForm dot_form() const override { return node_.state().dot_form(); }
+  crdt::DotForm dot_form() const override { return node_.state().compatibility.dot_form(); }
   bool has_room() const override { return node_.state().store.has_room(); }
   crdt::Hlc stamp() override;
   bool mark(PartitionId partition, crdt::Hlc at_least, bool entered) override;
   crdt::Hlc marked(PartitionId partition) const override {
     const region::Coordinator* coordinator = node_.peek_coordinator(partition);
-    return coordinator == nullptr ? crdt::Hlc{} : coordinator->marked();
+    return coordinator == nullptr ? crdt::Hlc{} : coordinator->watermark();
   }
   void cover(PartitionId partition, RegionId region, crdt::Hlc stamp) override;
   crdt::Hlc covered(PartitionId partition, RegionId region) const override {
-    return node_.peek(partition)->covered_of(region);
+    return node_.peek(partition)->remote.covered_of(region);
   }
   void heard_marker(RegionId region, crdt::Hlc stamp) override {
     node_.work().sessions.note_marker(region, stamp);
   }
   void regions_have(PartitionId partition, crdt::DotSet&& dots) override {
-    node_.wake(partition)->set_regions_have(std::move(dots));
+    node_.wake(partition)->remote.set_have(std::move(dots));
   }
   void pull(PartitionId partition, NodeNumber from, crdt::DotSet lacks) override {
     node_.exchanges().want(partition, from, false, std::move(lacks));
@@ -73,7 +73,7 @@ class WanPort final : public wan::Port {
   bool pulls(PartitionId partition) const override { return node_.exchanges().wanted(partition); }
   // Without syncs by difference, the whole partition would travel.
   uint64_t backlog_sync_bytes() const override {
-    return node_.state().all_are_recent() ? backlog_sync_bytes_ : 0;
+    return node_.state().compatibility.allows(region::Feature::syncs_by_difference) ? backlog_sync_bytes_ : 0;
   }
   size_t walked_max() const override { return node_.state().host.walked_max; }
   Placement placement() const override { return node_.state().topology.placement; }

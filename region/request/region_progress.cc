@@ -16,7 +16,7 @@ using topology::RegionStep;
 
 template <typename Io>
 void fields(Io& io, ReplicaReport& r) {
-  io(r.partition, r.leads, r.busy, r.promised, r.clock, r.settled, r.covered);
+  io(r.partition, r.leads, r.busy, r.promised, r.clock, r.committed, r.covered);
 }
 template <typename Io>
 void fields(Io& io, RegionReport& r) {
@@ -159,7 +159,7 @@ bool RegionProgress::covers(const View& view, RegionId region, PartitionId parti
                             const crdt::DotSet& dots) {
   const ReplicaReport* leader = view.leader(region, partition);
   if (leader == nullptr) return wait(view.trouble(region));
-  return leader->settled.covers(dots) ||
+  return leader->committed.covers(dots) ||
          wait(view.name(region) +
               " lacks updates of other regions; `atoll status` shows whether they are connected");
 }
@@ -176,7 +176,7 @@ const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& 
       wait(view.trouble(other));
       return nullptr;
     }
-    snapshot.dots.join(leader->settled);
+    snapshot.dots.join(leader->committed);
     for (const auto& [of, stamp] : leader->covered)
       if (of == region) snapshot.covered = std::max(snapshot.covered, stamp);
   }

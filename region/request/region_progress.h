@@ -27,7 +27,7 @@ struct ReplicaReport {
   bool leads = false;  // the node is the partition's active coordinator
   bool busy = false;   // it holds updates that are not in `clock` yet
   Epoch promised;
-  crdt::DotSet clock, settled;
+  crdt::DotSet clock, committed;
   std::vector<std::pair<RegionId, crdt::Hlc>> covered;  // the watermarks of other regions (rule 18)
 };
 

@@ -9,15 +9,15 @@
 namespace atolldb::resp {
 
 // Writes what is known of the reply, and begins the steps that may begin. A client that does not read holds
-// up both, until its connection is closed and its output is dropped.
+// up both, until its connection is closed and its output is dropped. Only the steps that end holds go on.
 void Connection::run_transaction(std::vector<Asked>& asked) {
-  while (is_in_transaction() && !is_unread()) {
+  while (is_in_transaction() && (!is_unread() || (execution_ && execution_->holds_keys()))) {
     if (!execution_) {
       if (!slots_.empty() || !lone_->is_due()) return;
       execution_ = lone_->begin_attempt(session_, node_, random_);
     }
     Output reply;
-    if (execution_->write_next(reply)) {
+    if (!is_unread() && execution_->write_next(reply)) {
       output_bytes_ += reply.size();
       output_.append(std::move(reply));
     } else if (execution_->is_written()) {

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
 
 namespace atolldb::resp {
@@ -21,7 +22,7 @@ constexpr const char* kWatchNeedsOneUpdate =
     "requires; send it outside the transaction\r\n";
 // Once this many bytes of replies wait for earlier ones, further replies stay at their coordinators.
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
-constexpr int kPreviewsRepeatedMax = 3;
+constexpr int kCombiningsRepeatedMax = 3;
 
 // After a harmless command, EXEC may still return null, because repeating the command does no damage.
 bool may_change_something(const Command& command) {
@@ -31,8 +32,12 @@ bool may_change_something(const Command& command) {
          std::ranges::find(kHarmless, BytesView(command.name)) == kHarmless.end();
 }
 
+bool awaits_commit(const Step& step) {
+  return step.kind == Step::Kind::group && step.passes_holds && !step.continues;
+}
+
 bool needs_name(const std::deque<Step>& steps, const WatchedKeys& watched) {
-  return !watched.tokens.empty() || std::ranges::find(steps, Step::Kind::preview, &Step::kind) != steps.end();
+  return !watched.tokens.empty() || std::ranges::find(steps, Step::Kind::combine, &Step::kind) != steps.end();
 }
 
 region::Response not_carried_out(region::Outcome outcome, Errc code, const std::string& why) {
@@ -71,7 +76,7 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
       replies_(transaction_->commands(), *node.room),
       messages_(transaction_->commands()),
       grant_(grant_of(node, session.who)),
-      previews_(plan_, node, name_, grant_) {
+      held_keys_(plan_, node, name_, grant_) {
   if (!adopt(plan_.steps(grouping))) messages_.take();
   if (needs_name(steps_, watched_)) name_ = random_place(random);
 }
@@ -113,7 +118,7 @@ bool Execution::can_begin() const {
   if (is_fetch_due()) return running_.empty();
   if (steps_.empty()) return running_.empty() && !messages_.empty();
   if (running_.empty()) return true;
-  const bool runs_alone = runs_guarded_ || running_.back().kind == Step::Kind::preview;
+  const bool runs_alone = runs_guarded_ || running_.back().kind == Step::Kind::combine;
   return steps_.front().joins && !runs_alone && !is_guarded(steps_.front());
 }
 
@@ -132,8 +137,9 @@ Routine Execution::routine(Conversation& conversation) {
   const Step& step = running_.back();
   conversation.names_databases = true;
   if (step.kind == Step::Kind::group) return run_group(conversation, step, runs_guarded_);
-  if (step.kind == Step::Kind::preview) return previews_.run(conversation, step, steps_);
-  if (step.kind == Step::Kind::unhold) return previews_.release(conversation);
+  if (step.kind == Step::Kind::combine)
+    return held_keys_.run(conversation, step, steps_, watched_.tokens.empty());
+  if (step.kind == Step::Kind::unhold) return held_keys_.release(conversation);
   if (step.kind == Step::Kind::fetch) return fetch_replies(conversation);
   if (step.kind == Step::Kind::publish) return publish_messages(conversation);
   return step.kind == Step::Kind::check ? check_watches(conversation, step.writes)
@@ -148,43 +154,49 @@ void Execution::end_step(Output&& reply, bool of_script) {
                  may_change_something(*transaction_->commands()[piece.command].command));
     if (of_script) messages_.take_from_script(piece.command, reply);
     replies_.set(piece, std::move(reply));
-  } else if (step.kind == Step::Kind::preview) {
-    end_previews(step);
+  } else if (step.kind == Step::Kind::combine) {
+    end_combining(step);
   }
   running_.pop_front();
   if (replies_.is_overfull()) stop(kNoRoomForReplies);
   if (watch_failed_ || !stopped_by_.empty()) skip_steps();
 }
 
-std::vector<region::Request> Execution::renewals() {
+bool Execution::holds_keys() const {
+  return held_keys_.holds_all() && std::ranges::any_of(steps_, awaits_commit);
+}
+
+std::vector<region::Request> Execution::renewals() const {
   std::vector<region::Request> requests;
-  if (running_.empty() || !previews_.needs_holds()) return requests;
+  if (!held_keys_.holds_all()) return requests;
   for (const Step& step : steps_)
-    if (step.kind == Step::Kind::group && step.passes_holds)
-      requests.push_back(previews_.renewal_of(step.key));
+    if (awaits_commit(step)) requests.push_back(held_keys_.renewal_of(step.key));
   return requests;
 }
 
-void Execution::end_previews(const Step& step) {
-  Previews::Outcome outcome = previews_.take_outcome();
-  // Previews have no effect, so they can begin again if a hold was lost. A lone command has its own attempts.
+void Execution::end_combining(const Step& step) {
+  HeldKeys::Outcome outcome = held_keys_.take_outcome();
+  // Nothing is committed yet, so the step can begin again if a hold was lost. A lone command has its own
+  // attempts.
   if (outcome.failure && outcome.failure->code == Errc::busy && !plan_.is_lone() &&
-      ++previews_repeated_ <= kPreviewsRepeatedMax) {
+      ++combinings_repeated_ <= kCombiningsRepeatedMax) {
     steps_.push_front(step);
-    if (previews_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
+    if (held_keys_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
     return;
   }
+  if (outcome.failure && outcome.failure->code == Errc::version)
+    return stop("-NOTOFFERED " + outcome.failure->message);
   if (outcome.failure) return stop(error_reply(*outcome.failure));
   if (!outcome.gave_up) {
-    for (auto& [command, reply] : outcome.replies) replies_.predict(command, std::move(reply));
+    for (auto& [command, reply] : outcome.replies) replies_.set_combined(command, std::move(reply));
     return;
   }
   const bool releases = steps_.back().kind == Step::Kind::release;
-  if (!adopt(plan_.steps_without_previews(step.position))) {
+  if (!adopt(plan_.steps_without_holds(step.position))) {
     stopped_by_ += ": " + *outcome.gave_up;
     return;
   }
-  if (previews_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
+  if (held_keys_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
   if (releases) steps_.push_back({.kind = Step::Kind::release});
 }
 
@@ -206,9 +218,9 @@ void Execution::skip_steps() {
   const auto reply = std::make_shared<const Bytes>(
       "-EXECABORT not begun, because one before it was not carried out: " + stopped_by_ + "\r\n");
   for (; !steps_.empty() && steps_.front().kind != Step::Kind::release; steps_.pop_front())
-    if (steps_.front().kind != Step::Kind::preview)
+    if (steps_.front().kind != Step::Kind::combine)
       for (const Piece& piece : steps_.front().pieces) replies_.set(piece, reply);
-  if (previews_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
+  if (held_keys_.has_holds()) steps_.push_front({.kind = Step::Kind::unhold});
   for (const uint32_t command : messages_.drop_commands()) replies_.set({command}, reply);
   if (watch_failed_) messages_.take();
 }
@@ -281,7 +293,8 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   }
   region::Response response = co_await c.ask(std::move(request));
   const bool wrote = response.number != 0;
-  if (response.message == region::kNeedsSeveralUpdates && step.pieces.size() > 1) {
+  const bool is_refused = response.outcome == region::Outcome::rejected && response.code == Errc::refused;
+  if (is_refused && step.pieces.size() > 1 && !region::is_own(step.key)) {
     if (name_.empty()) name_ = random_place(c.random);
     split_group(step, replies);
   } else if (response.outcome != region::Outcome::done) {
@@ -329,22 +342,20 @@ Routine Execution::fetch_replies(Conversation& c) {
 }
 
 region::Request Execution::request_for(const Step& step, Protocol protocol) {
+  using region::TransactionFlag;
+  std::optional<region::Request> commit = held_keys_.commit_of(step);
   GroupCommands commands;
-  for (const Piece& piece : step.pieces) {
-    const QueuedCommand& queued = transaction_->commands()[piece.command];
-    if (piece.previewed_keys > 0)
-      commands.add(previews_.recorded(piece));
-    else
-      commands.add(queued, piece, step.key);
-  }
-  region::Request request = request_of_group(step.key, step.writes, std::move(commands), name_);
-  add_texts(request, plan_, step, node_);
-  request.amount = (protocol == Protocol::resp3 ? region::kScriptResp3 : 0) |
-                   (replies_must_wait(step) ? region::kTransactionRepliesLater : 0) |
-                   (step.is_continued ? region::kTransactionGoesOn : 0) |
-                   (step.continues ? region::kTransactionContinues : 0);
+  if (!commit)
+    for (const Piece& piece : step.pieces)
+      if (piece.combined_keys == 0) commands.add(transaction_->commands()[piece.command], piece, step.key);
+  region::Request request =
+      commit ? std::move(*commit) : request_of_group(step.key, step.writes, std::move(commands), name_);
+  if (protocol == Protocol::resp3) request.amount |= region::kScriptResp3;
+  set_flag(request, TransactionFlag::replies_later, replies_must_wait(step));
+  set_flag(request, TransactionFlag::goes_on, step.is_continued);
+  set_flag(request, TransactionFlag::continues, step.continues);
   request.passes_holds = step.passes_holds;
-  add_grant(request, plan_, step, grant_);
+  if (!request.value.empty()) add_scripts(request, plan_, step.pieces, node_, grant_);
   return request;
 }
 

@@ -20,7 +20,7 @@
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command.h"
 #include "region/resp/group_replies.h"
-#include "region/resp/previews.h"
+#include "region/resp/held_keys.h"
 #include "region/resp/transaction_messages.h"
 #include "region/resp/transaction_replies.h"
 
@@ -49,9 +49,10 @@ class Execution {
   // The oldest step that has begun has ended. `reply` is that of a command. A script's reply may be any
   // error.
   void end_step(Output&& reply, bool of_script);
-  // While a step of a move runs, these requests keep the holds of the later groups. Their responses do not
-  // matter.
-  std::vector<region::Request> renewals();
+  // Returns whether drafts wait for their commits. The steps then go on even if the client does not read.
+  bool holds_keys() const;
+  // Returns the requests that keep those drafts open. Their responses do not matter.
+  std::vector<region::Request> renewals() const;
 
   // Writes the next piece of EXEC's reply. False: that is not known yet, or all is written.
   bool write_next(Output& output);
@@ -82,7 +83,7 @@ class Execution {
   void keep_if_incomplete(GroupReplies&& replies);
   Routine fetch_replies(Conversation& c);
   Routine publish_messages(Conversation& c);
-  void end_previews(const Step& step);
+  void end_combining(const Step& step);
 
   Routine check_watches(Conversation& c, bool claims);
   Routine release_watches(Conversation& c);
@@ -101,8 +102,8 @@ class Execution {
   // The groups whose further replies wait at their coordinators, by the next command that they answer.
   std::multimap<uint32_t, GroupReplies> incomplete_;
   Bytes name_;  // of this transaction's claims and holds
-  Previews previews_;
-  int previews_repeated_ = 0;
+  HeldKeys held_keys_;
+  int combinings_repeated_ = 0;
   std::vector<Key> claimed_;
   bool runs_guarded_ = false;  // the running step may yet find that a watch does not hold
   bool any_done_ = false;      // a command was carried out, or may have been

@@ -13,7 +13,7 @@ GroupReplies::GroupReplies(const Step& group, const TransactionPlan& plan, Stati
                            TransactionReplies& replies, TransactionMessages& messages)
     : plan_(plan), statistics_(statistics), replies_(replies), messages_(messages), key_(group.key) {
   pieces_.reserve(group.pieces.size());
-  for (const Piece& piece : group.pieces) (piece.previewed_keys > 0 ? previewed_ : pieces_).push_back(piece);
+  for (const Piece& piece : group.pieces) (piece.combined_keys > 0 ? combined_ : pieces_).push_back(piece);
 }
 
 bool GroupReplies::take(region::Response&& portion) {
@@ -21,7 +21,7 @@ bool GroupReplies::take(region::Response&& portion) {
   const size_t left = pieces_.size() - next_;
   const bool has_more = !portion.value.empty();
   if (has_more ? values.empty() || values.size() > left : values.size() != left) return false;
-  for (const Piece& piece : std::exchange(previewed_, {})) replies_.set(piece, Output());
+  for (const Piece& piece : std::exchange(combined_, {})) replies_.set(piece, Output());
   if (!begun_.empty()) values.front() = std::move(begun_.append(values.front()));
   begun_.clear();
   if (has_more) {
@@ -50,7 +50,7 @@ void GroupReplies::set_next(Bytes&& reply) {
 
 void GroupReplies::fail(const Bytes& error, bool reaches_client) {
   const auto shared = std::make_shared<const Bytes>(error);
-  for (const Piece& piece : std::exchange(previewed_, {})) replies_.set(piece, shared);
+  for (const Piece& piece : std::exchange(combined_, {})) replies_.set(piece, shared);
   for (; !is_complete(); ++next_) {
     if (reaches_client) count_call(error);
     replies_.set(pieces_[next_], shared);

@@ -66,19 +66,10 @@ void GroupCommands::add(const QueuedCommand& queued, const Piece& piece, KeyView
   value_reads += reads_values(*queued.command) ? 1 : 0;
 }
 
-void GroupCommands::add(const region::Request& request, BytesView digest) {
+void GroupCommands::add(const region::Request& request) {
   const region::Request* const one[] = {&request};
-  const Bytes encoded = region::encode_requests(one);
-  std::vector<BytesView> words{BytesView(), encoded};
-  if (!digest.empty()) words.push_back(digest);
-  append_command(bytes, words);
+  append_command(bytes, {BytesView(), region::encode_requests(one)});
   extra_ms += request.args.size() / kWordsInMillisecond + kCommandMs;
-}
-
-void GroupCommands::add(const GroupCommands& other) {
-  bytes += other.bytes;
-  extra_ms += other.extra_ms;
-  value_reads += other.value_reads;
 }
 
 region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name) {
@@ -108,21 +99,17 @@ region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, 
   return lookup;
 }
 
-void add_texts(region::Request& request, const TransactionPlan& plan, const Step& group, const Node& node) {
+void add_scripts(region::Request& request, const TransactionPlan& plan, std::span<const Piece> pieces,
+                 const Node& node, const pubsub::Grant& grant) {
   std::set<const Bytes*> known;
-  for (const Piece& piece : group.pieces) {
+  bool has_script = false;
+  for (const Piece& piece : pieces) {
     const QueuedCommand& queued = plan.commands()[piece.command];
+    has_script = has_script || (queued.command->flags & Command::kScript) != 0;
     const Bytes* text = names_digest(*queued.command) ? node.scripts->find(lower(queued.words[1])) : nullptr;
     if (text != nullptr && known.insert(text).second) request.args.push_back(*text);
   }
-}
-
-void add_grant(region::Request& request, const TransactionPlan& plan, const Step& group,
-               const pubsub::Grant& grant) {
-  const auto is_script = [&plan](const Piece& piece) {
-    return (plan.commands()[piece.command].command->flags & Command::kScript) != 0;
-  };
-  if (std::ranges::any_of(group.pieces, is_script)) grant.add_to(request);
+  if (has_script) grant.add_to(request);
 }
 
 }  // namespace atolldb::resp

@@ -2,6 +2,8 @@
 // Builds the request that runs the commands of one key at its coordinator (request_transaction.h), with a
 // timeout that allows for the work of these commands.
 
+#include <span>
+
 #include "region/request/request_transaction.h"
 #include "region/resp/dispatch/command.h"
 #include "region/resp/transaction_plan.h"
@@ -15,10 +17,8 @@ struct GroupCommands {
   size_t value_reads = 0;  // the commands that may read large values
 
   void add(const QueuedCommand& queued, const Piece& piece, KeyView key);
-  // Adds a request of a command on several keys. With the digest of a response, the group fails unless the
-  // request has that response.
-  void add(const region::Request& request, BytesView digest = {});
-  void add(const GroupCommands& other);
+  // Adds a request of a command on several keys.
+  void add(const region::Request& request);
 };
 
 // `name` names the transaction's claims and holds.
@@ -27,10 +27,9 @@ region::Request request_of_group(KeyView key, bool writes, GroupCommands&& comma
 // Remembers the texts of the group's scripts, as EVAL does. The request names the digests that are unknown
 // here, and need not be sent if it names none.
 region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, const Node& node);
-// Adds the texts of the scripts that the group names by their digests.
-void add_texts(region::Request& request, const TransactionPlan& plan, const Step& group, const Node& node);
-// Lets the group's scripts publish. Requires: the request has its `amount` and all other arguments.
-void add_grant(region::Request& request, const TransactionPlan& plan, const Step& group,
-               const pubsub::Grant& grant);
+// Adds the sources of the scripts that the pieces name by their digests, and lets the scripts publish.
+// Requires: the request has all its other arguments.
+void add_scripts(region::Request& request, const TransactionPlan& plan, std::span<const Piece> pieces,
+                 const Node& node, const pubsub::Grant& grant);
 
 }  // namespace atolldb::resp

@@ -68,11 +68,7 @@ KeyCommands::KeyCommands(const Node& node, uint64_t seed) : node_(node), random_
 }
 
 Result<const region::Request*> KeyCommands::next(const region::Request& transaction) {
-  if (differs_from_preview_)
-    return {
-        Errc::busy,
-        "the key has changed since a command on several keys has read it, and nothing was done to this key"};
-  is_preview_ = region::is_preview(transaction);
+  stays_open_ = region::stays_open(transaction);
   while (reply_bytes_ <= region::kTransactionReplyBytesMax) {
     if (answered_ == asked_.size()) {
       if (read_ == transaction.value.size()) return static_cast<const region::Request*>(nullptr);
@@ -126,7 +122,7 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
 }
 
 Status KeyCommands::begin_encoded(const region::Request& transaction, const std::vector<BytesView>& words) {
-  auto requests = region::decode_requests(words.size() == 2 || words.size() == 3 ? words[1] : BytesView());
+  auto requests = region::decode_requests(words.size() == 2 ? words[1] : BytesView());
   if (!requests || requests->size() != 1) return malformed_transaction("bytes that are no request");
   region::Request& request = requests->front();
   const bool is_on_value =
@@ -136,24 +132,21 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
   if (transaction.op == region::Op::transaction_read && !region::reads_key(request.op))
     return malformed_transaction("a write among reads");
   render_ = nullptr;
-  expected_ = words.size() == 3 ? words[2] : BytesView();
   asked_.push_back({0, std::move(request)});
   return ok();
 }
 
 void KeyCommands::end_encoded(region::Response&& response) {
-  if (asked_.front().request.op == region::Op::type) {  // The TTL changes between a preview and the update.
-    response.number = 0;
-    response.values.clear();
-  }
   const region::Response* const one[] = {&response};
-  Bytes reply = region::encode_responses(one);
-  if (!expected_.empty()) {
-    differs_from_preview_ = script_digest(reply) != expected_;
-    return;
-  }
-  reply_bytes_ += reply.size();
-  replies_.push_back(std::move(reply));
+  reply_bytes_ +=
+      (stays_open_ ? replies_of_part_ : replies_).emplace_back(region::encode_responses(one)).size();
+}
+
+std::vector<Bytes> KeyCommands::end_part() {
+  read_ = 0;
+  knows_texts_ = false;
+  for (const Bytes& reply : replies_of_part_) reply_bytes_ -= reply.size();
+  return std::exchange(replies_of_part_, {});
 }
 
 void KeyCommands::begin_routine(const region::Request& transaction, const Command& command,
@@ -202,7 +195,6 @@ void KeyCommands::answer(region::Response&& response) {
 }
 
 void KeyCommands::end_command(Output&& output) {
-  if (is_preview_) return;
   Bytes reply = std::move(output).joined();
   if (reply.size() >= region::kLargeReplyBytes && !pubsub::has_messages(reply)) {
     if (last_large_ && replies_[*last_large_] == reply)

@@ -27,6 +27,7 @@ class KeyCommands final : public region::TransactionCommands {
   void answer(region::Response&& response) override;
   size_t reply_bytes() const override { return reply_bytes_; }
   std::vector<Bytes> take_replies() override { return std::move(replies_); }
+  std::vector<Bytes> end_part() override;
 
  private:
   Status begin_command(const region::Request& transaction);
@@ -43,16 +44,15 @@ class KeyCommands final : public region::TransactionCommands {
   CommandParser parser_;
   size_t read_ = 0;  // bytes of the transaction's commands
   bool knows_texts_ = false;
-  bool is_preview_ = false;
-  bool differs_from_preview_ = false;
+  bool stays_open_ = false;
   // The command in progress is a conversation, or one request with `render_`, or else an encoded request.
   std::optional<Conversation> conversation_;
   Render render_ = nullptr;
   int64_t option_ = 0;
-  Bytes expected_;  // The digest of the encoded request's response, or empty.
   std::vector<Conversation::Asked> asked_;
   size_t answered_ = 0;  // of asked_
   std::vector<Bytes> replies_;
+  std::vector<Bytes> replies_of_part_;  // These answer the encoded requests of a part that stays open.
   size_t reply_bytes_ = 0;
   std::optional<size_t> last_large_;  // index into replies_
 };

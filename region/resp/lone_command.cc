@@ -84,7 +84,7 @@ bool LoneCommand::retries_after(BytesView error) {
 // A session that waits for another region has to hear of that within the usual time.
 void LoneCommand::make_patient(region::Request& request, const Session& session) {
   if (!region::is_transaction(request.op)) return;
-  request.amount |= region::kTransactionYields;
+  set_flag(request, region::TransactionFlag::yields);
   if (!session.continued || request.seen.empty()) request.deadline_ms += kLonePatienceMs;
 }
 

@@ -7,7 +7,6 @@
 #include <unordered_map>
 #include <utility>
 
-#include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/key_commands.h"
 #include "region/resp/left_out.h"
@@ -21,7 +20,6 @@ bool is_named(const Command& command, std::initializer_list<BytesView> names) {
 }
 
 bool writes_keys(const Command& command) { return (command.flags & Command::kWrite) != 0; }
-bool is_atolls_own(const Command& command) { return BytesView(command.group) == "atoll"; }
 
 // Whether the command does for each of its keys what it would do for that key alone.
 bool can_be_split(const QueuedCommand& queued) {
@@ -65,7 +63,7 @@ Contents contents_of(const std::vector<QueuedCommand>& commands) {
 }
 
 // Commands of keys must not be moved past this command, which names no key. Writes only move to later places,
-// so SCRIPT LOAD matters only to a script that reads. Previews must not run before an earlier flush.
+// so SCRIPT LOAD matters only to a script that reads. Keys must not be combined before an earlier flush.
 bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
   const Command& command = *queued.command;
   if (is_named(command, {"atoll.token", "atoll.quorum", "hello"})) return queued.words.size() > 1;
@@ -160,7 +158,7 @@ class Planner {
 
   bool is_shared(KeyView key) const { return uses_.at(key).count > 1 || watched_.tokens.contains(key); }
   // Whether a command that combines keys must be a part of this key's group.
-  bool needs_preview(KeyView key) const {
+  bool needs_hold(KeyView key) const {
     const Uses& uses = uses_.at(key);
     return uses.by_itself || (uses.written && is_shared(key));
   }
@@ -197,7 +195,7 @@ class Planner {
       for (const auto& [key, step] : open_) closed_[key] = &command;
       if (!open_.empty()) open_ = {};
       place_tokens(index);
-      preview_.reset();
+      combining_.reset();
       segment_ = index + 1;
       ++steps_on_keys_;
     } else if (lists_keys(command) || flushes_keys(commands_[index])) {
@@ -219,15 +217,15 @@ class Planner {
     }
   }
 
-  // SMOVE and MSETNX read each key before they write it, so they need a preview even if they are alone.
+  // SMOVE and MSETNX read each key before they write it, so they need holds even if they are alone.
   void add_combining(uint32_t index, const std::vector<BytesView>& keys) {
     const Command& command = *commands_[index].command;
     const uint8_t database = plan_.database_of(index);
     const bool is_among_others = std::ranges::any_of(keys, [&](BytesView key) {
-      return needs_preview({key, database});
+      return needs_hold({key, database});
     });
     if (grouping_ == Grouping::whole && (is_among_others || writes_key_at(command, 1)))
-      return add_previewed(index, keys);
+      return add_held(index, keys);
     if (is_among_others)
       refusal_ = std::string("NOTOFFERED '") + command.name +
                  "' cannot share one update with the other commands on its keys";
@@ -235,21 +233,21 @@ class Planner {
     add_alone(index);
   }
 
-  // The groups that only verify what the command has read go first. SMOVE adds before it removes.
-  void add_previewed(uint32_t index, const std::vector<BytesView>& keys) {
+  // The groups that only confirm what the command has read go first. SMOVE adds before it removes.
+  void add_held(uint32_t index, const std::vector<BytesView>& keys) {
     const Command& command = *commands_[index].command;
     const uint8_t database = plan_.database_of(index);
     std::map<BytesView, uint32_t> places;  // the first place of each key that has a group
     for (uint32_t place = 0; place < keys.size(); ++place)
-      if (writes_key_at(command, place) || needs_preview({keys[place], database}))
+      if (writes_key_at(command, place) || needs_hold({keys[place], database}))
         places.try_emplace(keys[place], place);
     const auto count = static_cast<uint32_t>(places.size());
-    if (!preview_) {
-      preview_ = steps_.size();
-      steps_.push_back({.kind = Step::Kind::preview, .position = segment_, .rank = Step::Rank::preview});
+    if (!combining_) {
+      combining_ = steps_.size();
+      steps_.push_back({.kind = Step::Kind::combine, .position = segment_, .rank = Step::Rank::combine});
       ++steps_on_keys_;
     }
-    steps_[*preview_].pieces.push_back({index, 0, count});
+    steps_[*combining_].pieces.push_back({index, 0, count});
     for (const auto& [key, place] : places) {
       const bool writes = writes_key_at(command, place);
       const bool is_moved_from = place == 0 && is_named(command, {"smove"});
@@ -330,7 +328,7 @@ class Planner {
   // The pieces of one command run together, and so do the steps of a long run of one command name.
   void mark_joins() {
     for (size_t first = 0, end = 0; first < steps_.size(); first = end) {
-      if (steps_[first].kind == Step::Kind::preview) ++first;
+      if (steps_[first].kind == Step::Kind::combine) ++first;
       const Command* command = commands_[steps_[first].position].command;
       size_t run_end = steps_[first].position, positions = 0;
       while (run_end < commands_.size() && commands_[run_end].command == command) ++run_end;
@@ -354,9 +352,9 @@ class Planner {
   std::unordered_map<KeyView, size_t, KeyHash, KeyEqual> open_;  // the step that takes a key's next command
   std::unordered_map<KeyView, const Command*, KeyHash, KeyEqual> closed_;  // what has ended a key's group
   std::unordered_map<KeyView, Uses, KeyHash, KeyEqual> uses_;  // counted only if a command has several keys
-  // The commands since all groups were last ended: the first of them, their preview step, and their tokens.
+  // The commands since all groups were last ended: the first of them, their `combine` step, and their tokens.
   uint32_t segment_;
-  std::optional<size_t> preview_;
+  std::optional<size_t> combining_;
   std::vector<size_t> tokens_;
   std::vector<Walk> listings_, flushes_;
   size_t steps_on_keys_ = 0, passed_groups_ = 0;
@@ -384,17 +382,18 @@ Result<std::deque<Step>> TransactionPlan::steps(Grouping grouping) const {
   return planner.take_steps();
 }
 
-Result<std::deque<Step>> TransactionPlan::steps_without_previews(uint32_t first) const {
-  return Planner(*this, watched_, Grouping::without_previews, first).take_steps();
+Result<std::deque<Step>> TransactionPlan::steps_without_holds(uint32_t first) const {
+  return Planner(*this, watched_, Grouping::without_holds, first).take_steps();
 }
 
-std::vector<Step> TransactionPlan::parts_of(const Step& group) const {
+std::vector<Step> TransactionPlan::parts_of(const Step& group, size_t drafted) const {
   std::vector<Step> parts;
   const Command* splitter = nullptr;
   bool is_open = false;
   for (const Piece& piece : group.pieces) {
     const Command& command = *commands_[piece.command].command;
-    if (!is_open || is_atolls_own(command))
+    const bool runs_alone = is_atolls_own(command) && &piece >= group.pieces.data() + drafted;
+    if (!is_open || runs_alone)
       parts.push_back({.kind = Step::Kind::group,
                        .key = group.key,
                        .has_key = true,
@@ -402,7 +401,7 @@ std::vector<Step> TransactionPlan::parts_of(const Step& group) const {
                        .passes_holds = group.passes_holds || !parts.empty(),
                        .continues = !parts.empty(),
                        .is_continued = true});
-    is_open = !is_atolls_own(command);
+    is_open = !runs_alone;
     if (!is_open) splitter = &command;
     parts.back().pieces.push_back(piece);
     parts.back().writes = parts.back().writes || writes_keys(command);

@@ -4,7 +4,7 @@
 // The commands of one key form a group, which the key's coordinator runs as one update. A group stands where
 // its last write stood, or its last command if it only reads. DEL, EXISTS, MGET, MSET and their synonyms are
 // split by key where that is needed. The other commands on several keys carry data from one key to another.
-// They are previewed first (previews.h), and then have a piece in the group of each key. A command on all
+// They run first, on open drafts (held_keys.h), and have a piece in the group of each key. A command on all
 // keys has a piece in each group that it would split (left_out.h). A command that changes how later commands
 // run ends all groups, and the transaction is refused if that would split a group. Steps follow each other,
 // except in bulk runs. PUBLISH has no step: all messages leave at the end (transaction_messages.h).
@@ -14,6 +14,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/transaction.h"
 
 namespace atolldb::resp {
@@ -25,9 +26,9 @@ inline constexpr size_t kPassedGroupsMax = 100'000;
 
 // A command, or its part for one key.
 struct Piece {
-  uint32_t command = 0;         // index into the transaction's commands
-  uint32_t key_word = 0;        // index of that key among the command's words; 0: the whole command
-  uint32_t previewed_keys = 0;  // If the command is previewed, it has this many pieces.
+  uint32_t command = 0;        // index into the transaction's commands
+  uint32_t key_word = 0;       // index of that key among the command's words; 0: the whole command
+  uint32_t combined_keys = 0;  // A command that combines held keys has this many pieces.
   uint32_t left_out = 0;  // For a key that a command on all keys leaves out: 1 + its index in Step::left_out.
 };
 
@@ -35,15 +36,15 @@ struct Step {
   enum class Kind : uint8_t {
     command,  // one whole command, which runs as if its client had sent it now
     group,    // the pieces of one key
-    preview,  // previews the commands that are its pieces
+    combine,  // runs the commands that are its pieces on open drafts
     fetch,    // fetches more replies of a group that has ended; no plan has this step
-    unhold,   // ends the holds of previews whose groups will not run; no plan has this step
+    unhold,   // ends the holds of keys whose groups will not run; no plan has this step
     publish,  // publishes the transaction's messages; no plan has this step
     check,    // checks the watched keys, and claims them if the transaction writes
     release,  // ends those claims
   };
   // The order of the steps that stand at the same position.
-  enum class Rank : uint8_t { preview, source, ordinary, source_of_move, token };
+  enum class Rank : uint8_t { combine, source, ordinary, source_of_move, token };
 
   Kind kind = Kind::command;
   std::vector<Piece> pieces = {};
@@ -61,8 +62,8 @@ struct Step {
 };
 
 enum class Grouping : uint8_t {
-  none,              // Every command is a step of its own.
-  without_previews,  // A command that would be previewed runs by itself, unless that would split a group.
+  none,           // Every command is a step of its own.
+  without_holds,  // A command that combines keys runs by itself, unless that would split a group.
   whole,
 };
 
@@ -75,10 +76,11 @@ class TransactionPlan {
 
   // An error is the text of a Redis error, and means that the transaction must not go on.
   Result<std::deque<Step>> steps(Grouping grouping) const;
-  // The steps from `first` on, in place of a preview step that has given up. They check no watches.
-  Result<std::deque<Step>> steps_without_previews(uint32_t first) const;
-  // The steps in place of a group in which each ATOLL command has to run by itself.
-  std::vector<Step> parts_of(const Step& group) const;
+  // The steps from `first` on, in place of a `combine` step that has given up. They check no watches.
+  Result<std::deque<Step>> steps_without_holds(uint32_t first) const;
+  // The steps in place of a group in which each ATOLL command has to run by itself. The first `drafted`
+  // pieces have run on an open draft, and stay together.
+  std::vector<Step> parts_of(const Step& group, size_t drafted = 0) const;
 
   const std::vector<QueuedCommand>& commands() const { return commands_; }
   // Whether the one command stands outside MULTI (lone_command.h). Its connection has counted its call.
@@ -92,9 +94,10 @@ class TransactionPlan {
   std::vector<uint8_t> databases_;  // of each command
 };
 
-// The words of a piece that is not previewed. `key` is the key of its group.
+// The words of a piece that is not combined. `key` is the key of its group.
 std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece, KeyView key);
 
+inline bool is_atolls_own(const Command& command) { return BytesView(command.group) == "atoll"; }
 // Whether the command's result depends on keys that it does not name.
 bool looks_at_all_keys(const Command& command);
 

@@ -54,11 +54,11 @@ void TransactionReplies::set(const Piece& piece, Output&& reply) {
   const QueuedCommand& queued = commands_[piece.command];
   const auto step = static_cast<size_t>(queued.command->key_step);
   Split& split = splits_[piece.command];
-  const bool is_previewed = piece.previewed_keys > 0;
-  split.replies.resize(is_previewed ? piece.previewed_keys : (queued.words.size() - 1) / step);
-  split.replies[is_previewed ? split.arrived : (piece.key_word - 1) / step] = std::move(reply).joined();
+  const bool is_combined = piece.combined_keys > 0;
+  split.replies.resize(is_combined ? piece.combined_keys : (queued.words.size() - 1) / step);
+  split.replies[is_combined ? split.arrived : (piece.key_word - 1) / step] = std::move(reply).joined();
   if (++split.arrived < split.replies.size()) return;
-  if (!is_previewed || std::ranges::any_of(split.replies, is_error))
+  if (!is_combined || std::ranges::any_of(split.replies, is_error))
     whole.own = reply_of_split(*queued.command, std::move(split.replies));
   whole.is_set = true;
   splits_.erase(piece.command);
@@ -95,7 +95,7 @@ void TransactionReplies::set(const Piece& piece, const std::shared_ptr<const Byt
   replies_[piece.command].is_set = true;
 }
 
-void TransactionReplies::predict(uint32_t command, Output&& reply) {
+void TransactionReplies::set_combined(uint32_t command, Output&& reply) {
   hold(command, reply.size());
   replies_[command].own = std::move(reply);
 }

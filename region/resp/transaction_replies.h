@@ -1,7 +1,7 @@
 #pragma once
 // The replies to the commands of a transaction. They arrive in the order of its steps, and leave in the order
 // of its commands. The reply to a command that was split by key is put together from the replies to its
-// pieces. A previewed command gets the reply of its preview, unless one of its pieces fails.
+// pieces. A command that combines keys keeps the reply of its routine, unless one of its pieces fails.
 
 #include <map>
 #include <memory>
@@ -21,8 +21,8 @@ class TransactionReplies {
   // Each piece gets one reply, by one of these. Several commands may share one buffer.
   void set(const Piece& piece, Output&& reply);
   void set(const Piece& piece, const std::shared_ptr<const Bytes>& reply);
-  // Keeps the reply of a previewed command. Each of its pieces then gets an empty reply or an error.
-  void predict(uint32_t command, Output&& reply);
+  // Keeps the reply of a command that combines keys. Each of its pieces then gets an empty reply or an error.
+  void set_combined(uint32_t command, Output&& reply);
   // The command on all keys gets a further reply for each of these keys.
   void expect_left_out(uint32_t command, const std::vector<KeyView>& keys);
   size_t held_bytes() const { return hold_.bytes(); }

@@ -163,7 +163,7 @@ Recovered recover(const std::string& directory) {
   if (const Status recovered = node.recover(now()); !recovered) fail(recovered.error().message);
   Recovered out{since(began), cpu_seconds() - cpu_began, 0, 0, store->usage().log_bytes};
   for (const auto& [id, partition] : node.partitions())
-    out.entries += partition->outbox().end() - partition->outbox().begin();
+    out.entries += partition->backlog.end() - partition->backlog.begin();
   ::malloc_trim(0);
   out.mib = anonymous_mib() - mib;
   return out;

@@ -123,13 +123,13 @@ class TwoRegions(PubsubTest):
         for subscriber in subscribers:
             self.assert_receives(subscriber, *range(200))
 
-    def test_a_script_that_is_previewed_publishes_once(self):
-        subscriber, publisher = self.subscriber("eu-1", "previewed"), self.client("eu-1")
-        script = "redis.call('publish', 'previewed', 'once') return redis.call('sadd', KEYS[1], 'm')"
+    def test_a_script_before_a_move_publishes_once(self):
+        subscriber, publisher = self.subscriber("eu-1", "moved"), self.client("eu-1")
+        script = "redis.call('publish', 'moved', 'once') return redis.call('sadd', KEYS[1], 'm')"
         for words in (("MULTI",), ("EVAL", script, 1, "from"), ("SMOVE", "from", "to", "m")):
             publisher.call(*words)
         self.assertEqual(publisher.call("EXEC"), [1, 1])
-        publisher.call("PUBLISH", "previewed", "next")
+        publisher.call("PUBLISH", "moved", "next")
         self.assert_receives(subscriber, "once", "next")
 
     def test_what_fails_publishes_nothing(self):

@@ -15,6 +15,14 @@ using namespace atolldb::crdt;
 
 namespace {
 
+Bytes set_plain(Replica& replica, strings::PlainPlace&& at, KeyView key, BytesView value, const Dot& dot,
+                Hlc hlc, DotForm form, PlainRow& row) {
+  Bytes delta;
+  const BytesView live = strings::encode_plain(replica, {key, dot}, value, hlc, form, delta);
+  row = strings::enter_plain(replica, std::move(at), live, dot);
+  return delta;
+}
+
 // One coordinator that takes the short way wherever it may, its follower, and another coordinator that never
 // does.
 struct Ways {
@@ -43,8 +51,7 @@ struct Ways {
     ++plain;
     const std::optional<Digest> before = at->before;
     PlainRow row;
-    const Bytes delta =
-        strings::set_plain(shorter.replica, std::move(*at), key, value, dot, stamp, form, row);
+    const Bytes delta = set_plain(shorter.replica, std::move(*at), key, value, dot, stamp, form, row);
     shorter.rows.put(row.key, std::move(row.row), false);
     REQUIRE(to_hex_of(delta) == to_hex_of(expected));
     const auto read = strings::read_plain(delta);
@@ -174,8 +181,7 @@ TEST_CASE("plain set: its follower has seen something else, it looks for itself"
   REQUIRE(at);
   const Dot dot = one.dot();
   PlainRow row;
-  const Bytes delta =
-      strings::set_plain(one.replica, std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
+  const Bytes delta = set_plain(one.replica, std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
   const auto read = strings::read_plain(delta);
   REQUIRE(read);
   CHECK_FALSE(strings::plain_place(other.replica, *read, std::nullopt));
@@ -192,8 +198,7 @@ TEST_CASE("plain set: the coordinator has lost the row unnoticed, its follower l
   REQUIRE_FALSE(at->before);
   const Dot dot = one.dot();
   PlainRow row;
-  const Bytes delta =
-      strings::set_plain(one.replica, std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
+  const Bytes delta = set_plain(one.replica, std::move(*at), "k", "v", dot, one.hlc(), DotForm::plain, row);
   const auto there = strings::plain_place(other.replica, *strings::read_plain(delta), std::nullopt);
   REQUIRE(there);
   CHECK(there->before);

@@ -43,7 +43,7 @@ SUB_FOLDERS = {
     "crdt": ["base", "causality", "encoding", "rows", "deltas", "replica", "types/registers", "types/strings",
              "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists", "types"],
     "storage": ["interface", "files", "log", "tables"],
-    "region/core": ["formats", "cluster", "state", "replica", "operations", "coordinator", "election", "routing",
+    "region/core": ["formats", "cluster", "state", "replica", "operations", "quorum", "coordinator", "election", "routing",
                     "repair", "folding", "healing"],
     "region/resp": ["protocol", "dispatch", "commands"],
     "region/http": ["protocol", "paths"],

@@ -9,6 +9,7 @@ import unittest.mock
 
 import built_test
 import canaries_test
+import classes_test
 import crossed_test
 import folders_test
 import format_test
@@ -120,6 +121,16 @@ class Crossed(HouseTest):
         self.refused(crossed_test.check, self.tree(row, row), "expected two features that no other row has")
         self.refused(crossed_test.check, self.tree("rings, C++ | both | "), "found no test")
         self.refused(crossed_test.check, self.tree(row.replace("test_it", "test")), "found no test in one.py")
+
+
+class Classes(HouseTest):
+    def test_a_class_has_ninety_methods_whatever_its_fields_and_inner_classes(self):
+        def tree_with(methods):
+            others = "std::function<void()> f; int i = g(1); struct In { void a(); };  // void b();\n"
+            return {"crdt/a.h": "class A : public B {\n" + others + "void m() { n(); }\nint k(int);\n" * (methods // 2)
+                    + "bool operator==(const A&) const;\n" * (methods % 2) + "};\n"}
+        self.accepted(classes_test.check, tree_with(90))
+        self.refused(classes_test.check, tree_with(91), "crdt/a.h:1: found 91 methods in A")
 
 
 class Folders(HouseTest):

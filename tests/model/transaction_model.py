@@ -6,13 +6,13 @@ elected. It confirms a read only while no later coordinator has committed an upd
 committed updates, and with any of the uncommitted ones.
 
 The content of the key is the set of updates that it reflects. One client runs one transaction of two writes, either
-alone, or after WATCH and a read, or after a preview. The program explores every order of its steps among a plain
-write, an update from another region, an anti-entropy sync, the key's expiry and a failover. It checks:
+alone, or after WATCH and a read, or after a read of its open draft. The program explores every order of its steps
+among a plain write, an update from another region, an anti-entropy sync, the key's expiry and a failover. It checks:
 
 - All or nothing: both writes of the transaction are committed, or neither is.
 - Isolation: when the transaction's update enters, the key is as the transaction has found it.
 - No lost input: a committed transaction has read no write of its region that a failover has lost.
-- Compare-and-set: a committed transaction has found what its client had read after WATCH, or in the preview.
+- Compare-and-set: a committed transaction has found what its client had read after WATCH, or from the draft.
 
 Then each condition is left out in turn, and the program shows what goes wrong without it.
 """
@@ -25,7 +25,7 @@ from typing import Deque, Dict, FrozenSet, Iterator, NamedTuple, Optional, Tuple
 Content = FrozenSet[str]
 PLAIN, FOREIGN, SYNCED, EXPIRED = "plain", "foreign", "synced", "expired"
 FIRST, SECOND = "first write", "second write"
-CLIENTS = ("alone", "watches", "previews")
+CLIENTS = ("alone", "watches", "opens")
 MUTATIONS = {  # each with the client that shows it
     "a large transaction commits in parts": "alone",
     "updates enter during a transaction": "alone",
@@ -37,7 +37,7 @@ MUTATIONS = {  # each with the client that shows it
     "a token has no epoch": "watches",
     "a token does not count syncs": "watches",
     "a token has no expiry time": "watches",
-    "a preview is not verified": "previews",
+    "a commit does not need its open draft": "opens",
 }
 
 
@@ -108,6 +108,8 @@ class Model:
 
     def reads(self, state: State, epoch: int) -> Iterator[Move]:
         leader = state.leaders[epoch]
+        if self.client == "opens" and leader.draft is not None:
+            yield "the hold ends", self.with_leader(state, epoch, leader._replace(draft=None))
         if self.client == "alone" or state.seen is not None:
             return
         is_confirmed = leader.rows <= state.committed and epoch >= state.committer
@@ -115,7 +117,9 @@ class Model:
             if is_confirmed or self.mutation == "a watch is not answered like a read":
                 yield "watch", state._replace(token=self.token_of(state, epoch))
         elif is_confirmed:
-            yield "read", state._replace(seen=self.view(state, leader))
+            seen = self.view(state, leader)
+            after = self.with_leader(state, epoch, leader._replace(draft=seen if self.client == "opens" else None))
+            yield "read", after._replace(seen=seen)
 
     def may_begin(self, state: State, epoch: int) -> bool:
         leader = state.leaders[epoch]
@@ -123,9 +127,9 @@ class Model:
             return False
         if self.client == "watches":
             return state.seen is not None and state.token == self.token_of(state, epoch)
-        if self.client == "previews" and self.mutation != "a preview is not verified":
-            return state.seen == self.view(state, leader)
-        return self.client == "alone" or state.seen is not None
+        if self.client == "opens":
+            return state.seen is not None and self.mutation == "a commit does not need its open draft"
+        return True
 
     def transaction(self, state: State, epoch: int) -> Iterator[Move]:
         leader = state.leaders[epoch]

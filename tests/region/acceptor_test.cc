@@ -110,7 +110,7 @@ TEST_CASE("acceptor: whoever works under an epoch that has passed, told so and n
   CHECK_FALSE(at.acceptor.confirm(at.second, at.first, after));
   CHECK(fenced());
   CHECK(at.acceptor.confirm(at.third, at.later, after));
-  CHECK(after == at.partition.promised_at());
+  CHECK(after == at.partition.epochs.promised_at());
 }
 
 TEST_CASE("acceptor: without a vote nothing is said that others would count (rule 16)", "[region]") {
@@ -129,12 +129,12 @@ TEST_CASE("acceptor: what is settled, known from then on; a message before it wa
           "[region]") {
   VotingRig at;
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
-  REQUIRE(at.partition.is_unsettled(at.update));
+  REQUIRE(at.partition.commits.is_uncommitted(at.update));
   crdt::DotSet settled;
   settled.insert(at.update);
   at.acceptor.progress(at.second, {at.partition.id, at.first, settled, settled, false, 2, {}});
-  CHECK_FALSE(at.partition.is_unsettled(at.update));
-  CHECK(at.partition.confirmed().contains(at.update));
+  CHECK_FALSE(at.partition.commits.is_uncommitted(at.update));
+  CHECK(at.partition.backlog.confirmed().contains(at.update));
   CHECK(at.told<region::ProgressLost>() == std::vector{at.second});
   at.acceptor.progress(at.second, {at.partition.id, at.first, settled, settled, true, 3, {}});
   CHECK(at.told<region::ProgressLost>().empty());
@@ -214,7 +214,7 @@ TEST_CASE("acceptor: a conditional write that waits for its verdict, acknowledge
   REQUIRE(acks.size() == 1);
   CHECK(acks[0].second.dots.empty());
   CHECK(acks[0].second.judged.contains(at.update));
-  REQUIRE(at.partition.pending(at.update) != nullptr);
+  REQUIRE(at.partition.conditional.find_pending(at.update) != nullptr);
 
   crdt::DotSet settled;
   settled.insert(at.update);
@@ -259,7 +259,7 @@ void take_pending(VotingRig& at) {
   append.entries.front().verdict = region::Verdict::absent;
   append.entries.front().judged = at.first;
   at.acceptor.append(at.second, append);
-  REQUIRE(at.partition.pending(at.update) != nullptr);
+  REQUIRE(at.partition.conditional.find_pending(at.update) != nullptr);
   at.sync();
   at.sent<region::Ack>();
 }
@@ -299,7 +299,7 @@ TEST_CASE("acceptor: a candidate has all, it is sent the promise alone", "[regio
 TEST_CASE("acceptor: what a candidate lacks and the outbox has no more, to be exchanged", "[region]") {
   VotingRig at;
   take_pending(at);
-  at.partition.outbox().drop_before(at.store.log_end());
+  at.partition.backlog.drop_before(at.store.log_end());
   crdt::DotSet has;
   const bool carried_out = GENERATE(false, true);
   if (carried_out) has.insert(at.update);
@@ -338,7 +338,7 @@ TEST_CASE("acceptor: progress under an epoch that has passed, not heard", "[regi
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.acceptor.prepare(at.third, {at.partition.id, at.later, {}});
   at.acceptor.progress(at.second, settles(at, at.first));
-  CHECK(at.partition.is_unsettled(at.update));
+  CHECK(at.partition.commits.is_uncommitted(at.update));
 }
 
 TEST_CASE("acceptor: progress that brings nothing new, nothing for a checkpoint to keep", "[region]") {

@@ -230,11 +230,11 @@ TEST_CASE("conflict index: a key whose update has been committed is no longer wa
   };
   const Dot committed = write_under(1, "committed");
   write_under(2, "in flight");
-  CHECK(at.partition.conflicts().is_watched("committed"));
-  at.partition.settle(committed);
+  CHECK(at.partition.conflicts.is_watched("committed"));
+  at.partition.mark_committed(committed);
   write_under(3, "other");
-  CHECK_FALSE(at.partition.conflicts().is_watched("committed"));
-  CHECK(at.partition.conflicts().is_watched("in flight"));
+  CHECK_FALSE(at.partition.conflicts.is_watched("committed"));
+  CHECK(at.partition.conflicts.is_watched("in flight"));
 }
 
 // Only a total's first increment takes the long path in the other region.

@@ -7,9 +7,9 @@
 
 #include "crdt/deltas/delta.h"
 #include "crdt/types/strings/strings.h"
-#include "region/core/coordinator/quorum.h"
 #include "region/core/formats/message.h"
 #include "region/core/operations/replies.h"
+#include "region/core/quorum/quorum.h"
 #include "tests/region/open_store.h"
 #include "tests/sim/world.h"
 
@@ -50,7 +50,7 @@ struct CoordinatorRig : OpenStore {
   void acknowledge(NodeNumber from, const Dot& update) {
     crdt::DotSet dots;
     dots.insert(update);
-    quorum.find(from)->stream.acknowledge(node.now.monotonic, partition.outbox(), dots);
+    quorum.find(from)->stream.acknowledge(node.now.monotonic, partition.backlog, dots);
   }
   // A write of `key` enters under `by`. One with a verdict, which `by` gave, waits for that to be settled.
   void enter(const Dot& update, BytesView key, region::Verdict verdict = region::Verdict::none,

@@ -1,6 +1,6 @@
 // When a coordinator retires the nodes of a given-up region (docs/internals/replication.md, rule 30).
 
-#include "region/core/coordinator/horizons.h"
+#include "region/core/quorum/horizons.h"
 
 #include <catch2/catch.hpp>
 
@@ -66,6 +66,6 @@ TEST_CASE("horizons: another region may still bring an update of a dead region, 
   at.horizons.on_answer(RegionId{1}, answer);
   CHECK_FALSE(at.retires());
   at.bring(surviving, "k");
-  at.partition.settle(answer.issued);
+  at.partition.mark_committed(answer.issued);
   CHECK(at.retires());
 }

@@ -4,15 +4,15 @@
 #include <set>
 
 #include "crdt/base/prng.h"
-#include "region/core/replica/settling.h"
+#include "region/core/replica/commits.h"
 
 using namespace atolldb;
-using region::KeyUnsettled;
+using region::KeyUncommitted;
 
 TEST_CASE("unsettled of a key: numbers come and go in any order, the same as a plain set", "[region]") {
   Prng prng(1);
   for (int round = 0; round < 200; ++round) {
-    KeyUnsettled unsettled("key");
+    KeyUncommitted unsettled("key");
     std::set<uint64_t> expected;
     uint64_t last = 0;
     const uint64_t adds = 1 + prng.below(4);  // of five steps

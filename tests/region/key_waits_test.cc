@@ -30,8 +30,8 @@ struct KeyWaitsRig : CoordinatorRig {
   }
   void settle(const Dot& update, BytesView key = "k") {
     REQUIRE(partition.carry_out(update));
-    partition.settle(update);
-    waits.note_settled(Bytes(key));
+    partition.mark_committed(update);
+    waits.note_committed(Bytes(key));
   }
   void expire(Instant now) { waits.expire(Errc::timeout, "late", now); }
 
@@ -103,12 +103,12 @@ TEST_CASE("key waits: what a conditional write has to follow is not settled, it 
   KeyWaitsRig at;
   crdt::DotSet before;
   before.insert(at.dot);
-  at.partition.adopt_journalled("k", before);
+  at.partition.backlog.journalled.join("k", before);
   CHECK_FALSE(at.hold(1));
   CHECK_FALSE(at.hold(2, Op::append, false, "other"));
   CHECK(at.hold(3, Op::append));
   CHECK(at.run().empty());
-  at.partition.settle(at.dot);
+  at.partition.mark_committed(at.dot);
   CHECK(at.run() == Numbers{3});
 }
 
@@ -151,9 +151,9 @@ TEST_CASE("key waits: an exchange is being merged, nothing runs", "[region]") {
   REQUIRE(at.hold(1));
   at.settle(at.dot);
   storage::Batch batch;
-  at.partition.begin_staging({});
-  at.partition.stage("first", false, batch);
-  at.partition.stage("last", true, batch);
+  at.partition.staging.begin({});
+  at.partition.staging.add("first", false, batch);
+  at.partition.staging.add("last", true, batch);
   at.partition.unstage(batch);
   CHECK(at.run().empty());
   at.partition.unstage(batch);

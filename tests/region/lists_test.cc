@@ -5,8 +5,9 @@
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "region/core/operations/write_batch.h"
+#include "region/core/operations/batch.h"
 #include "region/core/routing/waiters.h"
+#include "region/script/interpreter.h"
 #include "tests/crdt/site.h"
 #include "tests/region/transaction_world.h"
 
@@ -88,9 +89,10 @@ TEST_CASE("lists: writes search a long list in vain, their batch is full early",
   search.op = Op::lrem;
   search.key = Key("q");
   search.value = "missing";
-  region::WriteBatch batch(site.replica, site.dot(), site.hlc(), crdt::DotSharing::within_rows);
+  script::LuaInterpreter interpreter(region::kScriptStepsDefault, nullptr);
+  region::Batch batch(site.replica, search.key, {site.dot(), site.hlc()}, interpreter);
   size_t searches = 0;
-  for (; !batch.is_full(); ++searches) REQUIRE(batch.run(search).has_value());
+  for (uint64_t steps = 0; !batch.is_full(); ++searches) REQUIRE(batch.run(search, 0, steps).has_value());
   CHECK(searches == 64);
 }
 

@@ -201,7 +201,7 @@ TEST_CASE("lone commands: the other sources take longer than a hold, the STORE n
   world.ask(client, {"SADD", "k", "first"});
   size_t updates = 0, added = 0;
   client.on_request = [&](const region::Request& request) {
-    if (request.op == region::Op::transaction && !region::is_preview(request)) ++updates;
+    if (request.op == region::Op::transaction && !region::stays_open(request)) ++updates;
     if (request.op != region::Op::smembers) return;
     world.send(world.coordinator, request_on_k(region::Op::sadd, {std::to_string(++added)}));
     world.run_for(Duration::millis(400));
@@ -218,7 +218,7 @@ TEST_CASE("lone commands: the hold of a STORE ends and its key changes, the STOR
   world.ask(client, {"SADD", "k", "first"});
   bool has_changed = false;
   client.on_request = [&](const region::Request& request) {
-    if (request.op == region::Op::transaction && !region::is_preview(request) &&
+    if (request.op == region::Op::transaction && !region::stays_open(request) &&
         !std::exchange(has_changed, true))
       world.call(world.coordinator, request_on_k(region::Op::sadd, {"second"}));
   };
@@ -291,7 +291,7 @@ TEST_CASE("lone commands: large reads queue up during a split transaction, none 
     for (RedisClient* reader : readers) reader->pump();
   }
   writer.on_request = [&](const region::Request& request) {
-    if (region::is_transaction(request.op) && (request.amount & region::kTransactionContinues) != 0)
+    if (region::is_transaction(request.op) && has_flag(request, region::TransactionFlag::continues))
       world.run_for(Duration::millis(200));
   };
   world.exec(writer, {{"SADD", "k", "passing"}, {"ATOLL.CONTEXT", "k"}, {"SREM", "k", "passing"}});

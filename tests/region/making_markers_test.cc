@@ -1,6 +1,6 @@
 #include <catch2/catch.hpp>
 
-#include "region/core/coordinator/markers.h"
+#include "region/core/quorum/watermarks.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;
@@ -27,8 +27,8 @@ struct MarkersRig : CoordinatorRig {
     markers->tick();
   }
 
-  std::shared_ptr<region::Markers> markers =
-      std::make_shared<region::Markers>(node, node.work, partition, quorum, epoch, [](crdt::Hlc) {});
+  std::shared_ptr<region::Watermarks> markers =
+      std::make_shared<region::Watermarks>(node, node.work, partition, quorum, epoch, [](crdt::Hlc) {});
 };
 }  // namespace
 
@@ -129,7 +129,7 @@ TEST_CASE("markers: an update from before is not settled, the marker waits for i
   at.enter({at.dot.actor, 2}, "k");
   at.raise(stamp);
   CHECK(at.markers->latest() == crdt::Hlc{});
-  at.partition.settle(at.dot);
+  at.partition.mark_committed(at.dot);
   at.markers->complete();
   CHECK(at.markers->latest() == stamp);
 }
@@ -140,7 +140,7 @@ TEST_CASE("markers: what an exchange brought is not settled, the marker waits fo
   REQUIRE(at.markers->want(stamp_at(100), false));
   at.raise(stamp_at(100));
   CHECK(at.markers->latest() == crdt::Hlc{});
-  at.partition.settle(at.partition.data().clock());
+  at.partition.mark_committed(at.partition.data().clock());
   at.markers->complete();
   CHECK(at.markers->latest() == stamp_at(100));
 }
@@ -190,7 +190,7 @@ TEST_CASE("markers: a replica is away, it is not asked", "[region]") {
 TEST_CASE("markers: a later coordinator is heard of, this one gives no more", "[region]") {
   MarkersRig at;
   REQUIRE(at.markers->want(stamp_at(100), false));
-  at.partition.hear({2, at.second, 1});
+  at.partition.epochs.hear({2, at.second, 1});
   at.raise(stamp_at(100));
   CHECK(at.markers->latest() == crdt::Hlc{});
 }

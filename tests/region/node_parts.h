@@ -34,7 +34,8 @@ struct NodeParts {
                           return all;
                         }};
   region::Router router{node, node.work, held, coordinators};
-  region::Versions versions{node, node.configurations, node.forms, node.work, node.journal, node.peers};
+  region::Versions versions{node,      node.configurations, node.compatibility,
+                            node.work, node.journal,        node.peers};
   region::Upkeep upkeep{node,
                         node.work,
                         node.journal,
@@ -42,8 +43,8 @@ struct NodeParts {
                         held.all(),
                         [this] { return disk.checkpoint_runs(); },
                         [this](region::Partition& partition) { held.wake(partition); }};
-  region::NodeDisk disk{node,      node.own,   node.forms, node.work, node.journal,
-                        node.held, node.peers, held,       exchanges, memory};
+  region::NodeDisk disk{node,       node.own, node.compatibility, node.work, node.journal, node.held,
+                        node.peers, held,     exchanges,          memory};
   region::Moves moves{node,
                       node.work,
                       node.journal,

@@ -49,12 +49,12 @@ Knowledge recover(storage::VirtualDisk disk, const topology::Topology& topology,
   const Status recovered = node.recover({});
   if (!recovered) FAIL(recovered.error().message);
   for (const auto& [id, partition] : node.partitions()) {
-    const auto& outbox = partition->outbox();
+    const auto& outbox = partition->backlog;
     for (uint64_t s = outbox.begin(); s < outbox.end(); ++s) {
       const auto entry = outbox.at(s);
       out.entries[id].emplace_back(entry.dot, entry.at.value, entry.conditional);
       ++out.count;
-      const auto sendable = partition->read(entry);
+      const auto sendable = partition->backlog.read(entry);
       if (!sendable) ++out.unreadable;
       out.sendable[id].push_back(!sendable ? "-"
                                            : Bytes(sendable->record.delta) + "/" +
@@ -62,9 +62,9 @@ Knowledge recover(storage::VirtualDisk disk, const topology::Topology& topology,
                                                  "/" + to_string(sendable->record.judged));
     }
     out.dots[id] = outbox.dots();
-    out.bulk[id] = partition->unsettled_bulk();
-    for (const auto& [dot, unsettled] : partition->unsettled()) {
-      out.unsettled[id][dot] = {unsettled.of_key->key().bytes(), unsettled.stamp.value};
+    out.bulk[id] = partition->commits.bulk();
+    for (const auto& [dot, unsettled] : partition->commits.uncommitted()) {
+      out.uncommitted[id][dot] = {unsettled.of_key->key().bytes(), unsettled.stamp.value};
       ++out.count_unsettled;
     }
   }
@@ -87,7 +87,7 @@ void check_equal(const Knowledge& a, const Knowledge& b) {
   CHECK(a.entries == b.entries);
   CHECK(a.dots == b.dots);
   CHECK(a.bulk == b.bulk);
-  CHECK(a.unsettled == b.unsettled);
+  CHECK(a.uncommitted == b.uncommitted);
   CHECK(a.sendable == b.sendable);
 }
 

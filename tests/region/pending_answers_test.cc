@@ -65,7 +65,7 @@ TEST_CASE("pending answers: a write, answered when it is settled", "[region]") {
   at.answers_waiting.add(std::move(write));
   at.answers_waiting.serve();
   CHECK(at.answers().empty());
-  at.partition.settle(at.dot);
+  at.partition.mark_committed(at.dot);
   at.answers_waiting.serve();
   CHECK(at.answers().size() == 1);
 }
@@ -76,13 +76,13 @@ TEST_CASE("pending answers: a read, waits for the key's updates from before it a
   for (const Dot& update : {at.dot, at.next}) {
     at.enter(update, "k");
     auto read = at.read(0);
-    read.of_key = at.partition.unsettled_of("k");
-    read.up_to = at.partition.last_entered();
+    read.of_key = at.partition.commits.uncommitted_of("k");
+    read.up_to = at.partition.commits.last_entered();
     at.answers_waiting.add(std::move(read));
   }
   CHECK(at.answers().empty());
   for (const Dot& update : {at.dot, at.next}) {
-    at.partition.settle(update);
+    at.partition.mark_committed(update);
     at.answers_waiting.serve();
     CHECK(at.answers().size() == 1);
   }
@@ -98,14 +98,14 @@ TEST_CASE("pending answers: an exchange has brought updates, reads from then on 
   read.bulk = true;
   at.answers_waiting.add(std::move(read));
   CHECK(at.answers().empty());
-  at.partition.settle(at.partition.data().clock());
+  at.partition.mark_committed(at.partition.data().clock());
   at.answers_waiting.serve();
   CHECK(at.answers().size() == 1);
 }
 
 TEST_CASE("pending answers: one of a session, tells the latest stamp that is settled", "[region]") {
   Pending at;
-  at.answers_waiting.note_settled({7});
+  at.answers_waiting.note_committed({7});
   auto read = at.read(0);
   read.session = true;
   at.answers_waiting.add(std::move(read));

@@ -1,4 +1,4 @@
-#include "region/core/coordinator/progress_reports.h"
+#include "region/core/quorum/progress_reports.h"
 
 #include <catch2/catch.hpp>
 
@@ -24,11 +24,11 @@ struct ReportsRig : CoordinatorRig {
   }
   void settle(const Dot& update) {
     enter(update, "k");
-    partition.settle(update);
-    reports.note_settled(update.actor);
+    partition.mark_committed(update);
+    reports.note_committed(update.actor);
   }
   void hold_everywhere(const Dot& update) {
-    if (partition.pending(update) == nullptr) enter(update, "k");
+    if (partition.conditional.find_pending(update) == nullptr) enter(update, "k");
     quorum.note_durable(update);
     acknowledge(second, update);
     acknowledge(third, update);
@@ -48,7 +48,7 @@ TEST_CASE("progress reports: updates of an actor were settled, replicas hear of 
   at.settle(at.dot);
   const auto told = at.tell();
   REQUIRE(told.size() == 2);
-  CHECK(told[0].second.settled == only(at.dot));
+  CHECK(told[0].second.committed == only(at.dot));
   CHECK_FALSE(told[0].second.whole);
   CHECK(told[0].second.number == 3);
   CHECK(at.reports.idle());
@@ -60,14 +60,14 @@ TEST_CASE("progress reports: a replica has missed one, it hears everything and t
   ReportsRig at;
   at.settle(at.other);
   at.settle(at.dot);
-  at.partition.cover(RegionId{1}, {7});
+  at.partition.remote.cover(RegionId{1}, {7});
   at.tell();
   at.quorum.find(at.third)->progress_whole = true;
   const auto told = at.tell();
   REQUIRE(told.size() == 1);
   CHECK(told[0].first == at.third);
   CHECK(told[0].second.whole);
-  CHECK(told[0].second.settled == at.partition.settled());
+  CHECK(told[0].second.committed == at.partition.commits.committed());
   CHECK(told[0].second.covered.size() == 1);
 }
 
@@ -92,12 +92,12 @@ TEST_CASE("progress reports: every replica has an update, it is confirmed when o
   REQUIRE(told.size() == 2);
   CHECK(told[0].second.confirmed.empty());
   CHECK(told[0].second.applied == only(at.dot));
-  at.partition.set_regions_have(only(at.dot));
+  at.partition.remote.set_have(only(at.dot));
   told = at.tell();
   REQUIRE(told.size() == 2);
   CHECK(told[0].second.applied.empty());
   CHECK(told[0].second.confirmed == only(at.dot));
-  CHECK(at.partition.confirmed() == only(at.dot));
+  CHECK(at.partition.backlog.confirmed() == only(at.dot));
 }
 
 TEST_CASE("progress reports: every replica has an update, other regions are not asked about their own",
@@ -105,14 +105,14 @@ TEST_CASE("progress reports: every replica has an update, other regions are not 
   ReportsRig at;
   at.hold_everywhere(at.foreign);
   CHECK(at.tell().size() == 2);
-  CHECK(at.partition.confirmed() == only(at.foreign));
+  CHECK(at.partition.backlog.confirmed() == only(at.foreign));
 }
 
 TEST_CASE("progress reports: there is one region, what its replicas have is confirmed", "[region]") {
   ReportsRig at(1);
   at.hold_everywhere(at.dot);
   CHECK(at.tell().size() == 2);
-  CHECK(at.partition.confirmed() == only(at.dot));
+  CHECK(at.partition.backlog.confirmed() == only(at.dot));
 }
 
 TEST_CASE("progress reports: the own log has a verdict but not the outcome, the write is not confirmed",
@@ -126,12 +126,12 @@ TEST_CASE("progress reports: the own log has a verdict but not the outcome, the 
     at.reports.note_carried_out(at.dot);
   }
   at.tell();
-  CHECK(at.partition.confirmed().empty());
-  CHECK(at.partition.applied_by_quorum().empty());
-  if (at.partition.pending(at.dot) != nullptr) return;
+  CHECK(at.partition.backlog.confirmed().empty());
+  CHECK(at.partition.commits.applied_by_quorum().empty());
+  if (at.partition.conditional.find_pending(at.dot) != nullptr) return;
   at.node.journal.durable = at.store.log_end();
   at.tell();
-  CHECK(at.partition.confirmed() == only(at.dot));
+  CHECK(at.partition.backlog.confirmed() == only(at.dot));
 }
 
 TEST_CASE("progress reports: nothing new is confirmed, the next checkpoint has nothing new to keep",
@@ -140,7 +140,7 @@ TEST_CASE("progress reports: nothing new is confirmed, the next checkpoint has n
   at.hold_everywhere(at.foreign);
   at.tell();
   at.partition.note_checkpoint({});
-  at.partition.set_regions_have({});
+  at.partition.remote.set_have({});
   at.tell();
   CHECK_FALSE(at.partition.dirty());
 }
@@ -148,7 +148,7 @@ TEST_CASE("progress reports: nothing new is confirmed, the next checkpoint has n
 TEST_CASE("progress reports: more of another region is covered, replicas hear up to which stamp",
           "[region]") {
   ReportsRig at;
-  at.partition.cover(RegionId{1}, {7});
+  at.partition.remote.cover(RegionId{1}, {7});
   at.reports.note_covered();
   const auto told = at.tell();
   REQUIRE(told.size() == 2);

@@ -1,8 +1,8 @@
-#include "region/core/coordinator/quorum.h"
+#include "region/core/quorum/quorum.h"
 
 #include <catch2/catch.hpp>
 
-#include "region/core/coordinator/handover_offer.h"
+#include "region/core/quorum/handover_offer.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;

@@ -48,12 +48,12 @@ TEST_CASE("session waits: another region's updates are missing, the request goes
   Request request = seen_in(kRegionThere, 100);
   request.seen.push_back({kHere, at_ms(100).value});
   request.seen.push_back({kRegionElsewhere, at_ms(100).value});
-  at.partition.cover(kRegionElsewhere, at_ms(100));
+  at.partition.remote.cover(kRegionElsewhere, at_ms(100));
   REQUIRE(at.hold(request));
   CHECK(at.wants(kRegionThere, 100));
-  at.partition.cover(kRegionThere, at_ms(99));
+  at.partition.remote.cover(kRegionThere, at_ms(99));
   CHECK(at.waits.take_ready().empty());
-  at.partition.cover(kRegionThere, at_ms(100));
+  at.partition.remote.cover(kRegionThere, at_ms(100));
   CHECK(at.waits.take_ready().size() == 1);
   CHECK(at.waits.empty());
   CHECK(at.node.work.load.waiting == 0);
@@ -64,7 +64,7 @@ TEST_CASE("session waits: another region's updates are missing, the request goes
 TEST_CASE("session waits: a session that asks another region instead, is told how much is missing",
           "[region]") {
   SessionWaitsRig at;
-  at.partition.cover(kRegionThere, at_ms(70));
+  at.partition.remote.cover(kRegionThere, at_ms(70));
   CHECK(at.hold(seen_in(kRegionThere, 100, OnBehind::refuse)));
   const auto answers = at.answers();
   REQUIRE(answers.size() == 1);
@@ -82,13 +82,13 @@ TEST_CASE("session waits: several regions are missing, the answer names the wors
   SessionWaitsRig at;
   Request request;
   request.seen = {{kRegionThere, at_ms(100).value}, {kRegionElsewhere, at_ms(100).value}};
-  at.partition.cover(kRegionThere, at_ms(90));
+  at.partition.remote.cover(kRegionThere, at_ms(90));
   CHECK(at.waits.behind(request) == Behind{kRegionElsewhere, 0});  // nobody knows how much is missing
   std::swap(request.seen[0], request.seen[1]);
   CHECK(at.waits.behind(request) == Behind{kRegionElsewhere, 0});
-  at.partition.cover(kRegionElsewhere, at_ms(95));
+  at.partition.remote.cover(kRegionElsewhere, at_ms(95));
   CHECK(at.waits.behind(request) == Behind{kRegionThere, 10});
-  at.partition.cover(kRegionThere, at_ms(98));
+  at.partition.remote.cover(kRegionThere, at_ms(98));
   CHECK(at.waits.behind(request) == Behind{kRegionElsewhere, 5});
 }
 
@@ -109,12 +109,12 @@ TEST_CASE("session waits: all is here at the deadline, only an exchange that is 
           "[region]") {
   SessionWaitsRig at;
   REQUIRE(at.hold(seen_in(kRegionThere, 100)));
-  at.partition.cover(kRegionThere, at_ms(100));
+  at.partition.remote.cover(kRegionThere, at_ms(100));
   CHECK(at.tick_at(at.deadline).empty());
   storage::Batch batch;
-  at.partition.begin_staging({});
-  at.partition.stage("first", false, batch);
-  at.partition.stage("last", true, batch);
+  at.partition.staging.begin({});
+  at.partition.staging.add("first", false, batch);
+  at.partition.staging.add("last", true, batch);
   at.partition.unstage(batch);
   const auto answers = at.tick_at(at.deadline);
   REQUIRE(answers.size() == 1);

@@ -27,11 +27,11 @@ struct Mover {
 
 bool takes_hold_on(const Request& request, BytesView key) {
   return request.key == KeyView(key) &&
-         (region::is_preview(request) || region::takes_hold(region::move_step_of(request)));
+         (region::stays_open(request) || region::takes_hold(region::move_step_of(request)));
 }
 
 bool updates(const Request& request, BytesView key) {
-  return request.key == KeyView(key) && !region::is_read(request.op) && !region::is_preview(request);
+  return request.key == KeyView(key) && !region::is_read(request.op) && !region::stays_open(request);
 }
 
 // Unlike TransactionWorld::reply(), this function drives no other client.

@@ -77,7 +77,7 @@ TEST_CASE("suspicion: a peer returns after an outage, its timeout has not grown"
 }
 
 TEST_CASE("suspicion: a peer runs an older version, it keeps the timeout of that version (G14)", "[region]") {
-  Listener at(kFormsDeadlines);
+  Listener at(kFormsOfOldestPeer);
   at.hear_after(Listener::kNear, {100});
   CHECK(at.timeout_ms(Listener::kNear) == 1'500);
 }

@@ -28,7 +28,7 @@ Bytes context_of(TransactionWorld& world, const Bytes& key, const Words& field =
 // Counts the requests that can change a key.
 void count_updates(RedisClient& client, std::map<Bytes, int>& updates) {
   client.on_request = [&updates](const region::Request& request) {
-    if (!region::is_read(request.op) && !region::is_preview(request)) ++updates[request.key.bytes()];
+    if (!region::is_read(request.op) && !region::stays_open(request)) ++updates[request.key.bytes()];
   };
 }
 
@@ -121,7 +121,7 @@ TEST_CASE("transactions: a hold ends and the key changes, its commands fail and 
   RedisClient &client = world.connect(world.other), &rival = world.connect(world.other);
   world.ask(rival, {"SADD", "a", "x"});
   client.on_request = [&](const region::Request& request) {
-    if (request.op != region::Op::transaction || region::is_preview(request)) return;
+    if (request.op != region::Op::transaction || region::stays_open(request)) return;
     if (request.key != KeyView("copy")) return;
     rival.send({"SADD", "a", "y"});
     const Instant began = world.now();
@@ -134,14 +134,15 @@ TEST_CASE("transactions: a hold ends and the key changes, its commands fail and 
   CHECK(world.ask(world.connect(world.other), {"SCARD", "a"}) == ":2\r\n");
 }
 
-TEST_CASE("transactions: a watch fails after the previews, the held keys are released at once", "[region]") {
+TEST_CASE("transactions: a watch fails after the keys are held, the held keys are released at once",
+          "[region]") {
   TransactionWorld world;
   RedisClient &client = world.connect(world.other), &rival = world.connect(world.other);
   world.ask(client, {"SADD", "a", "x"});
   world.ask(client, {"WATCH", "b"});
   bool has_written = false;
   client.on_request = [&](const region::Request& request) {
-    if (region::is_preview(request) && !std::exchange(has_written, true)) world.set(world.other, "b", "v");
+    if (region::stays_open(request) && !std::exchange(has_written, true)) world.set(world.other, "b", "v");
   };
   CHECK(world.exec(client, {{"SMOVE", "a", "b", "x"}}) == kNullReply);
   const Instant began = world.now();
@@ -149,7 +150,8 @@ TEST_CASE("transactions: a watch fails after the previews, the held keys are rel
   CHECK(world.now() - began < Duration::seconds(1));
 }
 
-TEST_CASE("transactions: members are popped before a set is copied, the preview pops the same", "[region]") {
+TEST_CASE("transactions: members are popped before a set is copied, the copy lacks exactly those",
+          "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
   world.ask(client, {"SADD", "a", "1", "2", "3", "4", "5", "6", "7", "8", "9"});
@@ -187,7 +189,7 @@ TEST_CASE("transactions: hundreds of moves, each key still gets one update", "[r
   CHECK(std::ranges::all_of(updates, [](const auto& key) { return key.second == 1; }));
 }
 
-TEST_CASE("transactions: each move depends on the one before, all guesses are corrected", "[region]") {
+TEST_CASE("transactions: each move depends on the one before, each sees the one before", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
   world.ask(client, {"SADD", "0", "x"});
@@ -216,12 +218,53 @@ TEST_CASE("transactions: a move follows a script on its key, each key gets one u
   CHECK(updates == std::map<Bytes, int>{{"a", 1}, {"b", 1}});
 }
 
-TEST_CASE("transactions: a move cannot be previewed, nothing is done", "[region]") {
+TEST_CASE("transactions: a move cannot share an update, nothing is done", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
   CHECK_THAT(world.exec(client, {{"SADD", "a", "x"}, {"ATOLL.CONTEXT", "a"}, {"SMOVE", "a", "b", "x"}}),
              Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED 'smove'"));
   CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
+}
+
+TEST_CASE("transactions: a context is read after keys were combined, it follows the key's update",
+          "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  const Bytes reply =
+      world.exec(client, {{"MSETNX", "a", "1", "b", "2"}, {"ATOLL.CONTEXT", "a"}, {"INCR", "a"}});
+  CHECK_THAT(reply, Catch::StartsWith("*3\r\n:1\r\n$") && Catch::EndsWith("\r\n:2\r\n"));
+  CHECK(client.splits == "atoll.context");
+}
+
+TEST_CASE("transactions: a delayed request drops an open draft, the commit fails instead of losing commands",
+          "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  world.ask(client, {"SADD", "a", "x"});
+  std::optional<region::Request> first;
+  client.on_request = [&](const region::Request& request) {
+    if (request.key != KeyView("b") || !region::is_transaction(request.op)) return;
+    if (!first) first = request;
+    if (region::stays_open(request) || !has_flag(request, region::TransactionFlag::continues)) return;
+    first->passes_holds = true;
+    world.call(world.other, *first);
+  };
+  CHECK_THAT(world.exec(client, {{"SMOVE", "a", "b", "x"}}),
+             Catch::StartsWith("-EXECABORT nothing was done: BUSY"));
+  CHECK(world.ask(client, {"SCARD", "a"}) == ":1\r\n");
+}
+
+TEST_CASE("transactions: a node of version 0.4 asks for a preview, it is refused and holds nothing (G14)",
+          "[region]") {
+  TransactionWorld world;
+  region::Request preview{.op = region::Op::transaction, .key = Key("a"), .args = {"", "name"}};
+  set_flag(preview, region::TransactionFlag::uncommitted);
+  const region::Response refusal = world.call(world.other, preview);
+  CHECK(refusal.code == Errc::busy);
+  CHECK_THAT(refusal.message, Catch::Contains("finish the upgrade"));
+  const Instant began = world.now();
+  world.set(world.other, "a", "v");
+  CHECK(world.now() - began < Duration::seconds(1));
 }
 
 TEST_CASE("transactions: a context is read between two writes, no other client gets in between", "[region]") {
@@ -232,7 +275,7 @@ TEST_CASE("transactions: a context is read between two writes, no other client g
   const bool hold_ends = GENERATE(false, true);
   bool has_intruded = false;
   client.on_request = [&](const region::Request& request) {
-    if ((request.amount & region::kTransactionContinues) == 0 || std::exchange(has_intruded, true)) return;
+    if (!has_flag(request, region::TransactionFlag::continues) || std::exchange(has_intruded, true)) return;
     rival.send(intruder);
     rival.pump();
     world.run_for(Duration::millis(hold_ends ? 3'000 : 100));
@@ -244,8 +287,9 @@ TEST_CASE("transactions: a context is read between two writes, no other client g
   CHECK(client.splits == (hold_ends ? "" : "atoll.context"));
 }
 
-TEST_CASE("transactions: a key's commands are split, the reads of another transaction's previews wait",
-          "[region]") {
+TEST_CASE(
+    "transactions: a key's commands are split, the reads of another transaction's combining commands wait",
+    "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
   region::Request read;
@@ -254,7 +298,7 @@ TEST_CASE("transactions: a key's commands are split, the reads of another transa
   read.passes_holds = true;
   std::optional<uint64_t> sent;
   client.on_request = [&](const region::Request& request) {
-    if ((request.amount & region::kTransactionContinues) == 0 || sent) return;
+    if (!has_flag(request, region::TransactionFlag::continues) || sent) return;
     sent = world.send(world.coordinator, region::Request(read), "cli2000");
     world.run_for(Duration::millis(100));
   };
@@ -315,7 +359,7 @@ TEST_CASE("transactions: a command on all keys stands between a key's commands, 
   world.ask(client, {"SET", "a", "old"});
   size_t requests = 0;
   client.on_request = [&requests](const region::Request& request) {
-    requests += request.key == KeyView("a") && !region::is_preview(request) ? 1 : 0;
+    requests += request.key == KeyView("a") && !region::stays_open(request) ? 1 : 0;
   };
   CHECK(world.exec(client, commands) == "*" + std::to_string(commands.size()) + "\r\n" + reply);
   CHECK(requests == 1);

@@ -114,7 +114,7 @@ TEST_CASE("kept replies: they leave in portions, which can be repeated, and do n
   const Instant now{0};
   region::Request transaction;
   transaction.key = "k";
-  transaction.amount = region::kTransactionRepliesLater;
+  set_flag(transaction, region::TransactionFlag::replies_later);
   region::Response first;
   first.values.assign(KeptReplies::kPortionRepliesMax + 2, "x");
   first.values[0] = Bytes(KeptReplies::kSmallPortionBytes, 'a') + "b";

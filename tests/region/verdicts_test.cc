@@ -1,4 +1,4 @@
-#include "region/core/coordinator/verdicts.h"
+#include "region/core/quorum/verdicts.h"
 
 #include <catch2/catch.hpp>
 
@@ -27,7 +27,7 @@ struct VerdictsRig : CoordinatorRig {
     const Bytes bytes = crdt::encode(delta);
     REQUIRE(partition.merge(epoch, {{}, {}, bytes, epoch, verdict, judged}, delta) == region::Merged::merged);
   }
-  Verdict verdict() { return partition.pending(dot)->verdict; }
+  Verdict verdict() { return partition.conditional.find_pending(dot)->verdict; }
 
   const Epoch later{2, second, 1}, now{3, self, 1};  // both are above `epoch`
   const Dot next{dot.actor, 2}, fresh{{second, 1, 1}, 1};
@@ -49,7 +49,7 @@ TEST_CASE("verdicts: a rival holds under a higher epoch, a takeover supersedes t
   at.find(at.set("k"), at.later);
   REQUIRE(at.verdicts.judge_all());
   CHECK(at.verdict() == Verdict::superseded);
-  CHECK(at.partition.pending(at.fresh)->verdict == Verdict::unchanged);
+  CHECK(at.partition.conditional.find_pending(at.fresh)->verdict == Verdict::unchanged);
 }
 
 TEST_CASE("verdicts: a write with a higher epoch is no rival, both keep their verdicts", "[region]") {
@@ -68,18 +68,18 @@ TEST_CASE("verdicts: a write with a higher epoch is no rival, both keep their ve
   at.find(other, at.later, of_other);
   REQUIRE(at.verdicts.judge_all());
   CHECK(at.verdict() == Verdict::unchanged);
-  CHECK(at.partition.pending(at.fresh)->verdict == of_other);
+  CHECK(at.partition.conditional.find_pending(at.fresh)->verdict == of_other);
 }
 
 TEST_CASE("verdicts: a write is carried out, the epoch of its verdict has entered", "[region]") {
   VerdictsRig at;
   at.find(at.set("k"), at.later);
-  CHECK(at.partition.entered_epoch() == at.epoch);
+  CHECK(at.partition.epochs.entered() == at.epoch);
   SECTION("the outbox has the write") {}
-  SECTION("the outbox has lost it") { at.partition.outbox().clear(); }
+  SECTION("the outbox has lost it") { at.partition.backlog.clear(); }
   REQUIRE(at.partition.carry_out(at.fresh));
-  CHECK(at.partition.entered_epoch() == at.later);
-  const auto outcome = at.partition.read(at.partition.outbox().at(at.partition.outbox().begin()));
+  CHECK(at.partition.epochs.entered() == at.later);
+  const auto outcome = at.partition.backlog.read(at.partition.backlog.at(at.partition.backlog.begin()));
   REQUIRE(outcome);
   CHECK(outcome->entry().epoch == at.later);
 }
@@ -89,11 +89,11 @@ TEST_CASE("verdicts: an outcome comes under a later epoch of its writer, its con
   VerdictsRig at;
   const crdt::Delta write = *crdt::strings::set(at.partition.data(), "k", "early", at.dot, {})->delta;
   at.enter(at.fresh, "k", Verdict::none, at.later);
-  at.partition.settle(at.fresh);
+  at.partition.mark_committed(at.fresh);
   const Bytes bytes = crdt::encode(write);
   const region::Entry outcome{at.partition.stamp(), {}, bytes, at.now, Verdict::absent, region::kFinal};
   REQUIRE(at.partition.merge(at.now, outcome, write) == region::Merged::merged);
-  CHECK(at.partition.conflicts().is_watched(Key("k")));
+  CHECK(at.partition.conflicts.is_watched(Key("k")));
 }
 
 TEST_CASE("verdicts: a write that may have been answered, keeps its verdict in a takeover", "[region]") {
@@ -103,7 +103,7 @@ TEST_CASE("verdicts: a write that may have been answered, keeps its verdict in a
   at.quorum.note_durable(at.dot);
   REQUIRE(at.verdicts.judge_all());
   CHECK(at.verdict() == Verdict::absent);
-  CHECK(at.partition.pending(at.dot)->judged == at.now);
+  CHECK(at.partition.conditional.find_pending(at.dot)->judged == at.now);
   CHECK_FALSE(at.quorum.own_durable().contains(at.dot));  // of the new verdict
 }
 

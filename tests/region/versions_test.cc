@@ -8,7 +8,7 @@
 using namespace atolldb;
 using atolldb::testing::CoordinatorRig;
 using region::kForms;
-using region::kFormsOfNewRows;
+using region::kFormsOfOldestPeer;
 
 namespace {
 struct Newcomer : CoordinatorRig {
@@ -23,7 +23,8 @@ struct Newcomer : CoordinatorRig {
     node.now.monotonic = node.now.monotonic + time;
     versions.tell();
   }
-  region::Versions versions{node, node.configurations, node.forms, node.work, node.journal, node.peers};
+  region::Versions versions{node,      node.configurations, node.compatibility,
+                            node.work, node.journal,        node.peers};
 };
 }  // namespace
 
@@ -32,14 +33,14 @@ TEST_CASE("versions: new forms are agreed on once every node reads them, and tha
   Newcomer at;
   const storage::LogPosition before = at.store.log_end();
   at.says(at.second, kForms);
-  CHECK(at.node.forms.awaited == std::vector{at.third});
-  CHECK(at.node.forms.agreed == 0);
+  CHECK(at.node.compatibility.awaited == std::vector{at.third});
+  CHECK(at.node.compatibility.agreed == 0);
   CHECK(at.store.log_end() == before);
-  at.says(at.third, kFormsOfNewRows);
-  CHECK(at.node.forms.awaited.empty());
-  CHECK(at.node.forms.agreed == kFormsOfNewRows);
+  at.says(at.third, kFormsOfOldestPeer);
+  CHECK(at.node.compatibility.awaited.empty());
+  CHECK(at.node.compatibility.agreed == kFormsOfOldestPeer);
   at.says(at.third, kForms);
-  CHECK(at.node.forms.agreed == kForms);
+  CHECK(at.node.compatibility.agreed == kForms);
   const storage::LogPosition logged = at.store.log_end();
   CHECK(logged > before);
   at.says(at.third, kForms);
@@ -61,21 +62,18 @@ TEST_CASE("versions: peers hear of an agreement at once, and of nothing new only
   CHECK(told[0].second.common == kForms);
 }
 
-TEST_CASE("versions: a node goes back to an older version, it is awaited until it is upgraded again",
+TEST_CASE("versions: a peer knows no TTLs, it is ignored, and told to exit only after the agreement",
           "[region]") {
   Newcomer at;
-  at.says(at.second, kForms);
-  at.says(at.third, kForms);
   region::FrameHeader older;
   older.start = older.random = 2;
-  at.node.peers.hear(at.node.now, at.second, older);
-  at.pass(Duration::seconds(1));
-  CHECK(at.node.forms.awaited.empty());  // it may yet say what it reads
-  at.pass(Duration::seconds(3));
-  CHECK(at.node.forms.awaited == std::vector{at.second});
-  CHECK(at.node.forms.agreed == kForms);
-  at.says(at.second, kForms, older.random);
-  CHECK(at.node.forms.awaited.empty());
+  CHECK(at.versions.refuse_if_too_old(at.second, older));
+  CHECK(at.sent<region::Refuse>().empty());
+  at.says(at.second, kForms);
+  at.says(at.third, kForms);
+  at.pass(Duration::millis(20));
+  CHECK(at.versions.refuse_if_too_old(at.second, older));
+  CHECK(at.sent<region::Refuse>().size() == 1);
 }
 
 TEST_CASE("versions: the host refuses older versions after the agreement, and is asked until it has done so",
@@ -89,12 +87,12 @@ TEST_CASE("versions: the host refuses older versions after the agreement, and is
   at.says(at.third, kForms);
   for (int i = 0; i < 5; ++i) at.pass(Duration::millis(20));
   CHECK(asked == 3);
-  CHECK(at.node.forms.required == kForms);
+  CHECK(at.node.compatibility.required == kForms);
 }
 
 TEST_CASE("versions: nodes are upgraded in steps of any size, the cluster agrees on each step (G14)",
           "[region]") {
-  for (uint32_t from = kFormsOfNewRows; from < kForms; ++from)
+  for (uint32_t from = kFormsOfOldestPeer; from < kForms; ++from)
     for (uint32_t to = from + 1; to <= kForms; ++to) {
       INFO("from " << from << " to " << to);
       Newcomer at;
@@ -104,10 +102,10 @@ TEST_CASE("versions: nodes are upgraded in steps of any size, the cluster agrees
       at.says(at.third, from);
       at.says(at.second, kForms);
       at.pass(Duration::millis(20));
-      CHECK(at.node.forms.logged == from);
+      CHECK(at.node.compatibility.logged == from);
       at.says(at.third, to);
       at.pass(Duration::millis(20));
-      CHECK(at.node.forms.logged == to);
+      CHECK(at.node.compatibility.logged == to);
       REQUIRE_FALSE(formats.empty());
       CHECK(formats.back() == to);
     }
@@ -132,8 +130,12 @@ TEST_CASE("versions: before any agreement, transactions are taken unless a node 
   peer.heard = at.node.now.monotonic;
   peer.forms = kForms;
   at.node.peers.find(at.third)->heard = region::Peer().heard;
-  CHECK(region::takes_transactions(at.node));
-  SECTION("a node of version 0.3 has been heard") { peer.forms = region::kFormsDifferences; }
-  SECTION("the cluster has run version 0.3") { at.node.forms.agreed = region::kFormsDifferences; }
-  CHECK_FALSE(region::takes_transactions(at.node));
+  CHECK(at.node.takes_transactions());
+  SECTION("a node of version 0.3 has been heard") {
+    peer.forms = region::format_of(region::Feature::syncs_by_difference);
+  }
+  SECTION("the cluster has run version 0.3") {
+    at.node.compatibility.agreed = region::format_of(region::Feature::syncs_by_difference);
+  }
+  CHECK_FALSE(at.node.takes_transactions());
 }

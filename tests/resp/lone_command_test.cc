@@ -44,16 +44,31 @@ TEST_CASE("RESP lone command: one key is named twice, the command is one transac
   CHECK(at.asked.empty());
 }
 
-TEST_CASE("RESP lone command: the source's coordinator holds no members, SMOVE becomes a transaction",
+TEST_CASE("RESP lone command: the source's coordinator holds no members, SMOVE goes on without a hold",
           "[resp]") {
   Lone at;
   at.send({"SMOVE", "b", "a", "m"});
   at.answer(at.next(), {.number = 1});
   at.answer(at.next(), {.found = true});
+  for (const region::Op op : {region::Op::sadd, region::Op::srem}) {
+    const Connection::Asked write = at.next();
+    CHECK(write.request.op == op);
+    at.answer(write, {.number = 1});
+  }
+  CHECK(at.output() == ":1\r\n");
+}
+
+TEST_CASE("RESP lone command: the coordinator keeps no draft open, a STORE runs as ordinary requests",
+          "[resp]") {
+  Lone at;
+  at.send({"SUNIONSTORE", "a", "a", "b"});
+  const Connection::Asked open = at.next();
+  CHECK(region::stays_open(open.request));
+  at.answer(open, {.found = true});
   const Connection::Asked release = at.next();
-  CHECK(region::move_step_of(release.request) == region::MoveStep::release);
-  at.answer(release, {});
-  CHECK(region::is_preview(at.next().request));
+  CHECK(release.request.op == region::Op::transaction_read);
+  at.answer(release, {.found = true});
+  CHECK_FALSE(region::is_transaction(at.next().request.op));
 }
 
 TEST_CASE("RESP lone command: a read names one key twice, it asks once and the pipeline goes on", "[resp]") {

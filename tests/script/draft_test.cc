@@ -10,7 +10,7 @@
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
-#include "region/core/operations/script_batch.h"
+#include "region/core/operations/script_run.h"
 #include "tests/crdt/site.h"
 
 using namespace atolldb;
@@ -101,11 +101,12 @@ struct Writer : Site {
                                   crdt::DotSharing sharing = crdt::DotSharing::within_rows) {
     replica.set_time(kNowMs);
     const Bytes before = everything();
-    region::ScriptBatch batch(replica, "k", {actor, counter + 1}, crdt::Hlc::from_wall(kNowMs), sharing);
+    region::KeyDraft draft(replica, "k", {{actor, counter + 1}, crdt::Hlc::from_wall(kNowMs), sharing});
     Giving script(writes);
-    batch.run(script, {}, 0);
+    uint64_t steps = 0;
+    region::run_script(draft, script, {}, 0, steps);
     REQUIRE(everything() == before);
-    if (const auto& update = batch.update()) {
+    if (const auto update = draft.take_update({actor, counter + 1})) {
       ++counter;
       REQUIRE(replica.ready(*update));
       merge(sent(*update));
@@ -358,18 +359,18 @@ TEST_CASE("draft: a superseded increment of a field is no conflict", "[script]")
   CHECK(crdt::written_down(superseded).size() == 1);
 }
 
-TEST_CASE("batch: a script fails behind one that has written, the first one's update stands alone",
-          "[script]") {
+TEST_CASE("draft: a script fails between two others, it leaves no trace", "[script]") {
   Writer eu(1);
   eu.replica.set_time(kNowMs);
-  region::ScriptBatch batch(eu.replica, "k", eu.dot(), crdt::Hlc::from_wall(kNowMs),
-                            crdt::DotSharing::between_rows);
-  Giving first({on_key(Op::hset, {"f", "7"})}), second({on_key(Op::hadd, {"f"}, 1)});
-  second.fails = GENERATE(true, false);  // else its increment would become part of the first one's value
-  CHECK(batch.run(first, {}, 0).response.value().number == 1);
-  const auto response = batch.run(second, {}, 0).response;
-  CHECK((second.fails ? response.value().number == 0 : !response.has_value()));
-  CHECK_FALSE(batch.is_open());
-  eu.merge(batch.update().value());
+  const Dot dot = eu.dot();
+  region::KeyDraft draft(eu.replica, "k", {dot, crdt::Hlc::from_wall(kNowMs)});
+  Giving first({on_key(Op::hset, {"f", "6"})}), second({on_key(Op::del), on_key(Op::hadd, {"f"}, 100)}),
+      third({on_key(Op::hadd, {"f"}, 1)});
+  second.fails = true;
+  uint64_t steps = 0;
+  CHECK(region::run_script(draft, first, {}, 0, steps).number == 1);
+  CHECK(region::run_script(draft, second, {}, 0, steps).number == 0);
+  CHECK(region::run_script(draft, third, {}, 0, steps).number == 1);
+  eu.merge(draft.take_update(dot).value());
   CHECK(eu.fields("k").at("f") == "7");
 }

@@ -1,7 +1,7 @@
 #pragma once
 // An interpreter, and one replica for the keys of its scripts.
 
-#include "region/core/operations/script_batch.h"
+#include "region/core/operations/script_run.h"
 #include "region/script/interpreter.h"
 #include "tests/crdt/site.h"
 
@@ -21,12 +21,12 @@ struct ScriptRig {
     script.args = std::move(arguments);
     script.amount = flags;
     site.replica.set_time(now_ms);
-    region::ScriptBatch batch(site.replica, "k", {site.actor, site.counter + 1},
-                              crdt::Hlc::from_wall(now_ms));
-    region::ScriptBatch::Ran ran = batch.run(interpreter, script, ++seed);
-    steps = ran.steps;
-    if (const auto& update = batch.update()) site.counter += site.replica.apply(*update) ? 1 : 0;
-    return ran.response.value_or(region::Response()).value;
+    const Dot dot{site.actor, site.counter + 1};
+    region::KeyDraft draft(site.replica, "k", {dot, crdt::Hlc::from_wall(now_ms)});
+    steps = 0;
+    const region::Response response = region::run_script(draft, interpreter, script, ++seed, steps);
+    if (const auto update = draft.take_update(dot)) site.counter += site.replica.apply(*update) ? 1 : 0;
+    return response.value;
   }
   // The text of a reply that is a string.
   Bytes text(BytesView script, std::vector<Bytes> arguments = {}) {

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "region/core/operations/script_batch.h"
+#include "region/core/operations/script_run.h"
 #include "region/io/os/clock.h"
 #include "region/script/interpreter.h"
 #include "tests/crdt/map_rows.h"
@@ -25,7 +25,9 @@ double time_of(script::LuaInterpreter& interpreter, const char* text) {
   std::vector<Duration> times(21);
   for (Duration& time : times) {
     const Duration before = region::thread_time();
-    region::ScriptBatch(replica, "k", {{NodeNumber{1}, 1, 1}, 1}, {}).run(interpreter, script, 1);
+    region::KeyDraft draft(replica, "k", {{{NodeNumber{1}, 1, 1}, 1}, {}});
+    uint64_t steps = 0;
+    region::run_script(draft, interpreter, script, 1, steps);
     time = region::thread_time() - before;
   }
   std::ranges::sort(times);

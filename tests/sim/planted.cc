@@ -41,7 +41,7 @@ class FrameContents final : region::MessageHandler, wan::MessageHandler {
   void on(const wan::Batch& m) override {
     wan::Ack& ack = far_acks.emplace_back();
     ack.partition = m.partition;
-    for (const BytesView delta : m.deltas) ack.settled.join(crdt::decode_update(delta)->dots);
+    for (const BytesView delta : m.deltas) ack.committed.join(crdt::decode_update(delta)->dots);
   }
 };
 

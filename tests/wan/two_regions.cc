@@ -98,7 +98,7 @@ void MemoryRegion::handle_message(Now now, BytesView message) {
 }
 
 void MemoryRegion::step(Now now) {
-  if (!news_.empty()) streams_.handle_settled(now, std::exchange(news_, {}));
+  if (!news_.empty()) streams_.handle_committed(now, std::exchange(news_, {}));
   if (std::exchange(marked_news_, false)) streams_.handle_marked(now, {kPartition});
   if (waits()) streams_.handle_wanted(now, {{{kPartition, region_of(other())}, wanted_}});
   if (streams_.next_deadline() <= now.monotonic) streams_.handle_tick(now);

@@ -81,7 +81,7 @@ class MemoryRegion final : public wan::Port {
   bool coordinates(PartitionId partition) const override { return partition == kPartition; }
   const crdt::DotSet& settled(PartitionId) const override { return data_.replica.clock(); }
   const crdt::DotSet& clock(PartitionId) const override { return data_.replica.clock(); }
-  std::optional<crdt::Hlc> settled_stamp(PartitionId) const override { return entered_; }
+  std::optional<crdt::Hlc> committed_stamp(PartitionId) const override { return entered_; }
   const storage::Outbox& outbox(PartitionId) const override { return outbox_; }
   const crdt::DotSet& confirmed(PartitionId) const override { return confirmed_; }
   std::optional<crdt::Hlc> first_stamp(PartitionId, const crdt::DotSet&) const override { return entered_; }

@@ -98,7 +98,7 @@ void Streams::offer_backlog(const Key& key, Sending& sending) {
 void Streams::acknowledge_again(const Exchange& offer) {
   if (port_.backlog_sync_bytes() == 0 || offer.lacks.empty()) return;
   const auto at = receiving_.find({offer.partition, port_.region_of(from_)});
-  if (at == receiving_.end() || !port_.settled(offer.partition).covers(offer.lacks)) return;
+  if (at == receiving_.end() || !port_.committed(offer.partition).covers(offer.lacks)) return;
   at->second.told.clear();
   ack_soon(at->first, at->second);
 }
@@ -106,7 +106,7 @@ void Streams::acknowledge_again(const Exchange& offer) {
 void Streams::tell_unsent(PartitionId partition) {
   if (port_.backlog_sync_bytes() == 0) return;
   crdt::DotSet unsent =
-      crdt::minus(of_region(port_.settled(partition), port_.region()), port_.confirmed(partition));
+      crdt::minus(of_region(port_.committed(partition), port_.region()), port_.confirmed(partition));
   if (const auto at = sending_.find({partition, port_.region_of(from_)}); at != sending_.end())
     unsent.subtract(at->second.stream.acked());
   if (!unsent.empty()) send(from_, Unsent{partition, unsent.size()});

@@ -34,12 +34,12 @@ struct ConvergenceTimes {
 // The update that one stream is timing.
 class ConvergenceSample {
  public:
-  // Starts to time the newest update of node `self` in `settled`, unless an earlier update is still being
+  // Starts to time the newest update of node `self` in `committed`, unless an earlier update is still being
   // timed or the other region is known to have the newest one.
-  void begin(Instant now, NodeNumber self, const crdt::DotSet& settled, const crdt::DotSet& confirmed,
+  void begin(Instant now, NodeNumber self, const crdt::DotSet& committed, const crdt::DotSet& confirmed,
              const crdt::DotSet& acked) {
     if (dot_) return;
-    const auto& entries = settled.entries();
+    const auto& entries = committed.entries();
     const auto own = std::find_if(entries.rbegin(), entries.rend(), [self](const crdt::DotSet::Entry& entry) {
       return entry.actor.node == self;
     });

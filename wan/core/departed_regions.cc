@@ -36,7 +36,7 @@ void Streams::handle_regions(Now now) {
 // Returns true if the stream's region is known to have all that departed regions have left here.
 bool Streams::offer_departed(PartitionId partition, Sending& sending) {
   if (canary(Canary::departed_not_passed_on)) return true;
-  const crdt::DotSet departed = crdt::restrict_to(port_.settled(partition), [this](const Actor& actor) {
+  const crdt::DotSet departed = crdt::restrict_to(port_.committed(partition), [this](const Actor& actor) {
     return !is_present(port_.region_of(actor.node));
   });
   if (sending.holds.covers(departed)) return true;
@@ -46,7 +46,7 @@ bool Streams::offer_departed(PartitionId partition, Sending& sending) {
 
 void Streams::confirm_departed(const Exchange& offer) {
   const RegionId sender = port_.region_of(from_);
-  if (of_region(offer.lacks, sender) != offer.lacks && port_.settled(offer.partition).covers(offer.lacks))
+  if (of_region(offer.lacks, sender) != offer.lacks && port_.committed(offer.partition).covers(offer.lacks))
     send(from_, Holds{offer.partition, offer.lacks});
 }
 
@@ -65,7 +65,7 @@ bool Streams::holds_departed(PartitionId partition) const {
 // Returns the time before which `region` has acknowledged all writes of this region, or nothing. Updates
 // that are not committed here count, too, because an earlier coordinator may have acknowledged them.
 std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionId region) const {
-  const bool is_idle = at_rest(partition, region) && port_.settled_stamp(partition).has_value();
+  const bool is_idle = at_rest(partition, region) && port_.committed_stamp(partition).has_value();
   if (is_idle || canary(Canary::unsent_writes_are_safe)) return now_.wall_ms;
   const auto at = sending_.find({partition, region});
   crdt::DotSet lacks =

@@ -39,7 +39,7 @@ struct Open {  // what do you have of my region's? Answered by an Ack.
 };
 struct Batch {
   PartitionId partition{};
-  std::vector<BytesView> deltas;  // settled in the sender's region; an actor's in counter order
+  std::vector<BytesView> deltas;  // committed in the sender's region; an actor's in counter order
 };
 // Whether something that came has yet to enter, or to be asked for again.
 enum class Held : uint8_t {
@@ -50,10 +50,10 @@ enum class Held : uint8_t {
 struct Ack {
   PartitionId partition{};
   NodeNumber coordinator{};  // of the acknowledging region: whom to send to
-  crdt::DotSet settled;      // of the actors of the receiver's region: logged by W replicas over there
+  crdt::DotSet committed;    // of the actors of the receiver's region: logged by W replicas over there
   bool again = false;        // something was dropped, and there is room for it now: send the rest again
   Held held = Held::no;
-  bool changes = false;  // `settled` names only actors of which something has come since the last one
+  bool changes = false;  // `committed` names only actors of which something has come since the last one
 };
 struct Marker {  // all that entered the sender's partition up to this stamp is in this clock, or was
                  // acknowledged

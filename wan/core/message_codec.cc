@@ -16,7 +16,7 @@ void fields(Io& io, Batch& m) {
 }
 template <typename Io>
 void fields(Io& io, Ack& m) {
-  io(m.partition, m.coordinator, m.settled);
+  io(m.partition, m.coordinator, m.committed);
   io.behind(m.again || m.held != Held::no || m.changes, m.again);
   io.behind(m.held != Held::no || m.changes, m.held);
   io.behind(m.changes, m.changes);

@@ -50,12 +50,12 @@ class Port {
   virtual bool coordinates(PartitionId partition) const = 0;
   // It coordinates the partition, and hears so many replicas that no other node can have taken over.
   virtual bool leads_surely(PartitionId partition) const { return coordinates(partition); }
-  virtual const crdt::DotSet& settled(PartitionId partition) const = 0;
+  virtual const crdt::DotSet& committed(PartitionId partition) const = 0;
   virtual const crdt::DotSet& clock(PartitionId partition) const = 0;
   // The clock, and the conditional writes that wait for their verdicts.
   virtual crdt::DotSet entered(PartitionId partition) const { return clock(partition); }
-  // The highest stamp up to which all that entered is settled; nothing while that cannot be said.
-  virtual std::optional<crdt::Hlc> settled_stamp(PartitionId partition) const = 0;
+  // The highest stamp up to which all that entered is committed; nothing while that cannot be said.
+  virtual std::optional<crdt::Hlc> committed_stamp(PartitionId partition) const = 0;
   virtual const storage::Outbox& outbox(PartitionId partition) const = 0;
   // Updates that every replica and every other region has acknowledged.
   virtual const crdt::DotSet& confirmed(PartitionId partition) const = 0;
@@ -77,7 +77,7 @@ class Port {
   // there. False: never.
   virtual bool mark(PartitionId partition, crdt::Hlc at_least, bool entered) = 0;
   virtual crdt::Hlc marked(PartitionId partition) const = 0;
-  // For those that come from there: all that had entered the region's partition up to this stamp is settled
+  // For those that come from there: all that had entered the region's partition up to this stamp is committed
   // here.
   virtual void cover(PartitionId partition, RegionId region, crdt::Hlc stamp) = 0;
   virtual crdt::Hlc covered(PartitionId partition, RegionId region) const = 0;

@@ -55,8 +55,8 @@ void Streams::handle_marked(Now now, const std::set<PartitionId>& partitions) {
     const crdt::Hlc before = last.stamp;
     bool same_clock = false;
     if (stamp != before) {  // of one stamp, everybody is told one clock
-      same_clock = last.clock == port_.settled(partition);
-      if (!same_clock) last.clock = port_.settled(partition);
+      same_clock = last.clock == port_.committed(partition);
+      if (!same_clock) last.clock = port_.committed(partition);
       last.stamp = stamp;
     }
     for (const RegionId region : port_.regions()) {
@@ -126,9 +126,10 @@ void Streams::on(const SameMarkers& m) {
 
 void Streams::look_if_covered(const Key& key) {
   Receiving& receiving = receiving_[key];
-  const crdt::DotSet& settled = port_.settled(key.first);
+  const crdt::DotSet& committed = port_.committed(key.first);
   for (auto* heard : {&receiving.told_elsewhere, &receiving.newest, &receiving.oldest}) {
-    if (!*heard || (!settled.covers((*heard)->clock) && !canary(Canary::marker_joined_before_rows))) continue;
+    if (!*heard || (!committed.covers((*heard)->clock) && !canary(Canary::marker_joined_before_rows)))
+      continue;
     const crdt::Hlc stamp = (*heard)->stamp;
     if (heard == &receiving.newest) receiving.oldest.reset();
     heard->reset();

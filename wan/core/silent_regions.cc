@@ -27,7 +27,7 @@ void Streams::tell_of_silent_regions() {
   }
 }
 
-// The whole clock, settled or not: a new coordinator covers markers whose updates it has yet to settle.
+// The whole clock, committed or not: a new coordinator covers markers whose updates it has yet to commit.
 Inventory Streams::inventory(PartitionId partition, const std::vector<RegionId>& silent) const {
   Inventory out{partition, port_.clock(partition), {}};
   for (const RegionId region : silent) out.silent.emplace_back(region, port_.covered(partition, region));

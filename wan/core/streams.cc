@@ -101,20 +101,20 @@ void Streams::on(const Ack& m) {
   else if (another)  // it does not know yet that this one reads changes
     send(m.coordinator, Open{m.partition, true});
   // This region has lost these updates with its disks. ask_for_exchange() repeats a pull that fails here.
-  if (!port_.clock(m.partition).covers(m.settled)) {
+  if (!port_.clock(m.partition).covers(m.committed)) {
     sending.complete = false;
     if (port_.may_enter(m.partition))
-      port_.pull(m.partition, m.coordinator, crdt::minus(m.settled, port_.clock(m.partition)));
+      port_.pull(m.partition, m.coordinator, crdt::minus(m.committed, port_.clock(m.partition)));
   }
   // What another coordinator does not name any more its region has lost, with its disks; or it has just
   // begun, and does not know of the last of it yet.
   if (canary(Canary::outbox_dropped)) {
     sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), port_.outbox(m.partition).dots());
-  } else if ((another || opened) && !m.settled.covers(sending.stream.acked())) {
+  } else if ((another || opened) && !m.committed.covers(sending.stream.acked())) {
     sending.stream.forget();
     sending.complete = false;
   }
-  sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), m.settled);
+  sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), m.committed);
   if (const auto took = sending.sample.end(now_.monotonic, sending.stream.acked()))
     convergence_[region].add(*took);
   if (m.held != Held::no) sending.stream.wait(now_.monotonic);
@@ -123,14 +123,14 @@ void Streams::on(const Ack& m) {
   syncs_.note_acknowledged({m.partition, region}, sending.stream.acked());
   if (opened)
     syncs_.begin(now_.monotonic, {m.partition, region}, sending.stream,
-                 of_region(port_.settled(m.partition), port_.region()));
+                 of_region(port_.committed(m.partition), port_.region()));
   have_due_.insert(m.partition);
   ask_for_exchange(m.partition, sending);
   if (!fresh_.contains(m.partition)) pump(m.partition, sending);  // else it leaves with what is fresh
 }
 
 void Streams::update_regions_have(PartitionId partition) {
-  crdt::DotSet have = of_region(port_.settled(partition), port_.region());
+  crdt::DotSet have = of_region(port_.committed(partition), port_.region());
   for (const RegionId region : port_.regions()) {
     if (region == port_.region()) continue;
     const auto at = sending_.find({partition, region});
@@ -146,7 +146,7 @@ void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
   if (now_.monotonic - sending.exchange_asked < kExchangeEvery) return;
   sending.exchange_asked = now_.monotonic;
   const crdt::DotSet lacks =
-      crdt::minus(of_region(port_.settled(partition), port_.region()), sending.stream.acked());
+      crdt::minus(of_region(port_.committed(partition), port_.region()), sending.stream.acked());
   const bool has_lost =
       !port_.clock(partition).covers(sending.stream.acked()) && !canary(Canary::lost_updates_pulled_once);
   sending.complete = offer_departed(partition, sending) && lacks.empty() && !has_lost;
@@ -161,12 +161,12 @@ void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
 void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
   if (!sending.open || !port_.up(sending.target)) return;
   if (!syncs_.empty() && syncs_.holds({partition, port_.region_of(sending.target)})) return;
-  const auto& settled = port_.settled(partition);
+  const auto& committed = port_.committed(partition);
   const auto& outbox = port_.outbox(partition);
   for (;;) {
     std::vector<uint64_t> sequences;
     sending.stream.take(
-        now_.monotonic, outbox, kBatchBytes, [&](const auto& entry) { return settled.contains(entry.dot); },
+        now_.monotonic, outbox, kBatchBytes, [&](const auto& entry) { return committed.contains(entry.dot); },
         sequences);
     if (sequences.empty()) return;
     if (sequences == last.sequences) {
@@ -188,12 +188,12 @@ void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
 }
 
 // What the streams of a partition speak of is this region's own: what others issued, they mark themselves.
-// False: something is not settled yet.
+// False: something is not committed yet.
 bool Streams::mark(PartitionId partition) {
   if (!port_.coordinates(partition)) return true;
-  const auto stamp = port_.settled_stamp(partition);
+  const auto stamp = port_.committed_stamp(partition);
   if (!stamp) return false;
-  const crdt::DotSet clock = of_region(port_.settled(partition), port_.region());
+  const crdt::DotSet clock = of_region(port_.committed(partition), port_.region());
   for (const RegionId region : port_.regions()) {
     const auto at = sending_.find({partition, region});
     if (at == sending_.end() || !at->second.open || !std::exchange(at->second.mark_due, false)) continue;
@@ -244,7 +244,7 @@ bool Streams::tick_sending(PartitionId partition, RegionId region) {
   return sending.stream.behind(port_.outbox(partition)) > 0;
 }
 
-void Streams::handle_settled(Now now, const News& news) {
+void Streams::handle_committed(Now now, const News& news) {
   now_ = now;
   for (const auto& [partition, issuer] : news) {
     if (!port_.coordinates(partition)) continue;
@@ -279,8 +279,8 @@ void Streams::send_fresh() {
       wake({partition, region}, sending);
       sending.complete = false;
       sending.mark_due = true;
-      sending.sample.begin(now_.monotonic, port_.self(), port_.settled(partition), port_.confirmed(partition),
-                           sending.stream.acked());
+      sending.sample.begin(now_.monotonic, port_.self(), port_.committed(partition),
+                           port_.confirmed(partition), sending.stream.acked());
       pump(partition, sending, last);
     }
   }
@@ -408,15 +408,15 @@ Streams::Receiving& Streams::open_receiving(PartitionId partition, NodeNumber fr
 }
 
 void Streams::acknowledge(PartitionId partition, RegionId region, Receiving& receiving, bool again) {
-  const crdt::DotSet& settled = port_.settled(partition);
+  const crdt::DotSet& committed = port_.committed(partition);
   receiving.ack_due = false;
   receiving.unacked = 0;
   if (raw(receiving.sender) == 0) return;  // only asked for a marker so far
-  if (settled.covers(receiving.marker_clock)) receiving.covered_stamp = receiving.marker_stamp;
+  if (committed.covers(receiving.marker_clock)) receiving.covered_stamp = receiving.marker_stamp;
   const bool waits = receiving.dropped || backlog_.holds({partition, region});
   Held held = std::exchange(receiving.arriving, false) ? Held::some : Held::no;
   if (waits) held = backlog_.takes_more() ? Held::some : Held::much;
-  crdt::DotSet all = of_region(settled, region);
+  crdt::DotSet all = of_region(committed, region);
   const bool changes = receiving.reads_changes && !receiving.told.empty();
   send(receiving.sender,
        Ack{partition, port_.self(), changes ? changed(all, receiving.told) : all, again, held, changes});
@@ -424,7 +424,7 @@ void Streams::acknowledge(PartitionId partition, RegionId region, Receiving& rec
 }
 
 bool Streams::misses(PartitionId partition, const Receiving& receiving) const {
-  return receiving.missing && !port_.settled(partition).contains(*receiving.missing);
+  return receiving.missing && !port_.committed(partition).contains(*receiving.missing);
 }
 
 void Streams::enter_backlog(size_t refusals) {
@@ -522,17 +522,17 @@ void Streams::on(const Marker& m) {
   if (relay_elsewhere(m.partition)) return;
   Receiving& receiving = open_receiving(m.partition, from_);
   if (m.stamp < receiving.marker_stamp) return;
-  const crdt::DotSet& settled = port_.settled(m.partition);
+  const crdt::DotSet& committed = port_.committed(m.partition);
   receiving.marker_stamp = m.stamp;
-  if (settled.covers(receiving.marker_clock)) receiving.marker_clock.clear();
+  if (committed.covers(receiving.marker_clock)) receiving.marker_clock.clear();
   receiving.marker_clock.join(m.clock);
-  if (settled.covers(receiving.marker_clock)) receiving.covered_stamp = m.stamp;
+  if (committed.covers(receiving.marker_clock)) receiving.covered_stamp = m.stamp;
 }
 
 void Streams::on(const Exchange& m) {
   if (relay_elsewhere(m.partition)) return;
   acknowledge_again(m);
-  // It may be here, and not settled yet: others are down, or a takeover is counting.
+  // It may be here, and not committed yet: others are down, or a takeover is counting.
   if (!m.lacks.empty() && port_.clock(m.partition).covers(m.lacks)) return confirm_departed(m);
   port_.pull(m.partition, from_, m.lacks);
 }
@@ -550,7 +550,7 @@ Streams::Lag Streams::lag(RegionId region) const {
   for (const PartitionId partition : port_.coordinated()) {
     ++lag.partitions;
     const auto at = sending_.find({partition, region});
-    crdt::DotSet ours = of_region(port_.settled(partition), port_.region());
+    crdt::DotSet ours = of_region(port_.committed(partition), port_.region());
     // Before it has said what it has: what every region is known to have. The outbox may have lost the rest.
     if (at == sending_.end() || !at->second.open) ours = crdt::minus(ours, port_.confirmed(partition));
     if (at == sending_.end()) {
@@ -572,7 +572,7 @@ Streams::Alone Streams::alone() const {
   if (port_.regions().size() < 2) return out;
   for (const PartitionId partition : port_.coordinated()) {
     crdt::DotSet ours =
-        crdt::minus(of_region(port_.settled(partition), port_.region()), port_.confirmed(partition));
+        crdt::minus(of_region(port_.committed(partition), port_.region()), port_.confirmed(partition));
     for (const RegionId region : port_.regions())
       if (const auto at = sending_.find({partition, region}); at != sending_.end())
         ours = crdt::minus(ours, at->second.stream.acked());

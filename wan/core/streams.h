@@ -4,7 +4,7 @@
 //   sender (coordinates p in A)                 receiver (coordinates p in B)
 //   Open(p)                          ------>
 //                                    <------    Ack(p, what W replicas of B have of A's)
-//   Batch(p, settled deltas)         ------>    enter like writes, show once settled
+//   Batch(p, committed deltas)         ------>    enter like writes, show once committed
 //                                    <------    Ack(p, ...)           every now and then
 //                                    <------    Ack(p, ..., held)     what came waits here for its turn
 //                                    <------    Ack(p, ..., again)    some was dropped, and there is room now
@@ -44,8 +44,8 @@ namespace atolldb::wan {
 class Streams final : private MessageHandler {
  public:
   static constexpr Duration kTickEvery = Duration::millis(20);
-  // What was settled leaves at once where so many batches or fewer have left lately, or else with what is
-  // settled until the next one is due: under load a frame for many updates, and one sync over there.
+  // What was committed leaves at once where so many batches or fewer have left lately, or else with what is
+  // committed until the next one is due: under load a frame for many updates, and one sync over there.
   static constexpr int kBatchesAtOnce = 8;
   static constexpr Duration kBatchEvery = Duration::micros(625);
   static constexpr Duration kLookEvery = Duration::millis(100);    // acknowledgements leave this often,
@@ -59,7 +59,7 @@ class Streams final : private MessageHandler {
   static constexpr Duration kAskEvery = Duration::millis(300);
   static constexpr Duration kExchangeEvery = Duration::seconds(2);
   static constexpr size_t kBatchBytes = 512u << 10;
-  static constexpr size_t kRefusalsMax = 8;  // from the backlog, whenever something was settled
+  static constexpr size_t kRefusalsMax = 8;  // from the backlog, whenever something was committed
   static constexpr size_t kRemovesATick = 2;
   static constexpr size_t kInvitedMax = 8;  // streams that begin again at a time: each with a small window
   static constexpr Duration kInviteEvery = Duration::seconds(1);  // while what was dropped is missing
@@ -68,9 +68,10 @@ class Streams final : private MessageHandler {
   explicit Streams(Port& port) : port_(port), syncs_(port) {}
 
   Status handle_message(Now now, NodeNumber from, BytesView message);
-  // Partitions, and regions whose updates were settled there: this one's may leave, and the others are told.
+  // Partitions, and regions whose updates were committed there: this one's may leave, and the others are
+  // told.
   using News = std::set<std::pair<PartitionId, RegionId>>;
-  void handle_settled(Now now, const News& news);
+  void handle_committed(Now now, const News& news);
   // Sessions are answered in this region: other regions get markers of every partition, for a session that
   // has gone there may ask for any of them, and this region may be gone then.
   void handle_sessions(Now now);
@@ -94,7 +95,7 @@ class Streams final : private MessageHandler {
   struct Lag {
     uint64_t partitions_open = 0;  // streams that the other side has answered, of those that this node sends
     uint64_t partitions = 0;
-    uint64_t dots = 0;  // settled here and not acknowledged over there
+    uint64_t dots = 0;  // committed here and not acknowledged over there
     uint64_t behind_ms =
         0;  // how far the newest marker heard is ahead of the newest one that is covered here
     // Since the process began: streams that were open when their target went down; those that were sent again
@@ -106,7 +107,7 @@ class Streams final : private MessageHandler {
   };
   Lag lag(RegionId region) const;
 
-  // Updates that were settled here and are in no other region, as far as is known: lost with this one.
+  // Updates that were committed here and are in no other region, as far as is known: lost with this one.
   struct Alone {
     uint64_t dots = 0;
     std::optional<crdt::Hlc> oldest;  // of those that the outbox still has
@@ -129,8 +130,8 @@ class Streams final : private MessageHandler {
     storage::DeltaStream stream;
     bool awake = false;  // in awake_
     bool open = false;
-    bool complete = false;          // at the last look, all that is settled here was acknowledged over there
-    bool mark_due = true;           // something was settled here that no marker has spoken of
+    bool complete = false;  // at the last look, all that is committed here was acknowledged over there
+    bool mark_due = true;   // something was committed here that no marker has spoken of
     bool session_mark_due = false;  // a session was answered here at a stamp that no marker has spoken of
     crdt::Hlc session_marked;       // of the last session marker that was sent
     crdt::Hlc asked_for;            // by a session over there; none: nobody waits
@@ -157,7 +158,7 @@ class Streams final : private MessageHandler {
     Instant invited_at;
     crdt::Hlc marker_stamp;  // the newest marker heard
     crdt::DotSet marker_clock;
-    crdt::Hlc covered_stamp;  // the newest that this region's settled clock covers
+    crdt::Hlc covered_stamp;  // the newest that this region's committed clock covers
     // Session markers that it does not cover yet: the oldest, so that it is reached however fast newer ones
     // come, and the newest.
     std::optional<SessionMark> oldest, newest;
@@ -251,7 +252,7 @@ class Streams final : private MessageHandler {
   BytesView message_;
   Instant next_tick_, next_look_, next_batch_, next_sweep_;
   uint32_t sweeps_ = 0;
-  std::set<PartitionId> fresh_;  // updates of this region were settled, and have not left
+  std::set<PartitionId> fresh_;  // updates of this region were committed, and have not left
   std::vector<Key> awake_;       // something is under way
   std::vector<Key> acks_;        // acknowledgements are due
   std::set<Key> restless_;       // looked at with the next sweep
@@ -259,7 +260,7 @@ class Streams final : private MessageHandler {
   std::set<PartitionId>
       have_due_;  // acknowledgements came: what all regions have is worked out with the next look
   std::set<PartitionId> unmarked_;  // streams whose marker is due with the next sweep
-  std::set<PartitionId> marking_;   // and those that wait for all to be settled
+  std::set<PartitionId> marking_;   // and those that wait for all to be committed
   crdt::Hlc marked_;                // of all coordinators here, for sessions
   Instant sessions_until_{INT64_MIN / 2}, next_session_marks_{INT64_MIN / 2};
   std::map<PartitionId, SessionMark> session_marks_;  // the last one of each partition

@@ -36,23 +36,21 @@ std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key) {
   return plain ? std::optional(std::move(out)) : std::nullopt;
 }
 
-Bytes set_plain(Replica& replica, PlainPlace&& at, KeyView key, BytesView value, const Dot& dot, Hlc hlc,
-                DotForm form, PlainRow& row) {
+BytesView encode_plain(const Replica& replica, const PlainHead& head, BytesView value, Hlc hlc, DotForm form,
+                       Bytes& delta) {
   const DotSet& clock = replica.clock();
-  Bytes delta;
-  delta.reserve(96 + key.size() + value.size() + 24 * clock.entries().size());
+  delta.reserve(96 + head.key.size() + value.size() + 24 * clock.entries().size());
   Writer writer(delta);
-  write(writer, PlainHead{key, dot});
+  write(writer, head);
   writer.array(1);
   form == DotForm::packed ? write_packed(writer, clock) : write(writer, clock);
   writer.raw(kParts);
   const size_t live = delta.size();
   writer.array(3);
-  write(writer, dot);
+  write(writer, head.dot);
   writer.uint(hlc.value);
   writer.bin(value);
-  row = enter_plain(replica, std::move(at), BytesView(delta).substr(live), dot);
-  return delta;
+  return BytesView(delta).substr(live);
 }
 
 std::optional<PlainDelta> read_plain(BytesView delta) {

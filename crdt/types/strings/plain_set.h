@@ -28,10 +28,9 @@ struct PlainDelta {
 
 // Returns nothing if the SET must take the long path.
 std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key);
-// Makes the update, merges it except for storing its row, and returns it encoded.
-// Requires: the replica has not changed since plain_place().
-Bytes set_plain(Replica& replica, PlainPlace&& at, KeyView key, BytesView value, const Dot& dot, Hlc hlc,
-                DotForm form, PlainRow& row);
+// Encodes the update into `delta`, and returns the part of it that enter_plain() takes as `live`.
+BytesView encode_plain(const Replica& replica, const PlainHead& head, BytesView value, Hlc hlc, DotForm form,
+                       Bytes& delta);
 
 // -- At the other replicas
 
@@ -41,6 +40,9 @@ std::optional<PlainDelta> read_plain(BytesView delta);
 // the coordinator had not seen exactly what this replica has; the delta must then take the long path.
 std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& delta,
                                       const std::optional<Digest>& before);
+
+// -- At all replicas
+
 // Merges the update except for storing its row. Requires: the replica has not changed since plain_place().
 PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot);
 

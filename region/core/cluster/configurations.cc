@@ -6,7 +6,6 @@
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kProcessesMax = 8;
 
 Configuration configuration_of(const topology::Topology& topology, const std::vector<topology::Ring>& rings,
                                Bytes&& version) {
@@ -30,13 +29,8 @@ Configurations::News Configurations::hear(NodeNumber from, uint32_t process, con
                                           bool comparable) {
   protection_.hear(from, theirs.protection);
   const auto [at, first] = others_.try_emplace(from);
-  std::vector<uint32_t> reads_all = std::move(at->second.reads_all);
-  if (theirs.forms >= kFormsOfNewRows && std::ranges::find(reads_all, process) == reads_all.end()) {
-    if (reads_all.size() == kProcessesMax) reads_all.erase(reads_all.begin());
-    reads_all.push_back(process);
-  }
   const Other before =
-      std::exchange(at->second, {theirs.file, theirs.version, theirs.forms, process, std::move(reads_all),
+      std::exchange(at->second, {theirs.file, theirs.version, theirs.forms, process,
                                  comparable ? topology::difference(own_.placement, theirs.placement) : ""});
   // The first report of a node is news only if it differs from this node's own configuration.
   return {theirs.file != (first ? own_.file : before.file),
@@ -51,11 +45,6 @@ bool Configurations::note_elsewhere(NodeNumber node, std::string elsewhere) {
 const Configurations::Other* Configurations::find(NodeNumber node) const {
   const auto at = others_.find(node);
   return at == others_.end() ? nullptr : &at->second;
-}
-
-bool Configurations::reads_all(NodeNumber node, uint32_t process) const {
-  const Other* other = find(node);
-  return other != nullptr && std::ranges::find(other->reads_all, process) != other->reads_all.end();
 }
 
 bool Configurations::disagrees(NodeNumber node) const {

@@ -21,9 +21,7 @@ class Configurations {
     uint64_t file = 0;  // 0: it has said nothing yet
     Bytes version;
     uint32_t forms = 0;
-    uint32_t process = 0;  // that has said so
-    // The latest ones that read all rows: a clone may speak under the node's number, too.
-    std::vector<uint32_t> reads_all;
+    uint32_t process = 0;   // that has said so
     std::string elsewhere;  // what its file places elsewhere than this node's; empty: nothing
   };
   struct News {
@@ -46,8 +44,6 @@ class Configurations {
 
   // nullptr: it has said nothing, as versions before this message do.
   const Other* find(NodeNumber node) const;
-  // Whether this process of the node has said that it reads all rows (kFormsOfNewRows).
-  bool reads_all(NodeNumber node, uint32_t process) const;
   // Whether its file places partitions elsewhere than this node's.
   bool disagrees(NodeNumber node) const;
 

@@ -29,7 +29,7 @@ struct RingMembers {
   uint32_t running() const { return static_cast<uint32_t>(nodes.size() - silent.size()); }
   // The number of promises that ends whatever an earlier coordinator had begun.
   uint32_t promises() const { return n() - (silent.empty() ? w : w_of_all) + 1; }
-  // The number of replicas that can take over and settle updates without the others.
+  // The number of replicas that can take over and commit updates without the others.
   uint32_t alone() const { return std::max(promises(), w); }
   bool has(NodeNumber node) const { return std::ranges::find(nodes, node) != nodes.end(); }
   bool counts(NodeNumber node) const { return has(node) && std::ranges::find(silent, node) == silent.end(); }

@@ -6,7 +6,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "crdt/causality/hlc.h"
-#include "region/core/formats/forms.h"
+#include "region/core/cluster/compatibility.h"
 
 namespace atolldb::region {
 
@@ -145,7 +145,8 @@ Duration Peers::timeout(Now now, const Peer& peer) const {
   if (!peer.linked) return peer.local ? rhythm.heartbeat * 3 : rhythm.timeout_min;
   const Duration merging = peer.up ? merge_pause(now) : Duration{};
   // Older versions send no heartbeats while a large command holds their event loop.
-  if (peer.forms < kFormsSelfHealing) return (peer.local ? rhythm.timeout_max : rhythm.timeout_min) + merging;
+  if (!has_feature(peer, Feature::adaptive_timeouts))
+    return (peer.local ? rhythm.timeout_max : rhythm.timeout_min) + merging;
   return peer.suspicion.timeout(rhythm) + merging;
 }
 

@@ -69,7 +69,7 @@ Members Rings::members(PartitionId partition, uint32_t stage) const {
   return Members({rest_of((change_ - change) % 2 == 0 ? target(partition) : other)});
 }
 
-// A takeover by the running members needs the whole ring's promises, and so finds all that was settled.
+// A takeover by the running members needs the whole ring's promises, and so finds all that was committed.
 RingMembers Rings::rest_of(const RingMembers& ring) const {
   RingMembers out = ring;
   std::ranges::copy_if(ring.nodes, std::back_inserter(out.silent),

@@ -29,15 +29,15 @@ class Arrivals {
   void add(Instant now, const Dot& dot, size_t bytes) {
     if (of_dot_.emplace(dot, One{now, bytes}).second) all_ += bytes;
   }
-  void settled(const Dot& dot) {
+  void committed(const Dot& dot) {
     const auto at = of_dot_.empty() ? of_dot_.end() : of_dot_.find(dot);
     if (at != of_dot_.end()) erase(at);
   }
-  // Some are settled without a word here: by an exchange, say.
-  template <typename IsUnsettled>
-  void look(Instant now, const IsUnsettled& is_unsettled) {
+  // Some are committed without a word here: by an exchange, say.
+  template <typename IsUncommitted>
+  void look(Instant now, const IsUncommitted& is_uncommitted) {
     for (auto at = of_dot_.begin(); at != of_dot_.end();)
-      at = now - at->second.since < kPatience && is_unsettled(at->first) ? std::next(at) : erase(at);
+      at = now - at->second.since < kPatience && is_uncommitted(at->first) ? std::next(at) : erase(at);
   }
 
  private:

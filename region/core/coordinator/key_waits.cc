@@ -28,11 +28,12 @@ constexpr const char* kBehindTooFewUp =
 constexpr const char* kBehindCondition =
     "the request timed out before an earlier conditional write of the key was committed";
 
-// Whether the request's key is held, and the request may run nevertheless. A hold between the parts of a
-// split transaction admits only its holder. That cannot close a cycle, since the next part waits for no other
-// key.
+// Returns whether the request's key is held, and the request need not wait for that. A read then runs, and a
+// transaction that is not the holder fails, so no two transactions wait for each other. A hold between the
+// parts of a split transaction admits only its holder. That cannot close a cycle, since the next part waits
+// for no other key.
 bool passes_hold(const auto& holds, const Request& request) {
-  if (!request.passes_holds) return false;
+  if (!request.passes_holds || !(reads_key(request.op) || is_transaction(request.op))) return false;
   const auto at = holds.find(request.key);
   if (at == holds.end()) return false;
   return !at->second.blocks_reads ||
@@ -57,7 +58,7 @@ void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter
 }
 
 bool KeyWaits::goes_first(const Waiter& waiter) const {
-  return waiter.begun || passes_hold(holds_, waiter.request) || members_.is_holder(waiter.request);
+  return waiter.batch || passes_hold(holds_, waiter.request) || members_.is_holder(waiter.request);
 }
 
 bool KeyWaits::try_open() {
@@ -69,8 +70,8 @@ bool KeyWaits::try_open() {
 }
 
 bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale) {
-  const bool behind = !partition_.pending().empty() && partition_.awaits_verdict(request.key) &&
-                      !canary(Canary::verdict_overtaken);
+  const bool behind = !partition_.conditional.pending().empty() &&
+                      partition_.conditional.waits_for(request.key) && !canary(Canary::verdict_overtaken);
   const bool queued = !waiting_.empty() && is_behind_others(request, stale);
   const bool held_back = is_held_back(request);
   const bool free = !behind && !queued && !held_back && try_open();
@@ -108,8 +109,8 @@ bool KeyWaits::admit(const Request& request, const ReplyTo& to) {
 
 // Whether something has begun on the request's key that no write may overtake.
 bool KeyWaits::is_key_busy(const Request& request) const {
-  return partition_.awaits_verdict(request.key) || is_in_transaction(request.key) || is_held(request.key) ||
-         partition_.awaits_merge(request);
+  return partition_.conditional.waits_for(request.key) || is_in_transaction(request.key) ||
+         is_held(request.key) || partition_.awaits_merge(request);
 }
 
 bool KeyWaits::lets_weak_pass(const Request& request) const {
@@ -174,11 +175,11 @@ bool KeyWaits::waits_for_hold(const Request& request) const {
 
 // A conditional write of an earlier coordinator may have been acknowledged, and is in no row yet.
 bool KeyWaits::waits_for_inherited(const Request& request) const {
-  if (partition_.pending().empty() ||
+  if (partition_.conditional.pending().empty() ||
       !has_trait(request.op, op_table::kListsKeys | op_table::kReadsPartition))
     return false;
   return !canary(Canary::scan_misses_inherited) &&
-         std::ranges::any_of(partition_.pending(), [](const auto& one) {
+         std::ranges::any_of(partition_.conditional.pending(), [](const auto& one) {
            return one.second.epoch != one.second.judged && one.second.verdict != Verdict::superseded;
          });
 }
@@ -193,21 +194,29 @@ bool KeyWaits::defers_arrival(const Key& key) {
   if (is_taken)
     arrivals_[key] = node_.now.monotonic + kArrivalAwaitedFor;
   else if (arrivals_.erase(key) > 0)
-    note_settled(key);
+    note_committed(key);
   return is_taken;
 }
 
 bool KeyWaits::is_holder(const Request& transaction) const {
-  return is_held(transaction.key) && holds_.at(transaction.key).holder == name_of_transaction(transaction);
+  return is_transaction(transaction.op) && is_held(transaction.key) &&
+         holds_.at(transaction.key).holder == name_of_transaction(transaction);
 }
 
-void KeyWaits::begin_hold(const Request& preview) {
-  const BytesView name = name_of_transaction(preview);
-  Hold& hold = holds_.try_emplace(preview.key, Hold{Bytes(name), {}}).first->second;
-  if (hold.holder != name) return;
-  hold.until = node_.now.monotonic + kHeldFor;
-  hold.blocks_reads = !is_preview(preview);
-  if (const auto at = waiting_.find(preview.key); at != waiting_.end())
+bool KeyWaits::holds_any_for(const Request& request) const {
+  const auto is_own = [&](const auto& hold) { return hold.second.holder == name_of_transaction(request); };
+  return is_transaction(request.op) && std::ranges::any_of(holds_, is_own);
+}
+
+bool KeyWaits::blocks_reads(const Key& key) const {
+  if (is_held(key)) return holds_.at(key).blocks_reads;
+  return is_in_transaction(key) && has_flag(waiting_.at(key).front().request, TransactionFlag::continues);
+}
+
+void KeyWaits::begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> open) {
+  holds_[transaction.key] = {Bytes(name_of_transaction(transaction)), node_.now.monotonic + kHeldFor,
+                             !stays_open(transaction), std::move(open)};
+  if (const auto at = waiting_.find(transaction.key); at != waiting_.end())
     std::stable_partition(at->second.begin(), at->second.end(), std::bind_front(&KeyWaits::goes_first, this));
 }
 
@@ -230,21 +239,22 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
   if (reads_key(request.op)) return false;
   const bool is_faulty = runs_script(request.op) ? canary(Canary::script_on_unsettled_rows)
                                                  : canary(Canary::transaction_on_unsettled_rows);
-  if (runs_on_draft(request.op) && !is_faulty && has_own_unsettled(request.key)) return true;
-  if (is_conditional(request) && !partition_.settled().covers(partition_.journalled(request.key)))
+  if (runs_on_draft(request.op) && !is_faulty && has_own_uncommitted(request.key)) return true;
+  if (is_conditional(request) &&
+      !partition_.commits.committed().covers(partition_.backlog.journalled_of(request.key)))
     return true;
   return !quorum_.reaches(write_quorum(request)) ||
-         (partition_.pending_bytes() >= kPendingBytesMax && is_conditional(request));
+         (partition_.conditional.pending_bytes() >= kPendingBytesMax && is_conditional(request));
 }
 
 // A takeover may lose these updates and keep a script or transaction that was made of them. Those of other
 // regions come again.
-bool KeyWaits::has_own_unsettled(KeyView key) const {
+bool KeyWaits::has_own_uncommitted(KeyView key) const {
   const auto is_ours = [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; };
-  if (std::ranges::any_of(partition_.unsettled_bulk().entries(), is_ours, &crdt::DotSet::Entry::actor))
+  if (std::ranges::any_of(partition_.commits.bulk().entries(), is_ours, &crdt::DotSet::Entry::actor))
     return true;
-  const auto of_key = partition_.unsettled_of(key);
-  return of_key != nullptr && std::ranges::any_of(partition_.unsettled(), [&](const auto& one) {
+  const auto of_key = partition_.commits.uncommitted_of(key);
+  return of_key != nullptr && std::ranges::any_of(partition_.commits.uncommitted(), [&](const auto& one) {
            return one.second.of_key == of_key && is_ours(one.first.actor);
          });
 }
@@ -268,7 +278,7 @@ void KeyWaits::pause(const Key& key) { work_.scripts.add({partition_.id, key}, R
 
 bool KeyWaits::is_in_transaction(const Key& key) const {
   const auto at = waiting_.find(key);
-  return at != waiting_.end() && at->second.front().begun != nullptr;
+  return at != waiting_.end() && at->second.front().batch != nullptr;
 }
 
 void KeyWaits::refuse(const Waiter& waiter, const Error& why) const {
@@ -277,25 +287,11 @@ void KeyWaits::refuse(const Waiter& waiter, const Error& why) const {
 
 KeyWaits::Waiter* KeyWaits::next_ready(const Key& key) {
   const auto at = waiting_.find(key);
-  if (at == waiting_.end() || !try_open() || partition_.merging() || partition_.awaits_verdict(key))
+  if (at == waiting_.end() || !try_open() || partition_.staging.is_merging() ||
+      partition_.conditional.waits_for(key))
     return nullptr;
   Waiter& first = at->second.front();
   return is_held_back(first.request) ? nullptr : &first;
-}
-
-const KeyWaits::Waiter* KeyWaits::next_script(const Key& key) {
-  const Waiter* first = next_ready(key);
-  return first != nullptr && runs_script(first->request.op) ? first : nullptr;
-}
-
-KeyWaits::Waiter* KeyWaits::next_transaction(const Key& key) {
-  Waiter* first = next_ready(key);
-  return first != nullptr && is_transaction(first->request.op) ? first : nullptr;
-}
-
-const KeyWaits::Waiter* KeyWaits::next_batched(const Key& key) {
-  const Waiter* first = next_ready(key);
-  return first != nullptr && is_batched(first->request.op) ? first : nullptr;
 }
 
 KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
@@ -308,8 +304,6 @@ KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
     });
   if (at->second.empty()) waiting_.erase(at);
   forget(first);
-  if (is_transaction(first.request.op) && !is_preview(first.request) && is_holder(first.request))
-    holds_.erase(key);
   return first;
 }
 
@@ -329,17 +323,17 @@ void KeyWaits::return_to_router(Waiter& waiter) const {
 }
 
 void KeyWaits::run(const Execute& execute) {
-  if (!try_open() || partition_.merging())
+  if (!try_open() || partition_.staging.is_merging())
     return;  // while it merges an exchange, rows are ahead of the clock
   std::vector<Key> keys = std::exchange(released_, {});
-  if (partition_.pending_bytes() < kPendingBytesMax && quorum_.reaches())
+  if (partition_.conditional.pending_bytes() < kPendingBytesMax && quorum_.reaches())
     for (const Key& key : std::exchange(held_back_, {})) keys.push_back(key);
   size_t items = 0;
   for (const Key& key : keys) {
     auto node = waiting_.extract(key);  // execute() may hold other requests of the key
     if (node.empty()) continue;
     Queue& queue = node.mapped();
-    while (!queue.empty() && !partition_.awaits_verdict(key) && !is_held_back(queue.front().request)) {
+    while (!queue.empty() && !partition_.conditional.waits_for(key) && !is_held_back(queue.front().request)) {
       if (runs_on_draft(queue.front().request.op)) {
         ask_for_turn(queue.front().request);
         break;
@@ -370,7 +364,8 @@ void KeyWaits::run(const Execute& execute) {
 void KeyWaits::shorten_deadlines() {
   for (auto& [key, queue] : waiting_)
     for (Waiter& waiter : queue)
-      if (lacks_replicas(waiter.request) || partition_.awaits_verdict(key) || !verdicts_.all_were_held())
+      if (lacks_replicas(waiter.request) || partition_.conditional.waits_for(key) ||
+          !verdicts_.all_were_held())
         waiter.deadline = shortened(waiter.deadline, node_.now.monotonic);
 }
 
@@ -387,10 +382,11 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
   const bool may_extend = !waiting_.empty() && quorum_.reaches() && !is_cut_off(node_, partition_.id);
   for (auto at = waiting_.begin(); at != waiting_.end();) {
     const Waiter& first = at->second.front();
-    const bool awaits_large_update = partition_.awaits_merge(first.request) ||
-                                     (merge_pause > Duration{} && partition_.awaits_verdict(at->first));
+    const bool awaits_large_update =
+        partition_.awaits_merge(first.request) ||
+        (merge_pause > Duration{} && partition_.conditional.waits_for(at->first));
     const bool has_holder = is_held(at->first) || members_.holds_any_of(at->first);
-    const bool makes_progress = may_extend && (first.begun || has_holder || awaits_large_update);
+    const bool makes_progress = may_extend && (first.batch || has_holder || awaits_large_update);
     const bool at_turn = in_turn_.contains(at->first) && !is_batched(at->second.front().request.op);
     const bool of_transaction = is_transaction(at->second.front().request.op);
     const auto lacks_quorum = [this](const Request& request) {
@@ -398,7 +394,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     };
     const bool first_lacks_quorum = lacks_quorum(at->second.front().request);
     const auto gone = std::erase_if(at->second, [&](Waiter& waiter) {
-      if (makes_progress && !waiter.begun && !lacks_quorum(waiter.request))
+      if (makes_progress && !waiter.batch && !lacks_quorum(waiter.request))
         extend_deadline(node_, work_, waiter);
       // A transaction that yields has a long timeout in order to wait for its key, and not for replicas.
       if (is_yielding(waiter.request) && !reads_key(waiter.request.op) &&
@@ -417,7 +413,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
         refuse(waiter, {code, lacks_quorum(waiter.request) ? kTooFewUp : kBehindTooFewUp});
       else if (code == Errc::timeout && at_turn)
         refuse(waiter, {code, of_transaction ? kLongTransaction : kNoTurn});
-      else if (code == Errc::timeout && quorum_.reaches() && partition_.awaits_verdict(at->first))
+      else if (code == Errc::timeout && quorum_.reaches() && partition_.conditional.waits_for(at->first))
         refuse(waiter, {code, kBehindCondition});
       else
         refuse(waiter, {code, why});

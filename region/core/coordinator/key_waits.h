@@ -1,26 +1,24 @@
 #pragma once
-// Queues requests by key, in their order. A request waits behind a conditional write of its key that is not
-// decided, until W replicas have the takeover's verdicts, or, if it writes, until enough replicas can take it
-// (docs/internals/replication.md, rules 10, 12 and 13). Nothing may overtake a conditional write of its key,
-// or the next coordinator could not tell what came before it. A script also waits until this region's updates
-// of its key are settled, and then for its turn (rule 23). A transaction waits likewise, but needs no turn;
-// while it pauses, it stays at the head of its key's queue (rule 24). A batched write waits like a
-// transaction (rule 43). A read of all keys waits until the writes that the takeover has let hold are
-// applied.
+// The queues in which requests wait for their keys (docs/internals/replication.md, rules 10, 12, 23 and 24).
 //
-// A preview holds its key (request_transaction.h). Writes and other previews of a held key wait, and the
-// requests of transactions that hold keys go ahead of them. Holds only avoid failures, so they may end at any
-// time.
+// A request waits in these cases:
+// - A conditional write of its key is undecided. Nothing may overtake such a write, because the next
+//   coordinator could not tell what came before it.
+// - W replicas do not have the verdicts of the election yet. A read of all keys also waits until the writes
+//   that the election has upheld are applied.
+// - It writes, and too few replicas are up.
+// - It runs on a draft. It then also waits until this region's updates of its key are committed. A paused
+//   transaction stays at the head of its queue.
+// - It writes a key that a transaction holds (request_transaction.h), or a member that a move holds
+//   (member_holds.h). A hold may end at any time, and its holder then fails.
+// - It is a read that has waited before, and many large replies are in flight.
 //
-// A single move holds only its member (member_holds.h). Its later steps go ahead of the requests that wait.
-// While it waits for its hold, it yields to the requests that need no draft.
-//
-// A transaction that yields (kTransactionYields) has no later request of its connection behind it. Whenever
-// one has run, the key's other requests and the updates of other regions go ahead of the next. They therefore
-// wait for one such transaction, however many are queued.
-//
-// Reads that have waited, here or for another region, are released a few at a time if their replies are
-// large.
+// The requests of a key keep their order, with these exceptions:
+// - Holders go ahead of the requests that wait for their holds.
+// - A move that waits for its hold lets the requests that need no draft pass.
+// - A transaction that yields has no later request of its connection behind it. Whenever one has run, the
+// key's
+//   other requests and the updates of other regions go ahead of the next one.
 
 #include <deque>
 #include <functional>
@@ -31,23 +29,23 @@
 #include <vector>
 
 #include "region/core/coordinator/member_holds.h"
-#include "region/core/coordinator/quorum.h"
-#include "region/core/coordinator/verdicts.h"
 #include "region/core/operations/replies.h"
+#include "region/core/quorum/quorum.h"
+#include "region/core/quorum/verdicts.h"
 
 namespace atolldb::region {
 
-struct BegunTransaction;
+struct KeyBatch;
 
 class KeyWaits {
  public:
-  static constexpr Duration kHeldFor = Duration::seconds(2);  // since the holder's latest preview
+  static constexpr Duration kHeldFor = Duration::seconds(2);  // after the holder's latest request
 
   struct Waiter {
     Request request;
     ReplyTo to;
     Instant deadline;
-    std::shared_ptr<BegunTransaction> begun = nullptr;
+    std::shared_ptr<KeyBatch> batch = nullptr;  // This is set once the request has begun.
   };
   using Execute = std::function<void(const Request& request, const ReplyTo& to, Instant deadline)>;
 
@@ -65,8 +63,8 @@ class KeyWaits {
   // True: the request waits, or was refused because too many do. `stale`: a read below R, which may pass
   // queued requests, but no undecided conditional write.
   bool hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale);
-  // A conditional write of this key is settled.
-  void note_settled(const Key& key) {
+  // A conditional write of this key is committed.
+  void note_committed(const Key& key) {
     if (waiting_.contains(key)) released_.push_back(key);
   }
   // Executes those that need not wait any longer.
@@ -86,21 +84,24 @@ class KeyWaits {
   void refuse(const Waiter& waiter, const Error& why) const;
   // Whether a transaction of the key has begun and not ended. No update of the key may enter then.
   bool is_in_transaction(const Key& key) const;
-  // Holds the key of a preview that has run, unless another transaction holds that key. The hold ends when
-  // take_first() returns a transaction with the preview's name.
-  // The hold of a request with kTransactionGoesOn keeps reads waiting, too.
-  void begin_hold(const Request& preview);
+  // Holds the key for a transaction that goes on or stays open. The hold of one that goes on also keeps reads
+  // waiting. Requires: nobody holds the key.
+  void begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> open);
+  // Returns the hold's open draft, or nullptr.
+  std::shared_ptr<KeyBatch> end_hold(const Key& key) { return std::move(holds_.extract(key).mapped().open); }
   bool is_holder(const Request& transaction) const;
   bool holds_any() const { return !holds_.empty(); }
+  // Returns whether the request's transaction holds any key of the partition.
+  bool holds_any_for(const Request& request) const;
   bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
   // Whether the key is between two parts of a split transaction, where no read may see it.
-  bool blocks_reads(const Key& key) const { return is_held(key) && holds_.at(key).blocks_reads; }
+  bool blocks_reads(const Key& key) const;
   // These three take a step of a move. hold_member() requires that the step has passed hold().
   bool holds_member(const Request& step) const { return members_.is_holder(step); }
   void hold_member(const Request& step) { members_.hold(step, node_.now.monotonic + kHeldFor); }
   void release_member(const Request& step) {
     members_.release(step);
-    note_settled(step.key);
+    note_committed(step.key);
   }
   // An update from elsewhere is about to enter. Returns true if a transaction has taken its key, and keeps
   // the key free for the update's next offer.
@@ -119,12 +120,11 @@ class KeyWaits {
   // Takes out the weak writes that may pass by now, in their order.
   std::vector<Waiter> take_weak(const std::function<bool(const Request&)>& lacks_quorum);
 
-  // -- in the turn of a key's scripts or transactions
-  // The key's first request, if that is a script which need not wait any longer. Else nullptr.
-  const Waiter* next_script(const Key& key);
-  Waiter* next_transaction(const Key& key);    // likewise
-  const Waiter* next_batched(const Key& key);  // likewise
-  Waiter take_first(const Key& key);           // requires: one of these three has shown it
+  // -- While a key has its turn
+  // Returns the key's first request if it need not wait any longer, or nullptr.
+  Waiter* next_ready(const Key& key);
+  // Requires: next_ready() has returned the request.
+  Waiter take_first(const Key& key);
   // The key's transaction goes on in a later turn of the loop.
   void pause(const Key& key);
   // The key's other requests go on with the next run().
@@ -136,11 +136,11 @@ class KeyWaits {
     Bytes holder;
     Instant until;
     bool blocks_reads = false;
+    std::shared_ptr<KeyBatch> open;
   };
 
   // The takeover's verdicts are held. The first time, all keys are released.
   bool try_open();
-  Waiter* next_ready(const Key& key);
   bool is_held_back(const Request& request) const {
     return waits_for_hold(request) || lacks_replicas(request) || partition_.awaits_merge(request) ||
            waits_for_inherited(request) || yields_to_arrival(request);
@@ -151,7 +151,7 @@ class KeyWaits {
   bool waits_for_hold(const Request& request) const;
   bool lacks_replicas(const Request& request) const;
   bool is_behind_others(const Request& request, bool stale) const;
-  bool has_own_unsettled(KeyView key) const;
+  bool has_own_uncommitted(KeyView key) const;
   bool waits_for_replies(const Request& request, const ReplyTo& to) const;
   bool has_room_for(const Request& request) const;
   bool admit(const Request& request, const ReplyTo& to);

@@ -30,7 +30,7 @@ bool PendingAnswers::is_paced(const Response& response) {
 void PendingAnswers::send(PendingAnswer& answer) const {
   if (answer.session)
     replies_.note_session(answer.response,
-                          answer.stamp == crdt::Hlc{} ? std::max(settled_, answer.raised) : answer.stamp);
+                          answer.stamp == crdt::Hlc{} ? std::max(committed_, answer.raised) : answer.stamp);
   replies_.send(answer.to, std::move(answer.response));
 }
 
@@ -53,13 +53,15 @@ void PendingAnswers::forget(const PendingAnswer& answer) const {
 }
 
 bool PendingAnswers::is_ripe(const PendingAnswer& answer) const {
-  if (answer.own && partition_.is_unsettled(*answer.own)) return false;
+  if (answer.own && partition_.commits.is_uncommitted(*answer.own)) return false;
   if (answer.of_key && !answer.of_key->empty() && answer.of_key->first() <= answer.up_to) return false;
   const auto is_earlier = [&](const auto& update) { return update.second.number <= answer.up_to; };
-  if (answer.of_all_keys && std::ranges::any_of(partition_.unsettled(), is_earlier)) return false;
-  if (answer.bulk && !partition_.unsettled_bulk().empty()) return false;
+  if (answer.of_all_keys && std::ranges::any_of(partition_.commits.uncommitted(), is_earlier)) return false;
+  if (answer.bulk && !partition_.commits.bulk().empty()) return false;
   if (answer.raised > raised_) return false;
-  if (answer.entered.number != 0 && !partition_.has_durably_entered(answer.entered)) return false;
+  if (answer.entered.number != 0 && !(partition_.epochs.has_logged_entered(answer.entered) &&
+                                      partition_.epochs.entered_at() <= node_.journal.durable))
+    return false;
   if (answer.copies > 0 && !quorum_.has_copies(answer.dot, answer.copies)) return false;
   if (!answer.confirm) return true;
   if (answer.round == 0 && !canary(Canary::confirmed_before_the_read)) return false;

@@ -1,26 +1,31 @@
 #pragma once
 // Answers that a coordinator has made and may not give yet: writes until W logs have them, reads until what
-// they show is settled and enough replicas have confirmed the epoch since they began
+// they show is committed and enough replicas have confirmed the epoch since they began
 // (docs/internals/replication.md, rules 7 to 9).
 
 #include <list>
 #include <memory>
 #include <optional>
+#include <utility>
 #include <vector>
 
-#include "region/core/coordinator/quorum.h"
 #include "region/core/operations/replies.h"
+#include "region/core/quorum/quorum.h"
 
 namespace atolldb::region {
+
+// Who has to have a write before it is acknowledged (rules 35 and 36).
+enum class Acked : uint8_t { by_quorum, by_own_log, by_stand_ins };
 
 struct PendingAnswer {
   ReplyTo to;
   Response response;
   Instant since, deadline;
   bool write = false;
-  // It waits until all of these are settled:
-  std::optional<Dot> own;                      // this update
-  std::shared_ptr<const KeyUnsettled> of_key;  // the key's updates up to number `up_to`
+  Acked acked = Acked::by_quorum;
+  // It waits until all of these are committed:
+  std::optional<Dot> own;                        // this update
+  std::shared_ptr<const KeyUncommitted> of_key;  // the key's updates up to number `up_to`
   uint64_t up_to = 0;
   bool of_all_keys = false;  // the updates of all keys up to that number
   bool bulk = false;         // what an exchange has brought
@@ -38,7 +43,7 @@ struct PendingAnswer {
   uint32_t r = 0;
   uint64_t round = 0;
   bool session = false;
-  crdt::Hlc stamp;  // of the answer in a session; none: that of the latest settled update when it leaves
+  crdt::Hlc stamp;  // of the answer in a session; none: that of the latest committed update when it leaves
   // Of a large answer (LargeAnswers):
   size_t bytes = 0;
   uint64_t period = 0;
@@ -56,6 +61,19 @@ class PendingAnswers {
   // Whether the reply is so large that it should wait for a round of confirmations in any case. The rounds
   // keep a node from making hundreds of megabytes of replies at once (LargeAnswers).
   static bool is_paced(const Response& response);
+  PendingAnswer make(const Request& request, const ReplyTo& to, Instant deadline, Response&& response) const {
+    return {.to = to,
+            .response = std::move(response),
+            .since = node_.now.monotonic,
+            .deadline = deadline,
+            .session = request.session};
+  }
+  // Makes the answer wait for `of_key`, the uncommitted updates of a key that it reveals.
+  void await_key(PendingAnswer& answer, std::shared_ptr<const KeyUncommitted> of_key) const {
+    answer.of_key = std::move(of_key);
+    answer.up_to = partition_.commits.last_entered();
+    answer.bulk = !partition_.commits.bulk().empty();
+  }
   // Answers at once if nothing is left to wait for.
   void add(PendingAnswer&& answer);
   // Answers what has become ripe.
@@ -77,8 +95,8 @@ class PendingAnswers {
   // The same for all, because another node coordinates now.
   void resign(const char* why);
 
-  // Updates with stamps up to this one are settled.
-  void note_settled(crdt::Hlc stamp) { settled_ = std::max(settled_, stamp); }
+  // Updates with stamps up to this one are committed.
+  void note_committed(crdt::Hlc stamp) { committed_ = std::max(committed_, stamp); }
 
   // W logs have this stamp, so that the partition's time does not fall below it any more.
   void note_raised(crdt::Hlc stamp) { raised_ = std::max(raised_, stamp); }
@@ -100,7 +118,7 @@ class PendingAnswers {
   const Replies& replies_;
   std::list<PendingAnswer> answers_;
   crdt::Hlc raised_;
-  crdt::Hlc settled_;  // the highest stamp of a settled update
+  crdt::Hlc committed_;  // the highest stamp of a committed update
   bool ask_everybody_ = false;
 };
 

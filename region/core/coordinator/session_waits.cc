@@ -15,8 +15,9 @@ constexpr size_t kBehindBytesMax = 64u << 20;  // of a node
 // A region that was removed alive has handed over everything that it ever showed (rule 28).
 crdt::Hlc SessionWaits::covered_of(RegionId region) const {
   const topology::RegionState* state = node_.revision.state_of(region);
-  if (state == nullptr || state->left_in == 0) return partition_.covered_of(region);
-  return std::max(partition_.covered_of(region), crdt::Hlc{state->given_up ? state->safe_stamp : UINT64_MAX});
+  if (state == nullptr || state->left_in == 0) return partition_.remote.covered_of(region);
+  return std::max(partition_.remote.covered_of(region),
+                  crdt::Hlc{state->given_up ? state->safe_stamp : UINT64_MAX});
 }
 
 // What this region itself has answered needs no look: its coordinator has it, and a quorum confirms that.
@@ -66,7 +67,7 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
   const auto missing = refuses ? behind(request) : awaited(request);
   if (!missing || request.on_behind == OnBehind::stale) return false;
   if (refuses) {
-    replies_.send_unsettled(request, to, too_far_behind(request, *missing));
+    replies_.send_uncommitted(request, to, too_far_behind(request, *missing));
     return true;
   }
   const size_t bytes = bytes_of(request);
@@ -77,11 +78,11 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
   work_.load.behind_bytes += bytes;
   ++work_.load.waiting;
   waiters_.push_back({request, to, deadline, bytes});
-  want_markers(request);
+  want_watermarks(request);
   return true;
 }
 
-void SessionWaits::want_markers(const Request& request) {
+void SessionWaits::want_watermarks(const Request& request) {
   for (const SeenIn& seen : request.seen) {
     const crdt::Hlc stamp{seen.stamp};
     if (seen.region == node_.region || stamp <= covered_of(seen.region)) continue;
@@ -111,12 +112,12 @@ std::list<SessionWaits::Waiter> SessionWaits::take_ready() {
 void SessionWaits::tick() {
   for (auto at = waiters_.begin(); at != waiters_.end();) {
     const auto missing = awaited(at->request);
-    if (node_.now.monotonic < at->deadline || (!missing && !partition_.merging())) {
-      want_markers(at->request);  // asked again where an answer was lost
+    if (node_.now.monotonic < at->deadline || (!missing && !partition_.staging.is_merging())) {
+      want_watermarks(at->request);  // asked again where an answer was lost
       ++at;
       continue;
     }
-    replies_.send_unsettled(
+    replies_.send_uncommitted(
         at->request, at->to,
         missing ? too_far_behind(at->request, *missing)
                 : rejected(Errc::timeout,

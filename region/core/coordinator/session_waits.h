@@ -1,6 +1,7 @@
 #pragma once
-// Requests whose session has seen more of another region than is settled here (docs/internals/replication.md,
-// rule 18). They wait until that region's updates have arrived, as the client has chosen.
+// Requests whose session has seen more of another region than is committed here
+// (docs/internals/replication.md, rule 18). They wait until that region's updates have arrived, as the client
+// has chosen.
 
 #include <list>
 #include <optional>
@@ -39,7 +40,7 @@ class SessionWaits {
   std::optional<Behind> most_missing(const Request& request, bool with_gone) const;
   crdt::Hlc covered_of(RegionId region) const;
   bool is_gone(RegionId region) const { return node_.revision.step_of(region) == topology::RegionStep::gone; }
-  void want_markers(const Request& request);
+  void want_watermarks(const Request& request);
   Response too_far_behind(const Request& request, const Behind& behind) const;
   void forget(const Waiter& waiter) const;
 

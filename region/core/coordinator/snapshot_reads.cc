@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "crdt/rows/row_key.h"
-#include "region/core/operations/transaction_draft.h"
 
 namespace atolldb::region {
 
@@ -24,7 +23,7 @@ bool SnapshotReads::takes(const Request& transaction) const {
 void SnapshotReads::add(KeyWaits::Waiter&& read) {
   work_.load.blocked_bytes += bytes_of(read.request);
   ++work_.load.waiting;
-  read.begun.reset();
+  read.batch.reset();
   const auto [at, is_new] = by_key_.try_emplace(read.request.key);
   at->second.waiting.push_back(std::move(read));
   if (is_new) ask_for_turn(at->first);
@@ -36,12 +35,11 @@ std::optional<SnapshotReads::Ended> SnapshotReads::run(const Key& key, crdt::Hlc
   if (at == by_key_.end()) return std::nullopt;
   Reads& reads = at->second;
   std::optional<Ended> ended;
-  const Result<bool> has_ended =
-      reads.draft || may_begin ? advance(reads, stamp, steps) : Result<bool>(false);
-  if (!has_ended || *has_ended) {
-    if (has_ended) partition_.data().note_passed(reads.draft->passed());
-    ended = Ended{std::move(reads.waiting.front()),
-                  has_ended ? reads.draft->take_response() : rejected(has_ended.error())};
+  Result<Batch::Ran> ran =
+      reads.draft || may_begin ? advance(reads, stamp, steps) : Batch::Ran{Batch::Progress::paused};
+  if (!ran || ran->progress == Batch::Progress::ended) {
+    if (ran) partition_.data().note_passed(reads.draft->draft().passed());
+    ended = Ended{std::move(reads.waiting.front()), ran ? std::move(ran->response) : rejected(ran.error())};
     reads.waiting.pop_front();
     forget(ended->waiter);
     drop_draft(key, reads);
@@ -53,30 +51,28 @@ std::optional<SnapshotReads::Ended> SnapshotReads::run(const Key& key, crdt::Hlc
   return ended;
 }
 
-// Returns whether the first read has ended. A draft must not run once its snapshot has been dropped.
-Result<bool> SnapshotReads::advance(Reads& reads, crdt::Hlc stamp, uint64_t steps) {
+// Runs the first read. A draft must not run once its snapshot has been dropped.
+Result<Batch::Ran> SnapshotReads::advance(Reads& reads, crdt::Hlc stamp, uint64_t steps) {
   const Request& read = reads.waiting.front().request;
   DumpSnapshots& snapshots = partition_.rows().snapshots();
   crdt::Replica& data = partition_.data();
   const Instant now = node_.now.monotonic;
   if (!reads.draft) {
-    if (partition_.merging() || data.is_half_merged(read.key) || snapshots.is_full()) return false;
+    if (partition_.staging.is_merging() || data.is_half_merged(read.key) || snapshots.is_full())
+      return Batch::Ran{Batch::Progress::paused};
     data.set_time(stamp.wall_ms());
     reads.snapshot = work_.prng.next() | 1;
     const auto& snapshot = snapshots.open(data, read.key, KeyView(kSnapshotReader), reads.snapshot, now);
-    const TransactionDraft::Setting setting{
-        .provisional = {node_.actor(), kDotCounterMax}, .stamp = stamp, .seed = work_.prng.next()};
-    reads.draft =
-        std::make_shared<TransactionDraft>(snapshot.rows.data(), read.key, *node_.host.interpreter, setting);
+    const KeyDraft::Setting setting{{node_.actor(), kDotCounterMax}, stamp};
+    reads.draft = std::make_unique<Batch>(snapshot.rows.data(), read.key, setting, *node_.host.interpreter);
   }
   const auto* snapshot =
       snapshots.resume(crdt::key_prefix(data.place_of(read.key), read.key), KeyView(kSnapshotReader), now);
   if (snapshot == nullptr || snapshot->id != reads.snapshot) return {Errc::busy, kSnapshotWasDropped};
-  const auto progress = reads.draft->run(read, steps);
-  if (!progress) return progress.error();
-  if (!work_.kept_replies.has_room_for(read, reads.draft->reply_bytes()))
+  auto ran = reads.draft->run(read, reads.snapshot, steps);
+  if (ran && !work_.kept_replies.has_room_for(read, reads.draft->reply_bytes()))
     return {Errc::busy, kNoRoomToKeepReplies};
-  return *progress == TransactionDraft::Progress::ended;
+  return ran;
 }
 
 // The reads always make progress, so patient ones wait as long as they may.

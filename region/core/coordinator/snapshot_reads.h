@@ -13,10 +13,9 @@
 #include <optional>
 
 #include "region/core/coordinator/key_waits.h"
+#include "region/core/operations/batch.h"
 
 namespace atolldb::region {
-
-class TransactionDraft;
 
 class SnapshotReads {
  public:
@@ -40,12 +39,12 @@ class SnapshotReads {
 
  private:
   struct Reads {
-    std::deque<KeyWaits::Waiter> waiting;     // never empty
-    std::shared_ptr<TransactionDraft> draft;  // of the first read, once it has begun
-    uint64_t snapshot = 0;                    // the id of the draft's snapshot
+    std::deque<KeyWaits::Waiter> waiting;  // never empty
+    std::unique_ptr<Batch> draft;          // of the first read, once it has begun
+    uint64_t snapshot = 0;                 // the id of the draft's snapshot
   };
 
-  Result<bool> advance(Reads& reads, crdt::Hlc stamp, uint64_t steps);
+  Result<Batch::Ran> advance(Reads& reads, crdt::Hlc stamp, uint64_t steps);
   void ask_for_turn(const Key& key);
   void drop_draft(const Key& key, Reads& reads);
   void forget(const KeyWaits::Waiter& read);

@@ -40,8 +40,8 @@ class WeakAnswers {
   const char* why_no_hints(PartitionId partition, uint32_t copies);
   // Whether stand-ins have acknowledged a hint of this update.
   bool is_hinted(PartitionId partition, const Dot& dot) const;
-  void forget_settled(PartitionId partition, const crdt::DotSet& settled) {
-    kept_[partition].subtract(settled);
+  void forget_committed(PartitionId partition, const crdt::DotSet& committed) {
+    kept_[partition].subtract(committed);
   }
 
   void on_hint_kept(NodeNumber from, const HintKept& m);

@@ -68,7 +68,7 @@ Coordinator* Coordinators::stand_alone(PartitionId id) {
 void Coordinators::take_over(Partition& partition, uint32_t stage, bool alone) {
   auto coordinator = std::make_shared<Coordinator>(node_, work_, partition, stage, weak_answers_, alone);
   running_[partition.id] = coordinator;
-  partition.begin_coordination(*coordinator);
+  partition.set_coordinator(coordinator.get());
   count_own_log(partition.id);
 }
 
@@ -87,7 +87,7 @@ void Coordinators::depose(PartitionId id) {
   if (at == running_.end()) return;
   const auto coordinator = std::move(at->second);
   running_.erase(at);
-  partitions_.wake(id)->end_coordination();
+  partitions_.wake(id)->set_coordinator(nullptr);
   coordinator->resign("another node has taken over the key's partition");
   on_returned_();
   takeover_after_[id] =
@@ -158,22 +158,22 @@ std::optional<NodeNumber> Coordinators::heir(const Partition& partition) const {
 // Takes the next step of a partition's way to another ring. True: it is being taken.
 bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
   const PartitionId id = partition.id;
-  if (!coordinator.active() || coordinator.has_arrived()) {
+  if (!coordinator.active() || coordinator.ring_change().has_arrived()) {
     moving_.erase(id);
     return false;
   }
   const bool moves_data = node_.rings.moves_data(id);
   if (moves_data && !moving_.contains(id) && moving_.size() >= kMovesMax) return false;
   if (moves_data) moving_.insert(id);
-  coordinator.teach();
-  const auto stage = coordinator.next_stage();
+  coordinator.ring_change().teach();
+  const auto stage = coordinator.ring_change().next_stage();
   if (!stage) return false;
   if (!moves_data && !coordinator.handing_over()) {
     if (std::exchange(quick_steps_at_, node_.now.monotonic) != node_.now.monotonic) quick_steps_ = 0;
     if (++quick_steps_ > kQuickStepsMax) return true;
   }
   const bool rests = coordinator.try_pause() && coordinator.is_drained();
-  if (!rests && (coordinator.handing_over() || !coordinator.is_superseded()))
+  if (!rests && (coordinator.handing_over() || !coordinator.ring_change().is_superseded()))
     return coordinator.handing_over();
   if (!node_.store.has_reserve()) return coordinator.handing_over();
   depose(id);
@@ -190,7 +190,7 @@ void Coordinators::ask_for_confirmations() {
   for (const PartitionId id : work_.effects.take_confirmations()) {
     Coordinator* coordinator = wake(id);
     if (coordinator == nullptr) continue;
-    const auto confirmers = coordinator->confirmers();
+    const auto confirmers = coordinator->answers().confirmers();
     if (confirmers.empty()) {
       work_.effects.want_confirmation(id);  // asked again when somebody is there
       continue;
@@ -200,7 +200,7 @@ void Coordinators::ask_for_confirmations() {
       ask.round = round_;
       ask.epochs.emplace_back(id, coordinator->epoch());
     }
-    coordinator->assign_round(round_);
+    coordinator->answers().assign_round(round_);
   }
   for (const auto& [node, ask] : asks) work_.out.send(node, ask);
 }
@@ -208,7 +208,7 @@ void Coordinators::ask_for_confirmations() {
 // Rule 11. False: it cannot enter now.
 bool Coordinators::enter(PartitionId id, const Entry& entry) {
   Coordinator* coordinator = wake(id);
-  if (coordinator != nullptr && coordinator->active()) return coordinator->enter(entry);
+  if (coordinator != nullptr && coordinator->active()) return coordinator->incoming().enter(entry);
   Partition& partition = *partitions_.wake(id);
   auto delta = crdt::decode_update(entry.delta);
   if (!delta) return true;  // broken for good
@@ -217,7 +217,7 @@ bool Coordinators::enter(PartitionId id, const Entry& entry) {
   if (in.epoch.number > kEpochNumberMax) return true;
   // Where it names no epoch, it may not say that anything has entered under the promised one: that may still
   // be closed (rule 12).
-  const Merged merged = partition.merge(partition.entered_epoch(), in, *delta);
+  const Merged merged = partition.merge(partition.epochs.entered(), in, *delta);
   if (merged == Merged::merged && coordinator != nullptr && !in.pending())
     work_.effects.logged(node_.store.log_end(), id, delta->dot());
   if (merged == Merged::merged && delta->fold) count_own_log(id);  // The log now has the fillers, too.

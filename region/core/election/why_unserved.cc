@@ -21,32 +21,33 @@ std::string names_of(const char* before, const std::set<std::string>& names) {
 
 std::string Coordinator::waits_for() const {
   std::string out;
-  if (!active_) {
-    if (!quorum_.own_promise()) say(out, "its own log");
-    if (!node_.store.has_reserve()) say(out, "room on its disk");
-    if (quorum_.has_promises() && !partition_.pending().empty() && !quorum_.has_promises_of_readers())
-      say(out, "more replicas have to decide on " + std::to_string(partition_.pending().size()) +
-                   " conditional writes");
-    for (const Follower& follower : quorum_.followers()) {
-      const std::string name = node_.name_of(follower.node);
-      if (!node_.peers.up(follower.node)) continue;
-      if (!node_.peers.votes(follower.node))
+  if (!term_.active) {
+    if (!term_.quorum.own_promise()) say(out, "its own log");
+    if (!term_.node.store.has_reserve()) say(out, "room on its disk");
+    if (term_.quorum.has_promises() && !term_.partition.conditional.pending().empty() &&
+        !term_.quorum.has_promises_of_readers())
+      say(out, "more replicas have to decide on " +
+                   std::to_string(term_.partition.conditional.pending().size()) + " conditional writes");
+    for (const Follower& follower : term_.quorum.followers()) {
+      const std::string name = term_.node.name_of(follower.node);
+      if (!term_.node.peers.up(follower.node)) continue;
+      if (!term_.node.peers.votes(follower.node))
         say(out, name + " has no vote");
       else if (follower.open_promise) {
-        const auto lacks = crdt::minus(follower.open_promise->clock, partition_.data().clock()).size();
+        const auto lacks = crdt::minus(follower.open_promise->clock, term_.partition.data().clock()).size();
         const auto unjudged = std::ranges::count_if(
             follower.open_promise->pending,
-            [this](const auto& write) { return !verdicts_.has(write.first, write.second); });
+            [this](const auto& write) { return !term_.verdicts.has(write.first, write.second); });
         say(out, name + " has " + std::to_string(lacks) + " updates and " + std::to_string(unjudged) +
                      " conditional writes that have not come here");
       } else if (!follower.promise_counts)
         say(out, name + " has not promised");
     }
-    return "its takeover under epoch " + to_string(epoch_) + " waits" + (out.empty() ? "" : ": " + out);
+    return "its takeover under epoch " + to_string(term_.epoch) + " waits" + (out.empty() ? "" : ": " + out);
   }
-  const size_t open_verdicts = verdicts_.missing();
+  const size_t open_verdicts = term_.verdicts.missing();
   if (open_verdicts == 0) return {};
-  return "serves nothing yet under epoch " + to_string(epoch_) + ": " + std::to_string(open_verdicts) +
+  return "serves nothing yet under epoch " + to_string(term_.epoch) + ": " + std::to_string(open_verdicts) +
          " updates from before the takeover have to be acknowledged by more replicas";
 }
 

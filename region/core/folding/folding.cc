@@ -70,7 +70,7 @@ FoldObstacle Folding::judge(const AskFold& question) {
   const Partition* partition = partitions_.peek(question.partition);
   const FoldObstacle obstacle = find_obstacle(node_, partition, hints_, question);
   if (obstacle != FoldObstacle::none || partition == nullptr) return obstacle;
-  const Mark present{question.revision, question.issued, partition->last_entered()};
+  const Mark present{question.revision, question.issued, partition->commits.last_entered()};
   const std::pair<PartitionId, RegionId> asker{question.partition, node_.region_of(question.epoch.node)};
   Mark& mark = marks_.try_emplace(asker, present).first->second;
   if (mark.revision != present.revision || mark.issued != present.issued) mark = present;
@@ -163,13 +163,14 @@ void Folding::postpone(const Partition& partition, Wanted& wanted, NodeNumber at
 
 bool Folding::write_fold(const Partition& partition, const crdt::DotSet& floors) {
   crdt::Fold fold{floors, crdt::beneath(partition.data().clock(), floors)};
-  if (!leads(partition) || !node_.region_serves() || !partition.settled().covers(fold.issued)) return false;
+  if (!leads(partition) || !node_.region_serves() || !partition.commits.committed().covers(fold.issued))
+    return false;
   crdt::Delta delta;
   delta.key = key_of_fold(node_.topology.placement, partition.id);
   delta.dots.insert({node_.actor(), partition.last_of(node_.actor()) + 1});
   delta.fold = std::make_shared<const crdt::Fold>(std::move(fold));
   const Bytes bytes = crdt::encode(delta);
-  if (!partitions_.wake(partition.id)->coordinator()->enter(Entry{{}, {}, bytes})) return false;
+  if (!partitions_.wake(partition.id)->coordinator()->incoming().enter(Entry{{}, {}, bytes})) return false;
   ++folds_;
   return true;
 }
@@ -180,7 +181,7 @@ void Folding::ask_for_horizon(const Partition& partition, size_t& rounds_left) {
   const auto is_unstable = [&](const crdt::DotSet::Entry& entry) {
     return entry.is_floor() && !crdt::is_beneath_floor(data.stable_floors(), entry.actor);
   };
-  if (rounds_left == 0 || !node_.may_write(kFormsWholeTotals)) return;
+  if (rounds_left == 0 || !node_.compatibility.allows(Feature::whole_totals)) return;
   if (std::ranges::none_of(data.clock().entries(), is_unstable)) return;
   if (canary(Canary::totals_fold_before_horizon))
     partitions_.wake(partition.id)->data().note_stable_floors(crdt::floors_of(data.clock()));

@@ -24,7 +24,8 @@ bool has_hints(const HintStore& hints, const AskFold& question) {
 // A conditional write that waits for its verdict is in no version vector, and neither is a staged exchange.
 bool has_same_updates(const Partition& partition, const AskFold& question) {
   const auto is_beneath = [&](const auto& write) { return question.floors.contains(write.first); };
-  if (std::ranges::any_of(partition.pending(), is_beneath) || partition.staging().any()) return false;
+  if (std::ranges::any_of(partition.conditional.pending(), is_beneath) || partition.staging.any())
+    return false;
   const crdt::DotSet held = crdt::beneath(partition.data().clock(), question.floors);
   return crdt::hash_of_clock(held) == question.issued || (held.empty() && !partition.is_member());
 }
@@ -47,7 +48,7 @@ bool is_over(const NodeState& node, const Actor& actor) {
 
 FoldObstacle find_obstacle(const NodeState& node, const Partition* partition, const HintStore& hints,
                            const AskFold& question) {
-  if (!node.may_write(kFormsOrderedTypes)) return FoldObstacle::older;
+  if (!node.compatibility.allows(Feature::floors)) return FoldObstacle::older;
   if (node.own.joining || node.own.standing != Standing::vote || !node.held.damaged.empty())
     return FoldObstacle::recovering;
   if (has_other_topology(node, question)) return FoldObstacle::topology;
@@ -65,7 +66,8 @@ FoldObstacle find_obstacle(const NodeState& node, const Partition* partition, co
 // Updates that came in bulk, or that a restart has recovered in bulk, have no numbers.
 bool has_uncommitted_up_to(const Partition& partition, uint64_t last_entered) {
   const auto is_earlier = [&](const auto& update) { return update.second.number <= last_entered; };
-  return !partition.unsettled_bulk().empty() || std::ranges::any_of(partition.unsettled(), is_earlier);
+  return !partition.commits.bulk().empty() ||
+         std::ranges::any_of(partition.commits.uncommitted(), is_earlier);
 }
 
 const char* to_string(FoldObstacle obstacle) {

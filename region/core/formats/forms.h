@@ -1,31 +1,44 @@
 #pragma once
-// Format versions ("forms") of rows, deltas, log records and requests. An update that a replica cannot read
-// holds up all updates behind it, so a form may be written only after every node of all regions has said that
-// it reads the form (rule 9 of tests/model/EXPIRY.md). A program reads all forms up to kForms, and a cluster
-// agrees on the highest form that all of its nodes read, however many forms lie between.
+// The format versions of rows, deltas, log records and requests, and the features that depend on them. A
+// program reads all formats up to kForms.
 //
-// To add a form, name it here, raise kForms and storage::kDirectoryFormatMax, and write the form only where
-// NodeState::may_write() allows it.
+// To add a format, name its features here, raise kForms and storage::kDirectoryFormatMax, and use each
+// feature only where Compatibility allows it.
 
 #include <cstdint>
 
 namespace atolldb::region {
 
-inline constexpr uint32_t kFormsDatabases = 1;  // keys of databases other than 0
-inline constexpr uint32_t kFormsDeadlines = 2;
-inline constexpr uint32_t kFormsDifferences = 3;   // logs with exchanges by difference
-inline constexpr uint32_t kFormsTransactions = 4;  // transactions as one update
-inline constexpr uint32_t kFormsRegions = 5;       // revisions in which regions come and go
-inline constexpr uint32_t kFormsSelfHealing = 6;   // nodes that are out of the ring, and lone writes
-inline constexpr uint32_t kFormsOrderedTypes = 7;  // sorted sets, lists, decimal totals and folded clocks
-inline constexpr uint32_t kFormsSafeExpiry = 8;    // writes that leave expired values in place
-inline constexpr uint32_t kFormsWholeTotals = 8;   // folded totals that leave a counter's first start apart
-inline constexpr uint32_t kForms = kFormsSafeExpiry;  // the newest form that this program reads
-// Version 0.2 brought the first two: a row of either says that the cluster had agreed on both. They are what
-// requests may need.
-inline constexpr uint32_t kFormsOfNewRows = kFormsDeadlines;
-// An agreement on this form or a later one is final. The data directory gets the form's number as its format,
-// so that older programs refuse the directory, and nodes refuse peers that run older programs.
-inline constexpr uint32_t kFormsFinalFrom = kFormsDifferences;
+// The value of a feature is the format of the nodes that first had it.
+enum class Feature : uint8_t {
+  // Version 0.3
+  syncs_by_difference = 3,
+  packed_dots = 3,
+  shared_dots = 3,  // The rows of one update may share a dot.
+  script_lookups = 3,
+  // Version 0.4
+  transactions = 4,
+  region_changes = 5,
+  self_healing = 6,
+  weak_quorums = 6,
+  adaptive_timeouts = 6,
+  peer_reports = 6,   // A node tells its peers its status and its hot keys.
+  ordered_types = 7,  // These are sorted sets, lists and decimal totals.
+  floors = 7,
+  pubsub = 7,
+  omitted_values = 7,  // An append leaves out the value that its receiver has forwarded.
+  // Version 0.5
+  safe_expiry = 8,   // Writes leave expired values in place.
+  whole_totals = 8,  // A fold leaves the totals of a counter's first incarnation apart.
+};
+
+constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
+
+inline constexpr uint32_t kForms = 8;  // This is the newest format that this program reads.
+// Nodes do not listen to peers that read less. Such peers know neither TTLs nor databases.
+inline constexpr uint32_t kFormsOfOldestPeer = 2;
+// An agreement on this format or a later one is final. The data directory gets the format's number, so that
+// older programs refuse the directory, and nodes refuse peers that run older programs.
+inline constexpr uint32_t kFormsFinalFrom = 3;
 
 }  // namespace atolldb::region

@@ -154,7 +154,7 @@ struct Prepare {  // rule 3
 struct Promise {  // rule 4
   PartitionId partition{};
   Epoch epoch;
-  crdt::DotSet clock, settled;
+  crdt::DotSet clock, committed;
   crdt::Hlc stamp;  // the highest with which anything entered the partition
   uint64_t lost_epoch =
       0;  // number of the epoch under which this replica last regained its memory; 0: never lost it
@@ -179,13 +179,13 @@ struct Stands {
   uint64_t round = 0;
   std::vector<std::pair<PartitionId, Epoch>> epochs;
 };
-struct Progress {  // the coordinator tells replicas what is settled, and what nobody needs any more
+struct Progress {  // the coordinator tells replicas what is committed, and what nobody needs any more
   PartitionId partition{};
   Epoch epoch;
-  crdt::DotSet settled, confirmed;
+  crdt::DotSet committed, confirmed;
   bool whole = true;    // false: only actors of which something changed since the last one
   uint64_t number = 0;  // of this coordinator to this replica: one that is missing is noticed
-  // What is settled here of other regions' (rule 18), where that has changed: a next coordinator knows it.
+  // What is committed here of other regions' (rule 18), where that has changed: a next coordinator knows it.
   std::vector<std::pair<RegionId, crdt::Hlc>> covered;
   crdt::DotSet applied = {};  // Partition::applied_by_quorum()
 };
@@ -212,8 +212,8 @@ struct NeedExchange {
   PartitionId partition{};
   Epoch epoch;
 };
-struct Offer {  // from a replica, where these have long been unsettled: unless its coordinator has them all,
-                // it is to pull the partition from there
+struct Offer {  // from a replica, where these have long been uncommitted: unless its coordinator has them
+                // all, it is to pull the partition from there
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet dots;
@@ -240,7 +240,7 @@ struct Chunk {
   bool last = false;
   bool vote = false;  // the sender had one when the scan began
   Epoch promised;     // on the last chunk
-  crdt::DotSet settled;
+  crdt::DotSet committed;
   uint64_t lost_epoch = 0;
   uint64_t ids_forgotten_ms = 0;  // ids made up to here may be missing in the list
   std::vector<std::pair<BytesView, BytesView>> request_ids;

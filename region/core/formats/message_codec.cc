@@ -39,7 +39,7 @@ void fields(Io& io, Prepare& m) {
 }
 template <typename Io>
 void fields(Io& io, Promise& m) {
-  io(m.partition, m.epoch, m.clock, m.settled, m.stamp, m.lost_epoch, m.needs_exchange);
+  io(m.partition, m.epoch, m.clock, m.committed, m.stamp, m.lost_epoch, m.needs_exchange);
   io.behind(m.entered.number != 0 || !m.pending.empty() || m.ids_forgotten_ms != 0, m.entered);
   io.behind(!m.pending.empty() || m.ids_forgotten_ms != 0, m.pending);
   io.behind(m.ids_forgotten_ms != 0, m.ids_forgotten_ms);
@@ -58,7 +58,7 @@ void fields(Io& io, Stands& m) {
 }
 template <typename Io>
 void fields(Io& io, Progress& m) {
-  io(m.partition, m.epoch, m.settled, m.confirmed, m.whole, m.number);
+  io(m.partition, m.epoch, m.committed, m.confirmed, m.whole, m.number);
   io.behind(!m.covered.empty() || !m.applied.empty(), m.covered);
   io.behind(!m.applied.empty(), m.applied);
 }
@@ -96,7 +96,7 @@ void fields(Io& io, Pull& m) {
 }
 template <typename Io>
 void fields(Io& io, Chunk& m) {
-  io(m.partition, m.id, m.scan, m.clock, m.cursor, m.units, m.next, m.last, m.vote, m.promised, m.settled,
+  io(m.partition, m.id, m.scan, m.clock, m.cursor, m.units, m.next, m.last, m.vote, m.promised, m.committed,
      m.lost_epoch, m.ids_forgotten_ms, m.request_ids, m.entries);
   const bool equal = !m.equal.empty(), journalled = equal || !m.journalled.empty(),
              stamp = journalled || m.stamp != crdt::Hlc{};

@@ -33,7 +33,7 @@ enum class RecordType : uint8_t {
   regained = 11,
   reset = 12,
   pull_applied = 13,
-  verdict_settled = 14,
+  verdict_committed = 14,
   stamp = 15,
   difference_begin = 16,
   hint = 17,
@@ -58,7 +58,7 @@ struct DeltaRecord {  // logging under an epoch promises it (rule 6)
 
   bool weak() const { return !sum_before.empty(); }
 };
-struct VerdictRecord {  // a conditional write's verdict is settled, and was carried out
+struct VerdictRecord {  // a conditional write's verdict is committed, and was carried out
   PartitionId partition{};
   Dot dot;
 };
@@ -101,7 +101,7 @@ struct PullChunkRecord {
   PartitionId partition{};
   BytesView cursor, units, next;
   bool last = false;
-  crdt::DotSet settled;
+  crdt::DotSet committed;
   uint64_t ids_forgotten_ms = 0;
   std::vector<std::pair<BytesView, BytesView>> request_ids;
   std::vector<Entry> entries;

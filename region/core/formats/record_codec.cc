@@ -49,7 +49,8 @@ void fields(Io& io, DifferenceBeginRecord& r) {
 }
 template <typename Io>
 void fields(Io& io, PullChunkRecord& r) {
-  io(r.partition, r.cursor, r.units, r.next, r.last, r.settled, r.ids_forgotten_ms, r.request_ids, r.entries);
+  io(r.partition, r.cursor, r.units, r.next, r.last, r.committed, r.ids_forgotten_ms, r.request_ids,
+     r.entries);
   io.behind(r.entered.number != 0 || r.stamp != crdt::Hlc{} || !r.journalled.empty(), r.entered);
   io.behind(r.stamp != crdt::Hlc{} || !r.journalled.empty(), r.stamp);
   io.behind(!r.journalled.empty(), r.journalled);
@@ -97,7 +98,9 @@ Result<Record> decode_as(crdt::Reader& reader, size_t elements) {
 
 void encode(const StartRecord& r, Bytes& out) { encode_typed(number(RecordType::start), r, out); }
 void encode(const DeltaRecord& r, Bytes& out) { encode_typed(number(RecordType::delta), r, out); }
-void encode(const VerdictRecord& r, Bytes& out) { encode_typed(number(RecordType::verdict_settled), r, out); }
+void encode(const VerdictRecord& r, Bytes& out) {
+  encode_typed(number(RecordType::verdict_committed), r, out);
+}
 void encode(const PromiseRecord& r, Bytes& out) { encode_typed(number(RecordType::promise), r, out); }
 void encode(const KnownRecord& r, Bytes& out) { encode_typed(number(RecordType::known), r, out); }
 void encode(const ForgotRecord& r, Bytes& out) { encode_typed(number(RecordType::forgot), r, out); }
@@ -149,7 +152,7 @@ Result<Record> decode_record(BytesView bytes) {
       return decode_as<RegainedRecord>(reader, elements);
     case RecordType::reset:
       return decode_as<ResetRecord>(reader, elements);
-    case RecordType::verdict_settled:
+    case RecordType::verdict_committed:
       return decode_as<VerdictRecord>(reader, elements);
     case RecordType::stamp:
       return decode_as<StampRecord>(reader, elements);

@@ -18,10 +18,10 @@ enum class Verdict : uint8_t {
   superseded = 4,  // adds no value and supersedes nothing
 };
 
-// A verdict that is settled is above those of all epochs.
+// A verdict that is committed is above those of all epochs.
 inline constexpr Epoch kFinal{UINT64_MAX, {}, 0};
 
-// Whether it waits for its verdict to be settled, and has no effect until then.
+// Whether it waits for its verdict to be committed, and has no effect until then.
 constexpr bool is_pending(Verdict verdict, const Epoch& judged) {
   return verdict != Verdict::none && judged != kFinal;
 }

@@ -63,7 +63,7 @@ Survey Steward::survey(uint64_t asked) const {
   for (const auto& [id, partition] : partitions_.all()) {
     out.partitions += partition->is_member() ? 1 : 0;
     const Coordinator* coordinator = node_.rings.moves(id) ? coordinators_.peek(id) : nullptr;
-    if (coordinator != nullptr && coordinator->active() && coordinator->has_arrived())
+    if (coordinator != nullptr && coordinator->active() && coordinator->ring_change().has_arrived())
       out.arrived.push_back(id);
   }
   const storage::Usage usage = node_.store.usage();
@@ -172,7 +172,7 @@ Findings Steward::gather() const {
 }
 
 std::optional<Remedy> Steward::why_not_propose() const {
-  if (!node_.may_write(kFormsSelfHealing))
+  if (!node_.compatibility.allows(Feature::self_healing))
     return Remedy::wait("old_version", "not every node of the cluster has run version 0.4 or later yet");
   std::set<NodeNumber> voters{node_.self};
   for (const auto& [node, peer] : node_.peers.all()) {

@@ -176,8 +176,9 @@ class DumpWalk {
   // Two snapshots have the same id only if one process has taken them of the same state.
   const DumpSnapshots::Snapshot& open_snapshot(KeyView key) {
     Bytes moment;
-    for (const uint64_t number : {uint64_t{raw(node_.self)} << 32 | node_.own.random,
-                                  partition_.last_entered(), static_cast<uint64_t>(node_.now.monotonic.ns)})
+    for (const uint64_t number :
+         {uint64_t{raw(node_.self)} << 32 | node_.own.random, partition_.commits.last_entered(),
+          static_cast<uint64_t>(node_.now.monotonic.ns)})
       append_big_endian(moment, number);
     const uint64_t id = crdt::hash_of(moment, {}).low >> 1 | 1;
     return name_in_page(
@@ -235,7 +236,7 @@ bool lacks_rows(const NodeState& node, PartitionId partition) {
 
 // After a failover, a conditional write that the former coordinator has acknowledged may be in no row yet.
 bool has_inherited_writes(const NodeState& node, const Partition& partition) {
-  return std::ranges::any_of(partition.pending(),
+  return std::ranges::any_of(partition.conditional.pending(),
                              [&](const auto& write) { return write.first.actor != node.actor(); });
 }
 

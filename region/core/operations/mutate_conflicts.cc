@@ -24,7 +24,7 @@ std::vector<crdt::Conflict> find(const NodeState& node, Partition& partition, Ke
                                  const std::vector<BytesView>& ids) {
   std::vector<crdt::Conflict> out;
   const uint64_t hash = node.topology.placement.place(key).hash;
-  for (const crdt::RowName& place : partition.conflicts().places_of(key))
+  for (const crdt::RowName& place : partition.conflicts.places_of(key))
     for (crdt::Conflict& conflict : partition.data().conflicts(key, place))
       if (std::ranges::count(ids, BytesView(conflict_id(hash, key, conflict))) > 0)
         out.push_back(std::move(conflict));
@@ -32,7 +32,7 @@ std::vector<crdt::Conflict> find(const NodeState& node, Partition& partition, Ke
 }
 
 Result<crdt::Mutation> none(const Partition& partition) {
-  if (partition.conflicts().whole()) return crdt::Mutation{};
+  if (partition.conflicts.whole()) return crdt::Mutation{};
   return {Errc::unavailable, "the index of conflicts is being built; try again soon"};
 }
 
@@ -47,7 +47,7 @@ class LaterValues {
             field ? crdt::fields::siblings(data, key, *field, tag) : crdt::strings::siblings(data, key))
       now_ = std::move(*all);
     const crdt::RowName place = field ? crdt::fields::row_of(*field, tag) : crdt::string_row();
-    first_read_ = partition.conflicts().first_read(key, place).value_or(now_.context);
+    first_read_ = partition.conflicts.first_read(key, place).value_or(now_.context);
   }
 
   bool any() const {

@@ -23,7 +23,7 @@ Response response_of(const Request& request, crdt::Mutation& mutation);
 // The amount of a decimal increment. Errc::invalid.
 Result<Decimal> decimal_amount(const Request& request);
 
-// Whether only nodes that read kFormsOrderedTypes can merge the update.
+// Whether only nodes that have Feature::ordered_types can merge the update.
 bool needs_ordered_types(const crdt::Delta& delta);
 
 }  // namespace atolldb::region

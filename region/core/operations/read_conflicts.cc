@@ -98,10 +98,10 @@ class WholeValues {
 
 Response conflicts_of_key(const Placement& placement, Partition& partition, const Key& key) {
   Response response;
-  response.found = partition.conflicts().whole();
+  response.found = partition.conflicts.whole();
   WholeValues values(response);
   const uint64_t hash = placement.place(key).hash;
-  for (const crdt::RowName& place : partition.conflicts().places_of(key)) {
+  for (const crdt::RowName& place : partition.conflicts.places_of(key)) {
     AtPlace found = conflicts_at(partition.data(), key, place);
     for (crdt::Conflict& conflict : found.conflicts) values.add(hash, key, std::move(conflict), found);
   }
@@ -112,13 +112,13 @@ Response conflicts_of_key(const Placement& placement, Partition& partition, cons
 // another at most.
 Response conflicts_of_id(const Placement& placement, Partition& partition, Bytes&& from, BytesView id) {
   Response response;
-  response.found = partition.conflicts().whole();
+  response.found = partition.conflicts.whole();
   WholeValues values(response);
   const auto is_in_reach = [&](uint64_t hash) {
     return hash >> (64 - kIdHashBits) == *first_hash_of(id) >> (64 - kIdHashBits);
   };
   while (!from.empty()) {
-    ConflictIndex::Page page = partition.conflicts().page(from, 1);
+    ConflictIndex::Page page = partition.conflicts.page(from, 1);
     for (const ConflictIndex::Entry& entry : page.entries) {
       const uint64_t hash = placement.place(entry.key).hash;
       if (!is_in_reach(hash)) return response;
@@ -146,7 +146,7 @@ Result<Response> read_conflicts(const NodeState& node, Partition& partition, con
   // A hash alone is where a partition begins.
   const bool first = request.args.empty() || request.args[0].size() == sizeof(uint64_t);
   Response response;
-  const ConflictIndex& index = partition.conflicts();
+  const ConflictIndex& index = partition.conflicts;
   response.found = index.whole();
   size_t bytes = 0;
   Bytes from = first ? Bytes() : request.args[0];

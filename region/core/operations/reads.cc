@@ -40,7 +40,7 @@ Response execute_read(const NodeState& node, Partition& partition, const Request
   if (partition.awaits_merge(request)) partition.finish_merge();
   if (partition.data().dated()) partition.tell_time();
   if (canary(Canary::expired_shown)) partition.data().set_time(0);
-  if (has_trait(request.op, op_table::kShowsSiblings)) partition.note_conflicts_read();
+  if (has_trait(request.op, op_table::kShowsSiblings)) partition.conflicts.note_read();
   Response response = info_of(request.op).site == OpSite::partition ? read_partition(node, partition, request)
                                                                     : read_value(partition.data(), request);
   if (node.held.damaged.contains(partition.id)) response = rejected(Errc::unavailable, kBeingRepaired);

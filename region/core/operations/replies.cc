@@ -13,7 +13,7 @@ void Replies::send(const ReplyTo& to, Response&& response) const {
   work_.out.reply(to, std::move(response));
 }
 
-void Replies::send_unsettled(const Request& request, const ReplyTo& to, Response&& response) const {
+void Replies::send_uncommitted(const Request& request, const ReplyTo& to, Response&& response) const {
   if (request.session && response.outcome == Outcome::done) note_session(response, partition_.stamp());
   send(to, std::move(response));
 }

@@ -39,8 +39,8 @@ class Replies {
   void reject(const ReplyTo& to, Errc code, std::string message) const {
     send(to, rejected(code, std::move(message)));
   }
-  // An answer to `request` that was made at once, from rows that may hold unsettled updates.
-  void send_unsettled(const Request& request, const ReplyTo& to, Response&& response) const;
+  // An answer to `request` that was made at once, from rows that may hold uncommitted updates.
+  void send_uncommitted(const Request& request, const ReplyTo& to, Response&& response) const;
   // Tells a session up to which stamp it has now seen this region, and other regions that there are sessions.
   void note_session(Response& response, crdt::Hlc stamp) const;
 

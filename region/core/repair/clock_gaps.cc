@@ -15,21 +15,21 @@ bool leads(const Partition& partition) {
 
 // Streams run from a coordinator to its replicas, and from the region that issued an update to the other
 // regions. What travels that way is delivered once it is confirmed. Nothing travels the opposite way, or
-// from a region that the topology no longer has, so such updates count as soon as they are settled.
+// from a region that the topology no longer has, so such updates count as soon as they are committed.
 void ClockGaps::tell_delivered(NodeNumber peer, bool peer_leads, const Partition& partition) {
   const RegionId there = node_.region_of(peer);
   const crdt::DotSet& streamed =
-      canary(Canary::lag_is_a_difference) ? partition.settled() : partition.confirmed();
+      canary(Canary::lag_is_a_difference) ? partition.commits.committed() : partition.backlog.confirmed();
   crdt::DotSet dots;
   if (there == node_.region) {
     if (peer_leads)
-      dots = partition.settled();
+      dots = partition.commits.committed();
     else if (leads(partition))
       dots = streamed;
   } else if (peer_leads && leads(partition)) {
     dots = crdt::restrict_to(streamed,
                              [&](const Actor& actor) { return node_.region_of(actor.node) == node_.region; });
-    dots.join(crdt::restrict_to(partition.settled(), [&](const Actor& actor) {
+    dots.join(crdt::restrict_to(partition.commits.committed(), [&](const Actor& actor) {
       const RegionId issuer = node_.region_of(actor.node);
       return issuer == there || !node_.is_present(issuer);
     }));
@@ -52,7 +52,7 @@ void ClockGaps::forget(PartitionId partition, NodeNumber peer) {
 // Updates enter a region through its coordinator, and reach the other replicas from there. A coordinator that
 // is cut off from its replicas may have a successor, which has acknowledged the updates.
 bool ClockGaps::may_fetch(const Partition& partition, NodeNumber from) const {
-  if (leads(partition) && partition.coordinator()->may_be_passed_over()) return false;
+  if (leads(partition) && partition.coordinator()->term().quorum.may_be_passed_over()) return false;
   return node_.own.standing == Standing::vote && partition.is_member() && node_.peers.up(from) &&
          (leads(partition) || partition.highest().node == from);
 }
@@ -68,7 +68,8 @@ void ClockGaps::tick_second(Exchanges& exchanges) {
       forget(id, from);
     } else if (!may_fetch(partition, from)) {
       forget(id, from);  // a later comparison finds the gap again
-    } else if (!exchanges.wanted(id) && !partition.applying() && ++gap.idle_seconds % kIdleSeconds == 0) {
+    } else if (!exchanges.wanted(id) && !partition.staging.complete() &&
+               ++gap.idle_seconds % kIdleSeconds == 0) {
       fetch(id, from, gap, exchanges);
     }
   }

@@ -80,8 +80,8 @@ void Exchanges::start_next() {
 }
 
 // A sender that says nothing must not keep others waiting, of the same partition above all: whoever has no
-// room, is about to merge an exchange itself, or waits until its region has settled something, may be silent
-// for long. What has come from another region already is given up for this one.
+// room, is about to merge an exchange itself, or waits until its region has committed something, may be
+// silent for long. What has come from another region already is given up for this one.
 bool Exchanges::gives_way(PartitionId partition, const Running& running, bool silent) const {
   const auto waits = [&](auto&& which) {
     return std::any_of(queue_.begin(), queue_.end(), [&](const Wanted& w) {
@@ -116,7 +116,7 @@ void Exchanges::ask(PartitionId partition, Running& running) {
 // complete exchange reads them all.
 void Exchanges::compare(const Partition& partition, Running& running) const {
   running.compared = {};
-  if (!node_.exchanges_differences() || partition.data().clock().empty()) return;
+  if (!node_.compatibility.allows(Feature::syncs_by_difference) || partition.data().clock().empty()) return;
   if (running.lost && work_.counted.partitions_lost > 0) return;
   running.compared.had = partition.data().clock();
   running.compared.sums = partition.data().sums();
@@ -130,14 +130,14 @@ bool Exchanges::begin(Partition& partition, Running& running, const Chunk& chunk
   running.begun = true;
   if (chunk.equal.empty()) {
     batch.records.push_back(to_bytes(PullBeginRecord{partition.id, chunk.clock}));
-    partition.begin_staging(chunk.clock);
+    partition.staging.begin(chunk.clock);
     return true;
   }
   if (difference.had.empty() || !partition.data().clock().covers(difference.had)) return false;
   if (canary(Canary::late_by_present_clock)) difference.had = partition.data().clock();
   batch.records.push_back(
       to_bytes(DifferenceBeginRecord{partition.id, chunk.clock, chunk.equal, difference.had}));
-  partition.begin_staging(chunk.clock, std::move(difference));
+  partition.staging.begin(chunk.clock, std::move(difference));
   return true;
 }
 
@@ -162,7 +162,7 @@ void Exchanges::give_up(PartitionId id) {
 
 void Exchanges::drop(Partition& partition, storage::Batch& batch) {
   batch.records.push_back(to_bytes(PullAbandonRecord{partition.id}));
-  partition.drop_staging(batch);
+  partition.staging.drop(batch);
   partition.data().abandon_pull();
   held_.rows.drain(batch);
 }
@@ -213,7 +213,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
     return;
   }
   PullChunkRecord record{
-      chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.settled,
+      chunk.partition,        chunk.cursor,      chunk.units,   chunk.next,    chunk.last,  chunk.committed,
       chunk.ids_forgotten_ms, chunk.request_ids, chunk.entries, chunk.entered, chunk.stamp, chunk.journalled};
   if (!is_near(from) && brings_own(partition, chunk))
     record.ids_forgotten_ms =
@@ -232,7 +232,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   batch.records.push_back(bytes);
   keep_aside(partition, record, bytes, batch);
   journal_.commit_from_reserve(std::move(batch));
-  if (partition.applying()) {
+  if (partition.staging.complete()) {
     running.vote = chunk.vote;
     running.promised = chunk.promised;
     applying_.insert(chunk.partition);
@@ -290,7 +290,7 @@ Entry Exchanges::as_possible_outcome(Entry entry) const {
 // Another region's difference is mostly small, and then the way there and back is what takes the time.
 bool Exchanges::expects_little(PartitionId id) const {
   const auto at = pulls_.find(id);
-  const StagedChunks& staging = wake_(id)->staging();
+  const StagedChunks& staging = wake_(id)->staging;
   const bool differs = !at->second.compared.had.empty() || !staging.difference().had.empty();
   return !is_near(at->second.from) && differs && staging.staged() <= 1;
 }
@@ -319,17 +319,18 @@ bool Exchanges::may_go_on(PartitionId id) const {
 // brings much would eat up the reserve.
 bool Exchanges::may_stage(const Partition& partition) const {
   if (node_.store.has_room()) return true;
-  return node_.store.has_reserve() && partition.staging().left() < kStagedInReserve;
+  return node_.store.has_reserve() && partition.staging.left() < kStagedInReserve;
 }
 
 // Request ids are known at once; all else waits until everything is there.
 void Exchanges::keep_aside(Partition& partition, const PullChunkRecord& record, BytesView bytes,
                            storage::Batch& batch) {
-  partition.adopt_ids(record.request_ids, batch);
-  if (is(kRows, record.cursor) || is(kEntries, record.cursor)) partition.stage(bytes, record.last, batch);
-  partition.note_ids_forgotten(record.ids_forgotten_ms);
+  partition.request_ids.adopt(record.request_ids, batch);
+  if (is(kRows, record.cursor) || is(kEntries, record.cursor))
+    partition.staging.add(bytes, record.last, batch);
+  partition.request_ids.note_forgotten(record.ids_forgotten_ms);
   if (!record.last) return;  // whoever is told of its rows before all has entered has to hear of these, too
-  partition.raise_entered_epoch(record.entered);
+  partition.enter_epoch(record.entered);
   partition.raise_stamp(record.stamp);
 }
 
@@ -340,19 +341,19 @@ bool Exchanges::admit_merge(const Partition& partition) {
   const auto pull = pulls_.find(partition.id);
   // A node that regains its memory serves nobody before it has everything.
   if (pull == pulls_.end() || is_near(pull->second.from) || pull->second.lost) return true;
-  if (partition.merging() || merged_.contains(partition.id)) return true;
+  if (partition.staging.is_merging() || merged_.contains(partition.id)) return true;
   const auto fetched_here = [&](const Wanted& w) { return w.partition == partition.id && is_near(w.from); };
   const auto asked_for = [&](const auto& later) {
     return later.first.second == partition.id && is_near(later.first.first);
   };
   const Instant now = node_.now.monotonic;
   std::erase_if(merged_, [&](const auto& one) {
-    const bool settled = !applying_.contains(one.first) && wake_(one.first)->unsettled_bulk().empty();
-    return settled || now - one.second.since > kUnsettledPatience;
+    const bool committed = !applying_.contains(one.first) && wake_(one.first)->commits.bulk().empty();
+    return committed || now - one.second.since > kUncommittedPatience;
   });
   size_t merged = 0;
   for (const auto& [other, one] : merged_) merged += one.weight;
-  if (merged >= kUnsettledMax * kSmallPulls && std::none_of(queue_.begin(), queue_.end(), fetched_here) &&
+  if (merged >= kUncommittedMax * kSmallPulls && std::none_of(queue_.begin(), queue_.end(), fetched_here) &&
       std::none_of(later_.begin(), later_.end(), asked_for))
     return false;
   merged_.insert({partition.id, {now, weight(partition.id)}});
@@ -404,8 +405,8 @@ void Exchanges::finish(Partition& partition, storage::Batch&& batch) {
 
 Result<Exchanges::Applied> Exchanges::apply_next(Partition& partition, Bytes& chunk, storage::Batch& batch,
                                                  bool replayed) {
-  ensure(partition.applying(), "chunks are merged once all are there");
-  if (!partition.staging().read(chunk))
+  ensure(partition.staging.complete(), "chunks are merged once all are there");
+  if (!partition.staging.read(chunk))
     return Error{Errc::corrupt, "a chunk that was kept aside is gone or damaged"};
   const auto decoded = decode_record(chunk);
   if (!decoded) return decoded.error();
@@ -419,18 +420,18 @@ Result<Exchanges::Applied> Exchanges::apply_next(Partition& partition, Bytes& ch
     if (!node_.store.has_reserve()) return Applied::later;  // for the record that all have entered
   }
   partition.unstage(batch);
-  partition.note_ids_forgotten(record->ids_forgotten_ms);
+  partition.request_ids.note_forgotten(record->ids_forgotten_ms);
   if (record->last) {
-    partition.settle(record->settled);
-    partition.raise_entered_epoch(record->entered);
+    partition.mark_committed(record->committed);
+    partition.enter_epoch(record->entered);
     partition.note_logged_stamp(record->stamp);  // with `batch`
-    for (const auto& [key, dots] : record->journalled) partition.adopt_journalled(key, dots);
+    for (const auto& [key, dots] : record->journalled) partition.backlog.journalled.join(key, dots);
   }
   return record->last ? Applied::all : Applied::chunk;
 }
 
 Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record, storage::Batch& batch) {
-  const StagedChunks& staging = partition.staging();
+  const StagedChunks& staging = partition.staging;
   if (staging.merged() == 0) partition.data().begin_pull(staging.clock(), staging.difference());
   const bool more = is(kRows, record.next);
   const auto received = partition.data().receive(
@@ -441,7 +442,7 @@ Status Exchanges::apply_rows(Partition& partition, const PullChunkRecord& record
     return received.error();
   }
   held_.rows.drain(batch);
-  partition.note_rows_changed(~staging.difference().equal, batch);
+  partition.conflicts.begin_again(~staging.difference().equal, batch);
   if (*received) partition.recount();
   return ok();
 }
@@ -513,19 +514,19 @@ void Exchanges::tick() {
 // -- recovery
 
 Status Exchanges::replay(const PullBeginRecord& record) {
-  if (Partition* partition = wake_(record.partition)) partition->begin_staging(record.clock);
+  if (Partition* partition = wake_(record.partition)) partition->staging.begin(record.clock);
   return ok();
 }
 
 Status Exchanges::replay(const DifferenceBeginRecord& record) {
   if (Partition* partition = wake_(record.partition))
-    partition->begin_staging(record.clock, {crdt::leaves_of(record.equal), record.had});
+    partition->staging.begin(record.clock, {crdt::leaves_of(record.equal), record.had});
   return ok();
 }
 
 Status Exchanges::replay(const PullChunkRecord& record) {
   Partition* partition = wake_(record.partition);
-  if (partition == nullptr || !partition->staging().any()) return ok();
+  if (partition == nullptr || !partition->staging.any()) return ok();
   storage::Batch batch;
   keep_aside(*partition, record, to_bytes(record), batch);
   return commit_replayed(std::move(batch));
@@ -533,7 +534,7 @@ Status Exchanges::replay(const PullChunkRecord& record) {
 
 Status Exchanges::replay(const PullAppliedRecord& record) {
   Partition* partition = wake_(record.partition);
-  if (partition == nullptr || !partition->applying()) return ok();
+  if (partition == nullptr || !partition->staging.complete()) return ok();
   storage::Batch batch;
   Bytes chunk;
   const auto applied = apply_next(*partition, chunk, batch, true);
@@ -546,7 +547,7 @@ Status Exchanges::replay(const PullAbandonRecord& record) {
   Partition* partition = wake_(record.partition);
   if (partition == nullptr) return ok();
   storage::Batch batch;
-  partition->drop_staging(batch);
+  partition->staging.drop(batch);
   partition->data().abandon_pull();
   partition->note_changed();
   held_.rows.drain(batch);
@@ -559,9 +560,9 @@ Status Exchanges::commit_replayed(storage::Batch&& batch) {
 }
 
 void Exchanges::recovered(Partition& partition, storage::Batch& batch) {
-  if (partition.applying())
+  if (partition.staging.complete())
     applying_.insert(partition.id);
-  else if (partition.staging().any())
+  else if (partition.staging.any())
     drop(partition, batch);  // its sender's scan was for a process that is gone
 }
 

@@ -9,7 +9,7 @@
 //   Pull(scan, cursor)  ------>
 //   Chunk(units)        <------
 //   Pull(scan, cursor)  ------>
-//   Chunk(entries, last, settled, promise) <------  ends the scan
+//   Chunk(entries, last, committed, promise) <------  ends the scan
 //
 // Inside a region the request ids come first, page by page, then the rows: whoever joins a clock knows the
 // ids of all that is in it. Rows are newer than the clock from before the scan by what entered meanwhile, so
@@ -26,9 +26,9 @@
 // Every step may be lost or come twice; the receiver asks again, and begins again when the sender no longer
 // knows the scan.
 //
-// What is not settled may still be lost in its region, and would stay in another one for good: there the last
-// chunk follows when all that was told of the own region's updates is settled. A region that cannot settle
-// them begins no exchange.
+// What is not committed may still be lost in its region, and would stay in another one for good: there the
+// last chunk follows when all that was told of the own region's updates is committed. A region that cannot
+// commit them begins no exchange.
 
 #include <functional>
 #include <map>
@@ -48,8 +48,8 @@ class Exchanges {
   static constexpr size_t kScansMax = 1024;  // per node
   static constexpr size_t kChunkBytes = 256u << 10;
   static constexpr size_t kApplyBytes = 1u << 20;  // merged at once; other work goes on in between
-  static constexpr size_t kUnsettledMax = 2;       // partitions that another region's exchange has changed
-  static constexpr Duration kUnsettledPatience = Duration::seconds(2);
+  static constexpr size_t kUncommittedMax = 2;     // partitions that another region's exchange has changed
+  static constexpr Duration kUncommittedPatience = Duration::seconds(2);
   static constexpr size_t kIdsPerChunk = 2'000;         // about 130 KiB
   static constexpr size_t kPendingBytesMax = 8u << 20;  // conditional writes of the last chunk
   static constexpr Duration kPatience = Duration::millis(1000);
@@ -59,8 +59,8 @@ class Exchanges {
   static constexpr Duration kScanIdle = Duration::seconds(30);
   static constexpr Duration kScanDone =
       Duration::seconds(3);  // after the last chunk, which may have to be sent again
-  static constexpr Duration kScanDoneFar = Duration::seconds(10);  // it may have had to ask for it often
-  static constexpr Duration kSettling = Duration::seconds(5);      // what was told
+  static constexpr Duration kScanDoneFar = Duration::seconds(10);    // it may have had to ask for it often
+  static constexpr Duration kCommitPatience = Duration::seconds(5);  // what was told
 
   using Wake = std::function<Partition*(PartitionId)>;  // See HeldPartitions::wake().
   struct Pulled {
@@ -109,7 +109,7 @@ class Exchanges {
   // The partition has been reset: who pulls it begins again.
   void drop_scans(PartitionId partition) {
     std::erase_if(scans_, [&](const auto& scan) { return scan.second.partition == partition; });
-    told_unsettled_.erase(partition);
+    told_uncommitted_.erase(partition);
   }
 
   void on_pull(NodeNumber from, const Pull& pull);
@@ -170,8 +170,8 @@ class Exchanges {
     // Its receiver has no vote here, and gets nothing that may yet be lost.
     bool outside = false;
     bool lost = false;  // for who has lost its memory
-    // When the last row was told to another region: what has to be settled before the exchange ends, and the
-    // number of the delta that would have entered next.
+    // When the last row was told to another region: what has to be committed before the exchange ends, and
+    // the number of the delta that would have entered next.
     std::optional<crdt::DotSet> told;
     uint64_t told_end = 0;
     Instant told_at;
@@ -192,7 +192,7 @@ class Exchanges {
   struct Held {
     std::vector<std::pair<Bytes, Bytes>> ids;
     crdt::Replica::Chunk rows;
-    std::vector<Partition::Sendable> entries;
+    std::vector<Backlog::Sendable> entries;
     Bytes staged;
     Bytes next;
   };
@@ -255,8 +255,8 @@ class Exchanges {
   };
   std::map<PartitionId, Merged> merged_;
   Scans scans_;
-  // What exchanges with other regions have told in vain, since it did not settle: the next one waits for it.
-  std::map<PartitionId, crdt::DotSet> told_unsettled_;
+  // What exchanges with other regions have told in vain, since it did not commit: the next one waits for it.
+  std::map<PartitionId, crdt::DotSet> told_uncommitted_;
   struct Later {
     Pull pull;
     Bytes cursor, sums;  // what the pull's refer to

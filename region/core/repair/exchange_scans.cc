@@ -30,9 +30,9 @@ bool is_short_of_voters(const NodeState& node, const RingMembers& ring, uint32_t
   return std::ranges::all_of(nodes, is_up) && std::ranges::count_if(nodes, votes) < enough;
 }
 
-// Whether this node is a replica of a partition that settles nothing until another replica, or this one, has
+// Whether this node is a replica of a partition that commits nothing until another replica, or this one, has
 // regained its vote.
-bool settles_after_recovery(const NodeState& node, const Partition& partition) {
+bool commits_after_recovery(const NodeState& node, const Partition& partition) {
   const auto is_short = [&](const RingMembers& ring) { return is_short_of_voters(node, ring, ring.w); };
   return partition.members().has(node.self) && std::ranges::any_of(partition.members().rings(), is_short);
 }
@@ -80,7 +80,7 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
   }
   // Of its clock. What its rows speak of then and has not entered yet may be lost still: another region gets
   // it only if it has lost its memory.
-  if (partition->rows_ahead() || (partition->applying() && !is_near(from) && pull.lost_start == 0))
+  if (partition->rows_ahead() || (partition->staging.complete() && !is_near(from) && pull.lost_start == 0))
     return answer_later(from, pull, heard);
   if (!refill_teaching_budget(*partition, from)) return answer_later(from, pull, heard);
   auto serving = scans_.find(pull.scan);
@@ -107,7 +107,7 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
     return work_.out.send(from, PullGone{pull.partition, pull.id});
   }
   if (!out.last && out.next == out.cursor)
-    return answer_later(from, pull, heard);  // what was told is not settled
+    return answer_later(from, pull, heard);  // what was told is not committed
   serving->second.done = out.last;
   serving->second.sent_cursor = Bytes(pull.cursor);
   serving->second.sent = node_.now.monotonic;
@@ -144,12 +144,12 @@ bool Exchanges::is_outside(const Partition& partition, NodeNumber to) const {
 bool Exchanges::admit_scan(const Partition& partition, NodeNumber to, const Pull& pull) {
   if (scans_.size() >= kScansMax || is_being_mended(node_, partition.id)) return false;
   if (partition.data().is_half_merged() && !canary(Canary::half_merged_is_scanned)) return false;
-  const auto told = told_unsettled_.find(partition.id);
-  if (told == told_unsettled_.end() || !is_outside(partition, to)) return true;
+  const auto told = told_uncommitted_.find(partition.id);
+  if (told == told_uncommitted_.end() || !is_outside(partition, to)) return true;
   if (pull.lost_start != 0 && needs_other_regions(partition)) return true;
-  if (pull.lost_start != 0 && is_near(to) && settles_after_recovery(node_, partition)) return true;
-  if (!partition.settled().covers(told->second)) return false;
-  told_unsettled_.erase(told);
+  if (pull.lost_start != 0 && is_near(to) && commits_after_recovery(node_, partition)) return true;
+  if (!partition.commits.committed().covers(told->second)) return false;
+  told_uncommitted_.erase(told);
   return true;
 }
 
@@ -170,19 +170,19 @@ Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumbe
   serving.pull = pull.id;
   serving.clock = std::move(scan.clock);
   serving.vote = node_.own.standing == Standing::vote;
-  serving.entered = partition.entered().begin_scan();
+  serving.entered = partition.entered_deltas.begin_scan();
   serving.far = !is_near(from);
   serving.outside = is_outside(partition, from);
   serving.lost = pull.lost_start != 0;
   return scans_.emplace((uint64_t{raw(partition.id)} << 40) + scan.number, std::move(serving)).first;
 }
 
-// What this region's own actors have issued, when the last row has been told. The rest was settled in the
+// What this region's own actors have issued, when the last row has been told. The rest was committed in the
 // regions that it is from.
 void Exchanges::note_told(const Partition& partition, Serving& serving) {
   serving.told =
       crdt::restrict_to(partition.data().clock(), [this](const Actor& actor) { return is_near(actor.node); });
-  serving.told_end = partition.entered().end();
+  serving.told_end = partition.entered_deltas.end();
   serving.told_at = node_.now.monotonic;
 }
 
@@ -193,7 +193,7 @@ bool Exchanges::needs_other_regions(const Partition& partition) const {
   });
 }
 
-// An unsettled increment may be lost here and run again, so it must not leave. The exception keeps two
+// An uncommitted increment may be lost here and run again, so it must not leave. The exception keeps two
 // regions that have both lost their disks from waiting for each other. It is safe because this region then
 // forgets its request ids, and runs no increment again.
 //
@@ -203,19 +203,19 @@ bool Exchanges::needs_other_regions(const Partition& partition) const {
 bool Exchanges::may_end(const Partition& partition, const Serving& serving) const {
   if (!serving.outside) return true;
   if (!serving.told) return false;
-  if (partition.settled().covers(*serving.told)) return true;
+  if (partition.commits.committed().covers(*serving.told)) return true;
   if (!serving.lost || !is_late(serving)) return false;
-  return needs_other_regions(partition) || (!serving.far && settles_after_recovery(node_, partition));
+  return needs_other_regions(partition) || (!serving.far && commits_after_recovery(node_, partition));
 }
 
 bool Exchanges::is_late(const Serving& serving) const {
-  return serving.told && node_.now.monotonic - serving.told_at > kSettling;
+  return serving.told && node_.now.monotonic - serving.told_at > kCommitPatience;
 }
 
 // Its receiver has better things to do than to wait for a region without a quorum.
 bool Exchanges::give_up_if_late(const Partition& partition, const Serving& serving) {
   if (!is_late(serving) || may_end(partition, serving)) return false;
-  told_unsettled_.insert_or_assign(partition.id, *serving.told);
+  told_uncommitted_.insert_or_assign(partition.id, *serving.told);
   if (serving.lost)
     node_.note(LogLevel::warn,
                "a peer cannot resync from this node until this region has a write quorum again peer=" +
@@ -238,7 +238,7 @@ Exchanges::Scans::iterator Exchanges::end_scan(Scans::iterator scan) {
   std::optional<uint64_t> needed;
   for (const auto& [other, serving] : scans_)
     if (serving.partition == id) needed = std::min(needed.value_or(serving.entered), serving.entered);
-  partition->entered().keep_from(needed);
+  partition->entered_deltas.keep_from(needed);
   return after;
 }
 
@@ -269,8 +269,8 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
     if (held_.damaged.contains(partition.id)) return false;
     out.units = held.rows.units;
     if (held.rows.next.empty() && serving.outside) note_told(partition, serving);
-    out.last = held.rows.next.empty() && partition.entered().end() == serving.entered &&
-               !(local && !partition.pending().empty()) && !partition.applying() &&
+    out.last = held.rows.next.empty() && partition.entered_deltas.end() == serving.entered &&
+               !(local && !partition.conditional.pending().empty()) && !partition.staging.complete() &&
                may_end(partition, serving);
     if (!out.last)
       held.next = held.rows.next.empty() ? entries_from(serving.entered) : kRows + held.rows.next;
@@ -279,13 +279,13 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   }
   out.next = held.next;
   if (!out.last || !local) return true;  // what follows is a matter of one region
-  out.settled = partition.settled();
+  out.committed = partition.commits.committed();
   out.stamp = partition.stamp();
   out.promised = partition.promised();
-  out.entered = partition.entered_epoch();
-  out.lost_epoch = partition.lost_epoch();
-  out.ids_forgotten_ms = partition.request_ids().forgotten_ms();
-  for (const auto& [key, dots] : partition.all_journalled()) {
+  out.entered = partition.epochs.entered();
+  out.lost_epoch = partition.request_ids.lost_epoch();
+  out.ids_forgotten_ms = partition.request_ids.forgotten_ms();
+  for (const auto& [key, dots] : partition.backlog.journalled.all()) {
     if (out.journalled.size() == kJournalledMax) break;
     out.journalled.emplace_back(key, dots);
   }
@@ -296,8 +296,8 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
 void Exchanges::fill_ids(Partition& partition, bool local, Chunk& out, Held& held) {
   const BytesView cursor = out.cursor.empty() ? BytesView() : out.cursor.substr(1);
   auto& ids = held.ids;
-  if (local && partition.request_ids().count() > 0 && !canary(Canary::request_ids_not_exchanged))
-    partition.request_ids().walk(cursor, [&](BytesView id, BytesView entry) {
+  if (local && partition.request_ids.count() > 0 && !canary(Canary::request_ids_not_exchanged))
+    partition.request_ids.walk(cursor, [&](BytesView id, BytesView entry) {
       ids.emplace_back(id, entry);
       return ids.size() < kIdsPerChunk;
     });
@@ -306,15 +306,15 @@ void Exchanges::fill_ids(Partition& partition, bool local, Chunk& out, Held& hel
 }
 
 // Deltas that have entered since the scan began: by now, or until its last row was told, where all that has
-// to settle. False: the log does not have them any more.
+// to commit. False: the log does not have them any more.
 bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk& out, Held& held) {
   const bool local = !serving.far;
-  const EnteredDeltas& entered = partition.entered();
+  const EnteredDeltas& entered = partition.entered_deltas;
   uint64_t number = number_of(out.cursor);
   const uint64_t end = serving.outside ? serving.told_end : entered.end();
   if (!is(kEntries, out.cursor) || number < serving.entered || number > end) return false;
   for (size_t bytes = 0; number < end && bytes < kChunkBytes; ++number) {
-    auto sendable = partition.read(entered.at(number));
+    auto sendable = partition.backlog.read(entered.at(number));
     if (!sendable) return false;
     bytes += sendable->record_bytes.size();
     held.entries.push_back(std::move(*sendable));
@@ -338,8 +338,8 @@ bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk
 // left.
 uint64_t Exchanges::add_staged(const Partition& partition, uint64_t number, bool local, Chunk& out,
                                Held& held) {
-  if (!partition.applying()) return 0;
-  const StagedChunks& staging = partition.staging();
+  if (!partition.staging.complete()) return 0;
+  const StagedChunks& staging = partition.staging;
   number = std::max<uint64_t>(number, staging.merged());
   if (number >= staging.staged()) return 0;
   if (!staging.read(held.staged, static_cast<uint32_t>(number - staging.merged()))) return 0;
@@ -354,7 +354,7 @@ uint64_t Exchanges::add_staged(const Partition& partition, uint64_t number, bool
 // Conditional writes that wait are in no row. False: these are too many for a message.
 bool Exchanges::add_pending(const Partition& partition, Chunk& out) {
   size_t bytes = 0;
-  for (const auto& [dot, pending] : partition.pending()) {
+  for (const auto& [dot, pending] : partition.conditional.pending()) {
     if (bytes > 0 && bytes + pending.delta.size() > kPendingBytesMax) return false;
     bytes += pending.delta.size();
     out.entries.push_back(pending.entry());

@@ -33,7 +33,7 @@ void Hints::on_hint(NodeNumber from, const Hint& m) {
                         HintStore::kBytesMax + HintStore::kBytesOnTheirWay ||
                     store_.contains(m.partition, dot);
   const Entry entry{crdt::Hlc::from_wall(node_.now.wall_ms), {}, m.delta, kLoneEpoch};
-  const bool kept = fits && node_.may_write(kFormsSelfHealing) && may_enter_any_time(*delta) &&
+  const bool kept = fits && node_.compatibility.allows(Feature::weak_quorums) && may_enter_any_time(*delta) &&
                     store_.keep(HintRecord{m.partition, entry, m.copies}, dot);
   work_.hint_bytes = store_.bytes();
   if (kept && !canary(Canary::hint_acknowledged_before_sync))
@@ -77,7 +77,7 @@ bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, 
     nothing.key = delta->key;
     nothing.dots.insert(dot);
     delta->after.intersect(coming);
-    changed = keeps_effect ? crdt::encode(*delta, node_.dot_form()) : crdt::encode(nothing);
+    changed = keeps_effect ? crdt::encode(*delta, node_.compatibility.dot_form()) : crdt::encode(nothing);
     entry.delta = changed;
     entry.epoch = partition.promised();
   }
@@ -102,12 +102,12 @@ bool Hints::keep_weak_writes(const Partition& partition) {
   const crdt::DotSet weak = partition.weak_writes().dots;
   if (weak.empty() || canary(Canary::weak_writes_left_behind)) return true;
   deliveries_[partition.id] = {node_.now.monotonic + kLeavingRest, {}, {}};
-  crdt::DotSet coming = partition.settled();
+  crdt::DotSet coming = partition.commits.committed();
   crdt::DotSet followed;  // The weak writes may have to follow these updates of other nodes.
-  for (const auto& [key, dots] : partition.all_journalled()) followed.join(dots);
+  for (const auto& [key, dots] : partition.backlog.journalled.all()) followed.join(dots);
   const size_t hints_max = store_.count(partition.id) + kLeavingUpdatesAtOnce;
-  for (uint64_t sequence = partition.outbox().begin(); sequence < partition.outbox().end(); ++sequence) {
-    const storage::Outbox::Entry entry = partition.outbox().at(sequence);
+  for (uint64_t sequence = partition.backlog.begin(); sequence < partition.backlog.end(); ++sequence) {
+    const storage::Outbox::Entry entry = partition.backlog.at(sequence);
     if (entry.dot.actor.node != node_.self && !followed.contains(entry.dot)) continue;
     if (coming.contains(entry.dot)) continue;
     if (store_.contains(partition.id, entry.dot)) {
@@ -115,7 +115,7 @@ bool Hints::keep_weak_writes(const Partition& partition) {
       continue;
     }
     if (store_.count(partition.id) >= hints_max) return false;
-    const auto logged = partition.read(entry);
+    const auto logged = partition.backlog.read(entry);
     if (logged && !keep_leaving(partition, logged->record, coming)) return false;
   }
   deliveries_.erase(partition.id);
@@ -195,7 +195,8 @@ void Hints::tick() {
 void Hints::on_handoff(NodeNumber from, const Handoff& m) {
   if (!is_for_this_node(from, m.partition)) return;
   Coordinator* coordinator = coordinators_.wake(m.partition);
-  const std::optional<HandedOff> reply = coordinator != nullptr ? coordinator->on_handoff(m) : std::nullopt;
+  const std::optional<HandedOff> reply =
+      coordinator != nullptr ? coordinator->incoming().take_hints(m) : std::nullopt;
   if (!reply) return;
   if (from == node_.self)
     on_handed_off(from, *reply);

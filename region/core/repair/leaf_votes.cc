@@ -44,7 +44,7 @@ std::optional<LeafRank> rank_of_leaf(const Rows& rows) {
 }  // namespace
 
 bool is_comparable(const NodeState& node, const Partition& partition) {
-  return partition.is_member() && partition.data().comparable() && !partition.applying() &&
+  return partition.is_member() && partition.data().comparable() && !partition.staging.complete() &&
          !node.held.damaged.contains(partition.id);
 }
 
@@ -181,7 +181,7 @@ void LeafVotes::copy(const Leaf& m, NodeNumber from, Partition& partition) {
   held_.rows.drain(batch);
   if (!copied) return;
   partition.note_changed();
-  partition.note_rows_changed(crdt::Leaves().set(m.leaf), batch);
+  partition.conflicts.begin_again(crdt::Leaves().set(m.leaf), batch);
   if (!batch.empty()) journal_.commit(std::move(batch));
   ++work_.counted.leaves_mended;
   node_.note(LogLevel::warn,

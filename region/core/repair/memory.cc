@@ -120,7 +120,8 @@ Status Memory::forget_earlier_disk() {
 // Covered is also what another coordinator here has told.
 crdt::Hlc Memory::highest_marker(RegionId region) const {
   crdt::Hlc highest = work_.sessions.marker(region);
-  for (const Partition* partition : partitions_()) highest = std::max(highest, partition->covered_of(region));
+  for (const Partition* partition : partitions_())
+    highest = std::max(highest, partition->remote.covered_of(region));
   return highest;
 }
 
@@ -156,9 +157,10 @@ void Memory::on_position(NodeNumber from, const Position& position) {
   const Peer& peer = *peers_.find(from);
   regions_.insert(peer.region);
   // No floors exist while a program runs that cannot read them.
-  if (peer.local && (position.vouches || peer.forms < kFormsOrderedTypes)) is_vouched_for_ = true;
+  if (peer.local && (position.vouches || !has_feature(peer, Feature::floors))) is_vouched_for_ = true;
   // Older versions do not say whether they have data.
-  if (position.has_data || (!peer.local && peer.vote && peer.forms < kFormsRegions)) others_have_data_ = true;
+  if (position.has_data || (!peer.local && peer.vote && !has_feature(peer, Feature::region_changes)))
+    others_have_data_ = true;
   try_join();
 }
 
@@ -496,8 +498,8 @@ void Memory::regain() {
   RegainedRecord regained;
   regained.ids_forgotten_ms = ids_forgotten_ms;
   for (Partition* partition : partitions_()) {
-    partition->note_regained(partition->promised().number, ids_forgotten_ms);
-    regained.lost_epochs.emplace_back(partition->id, partition->lost_epoch());
+    partition->request_ids.note_regained(partition->promised().number, ids_forgotten_ms);
+    regained.lost_epochs.emplace_back(partition->id, partition->request_ids.lost_epoch());
   }
   storage::Batch batch;
   batch.records.push_back(to_bytes(regained));

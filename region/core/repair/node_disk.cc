@@ -135,7 +135,8 @@ Status NodeDisk::recover() {
         else if (const auto* delta = std::get_if<DeltaRecord>(&*record)) {
           if (Partition* p = partitions_.wake(delta->partition)) failed = p->remember(*delta, at);
         } else if (const auto* verdict = std::get_if<VerdictRecord>(&*record)) {
-          if (Partition* p = partitions_.wake(verdict->partition)) p->remember(*verdict, at);
+          if (Partition* p = partitions_.wake(verdict->partition))
+            p->conditional.note_carried_out(verdict->dot, at);
         }
         return failed.has_value();
       },
@@ -147,10 +148,9 @@ Status NodeDisk::recover() {
   if (!recovered) return failed ? recovered : failed;  // why the replay stopped it, where it did
   if (!load_up_to(known.end)) return failed;
   if (auto same = check_epochs(); !same) return same;
-  if (!held_.deadlines.empty()) forms_.agreed = std::max(forms_.agreed, kFormsOfNewRows);
   storage::Batch dropped;
   for (auto& [id, partition] : partitions_.all()) {
-    partition->outbox().drop_before(node_.store.log_begin());
+    partition->backlog.drop_before(node_.store.log_begin());
     exchanges_.recovered(*partition, dropped);
     partition->recount();
     work_.hlc.restore(std::max(work_.hlc.highest(), partition->stamp()));
@@ -175,7 +175,7 @@ Status NodeDisk::restore_meta() {
   if (!value.empty())
     if (auto restored = restore_node(value); !restored) return restored;
   if (journal_.store.get_meta(kFormsKey, value) == storage::Found::yes && value.size() == 1)
-    forms_.agreed = forms_.logged = static_cast<uint8_t>(value[0]);
+    compatibility_.agreed = compatibility_.logged = static_cast<uint8_t>(value[0]);
   if (Bytes start; journal_.store.get_meta(kWeakStartKey, start) == storage::Found::yes &&
                    start.size() == sizeof(uint64_t))
     work_.weak_start = static_cast<uint32_t>(read_big_endian(start));
@@ -266,7 +266,7 @@ Status NodeDisk::replay(storage::LogPosition at, const VerdictRecord& r) {
   return p != nullptr ? p->replay(r, at) : ok();
 }
 Status NodeDisk::replay(storage::LogPosition, const PromiseRecord& r) {
-  if (Partition* p = partitions_.wake(r.partition)) p->replay_promise(r.epoch);
+  if (Partition* p = partitions_.wake(r.partition)) p->epochs.promise_at_least(r.epoch);
   return ok();
 }
 Status NodeDisk::replay(storage::LogPosition, const StartRecord& r) {
@@ -278,8 +278,8 @@ Status NodeDisk::replay(storage::LogPosition, const StandingRecord& r) {
   if (r.earlier_disk != EarlierDisk::unsaid)
     own_.earlier_disk_may_return = r.earlier_disk == EarlierDisk::may_return;
   if (r.has_gap) own_.logged.gap = r.gap;
-  forms_.logged = std::max(forms_.logged, r.forms);
-  forms_.agreed = std::max(forms_.agreed, r.forms);
+  compatibility_.logged = std::max(compatibility_.logged, r.forms);
+  compatibility_.agreed = std::max(compatibility_.agreed, r.forms);
   return ok();
 }
 Status NodeDisk::replay(storage::LogPosition, const KnownRecord& r) {
@@ -297,7 +297,7 @@ Status NodeDisk::replay(storage::LogPosition, const ForgotRecord& r) {
 }
 Status NodeDisk::replay(storage::LogPosition, const RegainedRecord& r) {
   for (const auto& [id, epoch] : r.lost_epochs)
-    if (Partition* p = partitions_.wake(id)) p->note_regained(epoch, r.ids_forgotten_ms);
+    if (Partition* p = partitions_.wake(id)) p->request_ids.note_regained(epoch, r.ids_forgotten_ms);
   return ok();
 }
 Status NodeDisk::replay(storage::LogPosition, const ResetRecord& r) {
@@ -308,7 +308,7 @@ Status NodeDisk::replay(storage::LogPosition, const ResetRecord& r) {
 Status NodeDisk::replay(storage::LogPosition, const StampRecord& r) {
   if (Partition* p = partitions_.wake(r.partition)) {
     p->note_logged_stamp(r.stamp);
-    p->raise_entered_epoch(r.entered);
+    p->enter_epoch(r.entered);
   }
   return ok();
 }
@@ -331,7 +331,8 @@ bool NodeDisk::checkpoint() {
   if (!node_.held.half_merged.empty() && checkpoints_await_merges()) return false;
   std::vector<storage::Batch::Change> meta;
   meta.push_back({kNodeKey, encode_node()});
-  if (forms_.agreed > 0) meta.push_back({kFormsKey, Bytes(1, static_cast<char>(forms_.agreed))});
+  if (compatibility_.agreed > 0)
+    meta.push_back({kFormsKey, Bytes(1, static_cast<char>(compatibility_.agreed))});
   if (work_.weak_start > 0) {
     Bytes start;
     append_big_endian(start, uint64_t{work_.weak_start});
@@ -352,9 +353,9 @@ std::optional<storage::LogRange> NodeDisk::index_outboxes(std::vector<storage::B
   const auto range = outbox_index_.due([this](storage::LogPosition from) {
     std::optional<storage::LogPosition> lowest;
     for (const auto& [id, partition] : partitions_.all()) {
-      const uint64_t first = partition->outbox().first_from(from);
-      if (first == partition->outbox().end()) continue;
-      const storage::LogPosition at = partition->outbox().at(first).at;
+      const uint64_t first = partition->backlog.first_from(from);
+      if (first == partition->backlog.end()) continue;
+      const storage::LogPosition at = partition->backlog.at(first).at;
       lowest = std::min(lowest.value_or(at), at);
     }
     return lowest;

@@ -19,11 +19,11 @@ namespace atolldb::region {
 
 class NodeDisk {
  public:
-  NodeDisk(const NodeState& node, OwnStart& own, AgreedForms& forms, Work& work, Journal& journal,
+  NodeDisk(const NodeState& node, OwnStart& own, Compatibility& forms, Work& work, Journal& journal,
            HeldRows& held, Peers& peers, HeldPartitions& partitions, Exchanges& exchanges, Memory& memory)
       : node_(node),
         own_(own),
-        forms_(forms),
+        compatibility_(forms),
         work_(work),
         journal_(journal),
         held_(held),
@@ -73,7 +73,7 @@ class NodeDisk {
 
   const NodeState& node_;
   OwnStart& own_;
-  AgreedForms& forms_;
+  Compatibility& compatibility_;
   Work& work_;
   Journal& journal_;
   HeldRows& held_;

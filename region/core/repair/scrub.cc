@@ -107,7 +107,7 @@ void Scrub::end_search(const LeafName& leaf, Partition& partition) {
   storage::Batch batch;
   held_.rows.drain(batch);
   partition.note_changed();
-  partition.note_rows_changed(crdt::Leaves().set(leaf.second), batch);
+  partition.conflicts.begin_again(crdt::Leaves().set(leaf.second), batch);
   if (!batch.empty()) journal_.commit(std::move(batch));
   held_.missing.erase(leaf);
   searches_.erase(leaf);

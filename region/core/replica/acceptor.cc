@@ -19,16 +19,18 @@ bool Acceptor::refuse_if_outdated(NodeNumber from, const Epoch& epoch) {
 
 // The append of a plain SET says which row its coordinator has replaced, so that this replica need not look.
 std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
-  if (m.over == Append::Over::unsaid) {
-    auto add = partition_.prepare_plain_add(m.epoch, entry);
-    return add ? std::optional(partition_.merge_plain_add(m.epoch, entry, std::move(*add))) : std::nullopt;
-  }
-  return partition_.merge_plain_set(
-      m.epoch, entry, m.over == Append::Over::string ? std::optional(m.replaced) : std::nullopt);
+  const auto merge = [&](auto&& prepared) -> std::optional<Dot> {
+    if (!prepared) return std::nullopt;
+    partition_.merge(m.epoch, entry, *prepared);
+    return prepared->head.dot;
+  };
+  if (m.over == Append::Over::unsaid) return merge(partition_.prepare_add(m.epoch, entry));
+  return merge(partition_.prepare_set(
+      m.epoch, entry, m.over == Append::Over::string ? std::optional(m.replaced) : std::nullopt));
 }
 
 void Acceptor::append(NodeNumber from, const Append& m) {
-  if (canary(Canary::append_below_the_promise)) partition_.break_promise(m.epoch);
+  if (canary(Canary::append_below_the_promise)) partition_.epochs.break_promise(m.epoch);
   if (refuse_if_outdated(from, m.epoch)) return;
   crdt::DotSet dots;
   for (const Entry& entry : m.entries) {
@@ -54,7 +56,7 @@ void Acceptor::append(NodeNumber from, const Append& m) {
     dots.insert(delta->dot());
   }
   if (damaged_.contains(partition_.id)) return;
-  partition_.hear(m.epoch);
+  partition_.epochs.hear(m.epoch);
   if (partition_.promised() < m.epoch && store_.has_reserve()) partition_.promise(m.epoch);
   // A node without a vote says nothing that could be counted once it has one again (rule 16).
   if (standing_ == Standing::vote && partition_.promised() == m.epoch)
@@ -62,10 +64,10 @@ void Acceptor::append(NodeNumber from, const Append& m) {
 }
 
 // An acknowledgement names all that the clock has of an actor: lost acknowledgements need not be sent again.
-// A conditional write is not in the clock until its verdict is settled; with a verdict of this epoch it is
+// A conditional write is not in the clock until its verdict is committed; with a verdict of this epoch it is
 // acknowledged by itself.
 void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots) {
-  crdt::DotSet judged = partition_.judged_by(epoch, dots);
+  crdt::DotSet judged = partition_.conditional.judged_by(epoch, dots);
   crdt::DotSet whole;
   for (const auto& touched : dots.entries()) {
     const auto* entry = partition_.data().clock().find(touched.actor);
@@ -73,7 +75,7 @@ void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dot
       whole.append(crdt::DotSet::Entry(*entry));
   }
   // No append names the fillers of a fold.
-  if (!partition_.unsettled_bulk().empty()) whole.join(crdt::floors_of(partition_.data().clock()));
+  if (!partition_.commits.bulk().empty()) whole.join(crdt::floors_of(partition_.data().clock()));
   if (!whole.empty() || !judged.empty())
     out_.ack_when(store_.log_end(), to, partition_.id, epoch, std::move(whole), std::move(judged));
 }
@@ -89,7 +91,7 @@ void Acceptor::prepare(NodeNumber from, const Prepare& m) {
   if (standing_ != Standing::vote) return;
   if (refuse_if_outdated(from, m.epoch)) return;
   if (m.epoch > partition_.promised()) {
-    partition_.hear(m.epoch);
+    partition_.epochs.hear(m.epoch);
     if (!store_.has_reserve()) return;
     partition_.promise(m.epoch);
   }
@@ -98,26 +100,26 @@ void Acceptor::prepare(NodeNumber from, const Prepare& m) {
   Promise promise{partition_.id,
                   m.epoch,
                   partition_.data().clock(),
-                  partition_.settled(),
+                  partition_.commits.committed(),
                   partition_.stamp(),
-                  partition_.lost_epoch(),
+                  partition_.request_ids.lost_epoch(),
                   false,
-                  partition_.entered_epoch(),
+                  partition_.epochs.entered(),
                   {},
-                  partition_.request_ids().forgotten_ms()};
+                  partition_.request_ids.forgotten_ms()};
   crdt::DotSet lacks = crdt::minus(partition_.data().clock(), m.clock);
-  for (const auto& [dot, pending] : partition_.pending()) {
+  for (const auto& [dot, pending] : partition_.conditional.pending()) {
     promise.pending.emplace_back(dot, pending.judged);
     if (!m.clock.contains(dot)) lacks.insert(dot);
   }
-  promise.needs_exchange = !partition_.outbox().can_deliver(lacks);
+  promise.needs_exchange = !partition_.backlog.can_deliver(lacks);
   out_.send_when(after, from, promise);
 }
 
 // As far as the outbox has it, and a bounded part at a time: the candidate asks again, with its clock of
 // then.
 void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::LogPosition after) {
-  std::vector<Partition::Sendable> read;
+  std::vector<Backlog::Sendable> read;
   std::vector<storage::Outbox::Entry> unreadable;
   size_t bytes = 0, sent = 0;
   const auto flush = [&] {
@@ -129,11 +131,11 @@ void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::L
     bytes = 0;
   };
   read.reserve(kLateEntries);  // views point into the records: no reallocation while they are in use
-  for (uint64_t s = partition_.outbox().begin(); s < partition_.outbox().end(); ++s) {
-    const auto& entry = partition_.outbox().at(s);
-    if (clock.contains(entry.dot) || !partition_.outbox().is_newest(entry)) continue;
+  for (uint64_t s = partition_.backlog.begin(); s < partition_.backlog.end(); ++s) {
+    const auto& entry = partition_.backlog.at(s);
+    if (clock.contains(entry.dot) || !partition_.backlog.is_newest(entry)) continue;
     if (sent >= kLateBytesMax) break;
-    auto sendable = partition_.read(entry);
+    auto sendable = partition_.backlog.read(entry);
     if (!sendable) {
       unreadable.push_back(entry);
       continue;
@@ -144,49 +146,50 @@ void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::L
     if (bytes >= kLateBytes || read.size() == kLateEntries) flush();
   }
   flush();
-  for (const auto& entry : unreadable) partition_.outbox().lose(entry);  // an exchange brings it
+  for (const auto& entry : unreadable) partition_.backlog.lose(entry);  // an exchange brings it
 }
 
 bool Acceptor::confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after) {
   if (refuse_if_outdated(from, epoch)) return false;
-  after = std::max(after, partition_.promised_at());
+  after = std::max(after, partition_.epochs.promised_at());
   return true;
 }
 
 bool Acceptor::log_entered(const Epoch& epoch, storage::LogPosition& after) {
   if (!partition_.log_entered(epoch)) return false;
-  after = std::max(after, partition_.entered_at());
+  after = std::max(after, partition_.epochs.entered_at());
   return true;
 }
 
 // These are the conditions under which a Confirm for reads would be answered at once.
 Epoch Acceptor::promise_for(NodeNumber coordinator, storage::LogPosition durable) const {
   const bool counts = standing_ == Standing::vote && partition_.promised().node == coordinator &&
-                      partition_.highest() == partition_.promised() && partition_.promised_at() <= durable &&
-                      partition_.has_logged_entered(partition_.promised()) &&
-                      partition_.entered_at() <= durable;
+                      partition_.highest() == partition_.promised() &&
+                      partition_.epochs.promised_at() <= durable &&
+                      partition_.epochs.has_logged_entered(partition_.promised()) &&
+                      partition_.epochs.entered_at() <= durable;
   return counts && partition_.is_member() ? partition_.promised() : Epoch{};
 }
 
 void Acceptor::progress(NodeNumber from, const Progress& m) {
   if (m.epoch < partition_.promised()) return;
-  if (!partition_.progress_order().take(m.epoch, m.number, m.whole))
+  if (!partition_.progress_order.take(m.epoch, m.number, m.whole))
     out_.send(from, ProgressLost{partition_.id, m.epoch});
-  // Updates of this epoch may still come, and have not seen what is settled now. Logging the epoch here
+  // Updates of this epoch may still come, and have not seen what is committed now. Logging the epoch here
   // spares its first read the wait for a sync.
   partition_.log_entered(m.epoch);
-  if (!partition_.pending().empty()) carry_out(from, m);
-  partition_.settle(m.settled);
+  if (!partition_.conditional.pending().empty()) carry_out(from, m);
+  partition_.mark_committed(m.committed);
   if (m.whole) lacking_.clear();
-  if (!lacking_.empty() || !partition_.data().clock().covers(m.settled)) {
-    lacking_.join(m.settled);
+  if (!lacking_.empty() || !partition_.data().clock().covers(m.committed)) {
+    lacking_.join(m.committed);
     lacking_.subtract(partition_.data().clock());
   }
-  partition_.note_applied_by_quorum(m.applied);
-  for (const auto& [region, stamp] : m.covered) partition_.cover(region, stamp);
+  partition_.commits.note_applied_by_quorum(m.applied);
+  for (const auto& [region, stamp] : m.covered) partition_.remote.cover(region, stamp);
   crdt::DotSet confirmed = m.confirmed;
   confirmed.intersect(partition_.data().clock());
-  if (partition_.confirmed().covers(confirmed)) return;
+  if (partition_.backlog.confirmed().covers(confirmed)) return;
   partition_.note_confirmed(confirmed);
 }
 
@@ -195,7 +198,7 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
 // gave the verdict.
 void Acceptor::carry_out(NodeNumber from, const Progress& m) {
   crdt::DotSet dots, late;
-  partition_.judged_by(m.epoch, m.settled).each([&](const Dot& dot) {
+  partition_.conditional.judged_by(m.epoch, m.committed).each([&](const Dot& dot) {
     (partition_.carry_out(dot) ? dots : late).insert(dot);
     return true;
   });
@@ -211,7 +214,7 @@ void Acceptor::carry_out(NodeNumber from, const Progress& m) {
 void Acceptor::raise(NodeNumber from, const Raise& m) {
   if (standing_ != Standing::vote) return;
   if (refuse_if_outdated(from, m.epoch)) return;
-  partition_.hear(m.epoch);
+  partition_.epochs.hear(m.epoch);
   if (!store_.has_room()) return;
   if (partition_.promised() < m.epoch) partition_.promise(m.epoch);
   if (!partition_.log_stamp(m.stamp)) return;
@@ -231,32 +234,33 @@ void Acceptor::ask_for_lacking(Instant now) {
   });
 }
 
-void Acceptor::look_for_unsettled() {
-  ask_what_is_settled();
-  offer_unsettled();
+void Acceptor::look_for_uncommitted() {
+  ask_what_is_committed();
+  offer_uncommitted();
 }
 
-// Asks the coordinator to repeat what is settled: its message may have been lost, or have come before the
+// Asks the coordinator to repeat what is committed: its message may have been lost, or have come before the
 // updates that it was about. A coordinator that has nothing to do sends each message once.
-void Acceptor::ask_what_is_settled() {
-  const bool any = partition_.any_unsettled();
-  const bool due = partition_.unsettled_watch().tick_ask(partition_.last_entered());
+void Acceptor::ask_what_is_committed() {
+  const bool any = partition_.commits.any_uncommitted();
+  const bool due = partition_.uncommitted_watch.tick_ask(partition_.commits.last_entered());
   if (due && any && partition_.follows_another())
     out_.send(partition_.promised().node, ProgressLost{partition_.id, partition_.promised()});
 }
 
-// Tells the coordinator which updates this replica has unsettled, since the coordinator may never have heard
-// of them: they may come from an exchange with another region that began while this node coordinated and
-// ended afterwards, and that region may be gone. A busy partition always has unsettled updates; its
+// Tells the coordinator which updates this replica has uncommitted, since the coordinator may never have
+// heard of them: they may come from an exchange with another region that began while this node coordinated
+// and ended afterwards, and that region may be gone. A busy partition always has uncommitted updates; its
 // coordinator then finds that it has them all.
-void Acceptor::offer_unsettled() {
-  const bool any = partition_.any_unsettled();
-  if (!partition_.unsettled_watch().tick_offer(any) || standing_ != Standing::vote ||
+void Acceptor::offer_uncommitted() {
+  const bool any = partition_.commits.any_uncommitted();
+  if (!partition_.uncommitted_watch.tick_offer(any) || standing_ != Standing::vote ||
       !partition_.follows_another())
     return;
-  crdt::DotSet dots = partition_.unsettled_bulk();
-  for (const auto& [dot, unsettled] : partition_.unsettled())
-    if (partition_.pending(dot) == nullptr) dots.insert(dot);  // else its verdict is on its way
+  crdt::DotSet dots = partition_.commits.bulk();
+  for (const auto& [dot, uncommitted] : partition_.commits.uncommitted())
+    if (partition_.conditional.find_pending(dot) == nullptr)
+      dots.insert(dot);  // else its verdict is on its way
   if (dots.empty()) return;
   out_.send(partition_.promised().node, Offer{partition_.id, partition_.promised(), std::move(dots)});
 }

@@ -5,7 +5,7 @@
 //   Prepare   Late..., Promise   here is what you lack; nobody of a lower epoch is obeyed any more
 //   Append    Ack                the updates are in this log, and it is synced
 //   Confirm   Stands             no higher epoch has been promised here, and this one is logged as entered
-//   Progress  -                  what W logs have is settled, and takes effect here too
+//   Progress  -                  what W logs have is committed, and takes effect here too
 //   Raise     Raised             what enters later has a higher stamp
 //
 // A coordinator below the promised epoch is told Fenced instead, except for Progress, which it sends unasked.
@@ -42,14 +42,14 @@ class Acceptor {
   bool log_entered(const Epoch& epoch, storage::LogPosition& after);
   // Rule 37: the epoch that a read which is forwarded to `coordinator` now may confirm, or none.
   Epoch promise_for(NodeNumber coordinator, storage::LogPosition durable) const;
-  // Rules 7 and 12: what is settled.
+  // Rules 7 and 12: what is committed.
   void progress(NodeNumber from, const Progress& m);
   // Rule 18: promises the epoch, too.
   void raise(NodeNumber from, const Raise& m);
 
   // -- read repair (rule 34)
 
-  // Whether the coordinator has reported settled updates that this replica lacks.
+  // Whether the coordinator has reported committed updates that this replica lacks.
   bool is_behind() const { return !lacking_.empty() && !partition_.data().clock().covers(lacking_); }
   // Asks the coordinator to send them again, unless they are arriving.
   void ask_for_lacking(Instant now);
@@ -59,7 +59,7 @@ class Acceptor {
   // Tells the coordinator all that the log has: it may have counted on something else.
   void acknowledge_all();
   // Once a second.
-  void look_for_unsettled();
+  void look_for_uncommitted();
 
  private:
   bool refuse_if_outdated(NodeNumber from, const Epoch& epoch);
@@ -67,8 +67,8 @@ class Acceptor {
   void acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots);
   void carry_out(NodeNumber from, const Progress& m);
   void send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::LogPosition after);
-  void ask_what_is_settled();
-  void offer_unsettled();
+  void ask_what_is_committed();
+  void offer_uncommitted();
 
   Partition& partition_;
   const storage::Store& store_;

@@ -1,6 +1,6 @@
 #pragma once
 // The conditional writes of one partition (docs/internals/replication.md, rule 12). One that waits for its
-// verdict is logged, but in no clock, and has no effect yet. One whose verdict is settled has been carried
+// verdict is logged, but in no clock, and has no effect yet. One whose verdict is committed has been carried
 // out; the log then has its delta as it was before the verdict, and a record that it was carried out. Owned
 // by Partition, which logs and merges them.
 
@@ -40,6 +40,11 @@ class ConditionalWrites {
   // end(): the write does not wait.
   Place find(const Dot& dot) const { return pending_.empty() ? pending_.end() : pending_.find(dot); }
   Place end() const { return pending_.end(); }
+  // Returns nullptr if the write does not await a verdict.
+  const Pending* find_pending(const Dot& dot) const {
+    const auto at = find(dot);
+    return at == end() ? nullptr : &at->second;
+  }
   bool waits(const Dot& dot) const { return find(dot) != end(); }
   bool waits_for(KeyView key) const { return !pending_.empty() && of_key_.contains(key); }
   // The size of all their deltas.

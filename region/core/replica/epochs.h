@@ -24,9 +24,9 @@ class Epochs {
   // The highest epoch whose takeover is known to have opened: an update, an outcome, a Progress or a read
   // came under it (rule 12).
   const Epoch& entered() const { return entered_; }
-  // The highest epoch that this process has logged as entered. The record is durable once the log is synced
-  // up to entered_at().
-  const Epoch& logged_entered() const { return logged_entered_; }
+  // Returns whether this process has logged that the epoch has entered. The record is durable once the log is
+  // synced up to entered_at(), and the replica answers for no read before that.
+  bool has_logged_entered(const Epoch& epoch) const { return epoch <= logged_entered_; }
   storage::LogPosition entered_at() const { return entered_at_; }
 
   void promise(const Epoch& epoch) {

@@ -40,7 +40,7 @@ Partition* HeldPartitions::wake(PartitionId id) {
 }
 
 void HeldPartitions::wake(Partition& partition) {
-  if (!partition.wake()) return;
+  if (std::exchange(partition.is_awake, true)) return;
   awake_.push_back(&partition);
   hurry_();
 }

@@ -15,7 +15,7 @@ constexpr Duration kRemovesEvery = Duration::seconds(1), kRemovesEveryMax = Dura
 bool MissedUpdates::is_missing(const First& first) {
   const Partition& partition = *first.partition;
   return partition.promised() <= first.what.epoch && !partition.data().clock().contains(first.what.dot) &&
-         (first.what.carried_out || partition.pending(first.what.dot) == nullptr);
+         (first.what.carried_out || partition.conditional.find_pending(first.what.dot) == nullptr);
 }
 
 const MissedUpdates::First* MissedUpdates::on_its_way(const Partition& partition, const Epoch& epoch) const {

@@ -26,7 +26,7 @@ class MissedUpdates {
 
   // There was no room for it.
   void dropped(const Partition& partition, const Missed& what);
-  // A frame before it was lost, or the word that a verdict is settled is on its way.
+  // A frame before it was lost, or the word that a verdict is committed is on its way.
   void out_of_order(const Partition& partition, const Missed& what);
   // An update has entered: on a full disk, a remove.
   void note_taken() { taken_ = true; }

@@ -8,7 +8,7 @@
 namespace atolldb::region {
 
 template <typename Io>
-void fields(Io& io, OutboxImage::Unsettled& u) {
+void fields(Io& io, OutboxImage::Uncommitted& u) {
   io(u.dot, u.stamp, u.key);
 }
 template <typename Io>
@@ -17,7 +17,7 @@ void fields(Io& io, OutboxImage::Journalled& j) {
 }
 template <typename Io>
 void fields(Io& io, OutboxImage& i) {
-  io(i.partition, i.entries, i.carried_out, i.unsettled, i.journalled);
+  io(i.partition, i.entries, i.carried_out, i.uncommitted, i.journalled);
 }
 
 namespace {

@@ -23,7 +23,7 @@ namespace atolldb::region {
 
 // Of one partition, within a row's range.
 struct OutboxImage {
-  struct Unsettled {
+  struct Uncommitted {
     Dot dot;
     crdt::Hlc stamp;  // with which it entered
     Key key;
@@ -31,7 +31,7 @@ struct OutboxImage {
   PartitionId partition{};
   Bytes entries;             // packed (storage/interface/packed_entries.h)
   crdt::DotSet carried_out;  // by verdicts whose records stand in the range
-  std::vector<Unsettled> unsettled;
+  std::vector<Uncommitted> uncommitted;
   struct Journalled {
     Dot dot;
     Key key;

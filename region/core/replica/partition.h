@@ -1,8 +1,14 @@
 #pragma once
-// One replica of one partition: the data with its clock, and what the protocol knows of it, each part in a
-// class of its own. An update enters through merge(), whoever brings it: a write, an append, another region,
-// a leader election or a replay. The exceptions are plain SETs and increments, whose short paths
-// (partition_plain.cc) lead to the same result. Owned by Node.
+// One replica of one partition: its rows, and the parts that hold what the replication protocol knows about
+// them. Callers use the parts directly. The methods of Partition are the changes that span several parts or
+// write the log.
+//
+// Invariants:
+// - Every update enters through merge(), whether a client, another replica or another region brings it.
+//   merge() logs the update, and changes the rows and all parts together.
+// - The version vector of data() contains exactly the merged updates. A conditional write is merged only when
+//   its verdict is committed.
+// - Replaying the log from the last checkpoint restores everything that this replica has acknowledged.
 
 #include <algorithm>
 #include <array>
@@ -17,467 +23,306 @@
 #include "crdt/deltas/delta.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/counters/plain_add.h"
+#include "crdt/types/strings/plain_set.h"
 #include "region/core/formats/record.h"
+#include "region/core/replica/backlog.h"
+#include "region/core/replica/commits.h"
 #include "region/core/replica/conditional_writes.h"
 #include "region/core/replica/conflict_index.h"
 #include "region/core/replica/entered_deltas.h"
 #include "region/core/replica/epochs.h"
-#include "region/core/replica/journalled.h"
 #include "region/core/replica/outbox_index.h"
 #include "region/core/replica/progress_order.h"
+#include "region/core/replica/remote_progress.h"
 #include "region/core/replica/request_ids.h"
-#include "region/core/replica/settling.h"
 #include "region/core/replica/staged_chunks.h"
-#include "region/core/replica/unsettled_watch.h"
+#include "region/core/replica/uncommitted_watch.h"
 #include "region/core/state/node_state.h"
-#include "region/core/state/update_ages.h"
-#include "storage/interface/outbox.h"
 
 namespace atolldb::region {
 
-// Whether an outcome implies that the epoch of its verdict has entered. Only a canary denies it.
-bool outcomes_enter_epochs();
-// False only under the canary that lets two rival writes hold.
+// The following functions return their usual value unless a canary is active.
 bool rivals_are_judged();
-// True only under these two canaries. Reads then enter no epoch, because that would hide their faults.
+// Under the canaries of verdicts, reads enter no epoch, because that would hide the seeded faults.
 bool verdicts_are_faulty();
-// Whether a checkpoint waits while a key is half merged. Only a canary denies it.
+// A checkpoint has to wait while a key is half merged.
 bool checkpoints_await_merges();
 
 enum class Merged : uint8_t {
   merged,
-  known,      // the clock has it already
-  not_ready,  // an add before it is missing (rule 13), or its key is half merged
-  no_room,    // the store takes nothing now
-  broken,     // the bytes are no delta
-  damaged,    // a damaged row was read: nothing was committed, and the partition is to be reset
+  known,      // The version vector has the update already.
+  not_ready,  // An earlier increment is missing (rule 13), or the key is half merged.
+  no_room,    // The store accepts no writes now.
+  broken,     // The bytes are not a delta.
+  damaged,    // A corrupt row was read. Nothing was stored, and the partition will be reset.
+};
+
+// A plain SET that has been checked against the replica. It is valid until the replica changes.
+struct PlainSet {
+  crdt::PlainHead head;
+  crdt::strings::PlainPlace place;
+  BytesView live;  // The new value's encoding, which is a part of the encoded update.
 };
 
 class Coordinator;
 
 class Partition {
+  const NodeState& node_;
+  Work& work_;
+  Journal& journal_;
+  HeldRows& held_;
+  crdt::Replica data_;  // Several parts refer to it, so it is constructed first.
+
  public:
   Partition(const NodeState& node, Work& work, Journal& journal, HeldRows& held, PartitionId id);
 
   const PartitionId id;
-  // Who counts under the highest epoch that is known here.
+  Epochs epochs;
+  Commits commits;
+  ConditionalWrites conditional;
+  Backlog backlog;
+  RequestIds request_ids;
+  ConflictIndex conflicts;
+  StagedChunks staging;
+  EnteredDeltas entered_deltas;
+  RemoteProgress remote;
+  ProgressOrder progress_order;
+  UncommittedWatch uncommitted_watch;
+
+  // -- Membership
+
+  // Returns the replicas that count under the highest known epoch.
   const Members& members() const;
-  // This node is one of them; else it is to come, or has left.
+  // A node that is no member is a future replica or a former one.
   bool is_member() const { return members().has(node_.self); }
-  // A replica that does not count may have only what it was given in the present stage: what it had before
-  // may have been done again without it. False: it has something, and has to forget it first.
+  // Returns whether this replica has been empty at the start of `stage`. A future replica must erase older
+  // data, because the ring may have repeated those writes without it.
   bool learns_in(uint32_t stage) const { return learns_in_ == stage + 1; }
   void begin_to_learn(uint32_t stage) {
     learns_in_ = stage + 1;
     dirty_ = true;
   }
-  bool has_nothing() const { return data_.clock().empty() && pending().empty() && !staging_.any(); }
-  // Or may have become one since this disk knew who counts.
+  bool has_nothing() const {
+    return data_.clock().empty() && conditional.pending().empty() && !staging.any();
+  }
+  // Returns whether this node is a member, or may have become one since its disk was last current.
   bool may_count() const;
-  // Whether what a node of this region says of the partition counts here, or may count soon.
+  // Returns whether `node` is a member, or will be one when the present change of the ring has ended.
   bool listens_to(NodeNumber node) const { return members().has(node) || node_.rings.target(id).has(node); }
-  // Whether it counts in an epoch that this replica has yet to join: it may have been away during two
-  // changes.
+  // Returns whether `node` counts in an epoch of a later stage. This replica may have missed two changes.
   bool counts_in(const Epoch& epoch, NodeNumber node) const {
     return stage_of(epoch) > stage_of(promised()) && !node_.rings.is_unknown(stage_of(epoch)) &&
            node_.rings.members(id, stage_of(epoch)).has(node);
   }
 
-  // -- the data
+  // -- Updates
 
   crdt::Replica& data() { return data_; }
   const crdt::Replica& data() const { return data_; }
-  StoreRows& rows() { return held_.rows; }  // of all partitions
-  // Logs and applies a delta that entered under `epoch`, unless the entry names another epoch; either is
-  // thereby promised. The delta is durable once the log is synced up to log_end(). A conditional write that
-  // waits for its verdict is only logged; carry_out() applies it.
+  // Returns the rows of all partitions of the node.
+  StoreRows& rows() { return held_.rows; }
+  // Logs and merges an update, and promises its epoch. That is `epoch` unless the entry names its own. A
+  // conditional write that awaits its verdict is only logged, and carry_out() merges it later.
   Merged merge(const Epoch& epoch, const Entry& entry, const crdt::Delta& delta);
-  // Decodes an update for merge(). A large update comes as an outline.
+  // Decodes an update for merge(). A large update is returned as an outline.
   Result<crdt::Delta> decode(BytesView update) const;
-  // merge() and carry_out() leave the key of a large update half merged. merge_on() takes the next step.
+  // A large update leaves its key half merged. This takes the next step of that merge.
   void merge_on();
-  // Whether the request would see a half-merged key, and has to wait.
+  // Takes all remaining steps at once, for the rare readers that cannot wait.
+  void finish_merge();
+  // Returns whether the request has to wait because it would see a half-merged key.
   bool awaits_merge(const Request& request) const {
     return data_.is_half_merged() && needs_half_merged(request);
   }
-  // Takes all remaining steps at once, for rare readers that cannot wait.
-  void finish_merge();
-  // Secures the log's space for a write of about `bytes`, which merge() then finds. False: the disk has none.
+  // Reserves log space for a write of about `bytes`. Returns false if the disk has no space.
   bool secure_space(size_t bytes);
-  // The short paths of merge(). Each returns nothing, and changes nothing, if the update needs the long path.
-  // The coordinator calls set_plain() and add_plain(), which return the encoded update.
-  struct PlainSet {
-    Bytes delta;
-    std::optional<crdt::Digest> before;  // of the row that it replaces
-  };
-  struct PlainAdd {
-    Bytes delta;
-    int64_t sum = 0;
-  };
-  std::optional<PlainSet> set_plain(const Epoch& epoch, const crdt::PlainHead& head, BytesView value,
-                                    crdt::Hlc stamp);
-  std::optional<PlainAdd> add_plain(const Epoch& epoch, const crdt::PlainHead& head, int64_t amount,
-                                    crdt::Hlc stamp, BytesView request_id);
-  std::optional<Dot> merge_plain_set(const Epoch& epoch, const Entry& entry,
-                                     const std::optional<crdt::Digest>& before);
-  // An increment that another node has made is checked first, and merged before the partition changes.
-  std::optional<crdt::counters::PlainAdd> prepare_plain_add(const Epoch& epoch, const Entry& entry) const;
-  Dot merge_plain_add(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd&& add);
-  // The highest counter of the actor that is known here, of writes that wait too.
+  // Applies the committed verdict of a conditional write. Returns false if there is no room, or if an earlier
+  // increment is missing (rule 13).
+  bool carry_out(const Dot& dot);
+  void mark_committed(const Dot& dot) { commits.mark_committed(dot); }
+  // Dots that the version vector lacks are ignored.
+  void mark_committed(const crdt::DotSet& dots) { commits.mark_committed(dots, data_.clock()); }
+  // Records that all replicas and all regions have these updates.
+  void note_confirmed(const crdt::DotSet& dots);
+  // Brings the parts up to date after a recovery or a sync has changed the version vector.
+  void recount();
+  // Returns the actor's highest known counter, including those of pending conditional writes.
   uint64_t last_of(const Actor& actor) const {
     uint64_t forgotten = 0;
     for (const Dot& last : last_forgotten_)
       if (last.actor == actor) forgotten = last.counter;
-    return std::max({data_.clock().last_of(actor), conditional_.last_of(actor), forgotten});
+    return std::max({data_.clock().last_of(actor), conditional.last_of(actor), forgotten});
   }
-  // Takes the next step of the clears that are under way. False: it met a damaged row, and did nothing.
+
+  // -- The short paths of SET and INCR (partition_plain.cc)
+  // Each prepare function returns nothing if the update has to take the general path.
+
+  // The coordinator prepares its own writes with these two functions. The first one encodes into `delta`.
+  std::optional<PlainSet> prepare_set(const Epoch& epoch, const crdt::PlainHead& head, BytesView value,
+                                      crdt::Hlc stamp, Bytes& delta);
+  std::optional<crdt::counters::PlainAdd> prepare_add(const Epoch& epoch, const crdt::PlainHead& head,
+                                                      int64_t amount, crdt::Hlc stamp, int64_t& sum);
+  // These two prepare the updates of other nodes. `before` is the digest of the row that the SET replaced.
+  std::optional<PlainSet> prepare_set(const Epoch& epoch, const Entry& entry,
+                                      const std::optional<crdt::Digest>& before);
+  std::optional<crdt::counters::PlainAdd> prepare_add(const Epoch& epoch, const Entry& entry) const;
+  // A prepared update always merges. The merge consumes it, except for its `head`.
+  Merged merge(const Epoch& epoch, const Entry& entry, PlainSet& set);
+  Merged merge(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd& add);
+
+  // -- Background work. sweep(), drop_baselines() and strip_retired() return false at a corrupt row.
+
+  // Takes the next step in erasing the items of deleted collections.
   bool sweep(size_t rows_max);
-  // Sets the time by which the next reads and writes judge whether a key has expired.
-  void tell_time() { data_.set_time(std::max(stamp_.wall_ms(), node_.peers.clamped_wall(node_.now))); }
-  // False: it met a damaged row, and did nothing.
   bool drop_baselines(const std::vector<OldBaselines::One>& rows);
-  // See OldBaselines::note_horizon().
   bool note_horizon(const crdt::DotSet& seen, const crdt::DotSet& issued, const crdt::DotSet& clock) const {
     return held_.old_baselines.note_horizon(id, seen, issued, clock);
   }
   // Retires the nodes of the regions that `revision` or an earlier one has given up (rule 30). `issued` has
   // all their updates that exist anywhere.
   void retire_given_up(uint64_t revision, const crdt::DotSet& issued);
-  // False: it met a damaged row, and did nothing.
   bool strip_retired(size_t rows_max);
-  // Looks for expired values where another replica coordinates, and removes nothing. Returns when to look at
-  // the key again, or kNever.
-  uint64_t look_at_expired(KeyView key, uint64_t now_ms);
-  // Returns an update that bounds the key's expired lives, sparing those that silent regions may extend.
-  std::optional<crdt::Delta> remove_surplus_lives(KeyView key, const Dot& dot);
-  // Empties the partition after a damaged row, so that it is fetched again: its state at once, its rows when
-  // the caller commits `batch`.
-  void reset(storage::Batch& batch);
-  // What a checkpoint keeps of the partition has changed.
-  void note_changed() { dirty_ = true; }
+  // Takes the next step of ConflictIndex::build().
+  size_t index_conflicts(size_t rows_max);
 
-  // -- epochs (epochs.h)
+  // -- Epochs
 
-  const Epoch& promised() const { return epochs_.promised(); }
-  storage::LogPosition promised_at() const { return epochs_.promised_at(); }
-  const Epoch& highest() const { return epochs_.highest(); }
-  const Epoch& entered_epoch() const { return epochs_.entered(); }
-  // The coordinator whose epoch was promised runs on another node.
+  const Epoch& promised() const { return epochs.promised(); }
+  const Epoch& highest() const { return epochs.highest(); }
+  // Returns whether the promised epoch belongs to another node.
   bool follows_another() const { return promised().number > 0 && promised().node != node_.self; }
-  // Promises an epoch that is higher than the present one, and commits `batch` with the record of it.
+  // Promises a higher epoch, and logs the promise together with `batch`.
   void promise(const Epoch& epoch, storage::Batch&& batch = {});
-  void hear(const Epoch& epoch) { epochs_.hear(epoch); }
-  void raise_entered_epoch(const Epoch& to) { enter_epoch(to); }
+  // Records that updates enter under this epoch from now on (rule 12).
+  void enter_epoch(const Epoch& epoch);
   // Logs that the epoch has entered, unless that is logged already. Returns false if there is no room.
   bool log_entered(const Epoch& epoch);
-  bool has_logged_entered(const Epoch& epoch) const { return epoch <= epochs_.logged_entered(); }
-  storage::LogPosition entered_at() const { return epochs_.entered_at(); }
-  // Whether this replica remembers across a crash that the epoch has entered. It answers for no read before.
-  bool has_durably_entered(const Epoch& epoch) const {
-    return has_logged_entered(epoch) && entered_at() <= node_.journal.durable;
-  }
-  // Breaks a promise: a canary's fault.
-  void break_promise(const Epoch& epoch) { epochs_.break_promise(epoch); }
 
-  // -- stamps
+  // -- Timestamps
 
-  // The highest stamp with which an update entered, or that was told to anybody.
+  // Returns the highest timestamp that an update has entered with, or that any reply has named.
   crdt::Hlc stamp() const { return stamp_; }
-  // Returns the partition's stamp, which is at least `to` then.
+  // Returns the partition's timestamp after raising it.
   crdt::Hlc raise_stamp(crdt::Hlc to) { return stamp_ = std::max(stamp_, to); }
-  // The same for a stamp that the log has, or gets with the caller's next batch.
+  // Raises the timestamp to a value that the log has, or gets with the caller's next batch.
   void note_logged_stamp(crdt::Hlc to) {
     raise_stamp(to);
     logged_stamp_ = std::max(logged_stamp_, to);
   }
-  // Raises the stamp for good: once the log is synced up to log_end(), everything that enters later has a
-  // higher one, after a restart too. False: there is no room to log it.
+  // Raises the timestamp and logs it, so that it survives a restart. Returns false if there is no room.
   bool log_stamp(crdt::Hlc to);
+  // Sets the time by which the next reads and writes judge whether a key has expired.
+  void tell_time() { data_.set_time(std::max(stamp_.wall_ms(), node_.peers.clamped_wall(node_.now))); }
+  // Returns the time for new request ids, which lies above all forgotten ids. After a loss of disks, that
+  // time is a minute ahead, so it must not be used to expire keys.
+  uint64_t present_ms() const { return std::max(stamp_.wall_ms(), request_ids.forgotten_ms() + 1); }
 
-  // -- what is settled (settling.h)
+  // -- Weak writes (partition_weak.cc)
 
-  const crdt::DotSet& settled() const { return settling_.settled(); }
-  // The unsettled updates of a key, or nullptr. A reader that waits keeps the object.
-  std::shared_ptr<const KeyUnsettled> unsettled_of(KeyView key) const { return settling_.unsettled_of(key); }
-  // The number of the update that entered last.
-  uint64_t last_entered() const { return settling_.last_entered(); }
-  bool is_unsettled(const Dot& dot) const { return unsettled().contains(dot); }
-  const std::map<Dot, Settling::Unsettled>& unsettled() const { return settling_.unsettled(); }
-  bool any_unsettled() const { return settling_.any_unsettled(); }  // including unsettled_bulk()
-  // The unsettled updates that an exchange brought, whose keys are not known.
-  const crdt::DotSet& unsettled_bulk() const { return settling_.bulk(); }
-  void settle(const Dot& dot);
-  void settle(const crdt::DotSet& dots);  // those of them that the clock has
-  // Unconfirmed updates of this region that are known to have taken effect in the synced logs of W replicas.
-  // A settled conditional write is among them only when W replicas have carried it out (rule 12).
-  const crdt::DotSet& applied_by_quorum() const { return applied_by_quorum_; }
-  void note_applied_by_quorum(const crdt::DotSet& dots);
-  // The clock has changed as a whole, by recovery or an exchange.
-  void recount();
-  ProgressOrder& progress_order() { return progress_order_; }
-  UnsettledWatch& unsettled_watch() { return unsettled_watch_; }
-
-  // -- weak writes (partition_weak.cc)
-
-  // This node is about to acknowledge the update, although it is not settled.
+  // Records that this node is about to acknowledge the update before its commit.
   void note_weak(const Dot& dot);
-  // The actor of the increments that this node acknowledges alone. Its running totals contain no other
-  // increments, and it is never used again after a reset, so those totals can be handed off (rule 41).
+  // Returns the actor of the increments that this node acknowledges alone. Its running totals contain no
+  // other increments, and a reset retires the actor, so those totals can be handed off (rule 41).
   Actor weak_actor() const { return {node_.self, node_.own.start, node_.own.random + 4 * (resets_ + 1)}; }
   struct WeakWrites {
     crdt::DotSet dots;
     uint64_t oldest_ms = UINT64_MAX;  // wall time
   };
-  // The unsettled updates of this node that it has acknowledged, or may have before a restart.
+  // Returns the uncommitted updates that this node has acknowledged, or may have before a restart.
   WeakWrites weak_writes() const;
 
-  // -- folds (partition_folds.cc)
-  // Whether the partition has to be emptied and fetched again before it takes the floors of `clock`.
+  // -- Resets (partition_folds.cc)
+
+  // Empties the partition so that it is fetched again. The rows are erased when the caller stores `batch`.
+  void reset(storage::Batch& batch);
+  // These two return true if an outdated disk may have spoiled the partition, and schedule its reset. The
+  // caller must then ignore the sync with `clock`, or the message under the epoch `heard`.
   bool reset_if_outdated(const crdt::DotSet& clock);
-  // Whether the partition has to be emptied and fetched again before it takes a message under `heard`.
   bool reset_if_ring_has_changed(const Epoch& heard);
-  // Stops the node if a floor covers its own start: other replicas would ignore its writes.
+  // Stops the node if a floor covers its incarnation, because other replicas would ignore its writes.
   void check_own_start();
 
-  // -- conditional writes (conditional_writes.h)
+  // -- Anti-entropy syncs that this replica receives (exchange.h)
 
-  using Pending = ConditionalWrites::Pending;
-  // Those that wait for their verdicts, as far as this replica knows.
-  const std::map<Dot, Pending>& pending() const { return conditional_.pending(); }
-  // nullptr: the write does not wait.
-  const Pending* pending(const Dot& dot) const {
-    const auto at = conditional_.find(dot);
-    return at == conditional_.end() ? nullptr : &at->second;
-  }
-  crdt::DotSet judged_by(const Epoch& epoch, const crdt::DotSet& among) const {
-    return conditional_.judged_by(epoch, among);
-  }
-  size_t pending_bytes() const { return conditional_.pending_bytes(); }
-  bool awaits_verdict(KeyView key) const { return conditional_.waits_for(key); }
-  // The verdict on the write is settled: it takes effect, or is superseded. False: there is no room for that,
-  // or an add that it needs is missing (rule 13).
-  bool carry_out(const Dot& dot);
-
-  // The keys that are in conflict.
-  const ConflictIndex& conflicts() const { return conflicts_; }
-  void note_conflicts_read() { conflicts_.note_read(); }
-  // Goes on building the index; see ConflictIndex::build().
-  size_t index_conflicts(size_t rows_max);
-  // Rows of these leaves were changed by an exchange or a repair.
-  void note_rows_changed(const crdt::Leaves& leaves, storage::Batch& batch) {
-    conflicts_.begin_again(leaves, batch);
-  }
-
-  // -- what others still need
-
-  // The updates that some replica or region lacks.
-  storage::Outbox& outbox() { return outbox_; }
-  const storage::Outbox& outbox() const { return outbox_; }
-  // The updates that nobody needs as deltas any more.
-  const crdt::DotSet& confirmed() const { return confirmed_; }
-  void note_confirmed(const crdt::DotSet& dots);
-  // Notes the time for this region's updates that are not confirmed. It is called once a second.
-  void note_update_ages();
-  // The wall time at which the oldest of these unconfirmed updates of this region entered.
-  std::optional<uint64_t> oldest_ms(const crdt::DotSet& dots) const;
-  // A delta as its newest record has it, or the outcome of a conditional write that was carried out. Views
-  // live as long as `record_bytes` and `outcome`.
-  struct Sendable {
-    Bytes record_bytes;
-    std::unique_ptr<Bytes> outcome;
-    DeltaRecord record;
-    // For a replica of this region. The epoch is left out where it is that of the message.
-    Entry entry(const Epoch& message = {}) const {
-      const bool told = record.epoch == message && record.verdict == Verdict::none;
-      return {record.stamp,   record.request_id, record.delta, told ? Epoch{} : record.epoch,
-              record.verdict, record.judged};
-    }
-  };
-  std::optional<Sendable> read(const storage::Outbox::Entry& entry) const;
-  std::optional<Sendable> read(storage::LogPosition at) const;
-  // The updates that the key's next update has to name and come behind (journalled.h).
-  crdt::DotSet journalled(KeyView key) const { return journalled_.unconfirmed(key, confirmed_); }
-  // Forgets the key's journalled updates that are confirmed. Returns the remaining updates, or nullptr.
-  const crdt::DotSet* prune_journalled(KeyView key) { return journalled_.prune(key, confirmed_); }
-  const auto& all_journalled() const { return journalled_.all(); }
-  // An exchange has brought these.
-  void adopt_journalled(KeyView key, const crdt::DotSet& dots) { journalled_.join(key, dots); }
-
-  // -- request ids (request_ids.h)
-
-  const RequestIds& request_ids() const { return request_ids_; }
-  // The time that request ids are made at now: above the ids that were forgotten. After lost disks that is a
-  // minute ahead, so that no deadline may be judged by it.
-  uint64_t present_ms() const { return std::max(stamp_.wall_ms(), request_ids_.forgotten_ms() + 1); }
-  uint64_t forget_old_ids(size_t count_max, storage::Batch& batch);
-  uint64_t forget_oldest_ids(size_t count_max, storage::Batch& batch);
-  void adopt_ids(const std::vector<std::pair<BytesView, BytesView>>& entries, storage::Batch& batch);
-  void note_ids_forgotten(uint64_t up_to_ms);
-  // The number of the epoch that was promised when this replica had regained its memory: it may lack request
-  // ids that were made under that epoch or an earlier one (rule 16).
-  uint64_t lost_epoch() const { return lost_epoch_; }
-  // This replica has regained its memory. Ids that were made up to `ids_forgotten_ms` may be lost.
-  void note_regained(uint64_t lost_epoch, uint64_t ids_forgotten_ms);
-
-  // -- complete exchanges (exchange.h)
-
-  // The chunks of the exchange that is received here. While they are merged, rows are ahead of the clock, and
-  // only reads of this node alone are answered from them.
-  const StagedChunks& staging() const { return staging_; }
-  void begin_staging(const crdt::DotSet& clock, crdt::Difference&& difference = {});
-  void stage(BytesView chunk_record, bool last, storage::Batch& batch);
-  // The next chunk has been merged.
+  // Removes the staged chunk that has just been merged.
   void unstage(storage::Batch& batch);
-  void drop_staging(storage::Batch& batch);
-  // All chunks are there, and are being merged.
-  bool applying() const { return staging_.complete(); }
-  // Some chunks are merged, and others are not.
-  bool merging() const { return applying() && staging_.merged() > 0; }
-  // Whether the key's rows may hold a part of an update: they lie in several chunks of the exchange that is
-  // being merged, and those chunks were scanned at different times.
+  // Returns whether the key may show a part of an update. That happens while a sync is being merged, if the
+  // key's rows lie in several chunks, which were scanned at different times.
   bool may_show_part(KeyView key) const;
-  // Rows are still being merged. Behind them come only deltas, which may have to wait for others.
-  bool rows_ahead() const { return applying() && (staging_.merged() == 0 || data_.pulling()); }
-  // The deltas that have entered since the scans for others began.
-  EnteredDeltas& entered() { return entered_; }
-  const EnteredDeltas& entered() const { return entered_; }
+  // Returns whether rows of a complete sync remain to be merged. Only deltas follow the rows.
+  bool rows_ahead() const { return staging.complete() && (staging.merged() == 0 || data_.pulling()); }
 
-  // -- other regions; wan/core reports what follows
+  // -- Checkpoints and recovery (partition_recovery.cc)
 
-  // For each region: all that had entered its partition up to this stamp is settled here.
-  const std::map<RegionId, crdt::Hlc>& covered() const { return covered_; }
-  crdt::Hlc covered_of(RegionId region) const {
-    const auto at = covered_.find(region);
-    return at == covered_.end() ? crdt::Hlc{} : at->second;
-  }
-  // False: that was known.
-  bool cover(RegionId region, crdt::Hlc stamp);
-  // The updates of this region's actors that every other region covers.
-  const crdt::DotSet& regions_have() const { return regions_have_; }
-  void set_regions_have(crdt::DotSet&& dots);
-  // regions_have() was set since take_regions_news() was called last.
-  bool regions_news() const { return regions_news_; }
-  bool take_regions_news() { return std::exchange(regions_news_, false); }
-
-  // -- checkpoints and recovery (partition_recovery.cc)
-
-  // encode_state() would tell the next checkpoint something new.
-  bool dirty() const { return dirty_; }
-  // The state that a checkpoint keeps beside the rows.
+  // Returns whether the state has changed since the last checkpoint.
+  bool dirty() const;
+  void note_changed() { dirty_ = true; }
+  // Returns the state that a checkpoint keeps beside the rows.
   Bytes encode_state() const;
-  // What a checkpoint is to keep of the outbox, within a range of the log that no earlier image speaks of.
+  // Returns what a checkpoint keeps of the backlog for a range of the log that no earlier image covers.
   OutboxImage outbox_image(storage::LogRange range) const;
-  // A checkpoint with the state has begun, and with an image of the outbox for the range `imaged`, if any.
+  // Records that a checkpoint has taken the state, and the backlog's image for `imaged` if that is given.
   void note_checkpoint(const std::optional<storage::LogRange>& imaged);
-  // `start`: of the process that wrote the checkpoint.
+  // `start` is the incarnation number of the process that wrote the checkpoint.
   Status restore(BytesView state, uint32_t start);
-  // Takes in a record from before the checkpoint: the rows have its effect, but others may need its delta.
+  // These two take records from before the checkpoint. The rows have their effects, but other nodes may still
+  // need their deltas.
   Status remember(const DeltaRecord& record, storage::LogPosition at);
-  void remember(const VerdictRecord& record, storage::LogPosition at) {
-    conditional_.note_carried_out(record.dot, at);
-  }
-  // The same for all records that an image speaks of.
   Status remember(const OutboxImage& image);
-  // Repeats what a record from behind the checkpoint says, and logs nothing.
+  // These three repeat records from after the checkpoint, and log nothing.
   Status replay(const DeltaRecord& record, storage::LogPosition at);
   Status replay(const VerdictRecord& record, storage::LogPosition at);
-  void replay_promise(const Epoch& epoch) { epochs_.promise_at_least(epoch); }
   Status replay_reset();
 
-  // -- kept by Node
+  // -- What Node tracks for each partition
 
-  // The coordinator that runs on this node, or nullptr.
+  // Returns the coordinator that runs on this node, or nullptr.
   Coordinator* coordinator() const { return coordinator_; }
-  void begin_coordination(Coordinator& by) {
-    ensure(coordinator_ == nullptr, "a partition has one coordinator on a node");
-    coordinator_ = &by;
-    conflicts_.count_reads_in(promised().number);
+  void set_coordinator(Coordinator* coordinator) {
+    ensure(coordinator == nullptr || coordinator_ == nullptr, "a partition has one coordinator on a node");
+    coordinator_ = coordinator;
+    conflicts.count_reads_in(coordinator != nullptr ? promised().number : 0);
   }
-  void end_coordination() {
-    coordinator_ = nullptr;
-    conflicts_.count_reads_in(0);
-  }
-  // Node looks at the partition in its next tick. False: it was going to.
-  bool wake() { return !std::exchange(awake_, true); }
-  void sleep() { awake_ = false; }
+  bool is_awake = false;  // Node visits the partition in its next tick.
 
  private:
-  // Whether the update's coordinator had seen all that this replica has of its key.
   bool is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const;
-  bool is_fresh(const Dot& dot, const DeltaRecord& record) const;
-  // Updates enter under this epoch from now on.
-  void enter_epoch(const Epoch& epoch);
-  // Notes what an update of `key` under this epoch implies. True: the promise has risen.
   bool follow_epoch(const Epoch& epoch, KeyView key);
   void index_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);
-  // Without the `encoded` delta, these two and take_effect() merge all rows at once.
+  // Without the `encoded` delta, these three functions merge all rows at once.
   void merge_rows(const crdt::Delta& delta, BytesView encoded, bool fresh, storage::Batch& batch);
   void apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView request_id, bool fresh,
              storage::Batch& batch, BytesView encoded = {});
-  void remember_id(BytesView request_id, const Dot& dot, storage::Batch& batch);
-  bool reset_for_strays(const crdt::DotSet& strays);
-  void note_fold(const crdt::Delta& delta);
-  bool needs_half_merged(const Request& request) const;
-  void note_journalled(const crdt::Delta& delta);
-  bool takes_plain(const Epoch& epoch, KeyView key) const;
-  bool may_enter_plain(const Epoch& epoch, const crdt::PlainHead& head, crdt::Hlc stamp) const;
-  void log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry, crdt::PlainRow&& row);
-  void keep(const Dot& dot, Pending&& pending);
-  bool stands_in_order(const Pending& pending, const crdt::Delta& delta) const;
-  bool log_outcome(const Pending& pending, const crdt::Delta& delta);
   bool take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch,
                    BytesView encoded = {});
-  std::optional<Sendable> judged(Sendable&& out, storage::LogPosition at) const;
+  void keep(const Dot& dot, ConditionalWrites::Pending&& pending);
+  bool log_outcome(const ConditionalWrites::Pending& pending, const crdt::Delta& delta);
+  bool reset_for_strays(const crdt::DotSet& strays);
+  bool needs_half_merged(const Request& request) const;
+  bool takes_plain(const Epoch& epoch, KeyView key) const;
+  void log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry, crdt::PlainRow&& row);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp);
-  bool still_waits(const Dot& dot) const;
   void erase_all(storage::Batch& batch);
-  bool commit_rows();
+  bool store_rows();
 
-  const NodeState& node_;
-  Work& work_;
-  Journal& journal_;
-  HeldRows& held_;
-  struct Known {
+  struct KnownMembers {
     Members members;
     uint32_t stage = 0;
-    uint64_t version = UINT64_MAX;  // of the rings
+    uint64_t rings_version = UINT64_MAX;
   };
-  mutable Known known_;
-  uint32_t learns_in_ = 0;  // the stage, and one; 0: it never did
-  std::array<Dot, 2>
-      last_forgotten_;   // of this process's own, when it left the partition: none is given twice
-  uint32_t resets_ = 0;  // by this process
-  crdt::Replica data_;
-  ConflictIndex conflicts_;
-  Epochs epochs_;
+  mutable KnownMembers known_;  // This caches the result of members().
+  uint32_t learns_in_ = 0;      // The stage in which the replica began to learn, plus one; 0 if it never did.
+  // The last dots that this process had issued before its latest reset. They are never issued again.
+  std::array<Dot, 2> last_forgotten_;
+  uint32_t resets_ = 0;  // Counts the resets by this process.
   crdt::Hlc stamp_;
-  crdt::Hlc logged_stamp_;  // the highest stamp that this node's log has
-  Settling settling_;
-  ProgressOrder progress_order_;
-  UnsettledWatch unsettled_watch_;
-  ConditionalWrites conditional_;
-  storage::Outbox outbox_;
-  crdt::DotSet confirmed_;
-  UpdateAges ages_;
-  bool ages_noted_ = false;  // by this process
-  crdt::DotSet applied_by_quorum_;
-  Journalled journalled_;
-  RequestIds request_ids_;
-  uint64_t lost_epoch_ = 0;
-  StagedChunks staging_;
-  std::set<Bytes> chunk_ends_;  // The row keys at which the merged chunks of the exchange have ended.
-  EnteredDeltas entered_;
-  std::map<RegionId, crdt::Hlc> covered_;
-  crdt::DotSet regions_have_;
-  bool regions_news_ = false;
+  crdt::Hlc logged_stamp_;      // The highest timestamp in this node's log.
+  std::set<Bytes> chunk_ends_;  // The row keys at which the merged chunks of the present sync have ended.
   bool dirty_ = true;
-  bool was_reset_ = false;  // by this process
   bool half_merged_is_fresh_ = false;
-  bool awake_ = false;
   Coordinator* coordinator_ = nullptr;
 };
 
-// All that a node holds.
 using Partitions = std::map<PartitionId, std::unique_ptr<Partition>>;
 
 }  // namespace atolldb::region

@@ -1,19 +1,11 @@
-// A replica merges folds, and empties a partition that an outdated disk may have spoiled (rules 21, 38 and 39
-// of docs/internals/replication.md). A fold is merged like any other update. Its fillers have no keys, so
-// they are settled in bulk, like the updates of an exchange.
+// A replica empties a partition that an outdated disk may have spoiled (rules 21, 38 and 39 of
+// docs/internals/replication.md).
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/floors.h"
 #include "region/core/replica/partition.h"
 
 namespace atolldb::region {
-
-void Partition::note_fold(const crdt::Delta& delta) {
-  outbox_.note_fold(delta.dot(), crdt::minus(delta.fold->floors, delta.fold->issued));
-  conditional_.remove_known(data_.clock());
-  settling_.recount(data_.clock());
-  check_own_start();
-}
 
 // A stray has overwritten values that all other replicas keep. A merge would spread their removal.
 bool Partition::reset_for_strays(const crdt::DotSet& strays) {
@@ -28,15 +20,16 @@ bool Partition::reset_for_strays(const crdt::DotSet& strays) {
 
 // An exchange does not say which dots of a floor were issued. Those that were committed here certainly were.
 bool Partition::reset_if_outdated(const crdt::DotSet& clock) {
-  return !was_reset_ && reset_for_strays(crdt::strays_of(data_.clock(), {crdt::floors_of(clock), settled()}));
+  return resets_ == 0 &&
+         reset_for_strays(crdt::strays_of(data_.clock(), {crdt::floors_of(clock), commits.committed()}));
 }
 
 // The node may have left the ring, erased the partition and returned since this copy of its disk was made.
 // The ring without the node may have run the retry of an increment that only the copy holds (rule 21).
 bool Partition::reset_if_ring_has_changed(const Epoch& heard) {
-  if (node_.own.standing != Standing::lost || !node_.own.earlier_disk_may_return || was_reset_) return false;
+  if (node_.own.standing != Standing::lost || !node_.own.earlier_disk_may_return || resets_ > 0) return false;
   if (change_of(heard) <= change_of(promised()) || canary(Canary::old_disk_of_leaver_stays)) return false;
-  if (settled().covers(data_.clock())) return false;
+  if (commits.committed().covers(data_.clock())) return false;
   if (held_.damaged.insert(id).second)
     node_.note(LogLevel::warn,
                "this disk is older than a change of the ring, and holds uncommitted writes that clients may "

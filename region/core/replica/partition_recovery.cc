@@ -26,7 +26,7 @@ void fields(Io& io, PendingImage& p) {
 }
 
 struct State {
-  crdt::DotSet settled, confirmed;
+  crdt::DotSet committed, confirmed;
   Epoch promised;
   crdt::Hlc stamp;
   uint64_t lost_epoch = 0;
@@ -51,7 +51,7 @@ struct State {
 };
 template <typename Io>
 void fields(Io& io, State& s) {
-  io(s.settled, s.confirmed, s.promised, s.stamp, s.lost_epoch, s.ids_forgotten_ms, s.ids, s.exchanging,
+  io(s.committed, s.confirmed, s.promised, s.stamp, s.lost_epoch, s.ids_forgotten_ms, s.ids, s.exchanging,
      s.staging_clock, s.staged, s.applied, s.complete, s.data);
   const bool counted = !s.counts.empty(), aged = counted || !s.ages.empty();
   const bool applied = aged || !s.applied_by_quorum.empty(), differs = applied || !s.equal.empty();
@@ -71,13 +71,19 @@ void fields(Io& io, State& s) {
 storage::Outbox::Entry image_of(const Dot& dot, const DeltaRecord& record, storage::LogPosition at) {
   return {dot, at, static_cast<uint32_t>(record.delta.size()), record.verdict != Verdict::none, 0};
 }
+
+// Returns whether this replica has the update, and another replica or region may lack it.
+bool is_still_needed(const Partition& partition, const Dot& dot) {
+  return (partition.data().clock().contains(dot) || partition.conditional.waits(dot)) &&
+         !partition.backlog.confirmed().contains(dot);
+}
 }  // namespace
 
 Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   auto delta = crdt::decode_update(record.delta);
   if (!delta) return delta.error();
   follow_epoch(record.epoch, delta->key);
-  const bool fresh = is_fresh(delta->dot(), record);
+  const bool fresh = record.verdict == Verdict::none && is_fresh(delta->dot(), record.epoch, record.stamp);
   note_logged_stamp(record.stamp);
   if (data_.clock().covers(delta->dots)) return ok();
   if (canary(Canary::dot_forgotten) && delta->dot().counter % 8 == 0) return ok();
@@ -86,26 +92,26 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
     keep(dot,
          {delta->key, record.stamp, Bytes(record.delta), record.epoch, record.verdict, record.judged, at});
   } else {
-    if (const auto held = conditional_.find(dot); held != conditional_.end()) conditional_.remove(held);
+    if (const auto held = conditional.find(dot); held != conditional.end()) conditional.remove(held);
     storage::Batch batch;
     apply(*delta, record.stamp, record.request_id, fresh, batch);
     const auto committed = journal_.store.commit(std::move(batch));
     if (!committed) return committed.error();
   }
-  if (!confirmed_.contains(dot)) outbox_.add(image_of(dot, record, at));
+  if (!backlog.confirmed().contains(dot)) backlog.add(image_of(dot, record, at));
   return ok();
 }
 
 Status Partition::replay(const VerdictRecord& record, storage::LogPosition at) {
-  const auto held = conditional_.find(record.dot);
-  if (held == conditional_.end()) {
-    conditional_.note_carried_out(record.dot, at);
+  const auto held = conditional.find(record.dot);
+  if (held == conditional.end()) {
+    conditional.note_carried_out(record.dot, at);
     return ok();
   }
   const auto delta = crdt::decode_update(held->second.delta);
   ensure(delta.has_value(), "what waits for its verdict was decoded before");
   storage::Batch batch;
-  if (take_effect(held, *delta, batch)) conditional_.note_carried_out(record.dot, at);
+  if (take_effect(held, *delta, batch)) conditional.note_carried_out(record.dot, at);
   const auto committed = journal_.store.commit(std::move(batch));
   return committed ? ok() : Status(committed.error());
 }
@@ -114,93 +120,93 @@ Status Partition::remember(const DeltaRecord& record, storage::LogPosition at) {
   auto delta = crdt::decode_update(record.delta);
   if (!delta) return delta.error();
   const Dot dot = delta->dot();
-  if (!still_waits(dot)) return ok();
-  outbox_.add(image_of(dot, record, at));
+  if (!is_still_needed(*this, dot)) return ok();
+  backlog.add(image_of(dot, record, at));
   enter_again(dot, delta->key, record.stamp);
-  if (data_.clock().contains(dot)) note_journalled(*delta);
+  if (data_.clock().contains(dot)) backlog.note_journalled(*delta);
   return ok();
 }
 
 // The process that coordinates knows its own updates. Others may have entered under an epoch before, and may
 // be here alone.
 void Partition::enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp) {
-  settling_.enter(dot, key, stamp);
-  if (!entered_epoch().made(dot)) conflicts_.expect(key);
-}
-
-bool Partition::still_waits(const Dot& dot) const {
-  return (data_.clock().contains(dot) || conditional_.waits(dot)) && !confirmed_.contains(dot);
+  commits.enter(dot, key, stamp);
+  if (!epochs.entered().made(dot)) conflicts.expect(key);
 }
 
 Status Partition::remember(const OutboxImage& image) {
   const bool whole = storage::unpack_entries(image.entries, [this](const storage::OutboxEntry& entry) {
-    if (still_waits(entry.dot)) outbox_.add(entry);
+    if (is_still_needed(*this, entry.dot)) backlog.add(entry);
   });
   if (!whole)
     return {Errc::corrupt, "the index of the log, partition " + std::to_string(raw(id)) +
-                               ": found bytes that are no entries of an outbox_"};
-  for (const auto& [dot, entered_with, key] : image.unsettled)
-    if (still_waits(dot)) enter_again(dot, key, entered_with);
+                               ": found bytes that are no entries of a backlog"};
+  for (const auto& [dot, entered_with, key] : image.uncommitted)
+    if (is_still_needed(*this, dot)) enter_again(dot, key, entered_with);
   for (const auto& [dot, key] : image.journalled)
-    if (still_waits(dot)) journalled_.note(key, dot, {}, outbox_.dots());
-  conditional_.restore_carried_out(image.carried_out);
+    if (is_still_needed(*this, dot)) backlog.journalled.note(key, dot, {}, backlog.dots());
+  conditional.restore_carried_out(image.carried_out);
   return ok();
 }
 
 OutboxImage Partition::outbox_image(storage::LogRange range) const {
   OutboxImage image{id, {}, {}, {}, {}};
   std::map<Dot, KeyView> journalled;
-  for (const auto& one : journalled_.all())
+  for (const auto& one : backlog.journalled.all())
     one.second.each([&](const Dot& dot) { return journalled.emplace(dot, one.first).second; });
-  image.carried_out = conditional_.carried_out_in(range);
+  image.carried_out = conditional.carried_out_in(range);
   storage::EntryPacker packer(image.entries);
-  for (uint64_t s = outbox_.first_from(range.begin); s < outbox_.end(); ++s) {
-    const auto entry = outbox_.at(s);
+  for (uint64_t s = backlog.first_from(range.begin); s < backlog.end(); ++s) {
+    const auto entry = backlog.at(s);
     if (entry.at >= range.end) break;
-    if (confirmed_.contains(entry.dot)) continue;
+    if (backlog.confirmed().contains(entry.dot)) continue;
     packer.add(entry);
     if (const auto known = journalled.find(entry.dot); known != journalled.end())
       image.journalled.push_back({entry.dot, Key(known->second)});
-    if (settled().contains(entry.dot)) continue;
-    if (const auto known = unsettled().find(entry.dot); known != unsettled().end())
-      image.unsettled.push_back({entry.dot, known->second.stamp, known->second.of_key->key()});
+    if (commits.committed().contains(entry.dot)) continue;
+    if (const auto known = commits.uncommitted().find(entry.dot); known != commits.uncommitted().end())
+      image.uncommitted.push_back({entry.dot, known->second.stamp, known->second.of_key->key()});
   }
   return image;
 }
 
+bool Partition::dirty() const {
+  return dirty_ || commits.has_changed || request_ids.has_changed || staging.has_changed;
+}
+
 void Partition::note_checkpoint(const std::optional<storage::LogRange>& imaged) {
-  dirty_ = false;
-  if (imaged) conditional_.forget_places_before(imaged->end);
+  dirty_ = commits.has_changed = request_ids.has_changed = staging.has_changed = false;
+  if (imaged) conditional.forget_places_before(imaged->end);
 }
 
 Bytes Partition::encode_state() const {
   State state;
-  state.settled = settled();
-  state.confirmed = confirmed_;
-  state.applied_by_quorum = applied_by_quorum_;
+  state.committed = commits.committed();
+  state.confirmed = backlog.confirmed();
+  state.applied_by_quorum = commits.applied_by_quorum();
   state.promised = promised();
   state.stamp = stamp_;
-  state.lost_epoch = lost_epoch_;
-  state.ids_forgotten_ms = request_ids_.forgotten_ms();
-  state.ids = request_ids_.count();
-  state.exchanging = staging_.any();
-  state.staging_clock = staging_.clock();
-  state.staged = staging_.staged();
-  state.applied = staging_.merged();
-  state.complete = staging_.complete();
+  state.lost_epoch = request_ids.lost_epoch();
+  state.ids_forgotten_ms = request_ids.forgotten_ms();
+  state.ids = request_ids.count();
+  state.exchanging = staging.any();
+  state.staging_clock = staging.clock();
+  state.staged = staging.staged();
+  state.applied = staging.merged();
+  state.complete = staging.complete();
   state.data = data_.encode_state();
-  state.entered = entered_epoch();
+  state.entered = epochs.entered();
   state.learns_in = learns_in_;
-  state.ages = ages_.groups();
+  state.ages = backlog.ages.groups();
   state.idle_sums = data_.encode_idle_sums();
   if (!held_.damaged.contains(id)) state.counts = data_.encode_counts();
-  state.had = staging_.difference().had;
-  if (!state.had.empty()) state.equal = crdt::to_bytes(staging_.difference().equal);
-  for (const auto& [dot, p] : pending())
+  state.had = staging.difference().had;
+  if (!state.had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
+  for (const auto& [dot, p] : conditional.pending())
     state.pending.push_back({dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at.value});
-  for (const auto& [key, dots] : journalled_.all()) {
-    if (outbox_.dots().covers(dots)) continue;  // nearly all
-    if (crdt::DotSet rest = minus(minus(dots, outbox_.dots()), confirmed_); !rest.empty())
+  for (const auto& [key, dots] : backlog.journalled.all()) {
+    if (backlog.dots().covers(dots)) continue;  // nearly all
+    if (crdt::DotSet rest = minus(minus(dots, backlog.dots()), backlog.confirmed()); !rest.empty())
       state.journalled.emplace_back(key, std::move(rest));
   }
   constexpr size_t kBesideDataBytesUsual = 256;
@@ -222,28 +228,27 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   if (auto restored = data_.restore(state.data); !restored) return restored;
   if (auto restored = data_.restore_idle_sums(state.idle_sums); !restored) return restored;
   if (auto restored = data_.restore_counts(state.counts); !restored) return restored;
-  settling_.restore(std::move(state.settled));
-  confirmed_ = std::move(state.confirmed);
-  applied_by_quorum_ = std::move(state.applied_by_quorum);
-  epochs_.restore(state.promised, state.entered);
+  commits.restore(std::move(state.committed), std::move(state.applied_by_quorum));
+  backlog.note_confirmed(state.confirmed);
+  epochs.restore(state.promised, state.entered);
   stamp_ = logged_stamp_ = state.stamp;
-  lost_epoch_ = state.lost_epoch;
-  request_ids_.restore(state.ids_forgotten_ms, state.ids);
+  request_ids.restore(state.ids_forgotten_ms, state.ids);
+  request_ids.note_regained(state.lost_epoch, state.ids_forgotten_ms);
   if (state.exchanging)
-    staging_.restore({std::move(state.staging_clock),
-                      state.staged,
-                      state.applied,
-                      state.complete,
-                      {crdt::leaves_of(state.equal), std::move(state.had)}});
-  data_.go_on_by(staging_.difference());
+    staging.restore({std::move(state.staging_clock),
+                     state.staged,
+                     state.applied,
+                     state.complete,
+                     {crdt::leaves_of(state.equal), std::move(state.had)}});
+  data_.go_on_by(staging.difference());
   for (PendingImage& p : state.pending)
     keep(p.dot, {std::move(p.key), p.stamp, std::move(p.delta), p.epoch, p.verdict, p.judged, {p.at}});
-  for (const auto& [key, dots] : state.journalled) adopt_journalled(key, dots);
+  for (const auto& [key, dots] : state.journalled) backlog.journalled.join(key, dots);
   learns_in_ = state.learns_in;
-  ages_.restore(std::move(state.ages));
-  conflicts_.restore(start);
+  backlog.ages.restore(std::move(state.ages));
+  conflicts.restore(start);
   if (held_.deadlines.reload(id)) data_.note_dated();
-  dirty_ = false;
+  note_checkpoint(std::nullopt);
   return ok();
 }
 

@@ -10,7 +10,7 @@ namespace atolldb::region {
 
 // Single writes are marked in memory only. The log says which process has last acknowledged any.
 void Partition::note_weak(const Dot& dot) {
-  settling_.mark_weak(dot);
+  commits.mark_weak(dot);
   if (work_.weak_start == node_.own.start || !node_.store.has_reserve()) return;
   work_.weak_start = node_.own.start;
   storage::Batch batch;
@@ -24,12 +24,12 @@ Partition::WeakWrites Partition::weak_writes() const {
   const auto is_of_earlier_process = [this](const Actor& actor) {
     return actor.node == node_.self && actor.start != node_.own.start && actor.start <= work_.weak_start;
   };
-  for (const auto& [dot, update] : unsettled()) {
+  for (const auto& [dot, update] : commits.uncommitted()) {
     if (dot.actor.node != node_.self || (!update.weak && !is_of_earlier_process(dot.actor))) continue;
     out.dots.insert(dot);
     out.oldest_ms = std::min(out.oldest_ms, update.stamp.wall_ms());
   }
-  out.dots.join(crdt::restrict_to(unsettled_bulk(), is_of_earlier_process));
+  out.dots.join(crdt::restrict_to(commits.bulk(), is_of_earlier_process));
   return out;
 }
 

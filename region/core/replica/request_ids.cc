@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/canary.h"
 #include "crdt/encoding/fields.h"
 
 namespace atolldb::region {
@@ -79,12 +80,13 @@ void RequestIds::restore(uint64_t forgotten_ms, uint64_t count) {
 }
 
 void RequestIds::remember(BytesView id, const Dot& dot, storage::Batch& batch) {
-  if (made_ms(id) <= forgotten_ms_) return;
+  if (id.empty() || made_ms(id) <= forgotten_ms_ || canary(Canary::request_id_not_kept)) return;
   if (!adopted_ || !find(id)) add_to_count(1);
   put(id, dot, batch);
 }
 
 void RequestIds::adopt(const std::vector<std::pair<BytesView, BytesView>>& entries, storage::Batch& batch) {
+  has_changed = true;
   adopted_ = adopted_ || !entries.empty();
   for (const auto& [id, value] : entries) {
     if (made_ms(id) <= forgotten_ms_) continue;
@@ -135,6 +137,7 @@ uint64_t RequestIds::forget(uint64_t up_to_ms, size_t count_max, storage::Batch&
   });
   const bool none_left = count < count_max && up_to_ms == UINT64_MAX;
   add_to_count(-static_cast<int64_t>(none_left ? count_ : std::min(count, count_)));
+  has_changed = has_changed || count > 0;
   erased_ms_ = std::max(erased_ms_, erased_ms);
   forgotten_ms_ = std::max(forgotten_ms_, erased_ms);
   return count;

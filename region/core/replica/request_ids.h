@@ -51,7 +51,17 @@ class RequestIds {
   // The same for the oldest ids, however young they are.
   uint64_t forget_oldest(size_t count_max, storage::Batch& batch);
   // Others have forgotten, or never knew, ids that were made up to this stamp.
-  void note_forgotten(uint64_t up_to_ms) { forgotten_ms_ = std::max(forgotten_ms_, up_to_ms); }
+  void note_forgotten(uint64_t up_to_ms) {
+    forgotten_ms_ = std::max(forgotten_ms_, up_to_ms);
+    has_changed = true;
+  }
+  // Returns the number of the epoch that was promised when this replica had recovered from an empty or
+  // outdated disk. The replica may lack the ids of that epoch and of earlier ones (rule 16).
+  uint64_t lost_epoch() const { return lost_epoch_; }
+  void note_regained(uint64_t lost_epoch, uint64_t forgotten_ms) {
+    lost_epoch_ = lost_epoch;
+    note_forgotten(forgotten_ms);
+  }
   // What a checkpoint says of the entries in the store.
   void restore(uint64_t forgotten_ms, uint64_t count);
 
@@ -59,6 +69,8 @@ class RequestIds {
   // cursor of an entry is its id.
   using Visitor = std::function<bool(BytesView id, BytesView entry)>;
   void walk(BytesView cursor, const Visitor& visit) const;
+
+  bool has_changed = false;  // The next checkpoint has something new to save.
 
  private:
   Bytes key(BytesView id) const;
@@ -70,6 +82,7 @@ class RequestIds {
   const PartitionId partition_;
   uint64_t& node_count_;
   uint64_t count_ = 0;
+  uint64_t lost_epoch_ = 0;
   uint64_t forgotten_ms_ = 0;
   uint64_t erased_ms_ = 0;  // the store has no id that was made up to this stamp; 0 after a start
   uint64_t due_ms_ = 0;     // ids that were made up to this stamp are old enough to be forgotten

@@ -19,7 +19,7 @@ bool StagedChunks::read(Bytes& chunk_record, uint32_t ahead) const {
 }
 
 void StagedChunks::begin(const crdt::DotSet& clock, crdt::Difference&& difference) {
-  any_ = true;
+  any_ = has_changed = true;
   image_ = {clock, 0, 0, false, std::move(difference)};
 }
 
@@ -27,15 +27,18 @@ void StagedChunks::add(BytesView chunk_record, bool last, storage::Batch& batch)
   ensure(any_, "chunks come after their exchange has begun");
   batch.meta.push_back({key(image_.staged++), Bytes(chunk_record)});
   image_.complete = last;
+  has_changed = true;
 }
 
 void StagedChunks::remove_merged(storage::Batch& batch) {
   ensure(left() > 0, "a chunk lies aside until it is merged");
   batch.meta.push_back({key(image_.merged++), std::nullopt});
+  has_changed = true;
   if (left() == 0) end();
 }
 
 void StagedChunks::drop(storage::Batch& batch) {
+  has_changed = has_changed || any_;
   for (uint32_t number = image_.merged; number < image_.staged; ++number)
     batch.meta.push_back({key(number), std::nullopt});
   end();

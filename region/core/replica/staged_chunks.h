@@ -26,6 +26,8 @@ class StagedChunks {
   bool any() const { return any_; }
   // All chunks are there: they are being merged.
   bool complete() const { return image_.complete; }
+  // Some chunks are merged and others are not, so the rows are ahead of the version vector.
+  bool is_merging() const { return complete() && merged() > 0; }
   // The sender's clock from before its scan.
   const crdt::DotSet& clock() const { return image_.clock; }
   // What the exchange leaves out.
@@ -38,7 +40,7 @@ class StagedChunks {
   // Reads the record of the next chunk to merge, or of one `ahead` of it. False: the store does not have it.
   bool read(Bytes& chunk_record, uint32_t ahead = 0) const;
 
-  void begin(const crdt::DotSet& clock, crdt::Difference&& difference);
+  void begin(const crdt::DotSet& clock, crdt::Difference&& difference = {});
   // Keeps a chunk's record once `batch` is committed. Requires: an exchange has begun.
   void add(BytesView chunk_record, bool last, storage::Batch& batch);
   // The next chunk has been merged: its record goes with `batch`, and with the last one the exchange ends.
@@ -49,6 +51,8 @@ class StagedChunks {
 
   const Image& image() const { return image_; }
   void restore(Image&& image);
+
+  bool has_changed = false;  // The next checkpoint has something new to save.
 
  private:
   Bytes key(uint32_t number) const;

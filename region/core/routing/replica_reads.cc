@@ -53,7 +53,8 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partitio
 // Returns the live coordinator if this replica knows that the coordinator has newer data. A conditional write
 // that still waits here may have been acknowledged.
 std::optional<NodeNumber> ReplicaReads::better_source(const Partition& partition, KeyView key) const {
-  const bool is_behind = partitions_.acceptor(partition.id).is_behind() || partition.awaits_verdict(key);
+  const bool is_behind =
+      partitions_.acceptor(partition.id).is_behind() || partition.conditional.waits_for(key);
   if (!is_behind || !partition.follows_another() || !node_.peers.up(partition.promised().node) ||
       canary(Canary::behind_replica_answers))
     return std::nullopt;

@@ -6,6 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
+#include "region/core/coordinator/retries.h"
 #include "region/core/operations/reads.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
@@ -30,14 +31,20 @@ bool is_unknown_operation(const Response& response) {
          response.message.ends_with("is not one that this node knows");
 }
 
-// Whether versions that do not know deadlines or databases would not understand it.
-bool needs_new_forms(const Request& request) {
-  return request.key.database() != 0 || request.expiry.kind != Expiry::Kind::none ||
-         (info_of(request.op).form != 0 && info_of(request.op).form != kFormsTransactions);
+// Returns the beginning of a refusal if the request needs a feature that the cluster has not agreed on.
+const char* awaits_agreement(const NodeState& node, const Request& request) {
+  const OpInfo& info = info_of(request.op);
+  if (info.feature != nullptr && node.compatibility.agreed < info.form &&
+      (info.form != format_of(Feature::transactions) || !node.takes_transactions()))
+    return info.feature;
+  if (node.compatibility.has_agreed()) return nullptr;
+  if (request.key.database() != 0) return "databases other than 0 can be used";
+  if (request.op == Op::script) return "scripts may set TTLs, and can write";
+  return request.expiry.gives_deadline() ? "keys can have TTLs" : nullptr;
 }
 
 constexpr bool has_usable_form(const OpInfo& row) {
-  return row.form <= kForms && (row.feature != nullptr) == (row.form > kFormsOfNewRows);
+  return row.form <= kForms && (row.feature != nullptr) == (row.form > kFormsOfOldestPeer);
 }
 static_assert(std::ranges::all_of(kOperations, has_usable_form),
               "a row names a form that forms.h lacks, or does not name its feature");
@@ -78,29 +85,12 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) c
   if (request.key.size() > crdt::kKeyBytesMax)
     return refuse(Errc::too_large, "the key has " + std::to_string(request.key.size()) + " bytes; at most " +
                                        std::to_string(crdt::kKeyBytesMax) + " are allowed");
-  const auto refuse_new = [&](const char* what) {
-    std::string message = what;
-    message += " once every node of all regions runs a version that supports them";
-    if (!node_.forms.awaited.empty()) {
-      const NodeNumber who = node_.forms.awaited.front();
-      message += (node_.peers.up(who) ? ": upgrade " : ": start ") + node_.name_of(who);
-    }
-    return refuse(Errc::unavailable, std::move(message));
-  };
   const bool reads = is_read(request.op);
-  const bool older = !node_.forms.awaited.empty();
-  if (request.key.database() != 0 && (node_.forms.agreed < kFormsDatabases || (older && !reads)))
-    return refuse_new("databases other than 0 can be used");
-  if (request.expiry.gives_deadline() && (node_.forms.agreed < kFormsDeadlines || older))
-    return refuse_new("keys can have TTLs");
   const OpInfo& info = info_of(request.op);
-  if (info.feature != nullptr && node_.forms.agreed < info.form &&
-      (info.form != kFormsTransactions || !takes_transactions(node_)))
-    return refuse_new(info.feature);
+  if (const char* what = awaits_agreement(node_, request))
+    return refuse(Errc::unavailable, node_.why_not_agreed(what));
   if (runs_on_draft(request.op) && node_.host.interpreter == nullptr)
     return refuse(Errc::invalid, kNoInterpreter);
-  if (request.op == Op::script && (node_.forms.agreed < kFormsDeadlines || older))
-    return refuse_new("scripts may set TTLs, and can write");
   const bool pairs = info.args.in_pairs;
   if (request.args.size() > kElementsMax * (pairs ? 2 : 1) && !reads && !info.args.unlimited)
     return refuse(Errc::too_large, "found " + std::to_string(request.args.size() / (pairs ? 2 : 1)) +
@@ -119,21 +109,6 @@ bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) c
   return false;
 }
 
-// Until every node knows deadlines, no key has one, and others may not understand what is asked of them.
-// True: the request is answered.
-bool Router::answer_without_ttls(const ReplyTo& to, Request& request) const {
-  const bool known = node_.forms.agreed >= kFormsDeadlines || !node_.held.deadlines.empty();
-  if (known || request.expiry.gives_deadline()) return false;
-  request.expiry = {};
-  if (request.op == Op::getex) request.op = Op::get;
-  if (request.op != Op::expire) return false;
-  Response nothing;
-  nothing.correlation = request.correlation;
-  nothing.node = node_.self;
-  work_.out.reply(to, std::move(nothing));
-  return true;
-}
-
 void Router::handle(const ReplyTo& to, Request&& request) {
   const KeyPlace place = locate_request(node_.topology.placement, request);
   accept(to, std::move(request), place);
@@ -141,12 +116,6 @@ void Router::handle(const ReplyTo& to, Request&& request) {
 
 void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place) {
   take_returned();  // this request comes behind those that waited at a coordinator
-  // With an empty disk it learns that from the first peer that it hears.
-  if (node_.own.joining && node_.forms.agreed < kFormsOfNewRows && needs_new_forms(request))
-    return reject(node_, work_, to, Errc::unavailable,
-                  "this node is starting, and has not heard yet whether its cluster supports TTLs and "
-                  "databases other than 0; try again");
-  if (answer_without_ttls(to, request)) return;
   if (refuse_if_unacceptable(to, request)) return;
   // A later timestamp in the token would hide from the session's next request that it has lost writes.
   for (const SeenIn& seen : request.seen)
@@ -244,13 +213,14 @@ Placed Router::place(Job& job) {
 
 Placed Router::place_here(Job& job, Coordinator& coordinator) {
   const bool reads = is_read(job.request.op);
-  if (job.request.forwarded && !job.to.nobody_else && coordinator.may_be_passed_over()) {
+  if (job.request.forwarded && !job.to.nobody_else && coordinator.term().quorum.may_be_passed_over()) {
     reject(node_, work_, job.to, Errc::unavailable,
            "this node does not reach enough replicas of the key's partition");
     return Placed::yes;
   }
   const bool serves = coordinator.active() || (job.to.weak && coordinator.takes_lone_writes());
-  if (!serves || coordinator.handing_over() || partitions_.peek(job.partition)->merging())
+  if (!serves || coordinator.is_paused_for(job.request) ||
+      partitions_.peek(job.partition)->staging.is_merging())
     return Placed::nobody;
   // Writers that are faster than checkpoints are slowed down. Those that meet a full disk are told.
   const auto wanted = removes(job.request) ? storage::Room::reserve : storage::Room::plenty;
@@ -259,7 +229,7 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
     reads_wait_ = true;
     return Placed::answers;
   }
-  if (job.unsure && !coordinator.can_tell(*job.request.id))
+  if (job.unsure && !can_tell(coordinator.term(), *job.request.id))
     return unsure_.give_up_if_hopeless(job) ? Placed::yes : Placed::nobody;
   if (const auto& window = windows_[index_of(channel_of(job))];
       !job.request.forwarded && window && !window->try_turn(node_.now.monotonic))
@@ -365,9 +335,9 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
     partitions_.wake(to.partition);
     coordinators_.retire_if_deposed(to.partition);
     const Coordinator* mine = coordinators_.peek(to.partition);
-    const NodeNumber who = mine == nullptr               ? known_.likely(to.partition).value_or(NodeNumber{})
-                           : !mine->may_be_passed_over() ? node_.self
-                                                         : NodeNumber{};
+    const NodeNumber who = mine == nullptr ? known_.likely(to.partition).value_or(NodeNumber{})
+                           : !mine->term().quorum.may_be_passed_over() ? node_.self
+                                                                       : NodeNumber{};
     return reject(node_, work_, to, Errc::unavailable, kWouldOvertake, who);
   }
   accept(to, std::move(request), place);

@@ -72,7 +72,6 @@ class Router {
 
  private:
   bool refuse_if_unacceptable(const ReplyTo& to, const Request& request) const;
-  bool answer_without_ttls(const ReplyTo& to, Request& request) const;
   void accept(const ReplyTo& to, Request&& request, const KeyPlace& place);
   void choose_way(Job&& job);
   void start(Job&& job, Way way, NodeNumber served_by);

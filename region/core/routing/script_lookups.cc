@@ -24,7 +24,8 @@ void ScriptLookups::begin(const ReplyTo& to, const Request& request) {
       open_.emplace(asked.token, Lookup{to, node_.now.monotonic + kPatience, asked.digests, {}}).first;
   ++work_.load.waiting;
   for (const auto& [number, peer] : node_.peers.all()) {
-    if (!peer.local || !peer.up || peer.forms < kFormsDifferences || (!forgets && asked.digests.empty()))
+    if (!peer.local || !peer.up || !has_feature(peer, Feature::script_lookups) ||
+        (!forgets && asked.digests.empty()))
       continue;
     work_.out.send(number, asked);
     lookup->second.awaited.insert(number);

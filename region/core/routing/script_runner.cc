@@ -22,10 +22,8 @@ bool ScriptRunner::run() {
     Coordinator* coordinator = turn->partition ? wake_coordinator_(*turn->partition) : nullptr;
     if (!turn->partition)
       run_alone();
-    else if (coordinator != nullptr && turn->reads_snapshot)
-      coordinator->read_snapshot(turn->key);
     else if (coordinator != nullptr)
-      coordinator->run_scripts(turn->key);
+      coordinator->scheduler().take_turn(*turn);
   }
   return true;
 }

@@ -27,7 +27,7 @@ void WakeUps::run(const std::function<void(NodeNumber to, const ItemWait& ready)
     const PartitionId id = node_.topology.placement.place(*key).partition;
     if (!coordinates(id)) continue;
     Partition& partition = *partitions_.wake(id);
-    if (partition.merging() || partition.data().is_half_merged(*key)) continue;
+    if (partition.staging.is_merging() || partition.data().is_half_merged(*key)) continue;
     partition.tell_time();
     const crdt::KeyState state(partition.data(), *key, crdt::KeyState::to_read);
     const bool is_sorted_set = state.type() == crdt::Type::zset;

@@ -38,23 +38,10 @@ bool can_be_weak(const Request& request) {
   return has_trait(request.op, op_table::kMayBeWeak) && !is_conditional(request) && !keeps_session(request);
 }
 
-// An agreement on the format before transactions shows that the cluster has run version 0.3. A coordinator of
-// version 0.4 refuses transactions until the cluster has agreed on them.
-bool takes_transactions(const NodeState& node) {
-  if (node.may_write(kFormsTransactions)) return true;
-  if (node.forms.agreed == kFormsDifferences) return false;
-  const bool may_have_agreed = node.forms.agreed >= kFormsTransactions || node.own.joining;
-  const uint32_t of_coordinators = may_have_agreed ? kFormsTransactions : kForms;
-  return std::ranges::none_of(node.peers.all(), [&](const auto& entry) {
-    const Peer& peer = entry.second;
-    return peer.heard_of() && peer.forms < (peer.local ? of_coordinators : kFormsTransactions);
-  });
-}
-
 Way way_of(const NodeState& node, const Request& request) {
   const uint32_t n = node.home().n;
   if (request.needs_quorum || keeps_session(request) || n == 1 || write_quorum(request) > n ||
-      is_own(request.key) || !node.may_write(kFormsSelfHealing))
+      is_own(request.key) || !node.compatibility.allows(Feature::weak_quorums))
     return Way::quorum;
   if (reads_key(request.op))
     return may_read_one_replica(node.home(), request) ? Way::one_replica : Way::quorum;

@@ -19,10 +19,6 @@ enum class Way : uint8_t {
 // Whether the region's quorums need not overlap. Its R = 1 or W = 1 then counts for every request.
 inline bool has_loose_quorums(const topology::Region& region) { return region.r + region.w <= region.n; }
 
-// Whether a key's commands can go to its coordinator as one request. That needs no agreement on a format,
-// since a draft writes only what all nodes read. It is false beside nodes that are known to be too old.
-bool takes_transactions(const NodeState& node);
-
 // Whether some requests with these quorums take another way than the ordinary one.
 inline bool has_weak_quorums(const NodeState& node, const Request& request) {
   return request.r == 1 || request.w == 1 || is_sloppy(request) || has_loose_quorums(node.home());

@@ -36,15 +36,15 @@ class AwaitedKeys {
   void expire(Instant now);
 
   // Most writes call this, so it costs nothing where nobody waits.
-  void note_change(const Key& key) {
-    if (!lines_.empty() && lines_.contains(key)) changed_.insert(key);
+  void note_change(KeyView key) {
+    if (!lines_.empty() && lines_.contains(key)) changed_.emplace(key);
   }
   void note_change_of_all();
   bool any_changed() const { return !changed_.empty(); }
   std::optional<Key> take_changed();
 
  private:
-  std::map<Key, std::map<Place, Instant>> lines_;  // No line is empty.
+  std::map<Key, std::map<Place, Instant>, KeyLess> lines_;  // No line is empty.
   std::set<Key> changed_;
 };
 

@@ -41,8 +41,9 @@ class Effects {
   };
   // News for the streams to other regions.
   struct StreamNews {
-    std::set<std::pair<PartitionId, RegionId>> settled;  // updates of a region were settled in a partition
-    std::set<PartitionId> marked;                        // a new marker can be given
+    std::set<std::pair<PartitionId, RegionId>>
+        committed;                 // updates of a region were committed in a partition
+    std::set<PartitionId> marked;  // a new marker can be given
     std::map<std::pair<PartitionId, RegionId>, crdt::Hlc> wanted;  // markers that sessions here wait for
     bool sessions = false;                                         // sessions were answered in this region
   };

@@ -8,8 +8,8 @@ namespace atolldb::region {
 
 namespace {
 size_t first_portion_bytes(const Request& transaction) {
-  return (transaction.amount & kTransactionRepliesLater) != 0 ? KeptReplies::kSmallPortionBytes
-                                                              : KeptReplies::kPortionBytes;
+  return has_flag(transaction, TransactionFlag::replies_later) ? KeptReplies::kSmallPortionBytes
+                                                               : KeptReplies::kPortionBytes;
 }
 }  // namespace
 

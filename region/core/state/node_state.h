@@ -12,6 +12,7 @@
 #include "crdt/base/ids.h"
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
+#include "region/core/cluster/compatibility.h"
 #include "region/core/cluster/configurations.h"
 #include "region/core/cluster/peers.h"
 #include "region/core/cluster/rings.h"
@@ -70,17 +71,6 @@ struct OwnStart {
   Logged logged;
 };
 
-// Of stored data (forms.h). Versions finds out what all nodes read.
-struct AgreedForms {
-  uint32_t agreed = 0, logged = 0;  // what the cluster has agreed to write; what the log says of it
-  // Nodes that keep new forms from being written: until they are agreed on all that have not said that they
-  // read them, and then those that have gone back to an older version and are up.
-  std::vector<NodeNumber> awaited;
-  // The agreed form that Host::refuse_older has made final; 0 until the cluster agrees on kFormsFinalFrom.
-  uint32_t required = 0;
-  uint32_t lowest_up = kForms;  // the newest form that all peers which are up can read
-};
-
 // The process around the node, as it says itself.
 struct Host {
   size_t walked_max = kWalkedMax;
@@ -115,8 +105,8 @@ struct Host {
 
 // The rows of all partitions, and what is known of them.
 struct HeldRows {
-  HeldRows(storage::Store& store, uint32_t& forms)
-      : deadlines(store), rows(store, deadlines, old_baselines, damaged, forms) {}
+  explicit HeldRows(storage::Store& store)
+      : deadlines(store), rows(store, deadlines, old_baselines, damaged) {}
 
   // With a damaged row, and not reset yet: reads are refused (docs/internals/hazards.md, 30 and 38).
   std::set<PartitionId> damaged;
@@ -155,7 +145,7 @@ struct NodeState {
         work(seed),
         store(store_in),
         journal(store_in, work.fatal),
-        held(store_in, forms.agreed) {
+        held(store_in) {
     note_regions();
   }
   // Another file counts from now on; whoever has drawn anything from the last one looks again.
@@ -193,7 +183,7 @@ struct NodeState {
   Host host;
   Peers peers;
   OwnStart own;
-  AgreedForms forms;
+  Compatibility compatibility;
   Work work;
   const storage::Store& store;
   Journal journal;
@@ -211,7 +201,7 @@ struct NodeState {
   // What this node tells others of itself.
   Configuration configuration() const {
     Configuration mine = configurations.own();
-    mine.common = forms.agreed;
+    mine.common = compatibility.agreed;
     mine.gap = own.gap;
     mine.protection = configurations.protection().declared();
     return mine;
@@ -220,13 +210,13 @@ struct NodeState {
   bool predates_disks(const SeenIn& seen) const {
     return (seen.region == region ? own.gap : work.sessions.gap(seen.region)).contains({seen.stamp});
   }
-  bool exchanges_differences() const { return forms.required >= kFormsDifferences; }
-  // Whether no program that cannot read `form` takes part or could come back with its data. `form` is at
-  // least kFormsFinalFrom.
-  bool may_write(uint32_t form) const { return forms.required >= form && forms.lowest_up >= form; }
-  bool all_are_recent() const { return may_write(kFormsDifferences); }
-  // The form of dot sets that all who are up can read.
-  crdt::DotForm dot_form() const { return all_are_recent() ? crdt::DotForm::packed : crdt::DotForm::plain; }
+  bool takes_transactions() const { return compatibility.takes_transactions(peers, own.joining); }
+  // Completes the refusal of a request that the cluster has not agreed on. `what` begins the sentence.
+  std::string why_not_agreed(const char* what) const {
+    const std::vector<NodeNumber>& awaited = compatibility.awaited;
+    return std::string(what) + " once every node of all regions runs a version that supports them" +
+           (awaited.empty() ? "" : ": start " + name_of(awaited.front()));
+  }
   // Whom to ask for a partition of this region.
   std::span<const NodeNumber> replicas(PartitionId partition) const {
     return rings.replicas(region, partition);

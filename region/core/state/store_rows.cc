@@ -24,9 +24,6 @@ bool StoreRows::get(BytesView row_key, Bytes& row) {
 
 void StoreRows::put(BytesView row_key, Bytes&& row, bool is_new) {
   snapshots_.before_change(row_key);
-  if (forms_ < kFormsOfNewRows)
-    if (const auto parts = crdt::parse_row_key(row_key); parts && parts->key.database() != 0)
-      forms_ = kFormsOfNewRows;
   auto at = pending_.lower_bound(row_key);
   if (at != pending_.end() && at->first == row_key)
     at->second.value = std::move(row);
@@ -68,10 +65,9 @@ void StoreRows::walk_back(BytesView from, BytesView to, const Visitor& visit) {
   });
 }
 
-void StoreRows::write(crdt::PlainRow&& row, bool named, storage::Batch& batch) {
+void StoreRows::write(crdt::PlainRow&& row, storage::Batch& batch) {
   ensure(pending_.empty(), "a row that is written alone has nothing before it");
   snapshots_.before_change(row.key);
-  if (named) forms_ = std::max(forms_, kFormsOfNewRows);
   batch.rows.push_back({std::move(row.key), std::move(row.row), false});
 }
 

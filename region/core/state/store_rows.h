@@ -12,7 +12,6 @@
 #include "crdt/replica/replica.h"
 #include "crdt/rows/changed_rows.h"
 #include "crdt/types/registers/plain_rows.h"
-#include "region/core/formats/forms.h"
 #include "region/core/state/deadline_index.h"
 #include "region/core/state/dump_snapshots.h"
 #include "region/core/state/old_baselines.h"
@@ -22,15 +21,10 @@ namespace atolldb::region {
 
 class StoreRows final : public crdt::IndexedRows {
  public:
-  // `damaged`: where the partitions of damaged rows that are met go. `forms`: what the cluster has agreed to
-  // write; a row of a new form says so, too.
+  // `damaged`: where the partitions of damaged rows that are met go.
   StoreRows(storage::Store& store, DeadlineIndex& deadlines, OldBaselines& old_baselines,
-            std::set<PartitionId>& damaged, uint32_t& forms)
-      : store_(store),
-        deadlines_(deadlines),
-        old_baselines_(old_baselines),
-        damaged_(damaged),
-        forms_(forms) {}
+            std::set<PartitionId>& damaged)
+      : store_(store), deadlines_(deadlines), old_baselines_(old_baselines), damaged_(damaged) {}
 
   bool get(BytesView row_key, Bytes& row) override;
   void put(BytesView row_key, Bytes&& row, bool is_new) override;
@@ -42,12 +36,9 @@ class StoreRows final : public crdt::IndexedRows {
             storage::Steps& steps);
 
   // Writes one row with `batch`. Requires: nothing waits for drain().
-  void write(crdt::PlainRow&& row, bool named, storage::Batch& batch);
+  void write(crdt::PlainRow&& row, storage::Batch& batch);
 
-  void note_deadline(BytesView prefix, uint64_t at_ms) override {
-    deadlines_.note(prefix, at_ms);
-    forms_ = std::max(forms_, kFormsOfNewRows);
-  }
+  void note_deadline(BytesView prefix, uint64_t at_ms) override { deadlines_.note(prefix, at_ms); }
   void note_old_baselines(BytesView row_key, uint64_t which) override { old_baselines_.note(row_key, which); }
 
   DumpSnapshots& snapshots() { return snapshots_; }
@@ -64,7 +55,6 @@ class StoreRows final : public crdt::IndexedRows {
   crdt::ChangedRows pending_;
   DumpSnapshots snapshots_;
   std::set<PartitionId>& damaged_;
-  uint32_t& forms_;
 };
 
 }  // namespace atolldb::region

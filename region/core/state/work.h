@@ -22,19 +22,22 @@
 
 namespace atolldb::region {
 
+struct KeyBatch;
+
 struct Work {
   explicit Work(uint64_t seed) : prng(seed) {}
 
   // In all partitions of the node. Each count has a bound where it grows.
   struct Load {
-    uint64_t waiting = 0;        // requests that wait at coordinators of this node
-    uint64_t unsettled = 0;      // updates whose keys are known
-    size_t arriving_bytes = 0;   // other regions' updates that are not settled here (arrivals.h)
-    size_t behind_bytes = 0;     // requests that wait for other regions
-    size_t blocked_bytes = 0;    // requests that wait behind others of their key
-    size_t parked_bytes = 0;     // requests that wait for their coordinator, or behind undecided increments
-    uint64_t ids = 0;            // request ids that are kept
-    size_t busy_partitions = 0;  // those that had something under way in the last tick
+    uint64_t waiting = 0;         // requests that wait at coordinators of this node
+    uint64_t uncommitted = 0;     // updates whose keys are known
+    size_t arriving_bytes = 0;    // other regions' updates that are not committed here (arrivals.h)
+    size_t behind_bytes = 0;      // requests that wait for other regions
+    size_t blocked_bytes = 0;     // requests that wait behind others of their key
+    size_t open_draft_bytes = 0;  // requests that have run on drafts which are still open
+    size_t parked_bytes = 0;      // requests that wait for their coordinator, or behind undecided increments
+    uint64_t ids = 0;             // request ids that are kept
+    size_t busy_partitions = 0;   // those that had something under way in the last tick
   };
   // Since the process began, for status and metrics.
   struct Counted {
@@ -61,8 +64,9 @@ struct Work {
   Watches watches;
   AwaitedKeys awaited;
   KeptReplies kept_replies;
-  LargeUpdates large_updates;             // that this node holds
-  std::weak_ptr<const void> large_draft;  // The one transaction whose draft may grow although it is large.
+  LargeUpdates large_updates;  // that this node holds
+  std::weak_ptr<const KeyBatch>
+      large_draft;  // The one transaction whose draft may grow although it is large.
   SessionStamps sessions;
   uint32_t weak_start = 0;            // the latest start of this node that has acknowledged a weak write
   bool weak_writes_fill_log = false;  // Further writes could push uncommitted weak writes out of the backlog.

@@ -81,8 +81,8 @@ Result<std::optional<Bytes>> read_whole(const std::string& path, const char* rem
 Status write_topology(const std::string& data_directory, const KeptTopology& kept) {
   // Version 0.1 would not know the epochs that follow, and version 0.3 would not know the regions' states
   // or the nodes that are out.
-  unsigned format = kept.revision.regions.empty() ? 2 : kFormsRegions;
-  if (kept.revision.excludes_nodes()) format = kFormsSelfHealing;
+  unsigned format = kept.revision.regions.empty() ? 2 : format_of(Feature::region_changes);
+  if (kept.revision.excludes_nodes()) format = format_of(Feature::self_healing);
   if (Status raised = storage::raise_directory_format(data_directory, format); !raised) return raised;
   return write_whole(data_directory, path_of(data_directory), encode_versioned(kKeptVersion, kept));
 }

@@ -98,14 +98,8 @@ Routine move_under_holds(Conversation& c, const Node& node) {
     }
     co_return;
   }
-  // A coordinator of version 0.4 holds no members, so the command begins again as a transaction if it can.
-  if (!source.is_held()) {
-    std::vector<Request> releases = releases_of(c, sides, name);
-    co_await c.ask_all(std::move(releases));
-    c.may_restart = true;
-  } else {
-    c.renewal = renewal;
-  }
+  // A coordinator of version 0.4 holds no members. The move then goes on as it does in that version.
+  if (source.is_held()) c.renewal = renewal;
   Request add = step_of_move(c, Op::sadd, destination.key, MoveStep::finish, name);
   const Response added = co_await c.ask(std::move(add));
   if (c.failed(added)) {
@@ -125,12 +119,12 @@ Routine move_under_holds(Conversation& c, const Node& node) {
   reply_after_removal(c, std::move(removed), source.is_held());
 }
 
-// A transaction verifies the look at the member, which includes its version, before it removes the member.
+// In a transaction, the holds on both keys make these requests one operation.
 Routine move_without_holds(Conversation& c) {
   std::vector<Request> looks;
   looks.push_back(request_of(Op::type, c.words[1]));
   looks.push_back(request_of(Op::type, c.words[2]));
-  looks.push_back(step_of_move(c, Op::sismember, c.words[1], MoveStep::look));
+  looks.push_back(step_of_move(c, Op::sismember, c.words[1], MoveStep::none));
   std::vector<Response> types = co_await c.ask_all(std::move(looks));
   const Response contained = std::move(types.back());
   types.pop_back();

@@ -26,7 +26,7 @@ Verdict check_durable(const Evidence& e) {
                    {o.key});
     const auto safe = e.safe_until.find(update.region);
     const bool may_be_lost =
-        (e.exposed(update) && (safe == e.safe_until.end() || o.returned >= safe->second)) ||
+        (e.exposed(update) && (o.is_weak() || safe == e.safe_until.end() || o.returned >= safe->second)) ||
         (o.is_weak() && e.facts.has_lost(update, w));
     if (update.kind == UpdateKind::superseded && !update.conditional)
       verdict.fail("acknowledged, and replaced by a filler: " + describe(o), {o.key});

@@ -35,7 +35,8 @@ bool meets_lone_candidate(const Evidence& e, const Calm& calm, const Operation& 
 bool needs_all_nodes(const Operation& o) {
   const bool gives_deadline = o.lives_ms > 0 && o.op != region::Op::get && o.op != region::Op::del;
   return gives_deadline || o.op == region::Op::script || region::is_transaction(o.op) ||
-         key_of(o.key).database() != 0 || region::info_of(o.op).form >= region::kFormsOrderedTypes;
+         key_of(o.key).database() != 0 ||
+         region::info_of(o.op).form >= region::format_of(region::Feature::ordered_types);
 }
 
 // By region, when it first accepted one of these.

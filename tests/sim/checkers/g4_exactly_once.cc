@@ -25,6 +25,18 @@ void check_brought_back(const Evidence& e, const Judge& judge, Verdict& verdict)
   }
 }
 
+// An increment after a SET or DEL begins a new total, which replaces the actor's earlier total. The earlier
+// increments therefore stay removed, even if the SET or DEL itself is lost with its region.
+bool follows_lost_replacement(const Evidence& e, const KeyState& state) {
+  return std::ranges::any_of(state.adds, [&e](const Update* add) {
+    return std::ranges::any_of(e.facts.of_key(add->key), [&](uint32_t index) {
+      const Update& other = e.facts.updates()[index];
+      const bool replaces = other.kind == UpdateKind::set || other.kind == UpdateKind::del;
+      return replaces && index < add->index && add->started == add->dot.counter && e.exposed(other);
+    });
+  });
+}
+
 }  // namespace
 
 Verdict check_exactly_once(const Evidence& e) {
@@ -55,7 +67,7 @@ Verdict check_exactly_once(const Evidence& e) {
   }
   for (const auto& [key, held] : e.held) {
     const KeyState state = judge.state(key, e.had[raw(e.partition_of(key))]);
-    if (state.adds.empty()) continue;
+    if (state.adds.empty() || follows_lost_replacement(e, state)) continue;
     const auto sum = judge.shown(state);
     if (sum && held.value != sum)
       verdict.fail(key + " shows " + held.value.value_or("nothing") + ", and its updates make " + *sum,

@@ -75,7 +75,7 @@ Result<topology::Revision> revision_with_holds(const topology::Revision& now, co
 
 std::string need_of_form(const topology::Revision& now, const Statuses& statuses) {
   const auto has = [](const auto& status, const char* field) {
-    return status.second.value(field, uint32_t{0}) >= region::kFormsSelfHealing;
+    return status.second.value(field, uint32_t{0}) >= region::format_of(region::Feature::self_healing);
   };
   if (std::ranges::any_of(statuses, [&](const auto& one) { return has(one, "data_format"); })) return {};
   std::vector<NodeNumber> awaited = numbers_in(now.file);

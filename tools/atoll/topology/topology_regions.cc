@@ -40,7 +40,7 @@ bool was_given_up(const Revision& now, const std::string& name) {
 // Until the cluster has agreed on the form, a silent node may run a version that cannot read the revision.
 std::string need_of_versions(const Revision& now, const Revision& next, const Statuses& statuses) {
   const auto has = [](const auto& status, const char* field) {
-    return status.second.value(field, uint32_t{0}) >= region::kFormsRegions;
+    return status.second.value(field, uint32_t{0}) >= region::format_of(region::Feature::region_changes);
   };
   const bool agreed = !now.regions.empty() ||
                       std::ranges::any_of(statuses, [&](const auto& one) { return has(one, "data_format"); });
@@ -176,7 +176,7 @@ std::string describe_loss(const std::string& region, uint64_t safe_ms) {
     return subject + "writes that it had not sent to another region are lost, and no running node knows " +
            "since when it had sent none";
   return subject + "all writes that it acknowledged before " + utc_text(safe_ms) +
-         " are safe, and later ones may be lost";
+         " are safe, and later ones may be lost; so may weak writes that it had not committed";
 }
 
 }  // namespace atolldb::tools

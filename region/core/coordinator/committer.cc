@@ -1,0 +1,26 @@
+#include "region/core/coordinator/committer.h"
+
+#include <utility>
+
+namespace atolldb::region {
+
+Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers) {
+  Partition& partition = term_.partition;
+  Work& work = term_.work;
+  const Merged merged = std::visit(
+      [&](auto* effect) { return partition.merge(term_.epoch, update.entry, *effect); }, update.effect);
+  if (merged != Merged::merged) return merged;
+  if (update.ends_watches) work.watches.note_change(update.key, term_.now());
+  // A conditional write adds no items before its verdict is applied, and blocked clients are woken then.
+  if (!update.entry.pending()) work.awaited.note_change(update.key);
+  work.effects.logged(term_.node.store.log_end(), partition.id, update.dot);
+  replicator_.send_newest(update.entry, update.hints);
+  for (PendingAnswer& answer : answers) {
+    answer.own = answer.dot = update.dot;
+    answer.stamp = update.entry.stamp;
+    if (!answer.to.weak || !weak_.answer_update(answer)) pending_.add(std::move(answer));
+  }
+  return merged;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,127 @@
+#include "region/core/coordinator/incoming_updates.h"
+
+#include "crdt/base/canary.h"
+#include "region/core/replica/late_increments.h"
+
+namespace atolldb::region {
+
+Merged IncomingUpdates::commit(Update&& update) {
+  update.ends_watches = !canary(Canary::watch_misses_arrivals);
+  const Merged merged = committer_.commit(update);
+  if (merged == Merged::merged && !update.entry.pending())
+    arrivals_.add(term_.now(), update.dot, update.entry.delta.size());
+  return merged;
+}
+
+// Returns false, and changes nothing, if the update needs the general path. Only that path looks up the keys
+// that transactions have taken.
+bool IncomingUpdates::try_plain_add(const Entry& entry) {
+  if (!waits_.empty() || waits_.holds_any() || entry.epoch == kLoneEpoch) return false;
+  Entry in = entry;
+  in.epoch = {};
+  auto add = term_.partition.prepare_add(term_.epoch, in);
+  if (!add) return false;
+  in.stamp = term_.next_stamp();
+  commit({add->head.key, add->head.dot, in, &*add});
+  return true;
+}
+
+// A large update takes long to decode, and may be offered again and again. Returns the result of enter(), if
+// that result is certain without the update's rows.
+std::optional<bool> IncomingUpdates::judge_without_decoding(const Entry& entry) const {
+  if (entry.delta.size() < LargeUpdates::kBytesMin) return std::nullopt;
+  const auto head = crdt::decode_head(entry.delta);
+  if (!head) return std::nullopt;
+  if (term_.partition.data().clock().contains(head->dot)) return true;
+  const storage::Store& store = term_.node.store;
+  const bool may_find_room = head->dot == too_large_for_disk_ ? store.has_room() : store.has_reserve();
+  return may_find_room ? std::nullopt : std::optional(false);
+}
+
+bool IncomingUpdates::enter(const Entry& entry) {
+  Partition& partition = term_.partition;
+  has_deferred_ = false;
+  if (!term_.may_enter()) return false;
+  if (try_plain_add(entry)) return true;
+  if (const std::optional<bool> certain = judge_without_decoding(entry)) return *certain;
+  auto delta = partition.decode(entry.delta);
+  if (!delta) return true;  // The update is broken for good, and the sender's log says why.
+  // A sync does not wait for drafts. They are dropped when the sync has ended.
+  if (!partition.staging.is_merging() && waits_.defers_arrival(delta->key)) {
+    has_deferred_ = !waits_.is_in_transaction(delta->key);
+    return false;
+  }
+  has_deferred_ = partition.data().is_half_merged(delta->key);
+  if (has_deferred_) return false;
+  Entry in = entry;
+  in.stamp = term_.next_stamp();
+  in.epoch = in.verdict == Verdict::none ? Epoch{} : term_.epoch;
+  // This process may have written the hint before it erased its copy of the partition.
+  if (entry.epoch == kLoneEpoch && term_.epoch.made(delta->dot())) in.epoch = kLoneEpoch;
+  if (entry.pending()) {
+    if (partition.conditional.waits(delta->dot())) return true;
+    term_.verdicts.judge_late(in, *delta);
+  }
+  const Merged merged = commit({delta->key, delta->dot(), in, &*delta});
+  if (merged == Merged::merged && entry.pending() && in.verdict == Verdict::superseded)
+    ++term_.work.counted.superseded;
+  if (merged == Merged::merged && delta->fold) unsynced_floors_[delta->dot()] = delta->fold->floors;
+  if (merged == Merged::no_room && entry.delta.size() >= LargeUpdates::kBytesMin &&
+      !crdt::only_removes(*delta))
+    too_large_for_disk_ = delta->dot();
+  return merged == Merged::merged || merged == Merged::known || merged == Merged::broken;
+}
+
+// -- Hints
+
+// A hint with an epoch of its own is a filler, which stands for an update that its replica has dropped or
+// changed. If any replica had the update itself, two different updates would share a dot. A filler therefore
+// needs the promises of all replicas, which report what they have.
+void IncomingUpdates::take_hint(const Entry& hint) {
+  const auto head = crdt::decode_head(hint.delta);
+  if (!head || term_.partition.data().clock().contains(head->dot)) return;
+  const bool may_fill = term_.epoch >= hint.epoch && !term_.partition.conditional.waits(head->dot) &&
+                        (term_.quorum.has_all_promises() || canary(Canary::filler_by_some));
+  if (hint.epoch != kLoneEpoch && !may_fill) return;
+  if (hint.weak()) return take_increment(hint);
+  enter(Entry{{}, hint.request_id, hint.delta, kLoneEpoch});
+}
+
+// Replicas may end up with the increment in both forms, with and without the added baseline. They agree all
+// the same, provided that the delete of that baseline is committed.
+void IncomingUpdates::take_increment(const Entry& hint) {
+  Partition& partition = term_.partition;
+  auto delta = crdt::decode_update(hint.delta);
+  if (!delta || !partition.data().ready(*delta) || partition.staging.is_merging() ||
+      partition.data().is_half_merged(delta->key))
+    return;
+  auto increment = LateIncrement::of(*delta);
+  Bytes changed;
+  if (increment && increment->contains_deleted(partition.data()) && !canary(Canary::late_total_whole)) {
+    if (partition.commits.uncommitted_of(delta->key) != nullptr || !partition.commits.bulk().empty()) return;
+    increment->exclude_earlier(hint.sum_before);
+    changed = crdt::encode(*delta, term_.node.compatibility.dot_form());
+  }
+  if (term_.is_damaged()) return;
+  enter(Entry{{}, hint.request_id, changed.empty() ? hint.delta : BytesView(changed), kLoneEpoch});
+}
+
+std::optional<HandedOff> IncomingUpdates::take_hints(const Handoff& m) {
+  if (!term_.active || !term_.quorum.reaches()) return std::nullopt;
+  for (const Entry& hint : m.entries) take_hint(hint);
+  if (m.dots.empty()) return std::nullopt;
+  const Partition& partition = term_.partition;
+  HandedOff out{partition.id, m.dots, crdt::minus(m.dots, partition.data().clock())};
+  out.done.intersect(canary(Canary::hint_dropped_early) ? partition.data().clock()
+                                                        : partition.commits.committed());
+  if (m.copies <= term_.quorum.members().w()) return out;
+  crdt::DotSet copied;
+  out.done.each([&](const Dot& dot) {
+    if (term_.quorum.has_copies(dot, m.copies)) copied.insert(dot);
+    return true;
+  });
+  out.done = std::move(copied);
+  return out;
+}
+
+}  // namespace atolldb::region

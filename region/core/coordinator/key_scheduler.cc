@@ -1,0 +1,358 @@
+#include "region/core/coordinator/key_scheduler.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "region/core/coordinator/watch_tokens.h"
+#include "region/core/operations/reads.h"
+
+namespace atolldb::region {
+
+namespace {
+// A turn of a transaction has this many steps for each row that the node clears at once: about 10 ms in all.
+// Simulated nodes that clear in small steps therefore pause small transactions, too.
+constexpr uint64_t kStepsOfTurnByRow = 3'000;
+// Only the first turn is that long, so that small transactions need not pause and can share an update. Every
+// request of another key waits for a turn, so the turns of a large transaction are this much shorter.
+constexpr uint64_t kShortTurnsInTurn = 10;
+// A draft is large if it has changed this many rows for each row that the node clears at once, or has this
+// many bytes of replies. A node lets the large drafts of only one transaction grow, which bounds their
+// memory.
+constexpr size_t kRowsOfLargeDraftByRow = 130, kReplyBytesOfLargeDraft = 64U << 20;
+// The open drafts of a node may be made of requests of so many bytes.
+constexpr size_t kOpenDraftBytesMax = 256U << 20;
+// Other keys get dots while a transaction pauses. Its provisional dots lie this far ahead of theirs.
+constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
+// Every replica merges and logs the rows that a script writes. A long script that writes more rows than this
+// therefore delays the clients of all replicas, and rests longer for each follower.
+constexpr size_t kFewRows = 16;
+constexpr uint32_t kRestsForFollower = 3;  // This was found with the kind "fields" of tests/bench/scripts.py.
+// A turn that runs no script counts as so long. The key gets its next turn a millisecond later.
+constexpr Duration kTurnWithoutScript = Duration::micros(250);
+
+constexpr const char* kHoldHasEnded =
+    "the transaction has lost its hold on the key: its earlier commands on the key have taken effect, and "
+    "this command has not";
+constexpr const char* kDraftWasLost =
+    "the command has lost its hold on one of its keys, and nothing was done to that key; try again";
+constexpr const char* kOlderSender =
+    "a transaction with a command on several keys needs the same version on all nodes of the region, and "
+    "nothing was done; finish the upgrade";
+
+uint64_t steps_of_turn(const NodeState& node, bool is_short) {
+  return kStepsOfTurnByRow *
+         std::max<uint64_t>(1, node.clears.at_once_max / (is_short ? kShortTurnsInTurn : 1));
+}
+}  // namespace
+
+// A batch together with what it takes to resume it later.
+struct KeyBatch {
+  KeyBatch(Term& term, const Request& first, const KeyDraft::Setting& setting)
+      : batch(term.partition.data(), first.key, setting, *term.node.host.interpreter),
+        name(name_of_transaction(first)),
+        syncs(term.syncs),
+        node_bytes_(term.work.load.open_draft_bytes) {}
+  ~KeyBatch() { node_bytes_ -= bytes_; }
+  KeyBatch(const KeyBatch&) = delete;
+  KeyBatch& operator=(const KeyBatch&) = delete;
+
+  // Records a part of the transaction. Returns false if the node's open drafts have become too large.
+  bool add_part(const Request& part) {
+    parts += part.value.empty() ? 0 : 1;
+    bytes_ += part.value.size();
+    return (node_bytes_ += part.value.size()) <= kOpenDraftBytesMax;
+  }
+  // The batch is about to outlast its turn. Requires: the replica has the batch's time.
+  void note_expiry(crdt::Replica& data, KeyView key) {
+    if (!expires_ms) expires_ms = data.dated() ? data.life(key).until_ms : crdt::kNever;
+  }
+
+  Batch batch;
+  const Bytes name;      // of the transaction
+  const uint64_t syncs;  // This was Term::syncs when the batch began.
+  // This is the key's expiry time. It is looked up only if the batch outlasts its first turn.
+  std::optional<uint64_t> expires_ms;
+  // So many earlier requests have run commands on the open draft. A draft with parts cannot begin again.
+  uint32_t parts = 0;
+
+ private:
+  size_t& node_bytes_;
+  size_t bytes_ = 0;
+};
+
+KeyScheduler::KeyScheduler(Term& term, ReadPath& reads, WritePath& writes, KeyWaits::Execute execute)
+    : term_(term),
+      reads_(reads),
+      writes_(writes),
+      execute_(std::move(execute)),
+      waits_(term.node, term.work, term.partition, term.quorum, term.verdicts, term.replies),
+      snapshot_reads_(term.node, term.work, term.partition, term.replies) {}
+
+// -- When batches run
+
+bool KeyScheduler::take(const Request& request, const ReplyTo& to, Instant deadline) {
+  if (!waits_.hold(request, to, deadline, reads_.is_stale(request))) return false;
+  if (runs_on_draft(request.op)) run_due();
+  return true;
+}
+
+void KeyScheduler::run_ready() {
+  waits_.run(execute_);
+  run_due();
+}
+
+void KeyScheduler::run_released() {
+  waits_.run_released(execute_);
+  run_due();
+}
+
+void KeyScheduler::run_due() {
+  while (const std::optional<Key> key = waits_.take_due()) {
+    run_batch(*key, false);
+    waits_.run_released(execute_);
+  }
+}
+
+void KeyScheduler::take_turn(const ScriptTurns::Turn& turn) {
+  if (!term_.active) return;
+  if (turn.reads_snapshot) return read_snapshot(turn.key);
+  const KeyWaits::Waiter* first = waits_.next_ready(turn.key);
+  if (first != nullptr && !runs_script(first->request.op)) term_.work.scripts.spend(kTurnWithoutScript);
+  run_batch(turn.key, true);
+  run_ready();
+}
+
+void KeyScheduler::expire(Errc code, const char* why, Instant due) {
+  waits_.expire(code, why, due);
+  snapshot_reads_.expire(
+      code, code == Errc::timeout ? "the request timed out during large reads of its key" : why, due);
+}
+
+// -- One batch
+
+// Runs or resumes the key's first request, lets the requests behind it share the draft, and commits the
+// draft.
+void KeyScheduler::run_batch(const Key& key, bool has_turn) {
+  KeyWaits::Waiter* first = waits_.next_ready(key);
+  if (first == nullptr || !runs_on_draft(first->request.op) || (runs_script(first->request.op) && !has_turn))
+    return waits_.end_turn(key);
+  // Replicas or a checkpoint may have to catch up first. On a full disk, a draft may still remove.
+  const storage::Store& store = term_.node.store;
+  if (!term_.may_enter() || (!store.has_room() && !store.disk_full(storage::Room::plenty))) {
+    if (runs_script(first->request.op)) term_.work.scripts.spend(kTurnWithoutScript);
+    return waits_.pause(key);
+  }
+  const auto fail = [&](const Error& error) {
+    waits_.refuse(waits_.take_first(key), error);
+    waits_.end_turn(key);
+  };
+  const std::shared_ptr<KeyBatch> paused = first->batch;
+  if (const Status begun = begin_or_resume(*first); !begun) return fail(begun.error());
+  const std::shared_ptr<KeyBatch> open = first->batch;
+  Batch& batch = open->batch;
+  // The watch is checked whenever the request begins, and not while it merely goes on.
+  if (open != paused && is_transaction(first->request.op) && !watch_token_of(first->request).empty() &&
+      !watch_holds(term_, first->request)) {
+    term_.replies.send(waits_.take_first(key).to, Response{});
+    return waits_.end_turn(key);
+  }
+  if (!try_grow(open)) return pause(key, *open);
+  const bool may_leave_queue = snapshot_reads_.takes(first->request);
+  uint64_t steps_left = steps_of_turn(term_.node, may_leave_queue || open == paused);
+  auto ran = run_request(batch, first->request, steps_left);
+  if (!ran) return fail(ran.error());
+  if (!term_.work.kept_replies.has_room_for(first->request, batch.reply_bytes()))
+    return fail({Errc::busy, kNoRoomToKeepReplies});
+  if (ran->progress == Batch::Progress::paused) {
+    if (!may_leave_queue) return pause(key, *open);
+    snapshot_reads_.add(waits_.take_first(key));
+    return waits_.end_turn(key);
+  }
+  std::vector<Finished> finished;
+  finished.push_back({waits_.take_first(key), std::move(ran->response), ran->wrote});
+  if (stays_open(finished.front().waiter.request)) {
+    keep_open(std::move(finished.front()), open);
+    return waits_.end_turn(key);
+  }
+  // The time of a draft that has outlasted a turn is too old for the requests that have come meanwhile.
+  for (const KeyWaits::Waiter* next = nullptr; !open->expires_ms && steps_left > 0;) {
+    const Request& last = finished.back().waiter.request;
+    if (has_flag(last, TransactionFlag::goes_on)) break;
+    if (next = waits_.next_ready(key); next == nullptr || !may_follow(last, *next, batch)) break;
+    ran = run_request(batch, next->request, steps_left);
+    if (!ran || ran->progress != Batch::Progress::ended) break;
+    finished.push_back({waits_.take_first(key), std::move(ran->response), ran->wrote});
+  }
+  const Request& last = finished.back().waiter.request;
+  if (has_flag(last, TransactionFlag::goes_on)) waits_.begin_hold(last, nullptr);
+  const bool ran_scripts = runs_script(last.op);
+  term_.partition.data().note_passed(batch.draft().passed());
+  std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot());
+  // The next batch waits for the commit of this one's update. Without an update, it would run in this event.
+  const bool yields = !update && batch.is_full() && is_batched(last.op);
+  finish(std::move(finished), std::move(update));
+  if (ran_scripts) term_.work.scripts.spend_until(term_.node.host.interpreter->time_used());
+  yields ? waits_.pause(key) : waits_.end_turn(key);
+}
+
+// Gives the waiter a batch, and the replica that batch's time.
+//
+// A draft is outdated if a sync may have changed its key, or if the key has expired. Other regions may remove
+// the key from then on, although the draft may be about to extend its TTL.
+Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
+  const Request& request = first.request;
+  const bool continues = has_flag(request, TransactionFlag::continues);
+  if (first.batch == nullptr) {
+    if (term_.work.out.refused_forwards().overtakes(first.to)) return {Errc::unavailable, kWouldOvertake};
+    // A lone command of an earlier version runs without a transaction after Errc::refused.
+    if (has_flag(request, TransactionFlag::uncommitted) && !stays_open(request))
+      return {is_yielding(request) ? Errc::refused : Errc::busy, kOlderSender};
+    const bool is_holder = waits_.is_holder(request);
+    const bool is_held_by_other = !is_holder && waits_.is_held(request.key) && !reads_key(request.op);
+    if ((continues && !is_holder) || is_held_by_other)
+      return {Errc::busy,
+              stays_open(request) || request.value.empty() || !continues ? kDraftWasLost : kHoldHasEnded};
+    if (is_holder) first.batch = waits_.end_hold(request.key);
+    if (!continues) first.batch = nullptr;
+    // A delayed request of an earlier attempt may have dropped the draft, or added a part to it.
+    const bool only_renews = stays_open(request) && request.value.empty() && parts_before(request) == 0;
+    if (!only_renews && parts_before(request) != (first.batch ? first.batch->parts : 0))
+      return {Errc::busy, kDraftWasLost};
+  }
+  term_.raise_to_seen(request);
+  const crdt::Hlc stamp = term_.next_stamp();
+  if (KeyBatch* open = first.batch.get()) {
+    if (open->syncs == term_.syncs && stamp.wall_ms() < open->expires_ms.value_or(crdt::kNever)) {
+      term_.partition.data().set_time(open->batch.draft().stamp().wall_ms());
+      return ok();
+    }
+    if (open->parts > 0) return {Errc::busy, kDraftWasLost};
+  }
+  term_.partition.data().set_time(stamp.wall_ms());
+  KeyDraft::Setting setting{term_.next_dot(), stamp, term_.node.compatibility.dot_sharing()};
+  if (is_transaction(request.op)) setting.first_dot.counter += kProvisionalAhead;
+  if (is_batched(request.op)) setting.direct = &term_.partition.data();
+  first.batch = std::make_shared<KeyBatch>(term_, request, setting);
+  return ok();
+}
+
+// Returns false if the draft is large and has to wait for a large draft of another transaction.
+bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
+  const size_t rows_max = kRowsOfLargeDraftByRow * std::max<size_t>(1, term_.node.clears.at_once_max);
+  if (open->batch.draft().rows_changed() <= rows_max && open->batch.reply_bytes() <= kReplyBytesOfLargeDraft)
+    return true;
+  if (term_.work.large_draft.expired()) term_.work.large_draft = open;
+  const std::shared_ptr<const KeyBatch> growing = term_.work.large_draft.lock();
+  return growing == open || (!open->name.empty() && growing->name == open->name);
+}
+
+// Runs one request on the draft, and charges the node's share of time for its scripts.
+Result<Batch::Ran> KeyScheduler::run_request(Batch& batch, const Request& request, uint64_t& steps_left) {
+  Work& work = term_.work;
+  auto ran = batch.run(request, is_batched(request.op) ? 0 : work.prng.next(), steps_left);
+  const uint64_t steps = batch.take_script_steps();
+  if (runs_script(request.op)) {
+    const Interpreter& interpreter = *term_.node.host.interpreter;
+    const bool writes_many = batch.draft().rows_changed() > kFewRows;
+    work.scripts.spend_until(interpreter.time_used(), steps);
+    work.scripts.note_length(request, steps, interpreter.steps_max(), term_.now(),
+                             writes_many ? 1 + kRestsForFollower * (term_.quorum.members().n() - 1) : 1);
+  } else if (is_transaction(request.op)) {
+    work.scripts.spend(ScriptBudget::kStep * static_cast<int64_t>(steps));
+  }
+  // The watch of a later transaction must fail although this write is not committed yet.
+  if (ran && ran->wrote && is_transaction(request.op)) work.watches.note_change(request.key, term_.now());
+  return ran;
+}
+
+// Returns whether `next` may share the update of `last`. On a full disk, each request is a batch of its own,
+// because it may only remove. So is a request whose session has seen a later time than the draft's.
+bool KeyScheduler::may_follow(const Request& last, const KeyWaits::Waiter& next, Batch& batch) const {
+  const Request& request = next.request;
+  const auto is_later = [&](const SeenIn& seen) {
+    return crdt::Hlc{seen.stamp}.wall_ms() > batch.draft().stamp().wall_ms();
+  };
+  if (batch.is_full() || !term_.node.store.has_room() || std::ranges::any_of(request.seen, is_later) ||
+      term_.work.out.refused_forwards().overtakes(next.to))
+    return false;
+  if (is_batched(last.op)) return is_batched(request.op);
+  if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
+  if (runs_script(last.op)) return runs_script(request.op) && term_.work.scripts.has_time(term_.now());
+  return is_transaction(request.op) && !request.passes_holds &&
+         !has_flag(request, TransactionFlag::uncommitted) && !term_.work.kept_replies.is_full() &&
+         (watch_token_of(request).empty() || watch_holds(term_, request));
+}
+
+void KeyScheduler::pause(const Key& key, KeyBatch& open) {
+  open.note_expiry(term_.partition.data(), key);
+  term_.work.large_updates.note(term_.now(), open.batch.draft().rows_changed());
+  waits_.pause(key);
+}
+
+// Ends a part of a transaction whose draft stays open. The part fails if a full disk would refuse its writes,
+// so that the transaction does not remove a member from one key and then fail to add it to this one.
+void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open) {
+  const Request& request = part.waiter.request;
+  KeyDraft& draft = open->batch.draft();
+  // Only the first commands are answered like a read. The hold keeps the key as they have found it.
+  const bool needs_confirming = open->parts == 0 && !request.value.empty();
+  if (!open->add_part(request))
+    return waits_.refuse(part.waiter,
+                         {Errc::busy, "the open transactions of this node are too large; try again soon"});
+  if (!term_.node.store.has_room())
+    if (const auto update = draft.take_update(term_.next_dot()); update && !crdt::only_removes(*update))
+      return waits_.refuse(part.waiter, {Errc::full, writes_.why_no_room()});
+  open->note_expiry(term_.partition.data(), request.key);
+  waits_.begin_hold(request, open);
+  term_.partition.data().note_passed(draft.passed());
+  if (!needs_confirming && !term_.is_damaged()) {
+    term_.work.kept_replies.keep_rest(request, part.response, term_.work.prng, term_.now());
+    return term_.replies.send(part.waiter.to, std::move(part.response));
+  }
+  std::vector<Finished> one;
+  one.push_back(std::move(part));
+  finish(std::move(one), std::nullopt);
+}
+
+// Commits a batch's update, and answers its requests. A request that has only read waits for the update, too,
+// because it may have seen the writes of the others.
+void KeyScheduler::finish(std::vector<Finished>&& all, std::optional<crdt::Delta>&& update) {
+  const auto refuse_all = [&](const Error& error) {
+    for (const Finished& one : all) waits_.refuse(one.waiter, error);
+  };
+  if (term_.is_damaged()) return refuse_all({Errc::unavailable, kBeingRepaired});
+  const Result<Bytes> encoded = update ? writes_.encode(*update) : Result<Bytes>(Bytes());
+  if (!encoded) return refuse_all(encoded.error());
+  std::vector<PendingAnswer> answers;
+  answers.reserve(update ? all.size() : 0);
+  for (auto& [waiter, response, wrote] : all) {
+    const Request& request = waiter.request;
+    if (!wrote) reads_.mark_if_behind(request, response);
+    if (is_transaction(request.op))
+      term_.work.kept_replies.keep_rest(request, response, term_.work.prng, term_.now());
+    if (!update) {
+      reads_.answer(request, waiter.to, waiter.deadline, std::move(response));
+      continue;
+    }
+    PendingAnswer& answer =
+        answers.emplace_back(writes_.answer_to(request, waiter.to, waiter.deadline, std::move(response)));
+    if (answer.write = wrote; !wrote) answer.copies = 0;
+  }
+  if (!update) return;
+  if (const Status committed = writes_.commit_draft(*update, *encoded, answers); !committed)
+    refuse_all(committed.error());
+}
+
+void KeyScheduler::read_snapshot(const Key& key) {
+  std::optional<SnapshotReads::Ended> ended = snapshot_reads_.run(
+      key, term_.next_stamp(), steps_of_turn(term_.node, true), !waits_.blocks_reads(key));
+  term_.work.scripts.spend(ScriptTurns::kAtOnce);  // This ends the present iteration of the event loop.
+  if (!ended) return;
+  if (ended->response.outcome != Outcome::done)
+    return term_.replies.send(ended->waiter.to, std::move(ended->response));
+  std::vector<Finished> one;
+  one.push_back({std::move(ended->waiter), std::move(ended->response)});
+  finish(std::move(one), std::nullopt);
+}
+
+}  // namespace atolldb::region

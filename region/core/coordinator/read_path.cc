@@ -1,0 +1,62 @@
+#include "region/core/coordinator/read_path.h"
+
+#include "crdt/base/canary.h"
+
+namespace atolldb::region {
+
+// Only a quorum can tell whether a replica has all that a session has seen in this region. A session
+// therefore gets an answer from one replica only if it accepts stale data.
+bool ReadPath::is_stale(const Request& request) const {
+  return request.r != 0 && reads_key(request.op) && info_of(request.op).site != OpSite::coordinator &&
+         request.r < term_.quorum.members().r() &&
+         (request.seen.empty() || request.on_behind == OnBehind::stale);
+}
+
+void ReadPath::mark_if_behind(const Request& request, Response& response) const {
+  if (request.seen.empty() || response.outcome != Outcome::done) return;
+  response.behind = sessions_.behind(request);
+  if (response.behind) response.stale = true;
+}
+
+// Returns whether the promise that came with a forwarded read is all the confirmation that it needs (rule
+// 37).
+bool ReadPath::is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const {
+  const bool is_promised = to.promised_epoch == term_.epoch.number ||
+                           (to.token != 0 && canary(Canary::promise_of_any_epoch_confirms));
+  const Peer* sender = is_promised ? term_.node.peers.find(to.via) : nullptr;
+  return sender != nullptr && sender->random == to.process && sender->start == to.promised_in_start &&
+         term_.quorum.is_confirmed_by(to.via, r);
+}
+
+// The answer also shows that the conditional writes which the election has missed did not happen. All R
+// replicas therefore log that the epoch has entered (rule 12).
+void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response) {
+  if (is_stale(request)) {
+    response.stale = true;
+    return term_.replies.send_uncommitted(request, to, std::move(response));
+  }
+  const Partition& partition = term_.partition;
+  PendingAnswer answer = answers_.make(request, to, deadline, std::move(response));
+  if (to.weak && weak_.answer_without_update(request, answer)) return;
+  if (!partition.epochs.has_logged_entered(term_.epoch)) log_entered_();
+  if (!canary(Canary::read_before_entered) && !verdicts_are_faulty()) answer.entered = term_.epoch;
+  answer.r = request.r;
+  if (canary(Canary::promise_confirms_later_reads) && is_confirmed_by_sender(to, answer.r))
+    term_.quorum.find(to.via)->stands_round = UINT64_MAX;
+  const bool is_confirmed =
+      is_confirmed_by_sender(to, answer.r) && !PendingAnswers::is_paced(answer.response);
+  answer.confirm =
+      term_.quorum.needs_confirming(answer.r) && !is_confirmed && !canary(Canary::read_without_confirming);
+  answers_.await_key(answer, partition.commits.uncommitted_of(request.key));
+  answer.of_all_keys = has_trait(request.op, op_table::kReadsPartition);
+  if (const uint64_t passed = partition.data().passed(); passed > 0 && !canary(Canary::expired_not_raised)) {
+    answer.raised = crdt::Hlc::from_wall(passed);
+    if (watermarks_.latest() < answer.raised) watermarks_.want(answer.raised, false);
+  }
+  if (canary(Canary::read_before_settled) ||
+      (canary(Canary::delete_not_waited_for) && !answer.response.found))
+    answer.of_key.reset();
+  answers_.add(std::move(answer));
+}
+
+}  // namespace atolldb::region

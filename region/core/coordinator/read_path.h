@@ -1,0 +1,45 @@
+#pragma once
+// Answers the requests that have changed nothing (rule 8 of docs/internals/replication.md). A failed
+// condition or an empty pop reveals the key as much as a GET does, so every such reply passes through
+// answer().
+
+#include <functional>
+#include <utility>
+
+#include "region/core/coordinator/session_waits.h"
+#include "region/core/coordinator/weak_writes.h"
+#include "region/core/quorum/watermarks.h"
+
+namespace atolldb::region {
+
+class ReadPath {
+ public:
+  // `log_entered` makes this replica log that the epoch has entered.
+  ReadPath(Term& term, PendingAnswers& answers, WeakWrites& weak, const SessionWaits& sessions,
+           Watermarks& watermarks, std::function<void()> log_entered)
+      : term_(term),
+        answers_(answers),
+        weak_(weak),
+        sessions_(sessions),
+        watermarks_(watermarks),
+        log_entered_(std::move(log_entered)) {}
+
+  // Returns whether a read asks for fewer than R replicas, so that this replica answers it alone.
+  bool is_stale(const Request& request) const;
+  // Marks the response as stale if the request's session has chosen not to wait for another region.
+  void mark_if_behind(const Request& request, Response& response) const;
+  // Sends the response once all updates of the key are committed, and R-1 replicas have confirmed the epoch.
+  void answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response);
+
+ private:
+  bool is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const;
+
+  Term& term_;
+  PendingAnswers& answers_;
+  WeakWrites& weak_;
+  const SessionWaits& sessions_;
+  Watermarks& watermarks_;
+  const std::function<void()> log_entered_;
+};
+
+}  // namespace atolldb::region

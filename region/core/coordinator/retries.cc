@@ -1,0 +1,103 @@
+#include "region/core/coordinator/retries.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "crdt/causality/floors.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr uint64_t kIdAheadMaxMs = 24 * 3'600'000;  // No reply can have named a time that is further ahead.
+constexpr const char* kIdIsForgotten = "the request id is older than the ids that this node retains";
+
+// A request id may have outlasted its increment, on an outdated disk or in an abandoned sync.
+bool may_be_filler(const Partition& partition, const Dot& dot) {
+  return crdt::is_beneath_floor(partition.data().clock(), dot.actor) && !canary(Canary::filler_was_counted);
+}
+
+// Returns whether every replica has reported what it has, and none has lost anything since the id was made.
+bool nobody_else_can_bring(const Term& term, const RequestId& id) {
+  if (id.epoch == term.epoch) return true;
+  uint64_t lost_epoch = term.partition.request_ids.lost_epoch();
+  for (const Follower& follower : term.quorum.followers())
+    lost_epoch = std::max(lost_epoch, follower.lost_epoch);
+  return id.epoch < term.epoch && term.quorum.has_all_promises() && id.epoch.number > lost_epoch;
+}
+
+// Returns whether a replica that has left the ring may hand off an earlier attempt of this increment (rule
+// 41). That can happen long after the request id is forgotten, so the retry must not run.
+bool may_have_left_the_ring(const Term& term, const Request& retry, const RequestId& id) {
+  if (stage_of(id.epoch) == stage_of(term.epoch) || canary(Canary::weak_retry_in_new_ring)) return false;
+  if (write_quorum(retry) != 0) return write_quorum(retry) == 1;
+  const NodeState& node = term.node;
+  const auto acknowledges_alone = [&node](const topology::Topology& file) {
+    if (!topology::has_region(file, node.region)) return false;
+    const topology::Region& home = file.region(node.region);
+    return home.w == 1 && home.r < home.n;
+  };
+  return acknowledges_alone(node.topology) ||
+         (node.revision.moves() && acknowledges_alone(node.revision.other));
+}
+
+IdDecision refuse_id(Outcome outcome, Errc code, const char* message) {
+  Response response = rejected(code, message);
+  response.outcome = outcome;
+  return {.refusal = std::move(response)};
+}
+}  // namespace
+
+bool can_tell(const Term& term, const RequestId& id) {
+  const Partition& partition = term.partition;
+  if (const auto dot = partition.request_ids.find(RequestIds::encode(id)))
+    return partition.data().clock().contains(*dot) && !may_be_filler(partition, *dot);
+  return id.made_ms > partition.request_ids.forgotten_ms() && nobody_else_can_bring(term, id);
+}
+
+// A first attempt was sent only once and has arrived here, so it has certainly not run anywhere else. A retry
+// may have predecessors anywhere.
+IdDecision decide_by_id(const Term& term, const Request& request, BytesView encoded_id) {
+  if (!request.id || !takes_request_id(request.op))
+    return refuse_id(Outcome::rejected, Errc::invalid, "only increments take a request id");
+  const RequestId& id = *request.id;
+  const Partition& partition = term.partition;
+  const bool is_first = request.attempt <= 1;
+  const Outcome if_unsure = is_first ? Outcome::rejected : Outcome::unknown;
+  // A client numbers the regions by its own file, which does not show the places of removed regions.
+  const RegionId named = term.node.region_of(id.epoch.node);
+  const RegionId origin = named == topology::kNoRegion ? id.region : named;
+  if (origin != term.node.region && !canary(Canary::request_id_of_elsewhere))
+    return refuse_id(
+        if_unsure, Errc::behind,
+        "the request id was made in another region: only that region can tell whether it was counted");
+  if (const auto dot = partition.request_ids.find(encoded_id)) {
+    if (!partition.data().clock().contains(*dot))  // A sync has brought the id, but not yet its increment.
+      return refuse_id(Outcome::unknown, Errc::unavailable,
+                       "the increment was counted, and this replica is still fetching it: try again soon");
+    if (may_be_filler(partition, *dot)) return refuse_id(Outcome::unknown, Errc::behind, kIdIsForgotten);
+    return {.counted = dot};
+  }
+  if (id.made_ms > term.replies.present_ms() + kIdAheadMaxMs)
+    return refuse_id(Outcome::rejected, Errc::invalid,
+                     "the request id contains a timestamp that no node of this region has issued");
+  if (id.made_ms <= partition.request_ids.forgotten_ms())
+    return refuse_id(if_unsure, Errc::behind, kIdIsForgotten);
+  if (id.epoch == term.epoch || (!term.active && canary(Canary::lone_id_of_any_epoch))) return {};
+  if (is_first)
+    return refuse_id(Outcome::rejected, Errc::behind,
+                     "the partition has a new coordinator: make a new request id");
+  if (canary(Canary::retry_runs_early)) return {};
+  if (!nobody_else_can_bring(term, id))
+    return refuse_id(
+        Outcome::unknown, Errc::unavailable,
+        "not every replica has reported since the request id was made: whether it was counted is "
+        "not known yet");
+  if (may_have_left_the_ring(term, request, id))
+    return refuse_id(
+        Outcome::unknown, Errc::unavailable,
+        "the key's replicas have changed since the first attempt: a former replica may have counted "
+        "the increment with W = 1, and would then hand it off");
+  return {};
+}
+
+}  // namespace atolldb::region

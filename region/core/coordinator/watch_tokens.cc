@@ -1,0 +1,68 @@
+#include "region/core/coordinator/watch_tokens.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/big_endian.h"
+#include "crdt/base/canary.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr size_t kClaimantBytesMax = 32;
+
+// Returns when a read of the key may next change without a write. After concurrent writes in several regions,
+// single members, fields or increments can expire before the time that TTL reports.
+uint64_t first_expiry(crdt::Replica& data, KeyView key, const Dot& next) {
+  if (!data.dated()) return crdt::kNever;
+  const crdt::Replica::Life life = data.life(key);
+  // The removal is only computed, and never merged.
+  return life.present ? std::min(life.until_ms, data.remove_expired(key, next).next_ms) : crdt::kNever;
+}
+
+Bytes watch_token(const Term& term, uint64_t version, uint64_t expires_ms) {
+  Bytes token;
+  const Epoch& epoch = term.epoch;
+  for (const uint64_t number :
+       {version, expires_ms, term.syncs, epoch.number, uint64_t{raw(epoch.node)} << 32 | epoch.start})
+    append_big_endian(token, number);
+  return token;
+}
+}  // namespace
+
+bool watch_holds(const Term& term, const Request& request) {
+  const BytesView token = watch_token_of(request);
+  if (token.size() < 2 * sizeof(uint64_t)) return false;
+  const uint64_t version = read_big_endian(token.substr(0, sizeof(uint64_t)));
+  const uint64_t expires_ms = read_big_endian(token.substr(sizeof(uint64_t), sizeof(uint64_t)));
+  if (token != watch_token(term, version, expires_ms)) return canary(Canary::watch_survives_takeover);
+  return term.partition.data().time() < expires_ms &&
+         term.work.watches.holds(request.key, version, name_of_transaction(request), term.now());
+}
+
+// A new watch is answered like a read. Otherwise the client's next read could reach an earlier coordinator,
+// and show an older value than the one that the watch protects. The answer that a watch holds needs the
+// replicas' confirmation, too. The other answers promise nothing.
+void answer_watch(Term& term, ReadPath& reads, const Request& request, const ReplyTo& to, Instant deadline) {
+  const BytesView claimant = name_of_transaction(request);
+  const std::optional<WatchAction> action = watch_action_of(request);
+  if (!action || claimant.size() > kClaimantBytesMax)
+    return term.replies.reject(to, Errc::invalid,
+                               "a watch has an action from 0 to 3, and a claim's name at most 32 bytes");
+  Watches& watches = term.work.watches;
+  term.partition.tell_time();
+  Response response;
+  if (action == WatchAction::begin)
+    response.value = watch_token(term, watches.begin(request.key, term.now()),
+                                 first_expiry(term.partition.data(), request.key, term.next_dot()));
+  else if (action == WatchAction::release)
+    watches.release(request.key, claimant);
+  else
+    response.found = watch_holds(term, request);
+  if (action == WatchAction::begin ? canary(Canary::watch_on_unsettled_rows) : !response.found)
+    return term.replies.send(to, std::move(response));
+  if (action == WatchAction::claim) watches.claim(request.key, claimant, term.now());
+  reads.answer(request, to, deadline, std::move(response));
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,131 @@
+#include "region/core/coordinator/weak_writes.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "region/core/replica/predecessors.h"
+
+namespace atolldb::region {
+
+namespace {
+// A sloppy write whose replicas have not acknowledged it by then goes to stand-ins, too.
+constexpr Duration kReplicasPatience = Duration::millis(500);
+}  // namespace
+
+// A replica that is leaving would have to hand its weak writes off at once.
+bool may_keep_weak_writes(const NodeState& node, PartitionId partition, const Members& members) {
+  const auto counts = [&](const RingMembers& ring) { return ring.counts(node.self); };
+  return node.compatibility.allows(Feature::weak_quorums) && node.step == topology::RegionStep::serving &&
+         node.rings.target(partition).has(node.self) && std::ranges::all_of(members.rings(), counts);
+}
+
+bool WeakWrites::is_closed() const {
+  return (!term_.active || !term_.verdicts.all_held()) && !canary(Canary::lone_write_enters_epoch);
+}
+
+uint32_t WeakWrites::copies(const Request& request) const {
+  if (!is_sloppy(request)) return 1;
+  return write_quorum(request) != 0 ? write_quorum(request) : term_.quorum.members().w();
+}
+
+Acked WeakWrites::acked_by(const Request& request) const {
+  if (!are_allowed()) return Acked::by_quorum;
+  if (copies(request) == 1) return Acked::by_own_log;
+  return lacks_quorum_for(request) ? Acked::by_stand_ins : Acked::by_quorum;
+}
+
+// Weak writes leave half of the room for uncommitted updates to ordinary writes and to repairs.
+const char* WeakWrites::why_busy(const Request& request, Acked acked) {
+  if (!term_.has_few_uncommitted(2))
+    return "too many writes wait for the replicas that lack them; start those replicas, or try again soon";
+  if (term_.work.weak_writes_fill_log && lacks_quorum_for(request))
+    return "writes that wait for their replicas fill half of outbox_bytes_max; start those replicas";
+  return acked == Acked::by_stand_ins ? answers_.why_no_hints(term_.partition.id, copies(request)) : nullptr;
+}
+
+// Returns whether the update would be lost with this disk.
+bool WeakWrites::may_be_lost(const Dot& dot) const {
+  return !term_.partition.commits.committed().contains(dot) && !answers_.is_hinted(term_.partition.id, dot);
+}
+
+bool WeakWrites::may_hint(const crdt::Delta& delta) const {
+  return may_enter_any_time(delta) && (!any_predecessor(delta, [this](const Dot& dot) {
+           return may_be_lost(dot);
+         }) || canary(Canary::hint_without_predecessor));
+}
+
+bool WeakWrites::answer_without_update(const Request& request, PendingAnswer& answer) {
+  const Acked acked = acked_by(request);
+  if (acked == Acked::by_quorum) return false;
+  const Commits& commits = term_.partition.commits;
+  const auto of_key = acked == Acked::by_stand_ins ? commits.uncommitted_of(request.key) : nullptr;
+  const auto is_unsafe = [&](const auto& update) {
+    return update.second.of_key == of_key && may_be_lost(update.first);
+  };
+  if (of_key != nullptr && std::ranges::any_of(commits.uncommitted(), is_unsafe))
+    term_.replies.reject(answer.to, Errc::busy, kFollowsUncommitted);
+  else
+    answers_.add(to_weak_answer(std::move(answer)));
+  return true;
+}
+
+bool WeakWrites::answer_update(PendingAnswer& answer) {
+  if (answer.acked == Acked::by_own_log) {
+    term_.partition.note_weak(answer.dot);
+    answers_.add(to_weak_answer(std::move(answer)));
+    return true;
+  }
+  const Backlog& backlog = term_.partition.backlog;
+  answer.logged_at = backlog.at(backlog.end() - 1).at;
+  return answer.acked == Acked::by_stand_ins && hand_to_stand_ins(answer);
+}
+
+// A replica that leaves the ring hands off only the increments of its weak actors.
+bool WeakWrites::answer_retry(const Request& request, PendingAnswer& answer) {
+  Partition& partition = term_.partition;
+  const Dot dot = answer.own.value_or(Dot());
+  const bool is_safe = dot.actor == partition.weak_actor() || partition.commits.committed().contains(dot);
+  if (acked_by(request) != Acked::by_own_log || !is_safe) return false;
+  partition.note_weak(dot);
+  answers_.add(to_weak_answer(std::move(answer)));
+  return true;
+}
+
+// A candidate names neither itself nor its epoch, because ordinary requests should not come to it.
+WeakAnswers::Answer WeakWrites::to_weak_answer(PendingAnswer&& answer) const {
+  if (answer.session && answer.response.outcome == Outcome::done)
+    term_.replies.note_session(answer.response,
+                               answer.stamp == crdt::Hlc{} ? term_.partition.stamp() : answer.stamp);
+  answer.response.node = term_.node.self;
+  if (term_.active) term_.replies.sign(answer.response);
+  return {std::move(answer.to), std::move(answer.response), answer.deadline};
+}
+
+// Returns false if the write cannot be hinted. The answer then waits for the commit.
+bool WeakWrites::hand_to_stand_ins(PendingAnswer& answer) {
+  Partition& partition = term_.partition;
+  const uint32_t disks = std::exchange(answer.sloppy_copies, 0);
+  const auto logged = partition.backlog.read(answer.logged_at);
+  if (!logged) return false;
+  const auto delta = crdt::decode_update(logged->record.delta);
+  if (!delta || !may_hint(*delta)) return false;
+  const Dot dot = answer.dot;
+  partition.note_weak(dot);
+  // The hinting actor's dots form one interval. Those of the ordinary actor would pile up.
+  if (dot.actor != term_.node.hinting_actor())
+    answers_.forget_committed(partition.id, partition.commits.committed());
+  answers_.add_hinted(to_weak_answer(std::move(answer)), partition.id, dot, Bytes(logged->record.delta),
+                      disks);
+  return true;
+}
+
+void WeakWrites::hint_late_writes() {
+  pending_.take_if([this](PendingAnswer& answer) {
+    return answer.sloppy_copies > 1 && term_.now() - answer.since >= kReplicasPatience &&
+           answers_.why_no_hints(term_.partition.id, answer.sloppy_copies) == nullptr &&
+           hand_to_stand_ins(answer);
+  });
+}
+
+}  // namespace atolldb::region

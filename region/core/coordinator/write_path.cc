@@ -1,0 +1,296 @@
+#include "region/core/coordinator/write_path.h"
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/encoding/codec.h"
+#include "region/core/coordinator/retries.h"
+#include "region/core/operations/conditions.h"
+#include "region/core/operations/mutate_expiry.h"
+#include "region/core/operations/mutate_value.h"
+#include "region/core/operations/reads.h"
+#include "region/core/replica/late_increments.h"
+#include "region/core/state/value_share.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr const char* kNoRoom = "this node accepts no writes now: its disk or its memtables are full";
+constexpr const char* kNoSpaceForWrite =
+    "this node's disk has no space for a write of this size; give the disk more space";
+constexpr const char* kReserveOnly =
+    "this node accepts only deletes now: its disk or its memtables are full; delete what is not needed, or "
+    "give the disk more space";
+// An update that is made in one event may change so many rows. A draft has a limit of its own.
+constexpr size_t kPartsMax = 300'000;
+constexpr size_t kUncommittedOfKeyMax = 16'384;
+
+bool follows_expiry(const crdt::Delta& delta) {
+  return std::ranges::any_of(delta.parts, [](const crdt::Part& part) {
+    return std::ranges::any_of(part.live, [](const crdt::Live& l) { return l.renewed_ms != 0; });
+  });
+}
+
+bool has_ttl(const crdt::Delta& delta) {
+  const auto expires = [](const crdt::Live& live) { return live.until_ms != crdt::kNever; };
+  return std::ranges::any_of(delta.parts, [&](const crdt::Part& part) {
+    return !part.timers.empty() || std::ranges::any_of(part.live, expires);
+  });
+}
+
+// Returns whether the node that has forwarded the SET can supply the value itself, and whether that pays.
+bool sender_has_value(const NodeState& node, const Request& request, const ReplyTo& to) {
+  constexpr size_t kOmittedBytesMin = 512;
+  if (to.token == 0 || request.value.size() < kOmittedBytesMin ||
+      !node.compatibility.allows(Feature::omitted_values))
+    return false;
+  const Peer* sender = node.peers.find(to.via);
+  return sender != nullptr && sender->random == to.process;
+}
+
+// Returns the periods in which each other region may have extended a TTL unnoticed.
+std::vector<crdt::Replica::Unheard> unheard_periods(const NodeState& node, const Partition& partition) {
+  std::map<RegionId, Duration> down_for;
+  for (const auto& [number, peer] : node.peers.all()) {
+    if (peer.local) continue;
+    const Duration down = peer.up ? Duration{} : node.peers.down_for(node.now, peer);
+    Duration& shortest = down_for.try_emplace(peer.region, down).first->second;
+    shortest = std::min(shortest, down);
+  }
+  std::vector<crdt::Replica::Unheard> periods;
+  periods.reserve(down_for.size());
+  for (const auto& [region, down] : down_for)
+    periods.push_back({partition.remote.covered_of(region).wall_ms(),
+                       partition.data().time() - static_cast<uint64_t>(down.as_millis())});
+  return periods;
+}
+}  // namespace
+
+// -- Checks before a write
+
+// Returns false if the increment has to run.
+bool WritePath::answer_by_id(const Request& request, const ReplyTo& to, Instant deadline,
+                             BytesView request_id) {
+  IdDecision decision = decide_by_id(term_, request, request_id);
+  if (decision.refusal) term_.replies.send(to, std::move(*decision.refusal));
+  if (!decision.counted) return decision.refusal.has_value();
+  PendingAnswer answer = answers_.make(request, to, deadline, {});
+  answer.write = true;
+  answer.bulk = !term_.partition.commits.bulk().empty();
+  answer.own = decision.counted;
+  if (!to.weak || !weak_.answer_retry(request, answer)) answers_.add(std::move(answer));
+  return true;
+}
+
+// Room may have run out since the router's check. If the memtables are full, the request goes back to the
+// router and waits there. If the disk is full, the client gets an error.
+void WritePath::refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline) {
+  const auto wanted = removes(request) ? storage::Room::reserve : storage::Room::plenty;
+  if (!term_.node.store.disk_full(wanted)) return term_.work.effects.give_back(to, request, deadline);
+  term_.replies.reject(to, Errc::full, why_no_room());
+}
+
+const char* WritePath::why_no_room() const {
+  const storage::Room room = term_.node.store.room();
+  if (room == storage::Room::plenty) return kNoSpaceForWrite;
+  return room == storage::Room::reserve ? kReserveOnly : kNoRoom;
+}
+
+void WritePath::write(const Request& request, const ReplyTo& from, Instant deadline) {
+  const NodeState& node = term_.node;
+  const Bytes request_id = request.id ? RequestIds::encode(*request.id) : Bytes();
+  if (request.id && answer_by_id(request, from, deadline, request_id)) return;
+  if (!(removes(request) ? node.store.has_reserve() : node.store.has_room()))
+    return refuse_for_room(request, from, deadline);
+  ReplyTo sure;  // No earlier attempt was counted, so a refusal from here on means that nothing has happened.
+  if (from.unsure) (sure = from).unsure = false;
+  const ReplyTo& to = from.unsure ? sure : from;
+  auto earlier = term_.partition.commits.uncommitted_of(request.key);
+  if (!term_.has_few_uncommitted() || (earlier != nullptr && earlier->size() >= kUncommittedOfKeyMax))
+    return term_.replies.reject(
+        to, Errc::busy, "too many writes are not acknowledged by enough replicas yet; try again soon");
+  const Acked acked = to.weak ? weak_.acked_by(request) : Acked::by_quorum;
+  if (const char* why = acked != Acked::by_quorum ? weak_.why_busy(request, acked) : nullptr)
+    return term_.replies.reject(to, Errc::busy, why);
+
+  const bool is_weak_increment = acked == Acked::by_own_log && takes_request_id(request.op);
+  const Actor actor = canary(Canary::actor_kept)     ? Actor{node.self, 1, 1}
+                      : is_weak_increment            ? term_.partition.weak_actor()
+                      : acked == Acked::by_stand_ins ? node.hinting_actor()
+                                                     : node.actor();
+  Write write{request,
+              to,
+              deadline,
+              term_.next_dot(actor),
+              term_.next_stamp(),
+              request_id,
+              acked,
+              acked != Acked::by_quorum && weak_.is_closed(),
+              std::move(earlier)};
+  term_.partition.data().set_time(write.stamp.wall_ms());
+  if (!try_plain_set(write) && !try_plain_add(write) && !write_delta(write))
+    refuse_for_room(request, from, deadline);
+}
+
+// -- The three ways to make an update
+
+// Returns false, and changes nothing, if the write needs the general path.
+bool WritePath::try_plain_set(Write& write) {
+  const Request& request = write.request;
+  if (request.op != Op::set || request.expiry.kind != Expiry::Kind::none || is_conditional(request) ||
+      write.acked == Acked::by_stand_ins || write.is_lone || request.value.size() > value_share(term_.node))
+    return false;
+  Bytes delta;
+  auto set =
+      term_.partition.prepare_set(term_.epoch, {request.key, write.dot}, request.value, write.stamp, delta);
+  if (!set) return false;
+  const SetHints hints{.over = set->place.before ? Append::Over::string : Append::Over::nothing,
+                       .replaced = set->place.before.value_or(crdt::Digest()),
+                       .forward = sender_has_value(term_.node, request, write.to) ? &write.to : nullptr,
+                       .value_bytes = request.value.size()};
+  const bool ends_watches = !canary(Canary::watch_misses_plain_set);
+  commit(write, {request.key, write.dot, {write.stamp, {}, delta}, &*set, ends_watches, hints},
+         {.number = 1});
+  return true;
+}
+
+// Returns false, and changes nothing, if the write needs the general path.
+bool WritePath::try_plain_add(Write& write) {
+  const Request& request = write.request;
+  if (request.op != Op::add || write.to.weak || request.expiry.kind != Expiry::Kind::none ||
+      is_conditional(request) || !has_right_arguments(request))
+    return false;
+  int64_t sum = 0;
+  auto add =
+      term_.partition.prepare_add(term_.epoch, {request.key, write.dot}, request.amount, write.stamp, sum);
+  if (!add) return false;
+  const Bytes delta = crdt::counters::encode(*add);
+  commit(write, {request.key, write.dot, {write.stamp, write.request_id, delta}, &*add},
+         {.found = true, .value = std::to_string(sum)});
+  return true;
+}
+
+// This is the general path. Returns false, and sends no answer, if the store has no room.
+bool WritePath::write_delta(Write& write) {
+  const Request& request = write.request;
+  Partition& partition = term_.partition;
+  const auto refuse = [&](const Error& error) {
+    term_.replies.send(write.to, rejected(error));
+    return true;
+  };
+  auto mutation = execute_write(term_.node, partition, request, write.dot, write.stamp);
+  if (term_.is_damaged()) return refuse({Errc::unavailable, kBeingRepaired});
+  if (!mutation || !mutation->delta) {
+    reads_.answer(request, write.to, write.deadline,
+                  mutation ? response_of(request, *mutation) : rejected(mutation.error()));
+    return true;
+  }
+  if (partition.data().dated() || request.expiry.gives_deadline())
+    give_deadline(partition.data(), request, write.stamp, *mutation);
+  crdt::Delta& delta = mutation->update();
+  if (delta.rows() > kPartsMax)
+    return refuse({Errc::too_large, "the update changes " + std::to_string(delta.rows()) +
+                                        " rows, which is too much at once: send it in smaller parts"});
+  const auto bytes = encode(delta);
+  if (!bytes) return refuse(bytes.error());
+  if (write.acked == Acked::by_stand_ins && !weak_.may_hint(delta))
+    return refuse({Errc::busy, kFollowsUncommitted});
+  if (!partition.secure_space(bytes->size())) return refuse({Errc::full, kNoSpaceForWrite});
+
+  Entry entry{write.stamp, write.request_id, *bytes, write.is_lone ? kLoneEpoch : Epoch{}};
+  const bool is_weak_increment = write.acked == Acked::by_own_log && takes_request_id(request.op);
+  const auto increment = is_weak_increment ? LateIncrement::of(delta) : std::nullopt;
+  const Bytes sum_before = increment ? increment->sum_before_at(partition.data()) : Bytes();
+  entry.sum_before = sum_before;
+  if (entry.verdict = verdict_of(request); entry.verdict != Verdict::none)
+    entry.epoch = entry.judged = term_.epoch;
+  const Merged merged =
+      commit(write, {request.key, write.dot, entry, &delta}, response_of(request, *mutation));
+  if (merged == Merged::damaged) return refuse({Errc::unavailable, kBeingRepaired});
+  ensure(merged == Merged::merged || merged == Merged::no_room, "a new delta merges");
+  return merged == Merged::merged;
+}
+
+// Every answer but that of a plain SET reveals the key, and also waits for the key's earlier updates.
+Merged WritePath::commit(Write& write, const Update& update, Response&& response) {
+  PendingAnswer answer = answer_to(write.request, write.to, write.deadline, std::move(response));
+  if (!has_trait(write.request.op, op_table::kBlindReply) && !canary(Canary::sum_before_settled))
+    answers_.await_key(answer, std::move(write.earlier));
+  answer.acked = write.acked;
+  if (write.to.weak && is_sloppy(write.request)) answer.sloppy_copies = weak_.copies(write.request);
+  return committer_.commit(update, {&answer, 1});
+}
+
+PendingAnswer WritePath::answer_to(const Request& request, const ReplyTo& to, Instant deadline,
+                                   Response&& response) const {
+  PendingAnswer answer = answers_.make(request, to, deadline, std::move(response));
+  answer.write = true;
+  if (write_quorum(request) > term_.quorum.members().w()) answer.copies = write_quorum(request);
+  return answer;
+}
+
+// Names the updates that this one has to follow, and keeps the key's conflict journal within its bounds.
+Result<Bytes> WritePath::encode(crdt::Delta& delta) {
+  const NodeState& node = term_.node;
+  Partition& partition = term_.partition;
+  // The router cannot see what a script or a transaction is going to write. It would retry Errc::unavailable.
+  if (!node.compatibility.has_agreed_on(Feature::ordered_types) && needs_ordered_types(delta))
+    return {Errc::version, node.why_not_agreed("sorted sets, lists and decimal increments can be used")};
+  if (!node.compatibility.has_agreed() && has_ttl(delta))
+    return {Errc::version, node.why_not_agreed("keys can have TTLs")};
+  if (Status fits = check_value_share(node, partition.data(), delta); !fits) return fits.error();
+  if (const auto* before = partition.backlog.prune_journalled(delta.key)) delta.after.join(*before);
+  term_.work.counted.conflicts_dropped += partition.data().bound_journal(delta);
+  Bytes bytes = crdt::encode(delta, node.compatibility.dot_form());
+  if (bytes.size() > crdt::kDeltaBytesMax)
+    return {Errc::too_large, "the update has " + std::to_string(bytes.size()) +
+                                 " bytes including the values that it overwrites; at most " +
+                                 std::to_string(crdt::kDeltaBytesMax) +
+                                 " are allowed: send it in smaller parts"};
+  // An unreadable update would stop every replica at every start. Updates beside expired values are rare and
+  // have the most intricate encoding, so they are checked.
+  if (partition.data().dated() && follows_expiry(delta))
+    if (const auto read = crdt::decode_update(bytes); !read) return read.error();
+  return bytes;
+}
+
+// -- Updates that no single write has made
+
+Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded,
+                               std::span<PendingAnswer> answers) {
+  Entry entry{term_.next_stamp(), {}, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
+  if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))
+    entry = {entry.stamp, {}, encoded};
+  const auto earlier = term_.partition.commits.uncommitted_of(delta.key);
+  for (PendingAnswer& answer : answers) answers_.await_key(answer, earlier);
+  const Merged merged = committer_.commit({delta.key, delta.dot(), entry, &delta}, answers);
+  if (merged == Merged::damaged) return {Errc::unavailable, kBeingRepaired};
+  if (merged == Merged::no_room) return {Errc::full, why_no_room()};
+  ensure(merged == Merged::merged, "a new delta merges");
+  return ok();
+}
+
+uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
+  constexpr uint64_t kSoonMs = 1'000, kLaterMs = 60'000;
+  crdt::Replica& data = term_.partition.data();
+  const crdt::Hlc stamp = term_.next_stamp();
+  if (term_.partition.conditional.waits_for(key) || !term_.may_enter() || data.is_half_merged(key))
+    return stamp.wall_ms() + kSoonMs;
+  const Dot dot = term_.next_dot();
+  data.set_time(covered_ms);
+  crdt::Replica::Expired found = data.remove_expired(key, dot);
+  data.set_time(stamp.wall_ms());
+  if (!found.delta)
+    found.delta = data.remove_surplus_lives(key, dot, unheard_periods(term_.node, term_.partition));
+  if (!found.delta) return found.next_ms;
+  const auto bytes = encode(*found.delta);
+  if (!bytes) return stamp.wall_ms() + kLaterMs;
+  if (committer_.commit({key, dot, {stamp, {}, *bytes}, &*found.delta, false}) != Merged::merged)
+    return stamp.wall_ms() + kSoonMs;
+  ++term_.work.counted.expired;
+  return found.next_ms;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,165 @@
+#include "region/core/operations/batch.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <span>
+
+#include "crdt/types/lists/lists.h"
+#include "crdt/types/registers/register.h"
+#include "region/core/cluster/large_updates.h"
+#include "region/core/operations/conditions.h"
+#include "region/core/operations/mutate_expiry.h"
+#include "region/core/operations/mutate_value.h"
+#include "region/core/operations/replies.h"
+#include "region/core/operations/script_run.h"
+
+namespace atolldb::region {
+
+namespace {
+// The weight of a batch counts written rows. A script or transaction has a fixed weight.
+constexpr size_t kBatchedRequestsMax = 256, kBatchWeightMax = 4'096, kWeightOfProgram = kBatchWeightMax / 64;
+// So many bytes of values, or so many rows that are only read, weigh as much as one written row.
+constexpr size_t kBytesOfBatchedRow = 256, kReadsOfBatchedRow = 16;
+
+constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
+// A transaction replaces its key, and prepares its update, in portions of so many rows.
+constexpr size_t kRowsOfPortion = 1'024;
+
+// Returns the most items that a write passes while it looks for its place in a list.
+size_t items_searched_by(const Request& write, crdt::Replica& data) {
+  if (write.op == Op::lset && !write.args.empty()) {
+    const int64_t index = crdt::parse_integer(write.args[0]).value_or(0);
+    return static_cast<size_t>(std::abs(std::clamp<int64_t>(index, -INT32_MAX, INT32_MAX)));
+  }
+  if (write.op != Op::lrem && write.op != Op::linsert) return 0;
+  const Result<uint64_t> length = crdt::lists::count(data, write.key);
+  return length ? *length : 0;
+}
+
+size_t weight_of(const Request& write, const crdt::Mutation& mutation) {
+  size_t bytes = bytes_of(write) + mutation.value.size();
+  for (const Bytes& value : mutation.values) bytes += value.size();
+  return (mutation.delta ? mutation.delta->rows() : 0) + bytes / kBytesOfBatchedRow;
+}
+}  // namespace
+
+bool Batch::is_full() const { return ended_ >= kBatchedRequestsMax || weight_ >= kBatchWeightMax; }
+
+Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& steps_left) {
+  if (is_transaction(request.op)) return run_transaction(request, seed, steps_left);
+  ++ended_;
+  if (is_batched(request.op)) return run_write(request);
+  weight_ += kWeightOfProgram;
+  Response response = run_script(draft_, interpreter_, request, seed, script_steps_);
+  const bool wrote = response.number != 0;
+  return Ran{Progress::ended, std::move(response), wrote};
+}
+
+Batch::Ran Batch::run_write(const Request& write) {
+  weight_ += items_searched_by(write, draft_.data()) / kReadsOfBatchedRow;
+  auto mutation = draft_.prepare(write);
+  if (!mutation) {
+    // A pop finds out that it is too large only after it has read as much as it may.
+    if (mutation.error().code == Errc::too_large) weight_ += kBatchWeightMax;
+    return {Progress::ended, rejected(mutation.error())};
+  }
+  const size_t weight = weight_of(write, *mutation);
+  if (draft_.has_writes() && weight >= kBatchWeightMax) return {Progress::deferred};
+  weight_ += weight;
+  const bool wrote = mutation->delta.has_value();
+  draft_.apply(write, *mutation);
+  return {Progress::ended, response_of(write, *mutation), wrote};
+}
+
+// -- Transactions
+
+Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t seed, uint64_t& steps_left) {
+  const bool is_first = ended_ == 0;
+  if (!std::exchange(is_under_way_, true)) commands_ = interpreter_.begin_transaction(seed_ = seed);
+  draft_.set_meter(this);
+  if (!is_first) draft_.savepoint();
+  Result<Progress> progress = run_commands(transaction, steps_left);
+  const bool has_ended = progress && *progress == Progress::ended, wrote = draft_.has_writes();
+  if (!is_first) {
+    has_ended ? draft_.release() : draft_.roll_back();
+    steps_left -= std::min(steps_left, std::exchange(steps_, 0));
+    if (!has_ended) return Ran{Progress::deferred};
+  }
+  if (!progress) return progress.error();
+  if (has_ended && stays_open(transaction))
+    return Ran{Progress::ended, {.found = true, .values = commands_->end_part(), .number = kDraftIsOpen}};
+  if (!has_ended || (is_first && prepare_update(steps_left) == Progress::paused))
+    return Ran{Progress::paused};
+  is_under_way_ = false;
+  ++ended_;
+  weight_ += kWeightOfProgram;
+  return Ran{
+      Progress::ended, {.found = true, .values = commands_->take_replies(), .number = wrote ? 1 : 0}, wrote};
+}
+
+Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t& steps_left) {
+  while (true) {
+    const Result<const Request*> next = commands_->next(transaction);
+    if (!next) return next.error();
+    if (*next == nullptr) return Progress::ended;
+    if (steps_left == 0) return Progress::paused;
+    const size_t bytes_before = reply_bytes();
+    if (const Status performed = perform(**next); !performed) return performed.error();
+    if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
+    if (draft_.rows_changed() > LargeUpdates::kRowsMax)
+      return {Errc::too_large, "the transaction changes more than " + std::to_string(LargeUpdates::kRowsMax) +
+                                   " members or fields of one key, and nothing was done to that key; send "
+                                   "smaller transactions"};
+    steps_ += kStepsOfRequest + (reply_bytes() - bytes_before) / ScriptBudget::kBytesInStep;
+    steps_left -= std::min(steps_left, std::exchange(steps_, 0));
+  }
+}
+
+// Answers one request of a command, or stores the next portion of a large STORE command's result.
+Status Batch::perform(const Request& request) {
+  if (runs_script(request.op)) {
+    const uint64_t before = script_steps_;
+    commands_->answer(run_script(draft_, interpreter_, request, ++seed_, script_steps_));
+    steps_ += script_steps_ - before;
+    return ok();
+  }
+  const size_t each = request.op == Op::zreplace ? 2 : 1, size = request.args.size();
+  const bool replaces = (request.op == Op::sreplace || request.op == Op::zreplace) && !has_condition(request);
+  // A first portion would remove the expired values of the members that later portions store.
+  if (!replaces || size <= each * kRowsOfPortion || size > each * kElementsMax ||
+      (replaced_ == 0 && stores_beside_expired(draft_.data(), request))) {
+    commands_->answer(draft_.perform(request));
+    return ok();
+  }
+  const auto args =
+      std::span(request.args).subspan(replaced_, std::min(each * kRowsOfPortion, size - replaced_));
+  const Op adds = request.op == Op::zreplace ? Op::zadd : Op::sadd;
+  Response response = draft_.perform(
+      {.op = replaced_ == 0 ? request.op : adds, .key = request.key, .args = {args.begin(), args.end()}});
+  if (response.outcome != Outcome::done) return {response.code, response.message};
+  replaced_count_ += response.number;
+  replaced_ += args.size();
+  if (replaced_ < size) return ok();
+  replaced_ = 0;
+  response.number = std::exchange(replaced_count_, 0);
+  commands_->answer(std::move(response));
+  return ok();
+}
+
+// A large draft ends with no steps left, because no further transaction can share it.
+Batch::Progress Batch::prepare_update(uint64_t& steps_left) {
+  if (draft_.rows_changed() <= kRowsOfPortion) return Progress::ended;
+  for (; steps_left > 0; steps_left -= std::min(steps_left, kRowsOfPortion * kStepsOfRowWritten))
+    if (draft_.prepare_update(kRowsOfPortion)) {
+      steps_left = 0;
+      return Progress::ended;
+    }
+  return Progress::paused;
+}
+
+bool Batch::count(BytesView row, bool written) {
+  steps_ += (written ? kStepsOfRowWritten : kStepsOfRowRead) + row.size() / ScriptBudget::kBytesInStep;
+  return true;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,151 @@
+#include "region/core/operations/key_draft.h"
+
+#include <algorithm>
+
+#include "crdt/base/canary.h"
+#include "region/core/operations/mutate_expiry.h"
+#include "region/core/operations/mutate_value.h"
+#include "region/core/operations/reads.h"
+#include "region/core/operations/replies.h"
+
+namespace atolldb::region {
+
+namespace {
+// Returns whether the update sets or deletes the whole key. EXPIRE deletes the key if the time has passed.
+bool replaces_key(const Request& request, const crdt::Delta& delta) {
+  if (!has_trait(request.op, op_table::kChangesTtl)) return has_trait(request.op, op_table::kReplacesKey);
+  return std::ranges::all_of(delta.parts, [](const crdt::Part& part) { return part.timers.empty(); });
+}
+}  // namespace
+
+KeyDraft::KeyDraft(const crdt::Replica& stored, KeyView key, const Setting& setting)
+    : stored_(stored), key_(key), setting_(setting) {
+  layers_.push_back(std::make_unique<Layer>());
+}
+
+// Returns the highest layer with writes beneath the top layer, or nullptr.
+KeyDraft::Layer* KeyDraft::written_beneath() const {
+  const auto found =
+      std::find_if(layers_.rbegin() + 1, layers_.rend(), [](const auto& layer) { return layer->has_writes; });
+  return found == layers_.rend() ? nullptr : found->get();
+}
+
+// Only the top layer reports to the meter, so a request costs the same however many layers there are.
+crdt::Draft& KeyDraft::rows() {
+  Layer* top = layers_.back().get();
+  if (top->rows) return *top->rows;
+  const auto count = [this, top](BytesView row, bool written) {
+    return meter_ == nullptr || top != layers_.back().get() || meter_->count(row, written);
+  };
+  Layer* beneath = written_beneath();
+  crdt::Draft* base = beneath != nullptr && beneath->rows ? &*beneath->rows : nullptr;
+  crdt::Draft& made =
+      top->rows.emplace(base != nullptr ? base->data() : stored_, key_,
+                        base != nullptr ? base->next_dot() : setting_.first_dot, setting_.sharing, count);
+  if (const auto first = std::exchange(only_write_, std::nullopt)) made.apply(*first);
+  return made;
+}
+
+crdt::Replica& KeyDraft::data() {
+  return setting_.direct != nullptr && layers_.size() == 1 && !has_writes() ? *setting_.direct
+                                                                            : rows().data();
+}
+
+// A context names updates, and the writes of a draft have no names yet. Siblings therefore cannot be read
+// after a write.
+Response KeyDraft::perform(const Request& request) {
+  Siblings& siblings = layers_.back()->siblings;
+  if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
+  if (reads_key(request.op)) return read_value(data(), request);
+  auto mutation = prepare(request);
+  if (!mutation) return rejected(mutation.error());
+  apply(request, *mutation);
+  return response_of(request, *mutation);
+}
+
+Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
+  crdt::Replica& shown = data();
+  const bool is_faulty = canary(Canary::batch_on_stored_rows) && setting_.direct != nullptr && removes(write);
+  return mutate_value(is_faulty ? *setting_.direct : shown, write,
+                      &shown == &stored_ ? setting_.first_dot : rows().next_dot(), setting_.stamp);
+}
+
+void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
+  if (!mutation.delta) return;
+  crdt::Replica& shown = data();
+  if (shown.dated() || write.expiry.gives_deadline()) give_deadline(shown, write, setting_.stamp, mutation);
+  if (&shown == &stored_)
+    only_write_ = std::move(mutation.delta);
+  else if (const crdt::Delta& delta = mutation.update(); replaces_key(write, delta))
+    rows().replace(delta);
+  else
+    rows().apply(delta);
+  layers_.back()->has_writes = true;
+  if (written_beneath() != nullptr) layers_.back()->writes.push_back(write);
+  note_siblings(write);
+}
+
+// One update gives a row one value with one TTL. A set with context that leaves a sibling standing must
+// therefore be the update's only write, and any set with context on a string must be its first write.
+void KeyDraft::note_siblings(const Request& write) {
+  bool leaves_sibling = false, must_be_first = false;
+  if (write.op == Op::set_context) {
+    const Request read{.op = Op::siblings, .key = key_, .args = {write.args.begin() + 1, write.args.end()}};
+    leaves_sibling = read_value(data(), read).values.size() != 1;
+    must_be_first = leaves_sibling || write.args.size() == 1;
+  }
+  Siblings& siblings = layers_.back()->siblings;
+  if (siblings >= (must_be_first ? Siblings::written : Siblings::left_standing))
+    siblings = Siblings::impossible;
+  else
+    siblings = leaves_sibling ? Siblings::left_standing : Siblings::written;
+}
+
+void KeyDraft::savepoint() {
+  if (only_write_) rows();
+  const Siblings siblings = layers_.back()->siblings;
+  layers_.emplace_back(std::make_unique<Layer>())->siblings = siblings;
+}
+
+std::unique_ptr<KeyDraft::Layer> KeyDraft::pop() {
+  ensure(layers_.size() > 1, "a savepoint is open");
+  passed_ = passed();
+  std::unique_ptr<Layer> top = std::move(layers_.back());
+  layers_.pop_back();
+  return top;
+}
+
+void KeyDraft::roll_back() { pop(); }
+
+// The writes are repeated on the layer beneath, where they find the same rows. If that layer has no writes,
+// the top layer simply takes its place.
+void KeyDraft::release() {
+  std::unique_ptr<Layer> top = pop();
+  if (top->has_writes && !has_writes())
+    layers_.back() = std::move(top);
+  else
+    for (const Request& write : top->writes) perform(write);
+}
+
+size_t KeyDraft::rows_changed() const {
+  size_t count = 0;
+  for (const auto& layer : layers_) count += layer->rows ? layer->rows->rows_changed() : 0;
+  return count;
+}
+
+uint64_t KeyDraft::passed() const {
+  uint64_t latest = passed_;
+  for (const auto& layer : layers_) latest = std::max(latest, layer->rows ? layer->rows->passed() : 0);
+  return latest;
+}
+
+bool KeyDraft::prepare_update(size_t rows_max) { return rows().prepare_update(rows_max); }
+
+std::optional<crdt::Delta> KeyDraft::take_update(const Dot& dot) {
+  ensure(layers_.size() == 1 && (!only_write_ || dot == setting_.first_dot), "the draft is complete");
+  if (only_write_ || !has_writes()) return std::exchange(only_write_, std::nullopt);
+  std::optional<crdt::Draft::Update> made = rows().update(dot);
+  return made ? std::optional(std::move(made->delta)) : std::nullopt;
+}
+
+}  // namespace atolldb::region

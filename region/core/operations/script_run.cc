@@ -1,0 +1,99 @@
+#include "region/core/operations/script_run.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/replica/key_rows.h"
+#include "region/core/operations/mutate_value.h"
+#include "region/core/operations/replies.h"
+
+namespace atolldb::region {
+
+namespace {
+// Each request seeks its key in the store at least once.
+constexpr uint64_t kRequestSteps = 400;
+// A row that is written is encoded, logged and merged again, on every replica.
+constexpr uint64_t kRowReadSteps = 60, kRowWrittenSteps = 400;
+constexpr size_t kCopiesOfWritten = 6, kReadFaster = 4;
+constexpr size_t kFirstRequests = 6;
+// A collection that is too small for an index of its new life is walked with its expired items, several times
+// in one request. Each request therefore reads so many rows of such a key for free.
+constexpr size_t kFreeReadsBesideExpired = 512;
+
+class MeteredKey final : public ScriptKey, KeyDraft::Meter {
+ public:
+  explicit MeteredKey(KeyDraft& draft) : draft_(draft), previous_(draft.set_meter(this)) {
+    crdt::Replica& data = draft.data();
+    was_absent_ = data.dated() && data.type(draft.key()) == crdt::Type::none;
+    has_expired_items_ = data.dated() && crdt::KeyRows(data, draft.key()).lifetimes().items_ended_at() != 0;
+  }
+  ~MeteredKey() override { draft_.set_meter(previous_); }
+  MeteredKey(const MeteredKey&) = delete;
+  MeteredKey& operator=(const MeteredKey&) = delete;
+
+  Response perform(const Request& request, ScriptBudget& budget) override {
+    budget_ = &budget;
+    ++requests_;
+    reads_ = 0;
+    changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
+    budget.spend(kRequestSteps);
+    if (reads_key(request.op)) return draft_.perform(request);
+    // SETRANGE pads a value before any row is written.
+    if (request.op == Op::setrange && !request.value.empty() &&
+        !budget.spend_bytes(
+            static_cast<size_t>(std::clamp<int64_t>(request.amount, 0, crdt::kValueBytesMax))))
+      return {};
+    auto mutation = draft_.prepare(request);
+    if (!mutation) return rejected(mutation.error());
+    if (!budget.is_spent()) draft_.apply(request, *mutation);
+    return response_of(request, *mutation);
+  }
+
+ private:
+  // The first requests of a script may cost what a few plain commands would:
+  // - They pass the rows of removed and expired items for free. Such rows stay for as long as a region is
+  //   away, and a rate limiter must not stop working then.
+  // - They do not pay for the size of a value that they only look at, or whose TTL they change. The script
+  //   pays for the bytes that it is given in a reply.
+  bool count(BytesView row, bool written) override {
+    if (budget_ == nullptr) return true;
+    const uint64_t steps = written ? kRowWrittenSteps : kRowReadSteps;
+    const bool is_dead = row.empty() || !crdt::holds_live(row);
+    const bool is_left_over = written ? was_absent_ && is_dead : was_absent_ || (is_dead && !row.empty());
+    const bool is_first = requests_ <= kFirstRequests;
+    if (is_first && is_left_over) return true;
+    if (has_expired_items_ && !written && ++reads_ <= kFreeReadsBesideExpired)
+      return is_first || budget_->spend_bytes(row.size() / kReadFaster);
+    if (is_first && (!written || changes_ttl_)) return budget_->spend(steps);
+    return budget_->spend(steps) &&
+           budget_->spend_bytes(written ? kCopiesOfWritten * row.size() : row.size() / kReadFaster);
+  }
+
+  KeyDraft& draft_;
+  KeyDraft::Meter* const previous_;
+  ScriptBudget* budget_ = nullptr;  // This is set from the script's first request on.
+  size_t requests_ = 0;
+  size_t reads_ = 0;          // The present request has read so many rows.
+  bool changes_ttl_ = false;  // This describes the present request.
+  // These two describe the key when the script began, in a partition that has TTLs.
+  bool was_absent_ = false, has_expired_items_ = false;
+};
+}  // namespace
+
+Response run_script(KeyDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed,
+                    uint64_t& steps) {
+  draft.savepoint();
+  Interpreter::Ran ran = [&] {
+    MeteredKey key(draft);
+    return interpreter.run(script, {&key, draft.stamp().wall_ms(), seed});
+  }();
+  steps += ran.steps;
+  const bool writes = draft.has_writes() && (!ran.failed || canary(Canary::failed_script_writes));
+  writes ? draft.release() : draft.roll_back();
+  Response response = response_to(std::move(ran));
+  response.number = writes ? 1 : 0;
+  return response;
+}
+
+}  // namespace atolldb::region

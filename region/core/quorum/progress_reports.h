@@ -1,0 +1,65 @@
+#pragma once
+// Tells the other replicas what is committed, and what nobody needs as a delta any more
+// (docs/internals/replication.md, rule 7). Only what has changed is told again: whole clocks grow with the
+// number of regions, and every region's updates change them.
+
+#include <deque>
+#include <set>
+#include <utility>
+
+#include "region/core/quorum/quorum.h"
+
+namespace atolldb::region {
+
+class ProgressReports {
+ public:
+  ProgressReports(const NodeState& node, Work& work, Partition& partition, Quorum& quorum, const Epoch& epoch)
+      : node_(node), work_(work), partition_(partition), quorum_(quorum), epoch_(epoch) {}
+
+  // Updates of this actor were committed. Other regions' streams hear of that, too.
+  void note_committed(const Actor& actor) {
+    actors_.insert(actor);
+    if (node_.has_other_regions())
+      work_.effects.for_streams().committed.emplace(partition_.id, node_.region_of(actor.node));
+  }
+  void note_committed(const crdt::DotSet& dots) {
+    for (const auto& entry : dots.entries()) note_committed(entry.actor);
+  }
+  // A replica has missed that updates of this actor are committed.
+  void repeat(const Actor& actor) { actors_.insert(actor); }
+  // A conditional write was carried out: it has no effect at other replicas until they are told.
+  void note_carried_out(const Dot& dot) {
+    soon_ = true;
+    unsynced_outcomes_.emplace_back(node_.store.log_end(), dot);
+  }
+  void note_acknowledged() { acknowledged_ = true; }
+  // More of other regions is covered here (rule 18).
+  void note_covered() { covered_ = true; }
+
+  bool idle() const {
+    return actors_.empty() && !acknowledged_ && !covered_ && !partition_.remote.has_news();
+  }
+  void tick();
+
+ private:
+  void forget_synced_outcomes();
+  crdt::DotSet applied_here() const;
+  Duration interval() const;
+  void confirm();
+  void count_applied(const crdt::DotSet& here);
+
+  const NodeState& node_;
+  Work& work_;
+  Partition& partition_;
+  Quorum& quorum_;
+  const Epoch epoch_;
+  std::set<Actor> actors_;  // of which more is committed or confirmed than was told
+  // The conditional writes that a power loss would make pending again, with the log position that ends that.
+  std::deque<std::pair<storage::LogPosition, Dot>> unsynced_outcomes_;
+  bool covered_ = false;
+  bool acknowledged_ = true;  // more may be confirmed since the last tick
+  bool soon_ = false;
+  Instant told_{INT64_MIN / 2};
+};
+
+}  // namespace atolldb::region

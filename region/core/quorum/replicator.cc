@@ -1,0 +1,119 @@
+#include "region/core/quorum/replicator.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr uint64_t kHandoverEntriesMax = 4096, kHandoverBytesMax = 4U << 20;
+constexpr Duration kStreamPatience = Duration::seconds(2), kAskForSyncEvery = Duration::seconds(1);
+constexpr size_t kPumpBytes = 512U << 10;
+constexpr size_t kAppendFixedBytes = 80;  // An append has so many bytes beside its request id and its delta.
+constexpr size_t kSharedAppendBytesMax = 1024;
+}  // namespace
+
+void Replicator::send_newest(const Entry& entry, const SetHints& hints) {
+  if (!term_.active) return;  // A lone write leaves when the election has ended.
+  Newest newest{entry, hints};
+  for (Follower& follower : term_.quorum.followers()) pump(follower, &newest);
+}
+
+void Replicator::send(NodeNumber to, Newest& newest) {
+  Outgoing& out = term_.work.out;
+  const SetHints& hints = newest.hints;
+  const bool has_value = hints.forward != nullptr && hints.forward->via == to;
+  if (!has_value && !newest.append.empty()) return out.send_encoded(to, newest.append);
+  Append append{term_.partition.id, term_.epoch, {newest.entry}, hints.over, hints.replaced};
+  if (has_value) {
+    append.entries.front().delta.remove_suffix(hints.value_bytes);
+    append.value_of_forward = hints.forward->token;
+  }
+  const size_t bytes =
+      kAppendFixedBytes + newest.entry.request_id.size() + append.entries.front().delta.size();
+  // Copying a large update twice takes longer than encoding the few fields around it again.
+  if (has_value || bytes >= kSharedAppendBytesMax) return out.send(to, append, bytes);
+  newest.append.reserve(bytes);
+  encode(append, newest.append);
+  out.send_encoded(to, newest.append);
+}
+
+void Replicator::pump(Follower& follower, Newest* newest) {
+  ensure(term_.active, "only an active coordinator sends updates");
+  if (!term_.node.peers.up(follower.node)) return;
+  Backlog& backlog = term_.partition.backlog;
+  sequences_.clear();
+  const bool gets_all = follower.rings != 0 || canary(Canary::learners_get_all);
+  const auto may_leave = [&](const Backlog::Entry& entry) {
+    return gets_all || term_.partition.commits.committed().contains(entry.dot);
+  };
+  follower.stream.take(term_.now(), backlog, kPumpBytes, may_leave, sequences_);
+  if (sequences_.empty()) return;
+  if (newest != nullptr && sequences_.front() == backlog.end() - 1) return send(follower.node, *newest);
+  std::vector<Backlog::Sendable> read;
+  read.reserve(sequences_.size());
+  for (const uint64_t sequence : sequences_) {
+    if (auto sendable = backlog.read(backlog.at(sequence)))
+      read.push_back(std::move(*sendable));
+    else
+      backlog.lose(backlog.at(sequence));  // Its log segment is gone, so a sync has to bring the update.
+  }
+  Append append{term_.partition.id, term_.epoch, {}};
+  size_t bytes = 0;  // A replica may serve its clients between two messages, but not within one.
+  for (const auto& sendable : read) {
+    append.entries.push_back(sendable.entry(term_.epoch));
+    bytes += sendable.record.delta.size();
+    if (bytes < term_.node.clears.append_bytes_max) continue;
+    term_.work.out.send(follower.node, append);
+    append.entries.clear();
+    bytes = 0;
+  }
+  if (!append.entries.empty()) term_.work.out.send(follower.node, append);
+}
+
+// A full disk accepts only removals. If no write can be committed without such a replica, the writes that it
+// has refused must not keep the removals behind them out of its stream's window.
+void Replicator::tick(Follower& follower) {
+  const NodeState& node = term_.node;
+  const auto is_full = [&](const Follower& one) { return node.peers.find(one.node)->full; };
+  const auto has_room = [&](const Follower& one) { return node.peers.up(one.node) && !is_full(one); };
+  const Instant judged_at = term_.now() - node.peers.delay(node.now, follower.node);
+  const Duration patience = kStreamPatience + node.peers.merge_pause(node.now);
+  if (follower.stream.stalled(judged_at, term_.partition.backlog, patience)) follower.stream.rewind();
+  if (is_full(follower) &&
+      1 + std::ranges::count_if(term_.quorum.followers(), has_room) < int64_t{term_.quorum.members().w()})
+    follower.stream.open_window();
+  pump(follower);
+  ask_for_sync(follower);
+}
+
+void Replicator::ask_for_sync(Follower& follower) {
+  // A promise that names late updates counts only after the closed phase, which may need this sync.
+  const bool has_promised =
+      follower.promise_counts || (follower.open_promise && term_.verdicts.waits_for_exchange());
+  if (!has_promised || term_.now() - follower.exchange_asked < kAskForSyncEvery) return;
+  const crdt::DotSet& all = term_.partition.data().clock();
+  if (canary(Canary::replica_not_exchanged) || follower.stream.acked().covers(all)) return;
+  follower.exchange_asked = term_.now();
+  if (!term_.partition.backlog.can_deliver(crdt::minus(all, follower.stream.acked())))
+    term_.work.out.send(follower.node, NeedExchange{term_.partition.id, term_.epoch});
+}
+
+bool Replicator::nearly_has_all(NodeNumber node) const {
+  const Follower* follower = term_.quorum.find(node);
+  if (follower == nullptr || !follower->promise_counts) return false;
+  const Backlog& backlog = term_.partition.backlog;
+  const uint64_t behind = follower->stream.behind(backlog);
+  if (behind > kHandoverEntriesMax ||
+      backlog.bytes_between(backlog.end() - behind, backlog.end()) > kHandoverBytesMax)
+    return false;
+  // No reply depends on updates that this log has not synced. On a full disk, they may stay unsynced for
+  // long.
+  const crdt::DotSet& acked = follower->stream.acked();
+  const crdt::DotSet& needed = term_.quorum.own_durable();
+  return acked.covers(needed) || backlog.can_deliver(crdt::minus(needed, acked));
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,58 @@
+#pragma once
+// The state that all parts of one coordinator share during its term of office.
+//
+// Invariants:
+// - The epoch never changes. A node that coordinates the partition again does so with a new Term.
+// - A candidate becomes active at most once, and a deposed coordinator stays deposed.
+
+#include "region/core/operations/replies.h"
+#include "region/core/quorum/quorum.h"
+#include "region/core/quorum/verdicts.h"
+
+namespace atolldb::region {
+
+// A partition, and all partitions of a node, may have so many uncommitted updates.
+inline constexpr size_t kUncommittedMax = 65'536, kUncommittedOfNodeMax = 262'144;
+
+struct Term {
+  Term(const NodeState& node_in, Work& work_in, Partition& partition_in, const Epoch& epoch_in,
+       uint32_t stage)
+      : node(node_in),
+        work(work_in),
+        partition(partition_in),
+        epoch(epoch_in),
+        quorum(node, node.rings.members(partition.id, stage)),
+        verdicts(node, work, partition, quorum, epoch),
+        replies(node, work, partition, epoch) {}
+
+  const NodeState& node;
+  Work& work;
+  Partition& partition;
+  const Epoch epoch;
+  Quorum quorum;
+  Verdicts verdicts;
+  const Replies replies;
+  bool active = false;  // The election is won.
+  uint64_t syncs = 0;   // So many anti-entropy syncs have been merged during this term.
+
+  Instant now() const { return node.now.monotonic; }
+  // Returns whether a corrupt row has been read. Nothing may be answered from the partition then.
+  bool is_damaged() const { return node.held.damaged.contains(partition.id); }
+  Dot next_dot(const Actor& actor) const { return {actor, partition.last_of(actor) + 1}; }
+  Dot next_dot() const { return next_dot(node.actor()); }
+  // Returns a timestamp above all that have entered. It is never further ahead than the clocks are, because
+  // timestamps decide when keys expire.
+  crdt::Hlc next_stamp() const;
+  // Raises the partition's timestamp to those that the request's session has seen. A key that the session has
+  // seen expire thus stays expired in every region.
+  void raise_to_seen(const Request& request) const;
+  // Returns whether the partition and the node are below this share of their limits for uncommitted updates.
+  bool has_few_uncommitted(size_t divisor = 1) const {
+    return partition.commits.uncommitted().size() < kUncommittedMax / divisor &&
+           work.load.uncommitted < kUncommittedOfNodeMax / divisor;
+  }
+  // No update enters before W replicas have the verdicts of the election (rule 12).
+  bool may_enter() const { return has_few_uncommitted() && verdicts.missing() == 0; }
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,191 @@
+#include "region/core/quorum/verdicts.h"
+
+#include <algorithm>
+#include <functional>
+#include <map>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/canary.h"
+#include "crdt/base/ensure.h"
+#include "crdt/causality/restrict.h"
+
+namespace atolldb::region {
+
+namespace {
+constexpr Duration kSendEvery = Duration::millis(500), kSendPauseMax = Duration::seconds(16);
+constexpr size_t kSendBytes = 1u << 20;  // in one message
+
+struct Holding {
+  Dot dot;
+  const ConditionalWrites::Pending* write = nullptr;
+};
+
+crdt::Delta delta_of(const ConditionalWrites::Pending& write) {
+  auto delta = crdt::decode_update(write.delta);
+  ensure(delta.has_value(), "a conditional write was decoded before it was kept");
+  return std::move(*delta);
+}
+
+// A delta without a context cannot tell, and its rival may have been answered.
+bool may_have_seen(const crdt::Delta& delta, const Dot& other) {
+  return delta.contexts.empty() ||
+         std::ranges::any_of(delta.contexts, [&](const crdt::DotSet& seen) { return seen.contains(other); });
+}
+
+// Two writes of one key are rivals if neither has seen the other. Adds to `losers` each one whose rival holds
+// under a higher epoch.
+void find_losers(std::vector<Holding>& of_key, std::set<Dot>& losers) {
+  std::ranges::sort(of_key, std::greater<>{}, [](const Holding& one) { return one.write->judged; });
+  if (of_key.front().write->judged == of_key.back().write->judged) return;
+  std::vector<crdt::Delta> deltas;
+  deltas.reserve(of_key.size());
+  for (const Holding& one : of_key) deltas.push_back(delta_of(*one.write));
+  for (size_t low = 0; low < of_key.size(); ++low)
+    for (size_t high = 0; of_key[high].write->judged > of_key[low].write->judged; ++high)
+      if (!may_have_seen(deltas[high], of_key[low].dot) && !may_have_seen(deltas[low], of_key[high].dot))
+        losers.insert(of_key[low].dot);
+}
+}  // namespace
+
+// Every takeover sees a committed write. So a write was never committed if a takeover above its verdict's
+// epoch has missed it: either that takeover has opened without judging it, or it has let a rival hold.
+std::set<Dot> Verdicts::never_committed() const {
+  std::set<Dot> out;
+  std::map<Key, std::vector<Holding>> by_key;
+  for (const auto& [dot, write] : partition_.conditional.pending()) {
+    if (write.verdict == Verdict::superseded) continue;
+    if (write.judged < partition_.epochs.entered() && !canary(Canary::takeover_gives_no_verdict))
+      out.insert(dot);
+    else
+      by_key[write.key].push_back({dot, &write});
+  }
+  if (!rivals_are_judged()) return out;
+  for (auto& [key, of_key] : by_key) find_losers(of_key, out);
+  return out;
+}
+
+// Every other write may have been answered, and keeps its verdict.
+bool Verdicts::judge_all() {
+  const std::set<Dot> superseded = never_committed();
+  std::vector<Dot> unjudged;
+  for (const auto& [dot, pending] : partition_.conditional.pending())
+    if (pending.judged != epoch_) unjudged.push_back(dot);
+  for (const Dot& dot : unjudged) {
+    const ConditionalWrites::Pending pending = *partition_.conditional.find_pending(dot);
+    Entry entry = pending.entry();
+    if (superseded.contains(dot)) entry.verdict = Verdict::superseded;
+    entry.judged = epoch_;
+    if (partition_.merge(epoch_, entry, delta_of(pending)) != Merged::merged) return false;
+    if (entry.verdict != pending.verdict) ++work_.counted.superseded;
+    quorum_.forget_durable(dot);  // the record of an earlier coordinator here
+    work_.effects.logged(node_.store.log_end(), partition_.id, dot);
+  }
+  return true;
+}
+
+// The write may not hold even where its condition does: a later takeover would take it for the rival of an
+// answered write that it has not seen.
+void Verdicts::judge_late(Entry& entry, const crdt::Delta& delta) const {
+  ensure(entry.pending() && partition_.conditional.find_pending(delta.dot()) == nullptr,
+         "a late write waits for its verdict, and the takeover has not judged it");
+  if (!canary(Canary::late_condition_holds)) entry.verdict = Verdict::superseded;
+  entry.judged = epoch_;
+}
+
+void Verdicts::begin() {
+  for (uint64_t s = partition_.backlog.begin(); s < partition_.backlog.end(); ++s) {
+    const auto& entry = partition_.backlog.at(s);
+    if (entry.conditional) open_.insert(entry.dot);
+  }
+  for (const auto& [dot, pending] : partition_.conditional.pending()) open_.insert(dot);
+  if (!partition_.conditional.pending().empty() && !canary(Canary::outcome_enters_no_epoch))
+    opening_key_ = partition_.conditional.pending().begin()->second.key;
+  if (!canary(Canary::dropped_outcomes_ignored)) {
+    unlisted_ = crdt::restrict_to(partition_.data().clock(), [this](const Actor& actor) {
+      return node_.region_of(actor.node) == node_.region;
+    });
+    unlisted_.subtract(partition_.backlog.dots());
+    unlisted_.subtract(partition_.backlog.confirmed());
+    unlisted_.subtract(partition_.commits.applied_by_quorum());
+    unlisted_.subtract(quorum_.held_among(unlisted_));
+  }
+  said_held_ = released_ = open_.empty() && unlisted_.empty();
+}
+
+// The search stops at the first verdict that is missing, since each acknowledged write calls this function.
+void Verdicts::forget_held() {
+  while (!open_.empty() && quorum_.holds(*open_.begin())) open_.erase(open_.begin());
+  if (!unlisted_.empty()) unlisted_.subtract(quorum_.held_among(unlisted_));
+  if (opening_key_ && opening_ && quorum_.holds(*opening_)) opening_key_.reset();
+}
+
+bool Verdicts::all_held() const {
+  return std::ranges::all_of(open_, [this](const Dot& dot) { return quorum_.holds(dot); }) &&
+         (unlisted_.empty() || quorum_.held_among(unlisted_).covers(unlisted_));
+}
+
+void Verdicts::note_all_held() {
+  forget_held();
+  said_held_ = true;
+}
+
+const Key* Verdicts::opening_due() const {
+  return opening_key_ && !opening_ && all_held() ? &*opening_key_ : nullptr;
+}
+
+bool Verdicts::has_opened() const {
+  return all_held() && (!opening_key_ || (opening_ && quorum_.holds(*opening_)));
+}
+
+bool Verdicts::may_tell_outcomes() const { return has_opened() || canary(Canary::takeover_opens_early); }
+
+std::vector<Dot> Verdicts::take_released() {
+  std::vector<Dot> out;
+  if (released_ || !has_opened()) return out;
+  released_ = true;
+  forget_held();
+  for (Follower& follower : quorum_.followers()) follower.stream.forget_received();
+  for (const auto& [dot, pending] : partition_.conditional.pending()) out.push_back(dot);
+  return out;
+}
+
+size_t Verdicts::missing() const {
+  const auto listed = std::ranges::count_if(open_, [this](const Dot& dot) { return !quorum_.holds(dot); });
+  return static_cast<size_t>(listed) + unlisted_.size();
+}
+
+bool Verdicts::has(const Dot& dot, const Epoch& judged) const {
+  const auto* here = partition_.conditional.find_pending(dot);
+  return here != nullptr ? here->judged >= judged : partition_.data().clock().contains(dot);
+}
+
+void Verdicts::note_acknowledged(Follower& follower, const crdt::DotSet& dots) const {
+  follower.pending_pause = kSendEvery;
+  follower.judged.join(dots);
+  follower.judged.subtract(follower.stream.acked());
+  // No outcome frees the stream's window before all verdicts have passed through it.
+  if (!released_) follower.stream.note_received(node_.now.monotonic, dots);
+}
+
+void Verdicts::send_again(Follower& follower) const {
+  const Instant now = node_.now.monotonic;
+  if (partition_.conditional.pending().empty()) return;
+  if (now - follower.pending_sent < follower.pending_pause + node_.peers.delay(node_.now, follower.node))
+    return;
+  follower.pending_sent = now;
+  Append append{partition_.id, epoch_, {}};
+  size_t bytes = 0;
+  for (const auto& [dot, pending] : partition_.conditional.pending()) {
+    if (bytes > kSendBytes) break;
+    if (pending.judged != epoch_ || partition_.backlog.dots().contains(dot)) continue;
+    if (follower.judged.contains(dot) || follower.stream.acked().contains(dot)) continue;
+    append.entries.push_back(pending.entry());
+    bytes += pending.delta.size();
+  }
+  if (append.entries.empty()) return;
+  follower.pending_pause = std::min(std::max(follower.pending_pause * 2, kSendEvery), kSendPauseMax);
+  work_.out.send(follower.node, append);
+}
+
+}  // namespace atolldb::region

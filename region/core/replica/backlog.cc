@@ -1,0 +1,88 @@
+#include "region/core/replica/backlog.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/causality/restrict.h"
+
+namespace atolldb::region {
+
+// The coordinator that gave the verdict applied nothing before W replicas had all its verdicts (rule 12).
+Epoch epoch_of_outcome(const Epoch& written, const Epoch& judged) {
+  return canary(Canary::outcome_enters_no_epoch) ? written : judged;
+}
+
+std::optional<Backlog::Sendable> Backlog::read(storage::LogPosition at) const {
+  auto bytes = store_.read_log(at);
+  if (!bytes) return std::nullopt;
+  Sendable out;
+  out.record_bytes = std::move(*bytes);
+  auto record = decode_record(out.record_bytes);
+  if (!record || !std::holds_alternative<DeltaRecord>(*record)) return std::nullopt;
+  out.record = std::get<DeltaRecord>(*record);
+  if (out.record.delta.size() >= LargeUpdates::kBytesMin)  // The receiver is about to merge the update.
+    if (const auto head = crdt::decode_head(out.record.delta))
+      work_.large_updates.note(node_.now.monotonic, head->rows);
+  if (out.record.verdict == Verdict::none) return out;
+  return with_verdict(std::move(out), at);
+}
+
+// Returns nothing if a sync has brought the outcome as rows, because the log then lacks the outcome.
+std::optional<Backlog::Sendable> Backlog::with_verdict(Sendable&& out, storage::LogPosition at) const {
+  const auto head = crdt::decode_head(out.record.delta);
+  if (!head) return std::nullopt;
+  const Dot dot = head->dot;
+  if (const auto latest = newest(dot, at); latest != at) return read(latest);
+  if (!is_pending(out.record.verdict, out.record.judged) || conditional_.waits(dot)) return std::move(out);
+  if (!conditional_.carried_out(dot)) {
+    if (data_.clock().contains(dot)) return std::nullopt;
+    return std::move(out);
+  }
+  out.record.epoch = epoch_of_outcome(out.record.epoch, out.record.judged);
+  out.record.judged = kFinal;
+  if (out.record.verdict == Verdict::superseded) {
+    const auto delta = crdt::decode_update(out.record.delta);
+    if (!delta) return std::nullopt;
+    out.outcome = std::make_unique<Bytes>(crdt::encode(crdt::superseded(*delta)));
+    out.record.delta = *out.outcome;
+  }
+  return std::move(out);
+}
+
+// Only updates of this region are noted. An update of another region is on W disks there, and third regions
+// may lack it for a long time.
+void Backlog::note_journalled(const crdt::Delta& delta) {
+  if (node_.region_of(delta.dot().actor.node) == node_.region && crdt::journals(delta))
+    journalled.note(delta.key, delta.dot(), delta.after, dots());
+}
+
+bool Backlog::note_ages() {
+  if (!node_.has_other_regions()) return false;
+  const bool is_first = !std::exchange(has_noted_ages_, true);
+  if (ages.groups().empty() && confirmed_.covers(data_.clock())) return false;
+  crdt::DotSet waiting = crdt::restrict_to(
+      data_.clock(), [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; });
+  waiting.subtract(confirmed_);
+  // The updates that were replayed from the log entered before this process started.
+  const uint64_t now_ms = node_.now.wall_ms;
+  return ages.note(waiting, is_first ? oldest_ms(waiting).value_or(now_ms) : now_ms);
+}
+
+// The log has the exact time for as long as it holds the update.
+std::optional<uint64_t> Backlog::oldest_ms(const crdt::DotSet& among) const {
+  constexpr uint64_t kLookedAtMax = 1'000;  // Entries that all regions have soon leave the front.
+  const std::optional<uint64_t> noted = ages.oldest_ms(among);
+  const uint64_t last = std::min(end(), begin() + kLookedAtMax);
+  for (uint64_t sequence = begin(); sequence < last; ++sequence) {
+    const Entry entry = at(sequence);
+    if (!among.contains(entry.dot)) continue;
+    const auto logged = read(entry);
+    if (!logged) break;
+    const uint64_t logged_ms = logged->record.stamp.wall_ms();
+    return dots().covers(among) ? logged_ms : std::min(logged_ms, noted.value_or(logged_ms));
+  }
+  return noted;
+}
+
+}  // namespace atolldb::region

@@ -1,0 +1,83 @@
+#pragma once
+// The replication backlog of one partition: the logged updates that some replica or region may still lack.
+// storage::Outbox is their index in the log. This class adds what needs the records themselves.
+//
+// Invariants:
+// - An update is *confirmed* once all replicas and all regions have it. Confirmed updates leave the index
+//   from its front.
+// - read() returns a conditional write with its newest verdict, or its outcome once the verdict is applied.
+
+#include <memory>
+#include <optional>
+
+#include "crdt/deltas/delta.h"
+#include "crdt/replica/replica.h"
+#include "region/core/formats/record.h"
+#include "region/core/replica/conditional_writes.h"
+#include "region/core/replica/journalled.h"
+#include "region/core/state/node_state.h"
+#include "region/core/state/update_ages.h"
+#include "storage/interface/outbox.h"
+
+namespace atolldb::region {
+
+// Returns the epoch under which the outcome of a conditional write enters.
+Epoch epoch_of_outcome(const Epoch& written, const Epoch& judged);
+
+class Backlog : public storage::Outbox {
+ public:
+  // An update as its newest log record has it. The record's views point into the two other fields.
+  struct Sendable {
+    Bytes record_bytes;
+    std::unique_ptr<Bytes> outcome;
+    DeltaRecord record;
+    // Returns the entry for a message to a replica of this region. It omits an epoch that the message has.
+    region::Entry entry(const Epoch& message = {}) const {
+      const bool is_implied = record.epoch == message && record.verdict == Verdict::none;
+      return {record.stamp,   record.request_id, record.delta, is_implied ? Epoch{} : record.epoch,
+              record.verdict, record.judged};
+    }
+  };
+
+  Backlog(const NodeState& node, Work& work, storage::Store& store, const crdt::Replica& data,
+          const ConditionalWrites& conditional)
+      : node_(node), work_(work), store_(store), data_(data), conditional_(conditional) {}
+
+  // These two return nothing if the log no longer has the update.
+  std::optional<Sendable> read(const Entry& entry) const { return read(newest(entry.dot, entry.at)); }
+  std::optional<Sendable> read(storage::LogPosition at) const;
+
+  const crdt::DotSet& confirmed() const { return confirmed_; }
+  void note_confirmed(const crdt::DotSet& dots) {
+    confirmed_.join(dots);
+    confirm(confirmed_);
+  }
+
+  // Returns the unconfirmed updates that the key's next update has to follow (journalled.h).
+  crdt::DotSet journalled_of(KeyView key) const { return journalled.unconfirmed(key, confirmed_); }
+  // Does the same, and forgets the key's confirmed updates. Returns nullptr if no update remains.
+  const crdt::DotSet* prune_journalled(KeyView key) { return journalled.prune(key, confirmed_); }
+  // Adds a merged update to `journalled` if later updates of its key have to follow it.
+  void note_journalled(const crdt::Delta& delta);
+
+  // Notes the time for this region's unconfirmed updates, once a second. Returns whether any of them is new.
+  bool note_ages();
+  // Returns the wall time at which the oldest of these unconfirmed updates of this region entered.
+  std::optional<uint64_t> oldest_ms(const crdt::DotSet& among) const;
+
+  Journalled journalled;
+  UpdateAges ages;
+
+ private:
+  std::optional<Sendable> with_verdict(Sendable&& out, storage::LogPosition at) const;
+
+  const NodeState& node_;
+  Work& work_;
+  storage::Store& store_;
+  const crdt::Replica& data_;
+  const ConditionalWrites& conditional_;
+  crdt::DotSet confirmed_;
+  bool has_noted_ages_ = false;  // This process has called note_ages() before.
+};
+
+}  // namespace atolldb::region

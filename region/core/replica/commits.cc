@@ -1,0 +1,146 @@
+#include "region/core/replica/commits.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "crdt/base/ensure.h"
+
+namespace atolldb::region {
+
+void KeyUncommitted::add(uint64_t number) {
+  ensure(number > (more_.empty() ? first_ : more_.back()), "updates are numbered as they enter");
+  if (empty())
+    first_ = number;
+  else
+    more_.push_back(number);
+}
+
+// Updates mostly commit in their order, so the first number is the one that goes.
+void KeyUncommitted::erase(uint64_t number) {
+  const auto begin = more_.begin() + static_cast<ptrdiff_t>(gone_);
+  if (number != first_) {
+    more_.erase(std::lower_bound(begin, more_.end(), number));
+  } else if (begin == more_.end()) {
+    first_ = 0;
+    more_.clear();
+    gone_ = 0;
+  } else {
+    first_ = *begin;
+    if (++gone_ <= more_.size() / 2) return;
+    more_.erase(more_.begin(), begin + 1);
+    gone_ = 0;
+  }
+}
+
+std::shared_ptr<const KeyUncommitted> Commits::uncommitted_of(KeyView key) const {
+  if (uncommitted().empty()) return nullptr;
+  const auto at = by_key_.find(key);
+  return at == by_key_.end() ? nullptr : at->second;
+}
+
+void Commits::enter(const Dot& dot, KeyView key, crdt::Hlc stamp) {
+  index();
+  if (add(dot, key, stamp, last_entered_ + 1)) ++last_entered_;
+}
+
+void Commits::enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp) {
+  if (!bulk_.empty()) return enter(dot, key, stamp);
+  unindexed_.push_back({dot, Key(key), stamp, ++last_entered_});
+  ++node_count_;
+}
+
+void Commits::index_all() {
+  node_count_ -= unindexed_.size();
+  for (const Unindexed& update : unindexed_) add(update.dot, update.key, update.stamp, update.number);
+  unindexed_.clear();
+}
+
+// Returns false if the update is committed or known already.
+bool Commits::add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number) {
+  if (committed_.contains(dot)) return false;
+  const auto behind = uncommitted_.lower_bound(dot);
+  if (behind != uncommitted_.end() && behind->first == dot) return false;
+  const std::shared_ptr<KeyUncommitted> updates = find_or_add(key);
+  updates->add(number);
+  if (spare_.empty()) {
+    uncommitted_.emplace_hint(behind, dot, Uncommitted{number, updates, stamp});
+  } else {
+    spare_.back().key() = dot;
+    spare_.back().mapped() = {number, updates, stamp};
+    uncommitted_.insert(behind, std::move(spare_.back()));
+    spare_.pop_back();
+  }
+  ++node_count_;
+  bulk_.erase(dot);
+  return true;
+}
+
+std::shared_ptr<KeyUncommitted> Commits::find_or_add(KeyView key) {
+  if (const auto at = by_key_.find(key); at != by_key_.end()) return at->second;
+  if (spare_keys_.empty()) {
+    auto made = std::make_shared<KeyUncommitted>(key);
+    const KeyView own = made->key();
+    return by_key_.emplace(own, std::move(made)).first->second;
+  }
+  ByKey::node_type again = std::move(spare_keys_.back());
+  spare_keys_.pop_back();
+  again.mapped()->begin(key);
+  again.key() = again.mapped()->key();
+  return by_key_.insert(std::move(again)).position->second;
+}
+
+Commits::Place Commits::remove(Place at) {
+  ensure(at != uncommitted_.end(), "only an unsettled update can be removed");
+  const Place next = std::next(at);
+  All::node_type gone = uncommitted_.extract(at);
+  const std::shared_ptr<KeyUncommitted> updates = std::move(gone.mapped().of_key);
+  updates->erase(gone.mapped().number);
+  if (updates->empty()) {
+    ByKey::node_type key = by_key_.extract(updates->key());
+    const bool held_by_nobody = updates.use_count() == 2;  // by these two
+    if (held_by_nobody && spare_keys_.size() < kSparesMax) spare_keys_.push_back(std::move(key));
+  }
+  if (spare_.size() < kSparesMax) spare_.push_back(std::move(gone));
+  --node_count_;
+  return next;
+}
+
+void Commits::mark_committed(const Dot& dot) {
+  index();
+  committed_.insert(dot);
+  has_changed = true;
+  if (const auto at = uncommitted_.find(dot); at != uncommitted_.end()) remove(at);
+}
+
+void Commits::mark_committed(const crdt::DotSet& dots, const crdt::DotSet& clock) {
+  crdt::DotSet here = dots;
+  here.intersect(clock);
+  if (committed_.covers(here)) return;
+  for (auto at = uncommitted_.begin(); at != uncommitted_.end();)
+    at = here.contains(at->first) ? remove(at) : std::next(at);
+  node_count_ -=
+      std::erase_if(unindexed_, [&](const Unindexed& update) { return here.contains(update.dot); });
+  if (unindexed_.empty() && unindexed_.capacity() > kUnindexedKeptMax) unindexed_ = std::vector<Unindexed>();
+  bulk_.subtract(here);
+  committed_.join(here);
+  has_changed = true;
+}
+
+void Commits::recount(const crdt::DotSet& clock) {
+  ensure(clock.covers(committed_), "only updates that are here can be settled");
+  bulk_ = crdt::minus(clock, committed_);
+  for (const auto& [dot, entry] : uncommitted()) bulk_.erase(dot);
+}
+
+void Commits::clear() {
+  node_count_ -= uncommitted_.size() + unindexed_.size();
+  unindexed_.clear();
+  committed_.clear();
+  uncommitted_.clear();
+  by_key_.clear();
+  bulk_.clear();
+  applied_by_quorum_.clear();
+}
+
+}  // namespace atolldb::region

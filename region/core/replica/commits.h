@@ -1,0 +1,135 @@
+#pragma once
+// Which updates of a partition are committed (docs/internals/replication.md, rule 7), and which have entered
+// and are not: reads wait for these. The key of an update is known if it entered as a delta. An exchange
+// brings rows, and only the dots of their updates are known: they are committed in bulk. Owned by Partition.
+
+#include <map>
+#include <memory>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "crdt/base/ensure.h"
+#include "crdt/base/ids.h"
+#include "crdt/base/key.h"
+#include "crdt/causality/dot_set.h"
+#include "crdt/causality/hlc.h"
+
+namespace atolldb::region {
+
+// The uncommitted updates of one key, by their numbers in the order in which they entered.
+class KeyUncommitted {
+ public:
+  explicit KeyUncommitted(KeyView key) : key_(key) {}
+  const Key& key() const { return key_; }
+  // Another key's from now on. Requires: it is empty, and nobody else holds it.
+  void begin(KeyView key) { key_ = Key(key); }
+  bool empty() const { return first_ == 0; }
+  size_t size() const { return empty() ? 0 : 1 + more_.size() - gone_; }
+  uint64_t first() const {
+    ensure(!empty(), "only a key with unsettled updates has a first one");
+    return first_;
+  }
+  void add(uint64_t number);
+  void erase(uint64_t number);  // requires: it is one of them
+
+ private:
+  Key key_;
+  uint64_t first_ = 0;          // 0: empty
+  std::vector<uint64_t> more_;  // ascending
+  size_t gone_ = 0;             // how many at the beginning of `more_` are no longer in
+};
+
+class Commits {
+ public:
+  struct Uncommitted {
+    uint64_t number = 0;
+    std::shared_ptr<KeyUncommitted> of_key;
+    crdt::Hlc stamp;    // with which it entered here
+    bool weak = false;  // this process has acknowledged it (rules 35 and 36)
+  };
+
+  // `node_count`: the uncommitted updates in all partitions of the node whose keys are known.
+  explicit Commits(uint64_t& node_count) : node_count_(node_count) {}
+
+  const crdt::DotSet& committed() const { return committed_; }
+  const std::map<Dot, Uncommitted>& uncommitted() const {
+    index();
+    return uncommitted_;
+  }
+  bool any_uncommitted() const { return !uncommitted_.empty() || !unindexed_.empty() || !bulk_.empty(); }
+  bool is_uncommitted(const Dot& dot) const { return uncommitted().contains(dot); }
+  // Returns the uncommitted updates that a sync has brought. Their keys are unknown.
+  const crdt::DotSet& bulk() const { return bulk_; }
+  // The uncommitted updates of a key, or nullptr. A reader that waits keeps the object: updates leave it as
+  // they commit, and once it is empty, the key's next update gets another one.
+  std::shared_ptr<const KeyUncommitted> uncommitted_of(KeyView key) const;
+  // The number of the update that entered last.
+  uint64_t last_entered() const { return last_entered_; }
+
+  // An update has entered; nothing changes where it is committed, or known, already.
+  void enter(const Dot& dot, KeyView key, crdt::Hlc stamp);
+  // Like enter(), for a replica that does not coordinate. Such a replica rarely looks its uncommitted updates
+  // up, so they are indexed only when it does.
+  void enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp);
+  void mark_weak(const Dot& dot) {
+    index();
+    if (const auto at = uncommitted_.find(dot); at != uncommitted_.end()) at->second.weak = true;
+  }
+  void mark_committed(const Dot& dot);
+  // Dots that the version vector `clock` lacks are ignored.
+  void mark_committed(const crdt::DotSet& dots, const crdt::DotSet& clock);
+  void restore(crdt::DotSet&& committed, crdt::DotSet&& applied_by_quorum) {
+    committed_ = std::move(committed);
+    applied_by_quorum_ = std::move(applied_by_quorum);
+  }
+  // The clock has changed as a whole: what it has, and is neither committed nor known by key, is bulk.
+  void recount(const crdt::DotSet& clock);
+  void clear();
+
+  // Returns the unconfirmed updates of this region that have taken effect in the synced logs of W replicas. A
+  // committed conditional write is among them only when W replicas have applied its verdict (rule 12).
+  const crdt::DotSet& applied_by_quorum() const { return applied_by_quorum_; }
+  void note_applied_by_quorum(const crdt::DotSet& dots) {
+    if (applied_by_quorum_.covers(dots)) return;
+    applied_by_quorum_.join(dots);
+    has_changed = true;
+  }
+  void forget_applied(const crdt::DotSet& confirmed) { applied_by_quorum_.subtract(confirmed); }
+
+  bool has_changed = false;  // The next checkpoint has something new to save.
+
+ private:
+  using Place = std::map<Dot, Uncommitted>::iterator;
+  struct Unindexed {
+    Dot dot;
+    Key key;
+    crdt::Hlc stamp;
+    uint64_t number = 0;
+  };
+  // Indexing changes nothing that a caller can observe.
+  void index() const {
+    if (!unindexed_.empty()) const_cast<Commits*>(this)->index_all();
+  }
+  void index_all();
+  bool add(const Dot& dot, KeyView key, crdt::Hlc stamp, uint64_t number);
+  Place remove(Place at);
+  std::shared_ptr<KeyUncommitted> find_or_add(KeyView key);
+
+  uint64_t& node_count_;
+  crdt::DotSet committed_;  // part of the clock
+  uint64_t last_entered_ = 0;
+  using All = std::map<Dot, Uncommitted>;
+  using ByKey = std::unordered_map<KeyView, std::shared_ptr<KeyUncommitted>, KeyHash, KeyEqual>;
+  All uncommitted_;
+  std::vector<Unindexed> unindexed_;  // They have entered after all that are in `uncommitted_`.
+  ByKey by_key_;                      // views of the keys in the objects
+  // What has left them, for the next updates: their memory is most of what an update costs here.
+  static constexpr size_t kSparesMax = 64, kUnindexedKeptMax = 128;
+  std::vector<All::node_type> spare_;
+  std::vector<ByKey::node_type> spare_keys_;
+  crdt::DotSet bulk_;
+  crdt::DotSet applied_by_quorum_;
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,46 @@
+#pragma once
+// How far replication between this partition and the other regions has got, as wan/core reports it. None of
+// this is stored, because the other regions report it again.
+
+#include <algorithm>
+#include <map>
+#include <utility>
+
+#include "crdt/base/ids.h"
+#include "crdt/causality/dot_set.h"
+#include "crdt/causality/hlc.h"
+
+namespace atolldb::region {
+
+class RemoteProgress {
+ public:
+  // Returns each region's watermark. All updates that entered there up to it are committed here.
+  const std::map<RegionId, crdt::Hlc>& covered() const { return covered_; }
+  crdt::Hlc covered_of(RegionId region) const {
+    const auto at = covered_.find(region);
+    return at == covered_.end() ? crdt::Hlc{} : at->second;
+  }
+  // Raises a region's watermark. Returns false if the watermark was that high already.
+  bool cover(RegionId region, crdt::Hlc stamp) {
+    crdt::Hlc& covered = covered_[region];
+    return std::exchange(covered, std::max(covered, stamp)) < stamp;
+  }
+  void forget_watermarks() { covered_.clear(); }
+
+  // Returns the updates of this region that all other regions have.
+  const crdt::DotSet& have() const { return have_; }
+  void set_have(crdt::DotSet&& dots) {
+    have_ = std::move(dots);
+    has_news_ = true;
+  }
+  // Returns whether set_have() was called since the last call of take_news().
+  bool has_news() const { return has_news_; }
+  bool take_news() { return std::exchange(has_news_, false); }
+
+ private:
+  std::map<RegionId, crdt::Hlc> covered_;
+  crdt::DotSet have_;
+  bool has_news_ = false;
+};
+
+}  // namespace atolldb::region

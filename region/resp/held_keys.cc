@@ -1,0 +1,253 @@
+#include "region/resp/held_keys.h"
+
+#include <algorithm>
+#include <span>
+
+#include "region/request/request_codec.h"
+
+namespace atolldb::resp {
+
+namespace {
+
+using region::TransactionFlag;
+
+// A hold lasts for 2 seconds, and reading other keys may take longer.
+constexpr Duration kHoldsRenewedEvery = Duration::millis(500);
+constexpr const char* kOlderCoordinator =
+    "a transaction with a command on several keys needs the same version on all nodes of the region; finish "
+    "the upgrade";
+
+bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
+
+// Returns whether the failure is one of the node or its region, and not of the request.
+bool is_temporary(Errc code) {
+  return code == Errc::unavailable || code == Errc::busy || code == Errc::full || code == Errc::behind ||
+         code == Errc::timeout;
+}
+
+region::Request open_request(KeyView key, GroupCommands&& commands, BytesView name) {
+  region::Request request = request_of_group(key, true, std::move(commands), name);
+  set_flag(request, TransactionFlag::uncommitted);
+  set_flag(request, TransactionFlag::stays_open);
+  return request;
+}
+
+}  // namespace
+
+Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later, bool may_split) {
+  const Protocol protocol = c.reply.protocol();
+  find_held(step, later);
+  // Holding so many keys takes long, and is not needed if no key's commands would be split without it.
+  if (held_.size() > kKeysMax && plan_.steps_without_holds(step.position)) {
+    outcome_.gave_up = "the transaction combines too many keys";
+    co_return;
+  }
+  // These holds are not renewed yet, so a transaction that waits for a busy key does not block its other
+  // keys.
+  Instant renewed = node_.statistics->now();
+  for (const auto& [key, held] : held_) {
+    // GCC 12 corrupts an aggregate temporary inside a co_await expression, so requests are made before.
+    region::Request lookup = lookup_of_texts(plan_, *held.group, node_);
+    if (!lookup.args.empty()) co_await c.ask(std::move(lookup));
+    region::Request hold = open_request(key, {}, name_);
+    const region::Response response = co_await c.ask(std::move(hold));
+    taken_.push_back(key);
+    if (!accept(response, true)) co_return;
+  }
+  for (const Piece& piece : step.pieces) {
+    const QueuedCommand& queued = plan_.commands()[piece.command];
+    if (!plan_.is_lone()) node_.statistics->begin(queued.command->number);
+    Conversation command(std::vector<Bytes>(queued.words), protocol, c.random, *node_.statistics,
+                         Hold(*node_.room));
+    command.run(queued.command->routine(command, node_));
+    while (!command.done()) {
+      std::vector<region::Request> requests;
+      if (const Instant now = node_.statistics->now(); now - renewed >= kHoldsRenewedEvery) {
+        for (const KeyView key : taken_) requests.push_back(part_of(key, {}, protocol));
+        renewed = now;
+      }
+      const size_t renewals = requests.size();
+      std::vector<Conversation::Asked> asked = command.take_asked();
+      std::vector<bool> is_part(renewals, true);
+      for (Conversation::Asked& one : asked)
+        is_part.push_back(
+            stays_open(requests.emplace_back(route(std::move(one.request), piece.command, protocol))));
+      std::vector<region::Response> responses = co_await c.ask_all(std::move(requests));
+      node_.statistics->go_on(queued.command->number);
+      for (size_t i = 0; i < responses.size(); ++i) {
+        if (!accept(responses[i], is_part[i])) co_return;
+        if (i < renewals) continue;
+        if (is_part[i] && !unwrap(responses[i])) co_return;
+        command.answer(asked[i - renewals].number, std::move(responses[i]));
+      }
+    }
+    outcome_.replies.emplace_back(piece.command, std::move(command.output));
+  }
+  // The remaining commands run before any key is committed, so that a refusal leaves all keys as they are.
+  // These requests also prove that the transaction still holds the keys.
+  std::vector<region::Request> rest;
+  for (auto& [key, held] : held_)
+    if (held.parts > 0) rest.push_back(part_of(key, take_pieces(held, UINT32_MAX), protocol));
+  const std::vector<region::Response> responses = co_await c.ask_all(std::move(rest));
+  if (std::ranges::all_of(responses, [this](const region::Response& one) { return accept(one, true); }))
+    split_groups(later, may_split);
+}
+
+// Any group that does not continue ends the hold on its key. A hold whose release fails ends by itself.
+Routine HeldKeys::release(Conversation& c) {
+  std::vector<region::Request> requests;
+  for (const KeyView key : std::exchange(taken_, {}))
+    requests.emplace_back(request_of_group(key, false, {}, name_)).passes_holds = true;
+  held_.clear();
+  co_await c.ask_all(std::move(requests));
+}
+
+region::Request HeldKeys::renewal_of(KeyView key) const {
+  region::Request renewal = open_request(key, {}, name_);
+  set_flag(renewal, TransactionFlag::continues);
+  renewal.passes_holds = true;
+  return renewal;
+}
+
+std::optional<region::Request> HeldKeys::commit_of(const Step& group) const {
+  const auto at = group.passes_holds && !group.continues ? held_.find(group.key) : held_.end();
+  if (at == held_.end() || at->second.parts == 0) return std::nullopt;
+  region::Request commit =
+      request_of_group(group.key, group.writes, {.extra_ms = at->second.extra_ms}, name_);
+  set_flag(commit, TransactionFlag::continues);
+  set_parts_before(commit, at->second.parts);
+  return commit;
+}
+
+// Finds the groups of the combined pieces. Other keys that are written before the last of these groups are
+// held too, as far as the limit allows: waiting for such a key while holding others could close a cycle.
+void HeldKeys::find_held(const Step& step, std::deque<Step>& later) {
+  held_.clear();
+  taken_.clear();
+  size_t pieces_left = 0;
+  for (const Piece& piece : step.pieces) pieces_left += piece.combined_keys;
+  std::vector<Step*> others;
+  for (auto at = later.begin(); pieces_left > 0; ++at) {
+    const auto pieces = static_cast<size_t>(std::ranges::count_if(at->pieces, is_combined));
+    if (pieces == 0) {
+      if (at->has_key) others.push_back(&*at);
+      continue;
+    }
+    pieces_left -= pieces;
+    at->passes_holds = true;
+    held_[at->key].group = &*at;
+  }
+  if (held_.size() + others.size() > kKeysMax) return;
+  for (Step* other : others) {
+    other->kind = Step::Kind::group;
+    other->passes_holds = true;
+    if (other->writes) held_[other->key].group = other;
+  }
+}
+
+// Returns the group's ordinary commands before the command `before` that have not been sent yet. After the
+// last combined piece, a command on siblings ends the result, because it may need an update of its own.
+GroupCommands HeldKeys::take_pieces(Held& held, uint32_t before) const {
+  GroupCommands commands;
+  const std::vector<Piece>& pieces = held.group->pieces;
+  for (; held.sent < pieces.size() && pieces[held.sent].command < before; ++held.sent) {
+    const Piece& piece = pieces[held.sent];
+    const QueuedCommand& queued = plan_.commands()[piece.command];
+    if (is_combined(piece)) continue;
+    if (before == UINT32_MAX && is_atolls_own(*queued.command) &&
+        std::none_of(pieces.begin() + static_cast<ptrdiff_t>(held.sent), pieces.end(), is_combined))
+      break;
+    commands.add(queued, piece, held.group->key);
+  }
+  return commands;
+}
+
+// The first part takes the hold again if it has ended and the key is free, because nothing has been read yet.
+region::Request HeldKeys::part_of(KeyView key, GroupCommands&& commands, Protocol protocol) {
+  Held& held = held_.find(key)->second;
+  held.extra_ms += commands.extra_ms;
+  region::Request part = open_request(key, std::move(commands), name_);
+  set_flag(part, TransactionFlag::continues, held.parts > 0);
+  set_parts_before(part, held.parts);
+  held.parts += part.value.empty() ? 0 : 1;
+  part.passes_holds = true;
+  if (protocol == Protocol::resp3) part.amount |= region::kScriptResp3;
+  if (held.sent > held.had_texts)
+    add_scripts(part, plan_,
+                std::span(held.group->pieces).subspan(held.had_texts, held.sent - held.had_texts), node_,
+                grant_);
+  held.had_texts = held.sent;
+  return part;
+}
+
+// Wraps a request of the command into a part for its key's draft. If the transaction only reads the key, and
+// only with commands that combine keys, the key is read as it is stored.
+region::Request HeldKeys::route(region::Request&& request, uint32_t command, Protocol protocol) {
+  request.key.move_to(plan_.database_of(command));
+  if (const auto at = held_.find(KeyView(request.key)); at != held_.end()) {
+    const std::vector<Piece>& pieces = at->second.group->pieces;
+    if (std::ranges::binary_search(pieces, command, {}, &Piece::command)) {
+      GroupCommands commands = take_pieces(at->second, command);
+      commands.add(request);
+      return part_of(at->first, std::move(commands), protocol);
+    }
+  }
+  ensure(region::reads_key(request.op), "every key that a combining command writes has a group");
+  request.passes_holds = true;
+  return std::move(request);
+}
+
+// Returns false if the run ends with this response. A lasting error of a plain read is the command's own.
+bool HeldKeys::accept(const region::Response& response, bool of_part) {
+  if (response.outcome == region::Outcome::done) {
+    if (!of_part || response.number == region::kDraftIsOpen) return true;
+    outcome_.failure = {
+        .outcome = region::Outcome::rejected, .code = Errc::version, .message = kOlderCoordinator};
+    return false;
+  }
+  if (!is_temporary(response.code)) {
+    if (of_part) outcome_.gave_up = response.message;
+    return !of_part;
+  }
+  outcome_.failure = response;
+  outcome_.failure->outcome = region::Outcome::rejected;  // An open draft has no effect.
+  // A run that a failover has interrupted is repeated.
+  if (response.outcome == region::Outcome::unknown && response.code == Errc::unavailable)
+    outcome_.failure->code = Errc::busy;
+  return false;
+}
+
+// Replaces the response to a part by the response to the request in it. Returns false if the run ends.
+bool HeldKeys::unwrap(region::Response& response) {
+  const bool is_whole = response.values.size() == 1 && response.value.empty();
+  auto decoded = region::decode_responses(is_whole ? BytesView(response.values.front()) : BytesView());
+  if (!decoded || decoded->size() != 1) {
+    outcome_.gave_up = "the commands that combine keys read too much of one key at once";
+    return false;
+  }
+  response = std::move(decoded->front());
+  return true;
+}
+
+// The commands that take_pieces() has left follow the commit of their key's draft, as parts of a split group.
+void HeldKeys::split_groups(std::deque<Step>& later, bool may_split) {
+  const auto has_more = [this](const Step& step) {
+    const auto at = step.passes_holds ? held_.find(step.key) : held_.end();
+    return at != held_.end() && at->second.group == &step && at->second.parts > 0 &&
+           at->second.sent < step.pieces.size();
+  };
+  if (std::ranges::none_of(later, has_more)) return;
+  if (!may_split) {
+    outcome_.gave_up = region::kNeedsSeveralUpdates;
+    return;
+  }
+  std::deque<Step> steps;
+  for (const Step& step : later) {
+    const std::vector<Step> parts =
+        has_more(step) ? plan_.parts_of(step, held_.find(step.key)->second.sent) : std::vector{step};
+    steps.insert(steps.end(), parts.begin(), parts.end());
+  }
+  later = std::move(steps);
+}
+
+}  // namespace atolldb::resp
