@@ -164,7 +164,7 @@ bool RegionProgress::covers(const View& view, RegionId region, PartitionId parti
               " lacks updates of other regions; `atoll status` shows whether they are connected");
 }
 
-// What the regions other than `region` had committed when their coordinators first all used the revision.
+// Returns what the other regions had committed when all their coordinators first used the revision.
 const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& view, RegionId region,
                                                                     PartitionId partition) {
   if (const auto at = snapshots_.find(partition); at != snapshots_.end()) return &at->second;

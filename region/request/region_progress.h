@@ -24,8 +24,8 @@ inline constexpr int64_t kWithRegionReport = 1;
 
 struct ReplicaReport {
   PartitionId partition{};
-  bool leads = false;  // the node is the partition's active coordinator
-  bool busy = false;   // it holds updates that are not in `clock` yet
+  bool leads = false;  // The node is the partition's active coordinator.
+  bool busy = false;   // The replica holds updates that are not in `clock` yet.
   Epoch promised;
   crdt::DotSet clock, committed;
   std::vector<std::pair<RegionId, crdt::Hlc>> covered;  // the watermarks of other regions (rule 18)
@@ -35,8 +35,8 @@ struct RegionReport {
   uint64_t revision = 0;
   bool votes = false;
   bool has_given_notice = false;
-  bool is_idle = false;            // the node has no request in flight and no hint
-  uint32_t held = 0, fetched = 0;  // its partitions, and those of them that it does not have to fetch
+  bool is_idle = false;            // The node has no request in flight and no hint.
+  uint32_t held = 0, fetched = 0;  // its partitions, and how many of them it need not fetch
   // All replicas of the node. A replica that neither leads nor belongs to a closed region reports only its
   // promise. Nodes of version 0.4 omit such replicas.
   std::vector<ReplicaReport> replicas;
@@ -46,7 +46,7 @@ struct RegionReport {
 using RegionReports = std::map<NodeNumber, RegionReport>;
 
 Bytes encode_report(const RegionReport& report);
-// Errc::corrupt, Errc::version.
+// Fails with Errc::corrupt or Errc::version.
 Result<RegionReport> decode_report(BytesView bytes);
 
 // Returns the time before which another region is known to have all writes of `region`, or 0.
@@ -67,7 +67,7 @@ class RegionProgress {
   class View;
   struct Snapshot {
     crdt::DotSet dots;  // what the regions must have before the step ends
-    crdt::Hlc covered;  // sessions of a departed region up to this stamp have seen no more than that
+    crdt::Hlc covered;  // A departed region's sessions up to this timestamp have seen no more than `dots`.
   };
 
   bool has_given_notice(const View& view, RegionId region);
@@ -81,9 +81,9 @@ class RegionProgress {
   bool is_complete(const View& view, const topology::RegionState& state);
   bool wait(const std::string& why);
 
-  std::optional<uint64_t> number_;  // of the revision that the snapshots belong to
+  std::optional<uint64_t> number_;  // the revision that the snapshots belong to
   std::map<PartitionId, Snapshot> snapshots_;
-  bool was_at_rest_ = false;  // by the previous reports of the closed region
+  bool was_at_rest_ = false;  // The previous reports showed the closed region at rest.
   uint64_t done_ = 0, all_ = 1;
   std::string subject_, waits_;
 };

@@ -3,8 +3,8 @@
 //
 // Op::transaction and Op::transaction_read. value: the commands, in the Redis protocol; amount: kScriptResp3
 // and TransactionFlag; args[0]: a watch token that has to hold, or empty; args[1]: the name of the
-// transaction's claims and holds, or empty; further args: the texts of the scripts that the commands name by
-// their digests. Response::found: the token held and the commands ran; values: their replies; number: 1 if
+// transaction's claims and holds, or empty; further args: the sources of the scripts that the commands name
+// by their digests. Response::found: the token held and the commands ran; values: their replies; number: 1 if
 // they have written.
 //
 // Scripts that may publish add a flag and an argument, and their replies may begin with their messages
@@ -29,7 +29,7 @@ namespace atolldb::region {
 enum class WatchAction : uint8_t {
   begin = 0,    // Response::value: a token, which holds until the key changes
   check = 1,    // Response::found: the token holds, and no transaction has claimed the key
-  claim = 2,    // the same; if so, the checks of other transactions fail until the release
+  claim = 2,    // like `check`; on success, other transactions' checks fail until the release
   release = 3,  // ends the claim
 };
 
@@ -78,7 +78,7 @@ inline bool stays_open(const Request& request) { return has_flag(request, Transa
 inline bool is_yielding(const Request& request) { return has_flag(request, TransactionFlag::yields); }
 
 inline constexpr size_t kTransactionTextsFrom = 2;  // in args
-// The replies to the commands of one key, together.
+// This limits the total size of the replies to the commands of one key.
 inline constexpr size_t kTransactionReplyBytesMax = 1U << 30;
 // A reply of at least kLargeReplyBytes that equals the previous such reply is sent as an empty one.
 inline constexpr size_t kLargeReplyBytes = 16u << 10;
@@ -88,12 +88,12 @@ inline constexpr size_t kLargeReplyBytes = 16u << 10;
 inline constexpr const char* kNeedsSeveralUpdates =
     "a command on siblings cannot share an update with the transaction's other writes; nothing was done";
 
-// The watch token that has to hold, or empty.
+// Returns the watch token that has to hold, or an empty view.
 inline BytesView watch_token_of(const Request& request) {
   return request.args.empty() ? BytesView() : BytesView(request.args[0]);
 }
 
-// The name of a transaction's claims and holds, or empty.
+// Returns the name of a transaction's claims and holds, or an empty view.
 inline BytesView name_of_transaction(const Request& request) {
   return request.args.size() > 1 ? BytesView(request.args[1]) : BytesView();
 }
@@ -103,8 +103,8 @@ inline BytesView name_of_transaction(const Request& request) {
 class TransactionCommands {
  public:
   virtual ~TransactionCommands() = default;
-  // The next request, or nullptr if all commands have their replies. `transaction` is the same in all calls
-  // until end_part(). It is the same request until answer() is called. After an error, nothing of the
+  // Returns the next request, and the same one until answer() is called, or nullptr if all commands have
+  // their replies. `transaction` is the same in all calls until end_part(). After an error, nothing of the
   // transaction may take effect.
   virtual Result<const Request*> next(const Request& transaction) = 0;
   // Requires: next() has returned a request.

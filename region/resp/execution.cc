@@ -11,7 +11,7 @@ namespace atolldb::resp {
 
 namespace {
 
-// Errors of the node and its region, and not of the command.
+// These errors are caused by the node or its region, and not by the command.
 constexpr std::array<BytesView, 5> kNotDone = {"-UNAVAILABLE ", "-BUSY ", "-FULL ", "-BEHIND ", "-TIMEOUT "};
 constexpr BytesView kNobodyKnows = "-UNKNOWN ";
 constexpr const char* kWrongReplies = "the key's coordinator has not sent one reply for each command";
@@ -81,7 +81,7 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
   if (needs_name(steps_, watched_)) name_ = random_place(random);
 }
 
-// -- steps
+// -- Steps
 
 // Replaces the steps that have not begun. If the planner has refused, stops instead and returns false.
 bool Execution::adopt(Result<std::deque<Step>>&& steps) {
@@ -200,7 +200,7 @@ void Execution::end_combining(const Step& step) {
   if (releases) steps_.push_back({.kind = Step::Kind::release});
 }
 
-// `reply`: how the step's reply begins.
+// `reply` is the beginning of the step's reply.
 void Execution::note_outcome(BytesView reply, bool changes) {
   const bool not_done =
       std::ranges::any_of(kNotDone, [&](BytesView code) { return reply.starts_with(code); });
@@ -242,7 +242,7 @@ Routine Execution::publish_messages(Conversation& c) {
   }
 }
 
-// -- the reply
+// -- The reply
 
 bool Execution::write_next(Output& output) {
   if (is_written_) return false;
@@ -278,7 +278,7 @@ bool Execution::write_lone_reply(Output& output) {
   return is_written_;
 }
 
-// -- groups
+// -- Groups
 
 Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
@@ -371,7 +371,7 @@ void Execution::fail_group(const Step& step, GroupReplies& replies, const region
   replies.fail(reply, !plan_.is_lone() || !has_failed_without_effect());
 }
 
-// -- watches
+// -- Watches
 
 region::Request Execution::watch_request(const Key& key, region::WatchAction action) const {
   region::Request request;

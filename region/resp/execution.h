@@ -36,28 +36,27 @@ class Execution {
   Execution(const Execution&) = delete;
   Execution& operator=(const Execution&) = delete;
 
-  // Whether a step can begin, with those that have begun and not ended.
+  // Returns whether a step can begin beside the steps that are running.
   bool can_begin() const;
   // Requires: can_begin(). Returns the command that the connection is to run, or nullptr if the step is
   // carried out by routine().
   const QueuedCommand* begin_step();
   Routine routine(Conversation& conversation);
-  // The sorted keys that the command of the latest step has to leave out. They last until that step ends.
+  // Returns the sorted keys that the latest step's command has to leave out. They last until that step ends.
   std::span<const KeyView> keys_left_out() const { return running_.back().left_out; }
-  // Where the transaction's scripts may publish.
+  // Returns where the transaction's scripts may publish.
   const pubsub::Grant& grant() const { return grant_; }
-  // The oldest step that has begun has ended. `reply` is that of a command. A script's reply may be any
-  // error.
+  // Ends the oldest running step. `reply` is that of a command. A script's reply may be any error.
   void end_step(Output&& reply, bool of_script);
   // Returns whether drafts wait for their commits. The steps then go on even if the client does not read.
   bool holds_keys() const;
   // Returns the requests that keep those drafts open. Their responses do not matter.
   std::vector<region::Request> renewals() const;
 
-  // Writes the next piece of EXEC's reply. False: that is not known yet, or all is written.
+  // Writes the next piece of EXEC's reply. Returns false if that piece is not known yet, or all is written.
   bool write_next(Output& output);
   bool is_written() const { return is_written_; }
-  // Whether the execution was stopped before it had changed anything. error() then says why.
+  // Returns whether the execution was stopped before it had changed anything. error() then says why.
   bool has_failed_without_effect() const { return !has_changed_ && !stopped_by_.empty(); }
   const std::string& error() const { return stopped_by_; }
 
@@ -90,24 +89,24 @@ class Execution {
   region::Request watch_request(const Key& key, region::WatchAction action) const;
 
   const Node& node_;
-  const Protocol protocol_;  // at EXEC
+  const Protocol protocol_;  // the connection's protocol at EXEC
   const std::shared_ptr<const Transaction> transaction_;
   const WatchedKeys watched_;
   const TransactionPlan plan_;
-  std::deque<Step> steps_;    // that have not begun
+  std::deque<Step> steps_;    // the steps that have not begun
   std::deque<Step> running_;  // in the order in which they began
   TransactionReplies replies_;
   TransactionMessages messages_;
   const pubsub::Grant grant_;
   // The groups whose further replies wait at their coordinators, by the next command that they answer.
   std::multimap<uint32_t, GroupReplies> incomplete_;
-  Bytes name_;  // of this transaction's claims and holds
+  Bytes name_;  // the name of this transaction's claims and holds
   HeldKeys held_keys_;
   int combinings_repeated_ = 0;
   std::vector<Key> claimed_;
-  bool runs_guarded_ = false;  // the running step may yet find that a watch does not hold
-  bool any_done_ = false;      // a command was carried out, or may have been
-  bool has_changed_ = false;   // such a command has changed something, so the reply cannot be null
+  bool runs_guarded_ = false;  // The running step may yet find that a watch does not hold.
+  bool any_done_ = false;      // A command was carried out, or may have been.
+  bool has_changed_ = false;   // Such a command has changed something, so the reply cannot be null.
   bool watch_failed_ = false;
   std::string stopped_by_;  // the error of the first step that was not carried out
   bool has_head_ = false, is_written_ = false;

@@ -37,9 +37,9 @@ class GroupReplies {
   TransactionReplies& replies_;
   TransactionMessages& messages_;
   KeyView key_;
-  std::vector<Piece> pieces_;    // that get a reply from the coordinator
-  std::vector<Piece> combined_;  // until the group is known to have run
-  size_t next_ = 0;              // of pieces_
+  std::vector<Piece> pieces_;    // the pieces that get a reply from the coordinator
+  std::vector<Piece> combined_;  // The combined pieces wait here until the group is known to have run.
+  size_t next_ = 0;              // an index into `pieces_`
   Bytes begun_;                  // the beginning of that piece's reply
   Bytes cursor_;
   std::shared_ptr<const Bytes> large_;  // An empty reply repeats this one.

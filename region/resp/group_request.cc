@@ -16,7 +16,7 @@ namespace {
 constexpr size_t kWordsInMillisecond = 4;
 constexpr size_t kCommandMs = 10;             // Any command may have to copy a large value.
 constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many members that it does not name.
-// A busy node needs this long to put the largest value into a reply. Only so many such replies are allowed.
+// A busy node needs this long to put the largest value into a reply. The number of such replies is limited.
 constexpr size_t kLargeValueMs = 500;
 constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / (16U << 20);
 

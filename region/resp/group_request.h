@@ -24,8 +24,8 @@ struct GroupCommands {
 // `name` names the transaction's claims and holds.
 region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name);
 
-// Remembers the texts of the group's scripts, as EVAL does. The request names the digests that are unknown
-// here, and need not be sent if it names none.
+// Remembers the sources of the group's scripts, as EVAL does. The returned request names the digests that are
+// unknown here, and need not be sent if it names none.
 region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, const Node& node);
 // Adds the sources of the scripts that the pieces name by their digests, and lets the scripts publish.
 // Requires: the request has all its other arguments.

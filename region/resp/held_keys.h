@@ -52,10 +52,10 @@ class HeldKeys {
  private:
   struct Held {
     const Step* group = nullptr;  // This is valid only during run().
-    size_t sent = 0;              // So many pieces of the group have been passed.
-    size_t had_texts = 0;         // The scripts among so many pieces have been sent with their sources.
-    uint32_t parts = 0;           // So many requests have brought commands to the draft.
-    size_t extra_ms = 0;          // Those commands may take so long.
+    size_t sent = 0;              // Counts the pieces of the group that have been passed.
+    size_t had_texts = 0;         // The scripts among this many pieces have been sent with their sources.
+    uint32_t parts = 0;           // Counts the requests that have brought commands to the draft.
+    size_t extra_ms = 0;          // Those commands may take this long.
   };
 
   void find_held(const Step& step, std::deque<Step>& later);

@@ -62,7 +62,8 @@ bool repeats_its_key(const Command& command, std::span<const BytesView> words) {
   return second < words.size() && words[second] == words[1] && sole_key_of(command, words).has_value();
 }
 
-// A command that found no room would leave a gap in the transaction. Each command has bounds of its own.
+// The room is unlimited, because a command that found none would leave a gap in the transaction. Each command
+// has bounds of its own.
 KeyCommands::KeyCommands(const Node& node, uint64_t seed) : node_(node), random_(seed) {
   node_.room = std::make_shared<Room>(SIZE_MAX / 2);
 }
@@ -74,7 +75,7 @@ Result<const region::Request*> KeyCommands::next(const region::Request& transact
       if (read_ == transaction.value.size()) return static_cast<const region::Request*>(nullptr);
       if (const Status begun = begin_command(transaction); !begun) return begun.error();
     } else if (region::Request& request = asked_[answered_].request; request.op == region::Op::find_scripts) {
-      answer({});  // the transaction has brought all texts that its region knows
+      answer({});  // The transaction has brought all script sources that its region knows.
     } else {
       request.key.move_to(transaction.key.database());
       ensure(request.key == transaction.key, "a command asks only for what its words have named");
@@ -167,7 +168,7 @@ void KeyCommands::begin_routine(const region::Request& transaction, const Comman
   take_asked();
 }
 
-// The conversation's next requests, or its reply.
+// Takes the conversation's next requests, or its reply.
 void KeyCommands::take_asked() {
   if (!conversation_) return;
   asked_ = conversation_->take_asked();

@@ -12,11 +12,11 @@
 
 namespace atolldb::resp {
 
-// The only key that a command names, if the command can be a part of that key's update.
+// Returns the only key that a command names, if the command can be a part of that key's update.
 std::optional<BytesView> sole_key_of(const Command& command, std::span<const BytesView> words);
-// Whether a write such as MSET names one key several times and no other key. It then makes several requests.
+// Returns whether a write such as MSET names one key repeatedly and no other. It then makes several requests.
 bool repeats_its_key(const Command& command, std::span<const BytesView> words);
-// Whether the words are an SPOP of so many members that a group removes them in portions.
+// Returns whether the command is an SPOP of so many members that a group removes them in portions.
 bool pops_in_portions(const std::vector<BytesView>& words);
 
 class KeyCommands final : public region::TransactionCommands {
@@ -42,7 +42,7 @@ class KeyCommands final : public region::TransactionCommands {
   Session session_;
   Prng random_;
   CommandParser parser_;
-  size_t read_ = 0;  // bytes of the transaction's commands
+  size_t read_ = 0;  // the bytes of the transaction's commands that are parsed
   bool knows_texts_ = false;
   bool stays_open_ = false;
   // The command in progress is a conversation, or one request with `render_`, or else an encoded request.
@@ -50,7 +50,7 @@ class KeyCommands final : public region::TransactionCommands {
   Render render_ = nullptr;
   int64_t option_ = 0;
   std::vector<Conversation::Asked> asked_;
-  size_t answered_ = 0;  // of asked_
+  size_t answered_ = 0;  // an index into `asked_`
   std::vector<Bytes> replies_;
   std::vector<Bytes> replies_of_part_;  // These answer the encoded requests of a part that stays open.
   size_t reply_bytes_ = 0;

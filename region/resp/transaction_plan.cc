@@ -21,14 +21,14 @@ bool is_named(const Command& command, std::initializer_list<BytesView> names) {
 
 bool writes_keys(const Command& command) { return (command.flags & Command::kWrite) != 0; }
 
-// Whether the command does for each of its keys what it would do for that key alone.
+// Returns whether the command does for each of its keys what it would do for that key alone.
 bool can_be_split(const QueuedCommand& queued) {
   const size_t words = queued.words.size();
   if (is_named(*queued.command, {"mset"})) return words > 3 && words % 2 == 1;
   return words > 2 && is_named(*queued.command, {"del", "unlink", "exists", "touch", "mget"});
 }
 
-// Whether the command can name several keys, and its effect on one key depends on the others.
+// Returns whether the command can name several keys, and its effect on one key depends on the others.
 bool combines_keys(const Command& command) {
   const bool names_several =
       command.last_key != command.first_key || (command.flags & Command::kCountedKeys) != 0;
@@ -39,7 +39,7 @@ bool combines_keys(const Command& command) {
           is_named(command, {"msetnx", "lmpop", "zmpop"}));
 }
 
-// `place` counts the keys of such a command.
+// `place` is an index into the keys of a command that combines keys.
 bool writes_key_at(const Command& command, size_t place) {
   return writes_keys(command) && (place == 0 || (command.flags & Command::kStores) == 0);
 }
@@ -157,7 +157,7 @@ class Planner {
   }
 
   bool is_shared(KeyView key) const { return uses_.at(key).count > 1 || watched_.tokens.contains(key); }
-  // Whether a command that combines keys must be a part of this key's group.
+  // Returns whether a command that combines keys must be a part of this key's group.
   bool needs_hold(KeyView key) const {
     const Uses& uses = uses_.at(key);
     return uses.by_itself || (uses.written && is_shared(key));

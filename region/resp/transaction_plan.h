@@ -19,7 +19,7 @@
 
 namespace atolldb::resp {
 
-// More commands of one name in a row, on different keys, run at the same time.
+// A longer run of commands with one name, on different keys, runs at the same time.
 inline constexpr size_t kOrderedRunMax = 64;
 // The commands on all keys of one transaction may pass this many groups together.
 inline constexpr size_t kPassedGroupsMax = 100'000;
@@ -53,7 +53,7 @@ struct Step {
   uint32_t position = 0;  // the command in whose place the step runs
   Rank rank = Rank::ordinary;
   bool writes = false;
-  bool joins = false;                            // it may begin before the previous step has ended
+  bool joins = false;                            // The step may begin before the previous step has ended.
   bool passes_holds = false;                     // see region::Request
   bool continues = false, is_continued = false;  // It is a part of a group, and has parts before or after it.
   // The command that keeps a key's commands before and after it from being one update, or nullptr.
@@ -70,20 +70,20 @@ enum class Grouping : uint8_t {
 // The commands of a transaction with their databases, from which plans are made.
 class TransactionPlan {
  public:
-  // `database`: the connection's at EXEC. `commands` and `watched` outlive the object.
+  // `database` is the connection's database at EXEC. `commands` and `watched` outlive the object.
   TransactionPlan(const std::vector<QueuedCommand>& commands, uint8_t database, const WatchedKeys& watched,
                   bool is_lone = false);
 
   // An error is the text of a Redis error, and means that the transaction must not go on.
   Result<std::deque<Step>> steps(Grouping grouping) const;
-  // The steps from `first` on, in place of a `combine` step that has given up. They check no watches.
+  // Returns the steps from `first` on, in place of a `combine` step that has given up. They check no watches.
   Result<std::deque<Step>> steps_without_holds(uint32_t first) const;
-  // The steps in place of a group in which each ATOLL command has to run by itself. The first `drafted`
-  // pieces have run on an open draft, and stay together.
+  // Returns the steps that replace a group in which each ATOLL command has to run by itself. The first
+  // `drafted` pieces have run on an open draft, and stay together.
   std::vector<Step> parts_of(const Step& group, size_t drafted = 0) const;
 
   const std::vector<QueuedCommand>& commands() const { return commands_; }
-  // Whether the one command stands outside MULTI (lone_command.h). Its connection has counted its call.
+  // Returns whether the command stands outside MULTI (lone_command.h). Its connection has counted its call.
   bool is_lone() const { return is_lone_; }
   uint8_t database_of(uint32_t command) const { return databases_[command]; }
 
@@ -94,11 +94,11 @@ class TransactionPlan {
   std::vector<uint8_t> databases_;  // of each command
 };
 
-// The words of a piece that is not combined. `key` is the key of its group.
+// Returns the arguments of a piece that is not combined. `key` is the key of its group.
 std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece, KeyView key);
 
 inline bool is_atolls_own(const Command& command) { return BytesView(command.group) == "atoll"; }
-// Whether the command's result depends on keys that it does not name.
+// Returns whether the command's result depends on keys that it does not name.
 bool looks_at_all_keys(const Command& command);
 
 }  // namespace atolldb::resp

@@ -12,7 +12,7 @@ namespace {
 
 bool is_error(const Bytes& reply) { return reply.starts_with('-'); }
 
-// Where a write is done for some keys only, nobody may say that nothing has happened.
+// If a write is done for some keys only, the error must not say that nothing has happened.
 Bytes error_of_split(const Command& command, const std::vector<Bytes>& replies) {
   const Bytes& first = *std::ranges::find_if(replies, is_error);
   const auto done = std::ssize(replies) - std::ranges::count_if(replies, is_error);

@@ -18,7 +18,7 @@ class TransactionReplies {
   TransactionReplies(const std::vector<QueuedCommand>& commands, Room& room)
       : commands_(commands), replies_(commands.size()), hold_(room) {}
 
-  // Each piece gets one reply, by one of these. Several commands may share one buffer.
+  // Each piece gets one reply, through one of these two functions. Several commands may share one buffer.
   void set(const Piece& piece, Output&& reply);
   void set(const Piece& piece, const std::shared_ptr<const Bytes>& reply);
   // Keeps the reply of a command that combines keys. Each of its pieces then gets an empty reply or an error.
@@ -26,7 +26,7 @@ class TransactionReplies {
   // The command on all keys gets a further reply for each of these keys.
   void expect_left_out(uint32_t command, const std::vector<KeyView>& keys);
   size_t held_bytes() const { return hold_.bytes(); }
-  // A reply that waits for earlier ones has found no room. It is kept, but no further step should begin.
+  // Returns whether a waiting reply has found no room. The reply is kept, but no further step should begin.
   bool is_overfull() const { return is_overfull_; }
 
   size_t written() const { return written_; }
@@ -53,7 +53,7 @@ class TransactionReplies {
   std::map<uint32_t, Split> splits_;                   // by command
   std::map<uint32_t, std::vector<KeyView>> left_out_;  // by command
   size_t written_ = 0;
-  const Bytes* last_shared_ = nullptr;  // only compared
+  const Bytes* last_shared_ = nullptr;  // This pointer is only compared, and never followed.
   Hold hold_;
   bool is_overfull_ = false;
 };

@@ -1,7 +1,7 @@
 #pragma once
-// Updates of other regions that have entered a partition and that too few replicas have yet, by their size.
-// They share links and replicas with this region's own writes, which wait behind what was sent before them:
-// when a region catches up, only so much of that may be under way at a time.
+// Sums up the sizes of the uncommitted updates of other regions that have entered a partition. These updates
+// share links and replicas with this region's own writes, which queue behind them. So only a limited amount
+// may be in flight while a region catches up.
 
 #include <cstdint>
 #include <map>
@@ -14,11 +14,11 @@ namespace atolldb::region {
 
 class Arrivals {
  public:
-  static constexpr size_t kBytesMax = 128u << 10;  // of a node; a last one may go beyond it
-  // Then replicas are missing, or have no room. It counts no more, or other partitions would wait for them.
+  static constexpr size_t kBytesMax = 128u << 10;  // per node; the last update may exceed the limit
+  // After this time, replicas are down or full. The update stops counting, or other partitions would wait.
   static constexpr Duration kPatience = Duration::seconds(2);
 
-  // `all`: the sum over the node's partitions; outlives this.
+  // `all` is the sum over the node's partitions, and outlives this object.
   explicit Arrivals(size_t& all) : all_(all) {}
   ~Arrivals() {
     for (const auto& [dot, one] : of_dot_) all_ -= one.bytes;
@@ -33,7 +33,7 @@ class Arrivals {
     const auto at = of_dot_.empty() ? of_dot_.end() : of_dot_.find(dot);
     if (at != of_dot_.end()) erase(at);
   }
-  // Some are committed without a word here: by an exchange, say.
+  // Drops the updates that are overdue, or were committed without a call of committed(), as by a sync.
   template <typename IsUncommitted>
   void look(Instant now, const IsUncommitted& is_uncommitted) {
     for (auto at = of_dot_.begin(); at != of_dot_.end();)

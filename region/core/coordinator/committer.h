@@ -27,8 +27,8 @@ class Committer {
       : term_(term), replicator_(replicator), pending_(pending), weak_(weak) {}
 
   // Merges and logs the update, notifies watchers and blocked clients, and sends the update to the replicas.
-  // Each answer is sent when the update is committed, or earlier if it is that of a weak write. Unless the
-  // result is Merged::merged, nothing has happened, and the answers remain the caller's.
+  // Each answer is sent when W replicas have the update, or earlier for a weak write. Unless the result is
+  // Merged::merged, nothing has happened, and the answers remain the caller's.
   Merged commit(const Update& update, std::span<PendingAnswer> answers = {});
 
  private:

@@ -52,7 +52,7 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
 
 bool Coordinator::is_late() const { return !term_.active && term_.now() - began_ > kActiveWithin; }
 
-// -- takeover (rules 3 to 5)
+// -- The election (rules 3 to 5)
 
 void Coordinator::prepare(Follower& follower) {
   follower.asked = term_.now();
@@ -68,12 +68,12 @@ void Coordinator::on_promise(NodeNumber from, const Promise& promise) {
   note_vote(*follower);
   term_.partition.enter_epoch(promise.entered);
   follower->lost_epoch = promise.lost_epoch;
-  // Increments may be here whose request ids that replica had forgotten: from now on this one lacks them,
-  // too.
+  // This replica may receive increments whose request ids the other replica has forgotten, so it treats those
+  // ids as forgotten, too.
   term_.partition.request_ids.note_forgotten(promise.ids_forgotten_ms);
   term_.partition.note_changed();
-  // Its node holds these updates durably, whether this one has them or not. They count at once, since nothing
-  // new enters before W replicas have the takeover's verdicts.
+  // The promise doubles as an acknowledgement of the updates that it names, even of those that are missing
+  // here. They count at once, since no update enters before W replicas have the election's verdicts.
   follower->stream.acknowledge(term_.now(), term_.partition.backlog, promise.clock);
   on_caught_up();
 }
@@ -81,7 +81,7 @@ void Coordinator::on_promise(NodeNumber from, const Promise& promise) {
 void Coordinator::on_synced() {
   ++term_.syncs;
   term_.work.awaited.note_change_of_all();
-  // Reads of the whole partition wait until enough others have it, too: they are asked at once.
+  // Reads of the whole partition wait until W replicas have these updates, so followers are asked at once.
   for (Follower& follower : term_.quorum.followers()) follower.exchange_asked = Instant{INT64_MIN / 2};
   if (term_.active) answers_.note_committed(term_.partition.raise_stamp(term_.next_stamp()));
   on_caught_up();
@@ -95,7 +95,7 @@ void Coordinator::on_caught_up() {
     serve();
 }
 
-// A promise counts once everything that it names is fetched.
+// A promise counts once this replica has fetched all updates that the promise names.
 void Coordinator::count_promises() {
   for (Follower& follower : term_.quorum.followers()) {
     if (!follower.open_promise) continue;
@@ -109,7 +109,7 @@ void Coordinator::count_promises() {
     if (!term_.active) continue;
     progress_.note_committed(promise.committed);
     commit_acked(promise.clock);
-    follower.stream.begin_again();  // it may have refused what came before it knew of this epoch's stage
+    follower.stream.begin_again();  // It may have refused appends before it knew of this epoch's stage.
     replicator_.pump(follower);
   }
 }
@@ -120,22 +120,21 @@ bool Coordinator::lacks_of(NodeNumber node) const {
   });
 }
 
-// Its updates, and no older verdicts of its conditional writes.
+// Returns whether this replica has all updates that the promise names, and no older verdicts for them.
 bool Coordinator::has_all(const Promise& promise) const {
   if (!term_.partition.data().clock().covers(promise.clock)) return false;
   return std::ranges::all_of(
       promise.pending, [this](const auto& write) { return term_.verdicts.has(write.first, write.second); });
 }
 
-// A verdict must not contradict an earlier read, so it needs a promise from a replica of every read (rule
-// 12).
+// A verdict must not contradict an earlier read, so a replica of each read must have promised (rule 12).
 void Coordinator::try_activate() {
   const bool may_judge =
       term_.partition.conditional.pending().empty() || term_.quorum.has_promises_of_readers();
   if (term_.quorum.has_promises() && may_judge && term_.verdicts.judge_all()) activate();
 }
 
-// Requires: W replicas have the takeover's verdicts. If there is no room, the next tick tries again.
+// Requires: W replicas have the election's verdicts. If there is no room, the next tick tries again.
 void Coordinator::log_entered() {
   if (term_.partition.epochs.has_logged_entered(term_.epoch) || !term_.partition.log_entered(term_.epoch))
     return;
@@ -148,8 +147,8 @@ void Coordinator::log_entered() {
 void Coordinator::activate() {
   ensure(!term_.active, "a coordinator takes over once");
   term_.active = true;
-  // Above every marker of earlier coordinators: they may have spoken of the stamp of an update that is found
-  // in flight.
+  // The timestamp rises above every watermark of earlier coordinators, because such a watermark may have
+  // covered the timestamp of an update that is found in flight.
   term_.partition.raise_stamp(term_.next_stamp());
   answers_.note_committed(term_.partition.stamp());
   term_.node.note(LogLevel::debug, "coordinates partition=" + std::to_string(raw(term_.partition.id)) +
@@ -162,21 +161,21 @@ void Coordinator::activate() {
   commit_held();
   term_.work.effects.for_streams().committed.emplace(
       term_.partition.id,
-      term_.node.region);  // the streams to other regions begin here now
+      term_.node.region);  // The streams to other regions now start at this node.
 }
 
-// -- acknowledgements (rules 6 and 7)
+// -- Acknowledgements (rules 6 and 7)
 
 void Coordinator::commit_one(const Dot& dot) {
   ensure(term_.active, "a coordinator settles updates once it has taken over");
   const auto* pending = term_.partition.conditional.find_pending(dot);
   if (pending != nullptr && !term_.verdicts.may_tell_outcomes())
-    return;  // Verdicts::take_released() returns it
+    return;  // Verdicts::take_released() returns the write later.
   const auto entered = term_.partition.commits.uncommitted().find(dot);
   if (entered != term_.partition.commits.uncommitted().end()) answers_.note_committed(entered->second.stamp);
   if (pending != nullptr) {
     const Key key = pending->key;
-    if (!term_.partition.carry_out(dot)) return;  // tried again by the next recount()
+    if (!term_.partition.carry_out(dot)) return;  // The next recount() tries again.
     scheduler_.waits().note_committed(key);
     term_.work.awaited.note_change(key);
     progress_.note_carried_out(dot);
@@ -186,8 +185,8 @@ void Coordinator::commit_one(const Dot& dot) {
   progress_.note_committed(dot.actor);
 }
 
-// The opening has the form of a superseded write that had no value, which every version reads. If there is no
-// room for it, the next recount() tries again.
+// The opening has the format of a superseded write without a value, which every version reads. If there is no
+// room for the opening, the next recount() tries again.
 void Coordinator::write_opening(const Key& key) {
   const Dot dot = term_.next_dot();
   crdt::Delta delta;
@@ -198,7 +197,7 @@ void Coordinator::write_opening(const Key& key) {
   if (committer_.commit({key, dot, entry, &delta}) == Merged::merged) term_.verdicts.note_opening(dot);
 }
 
-// Takes the next step of a closed takeover (rule 12).
+// Takes the next step of the election's closed phase (rule 12).
 void Coordinator::release_verdicts() {
   term_.verdicts.forget_held();
   if (const Key* key = term_.verdicts.opening_due()) write_opening(*key);
@@ -232,7 +231,7 @@ void Coordinator::commit_acked(const crdt::DotSet& dots) {
   serve();
 }
 
-// The keys of what an exchange brought are not known: it is committed as a whole, when W logs have all of it.
+// The keys of the updates that a sync has brought are unknown, so these updates commit all together.
 void Coordinator::commit_bulk() {
   const crdt::DotSet bulk = term_.partition.commits.bulk();
   if (bulk.empty() || !term_.active || !term_.quorum.holds(bulk)) return;
@@ -241,7 +240,7 @@ void Coordinator::commit_bulk() {
   progress_.note_committed(bulk);
 }
 
-// An acknowledgement that came while its node had no vote counts once it has one.
+// An acknowledgement from a node that was not a voting member counts once the node is one.
 void Coordinator::recount() {
   const Instant now = term_.now();
   if (now - recounted_ < kRecountEvery) return;
@@ -295,8 +294,8 @@ void Coordinator::on_ack(NodeNumber from, const Ack& ack) {
   if (!follower->stream.caught_up(term_.partition.backlog)) replicator_.pump(*follower);
 }
 
-// Conditional writes wait at the replica until it hears that they are committed; if they are already, it
-// missed that, and is told again.
+// A conditional write stays pending at a replica until the replica hears of its commit. If an acknowledged
+// write is committed already, the replica has missed that news, and is notified again.
 void Coordinator::on_judged(Follower& follower, const crdt::DotSet& dots) {
   term_.verdicts.note_acknowledged(follower, dots);
   std::vector<Dot> held;
@@ -363,7 +362,7 @@ void Coordinator::on_forgot(NodeNumber peer) {
   follower->stands_round = 0;
 }
 
-// -- timers
+// -- Timers
 
 bool Coordinator::tick() {
   if (deposed()) return true;
@@ -374,7 +373,7 @@ bool Coordinator::tick() {
         Errc::timeout, "nothing was done: an earlier write of the key waits for a quorum", term_.now());
     scheduler_.waits().forget_released();
     answers_.expire();
-    try_activate();  // a promise may count since its node has a vote again
+    try_activate();  // A promise may count by now, because its node is a voting member again.
     return true;
   }
   recount();
@@ -382,7 +381,7 @@ bool Coordinator::tick() {
   resume_sessions();
   watermarks_->tick();
   if (term_.verdicts.all_held()) log_entered();
-  if (term_.verdicts.may_tell_outcomes()) progress_.tick();  // a Progress says that its epoch has entered
+  if (term_.verdicts.may_tell_outcomes()) progress_.tick();  // A Progress implies that its epoch has entered.
   ring_change_.tick();
   if (is_cut_off(term_.node, term_.partition.id) &&
       (!term_.quorum.reaches() || term_.quorum.may_be_passed_over())) {
@@ -399,7 +398,7 @@ bool Coordinator::tick() {
   return !idle();
 }
 
-// Replicas that are away bring news when they are back.
+// Replicas that are down do not count, because their return wakes the partition.
 bool Coordinator::idle() const {
   const auto done = [this](const Follower& f) {
     return !term_.node.peers.up(f.node) ||
@@ -411,11 +410,11 @@ bool Coordinator::idle() const {
          term_.partition.commits.bulk().empty() && std::ranges::all_of(term_.quorum.followers(), done);
 }
 
-// While a promise waits for the rest of the updates that it names, the next portion is asked for.
+// While updates that a promise names are missing, each repeated Prepare asks for the next portion of them.
 void Coordinator::tick_followers() {
   for (Follower& follower : term_.quorum.followers()) {
     if (!term_.node.peers.up(follower.node)) continue;
-    // A replica behind a slow link is not asked twice.
+    // The link's delay is allowed for, so that a replica behind a slow link is not asked twice.
     const Instant judged_at = term_.now() - term_.node.peers.delay(term_.node.now, follower.node);
     const bool asks = !follower.promise_counts && !canary(Canary::promise_asked_once);
     if (asks && judged_at - follower.asked > (follower.open_promise ? kPartEvery : kPrepareEvery))

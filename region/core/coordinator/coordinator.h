@@ -33,7 +33,7 @@ namespace atolldb::region {
 class Coordinator : public std::enable_shared_from_this<Coordinator> {
  public:
   // Promises an epoch of this stage (rings.h) above all that this replica knows, and asks the other replicas
-  // to promise it, too. A candidate that stands `alone` is not expected to win, and only serves weak writes.
+  // to promise it, too. A candidate with `alone` set is not expected to win, and only serves weak writes.
   Coordinator(const NodeState& node, Work& work, Partition& partition, uint32_t stage,
               WeakAnswers& weak_answers, bool alone = false);
 
@@ -46,8 +46,8 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   bool deposed() const {
     return term_.partition.highest() != term_.epoch || (!term_.active && ring_change_.is_superseded());
   }
-  // Answers all waiting requests. Reads and writes that have not begun are rejected, and the others are
-  // unknown.
+  // Answers all waiting requests. Reads are rejected, and so are writes that have not begun. The outcome of
+  // the other writes is unknown.
   void resign(const char* why);
   // Says in words what keeps the coordinator from serving. Returns an empty string if nothing does.
   std::string waits_for() const;
@@ -88,12 +88,12 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
 
   // The version vector has grown, so more promises may count.
   void on_caught_up();
-  // A sync has been merged. Its updates have no timestamps of this coordinator.
+  // An anti-entropy sync has been merged. Its updates have no timestamps of this coordinator.
   void on_synced();
   // The log is synced with this update. The caller runs serve() after the last such call.
   void on_own_durable(const Dot& dot);
   void on_own_durable_all(const crdt::DotSet& clock);
-  // The store has room again, which committed verdicts may have lacked.
+  // The store has room again, so committed verdicts that found no room can be applied.
   void on_room();
   // The last step of a large update has been merged.
   void on_merged();

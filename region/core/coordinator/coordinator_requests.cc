@@ -101,7 +101,7 @@ void Coordinator::resume_sessions() {
   for (SessionWaits::Waiter& waiter : session_waits_.take_ready()) {
     if (effects.given_back() == returned)
       perform(waiter.request, waiter.to, waiter.deadline);
-    else  // An earlier request has found no room, and comes again.
+    else  // An earlier request has found no room and is retried, so this request must stay behind it.
       effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
   }
 }
@@ -149,7 +149,7 @@ void Coordinator::resume_weak_writes() {
   for (KeyWaits::Waiter& waiter : scheduler_.waits().take_weak(lacks_quorum)) {
     if (effects.given_back() == returned)
       execute(waiter.request, waiter.to, waiter.deadline);
-    else  // An earlier write has found no room, and comes again.
+    else  // An earlier write has found no room and is retried, so this write must stay behind it.
       effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
   }
 }

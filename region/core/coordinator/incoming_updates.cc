@@ -87,8 +87,8 @@ void IncomingUpdates::take_hint(const Entry& hint) {
   enter(Entry{{}, hint.request_id, hint.delta, kLoneEpoch});
 }
 
-// Replicas may end up with the increment in both forms, with and without the added baseline. They agree all
-// the same, provided that the delete of that baseline is committed.
+// Replicas may end up with the increment in both variants, with and without the added baseline. They still
+// agree, provided that the delete of that baseline is committed.
 void IncomingUpdates::take_increment(const Entry& hint) {
   Partition& partition = term_.partition;
   auto delta = crdt::decode_update(hint.delta);

@@ -19,7 +19,7 @@ constexpr uint64_t kShortTurnsInTurn = 10;
 // many bytes of replies. A node lets the large drafts of only one transaction grow, which bounds their
 // memory.
 constexpr size_t kRowsOfLargeDraftByRow = 130, kReplyBytesOfLargeDraft = 64U << 20;
-// The open drafts of a node may be made of requests of so many bytes.
+// This limits the total size of the requests that make up a node's open drafts.
 constexpr size_t kOpenDraftBytesMax = 256U << 20;
 // Other keys get dots while a transaction pauses. Its provisional dots lie this far ahead of theirs.
 constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
@@ -27,7 +27,7 @@ constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
 // therefore delays the clients of all replicas, and rests longer for each follower.
 constexpr size_t kFewRows = 16;
 constexpr uint32_t kRestsForFollower = 3;  // This was found with the kind "fields" of tests/bench/scripts.py.
-// A turn that runs no script counts as so long. The key gets its next turn a millisecond later.
+// A turn that runs no script is charged this time. The key gets its next turn a millisecond later.
 constexpr Duration kTurnWithoutScript = Duration::micros(250);
 
 constexpr const char* kHoldHasEnded =
@@ -68,11 +68,11 @@ struct KeyBatch {
   }
 
   Batch batch;
-  const Bytes name;      // of the transaction
+  const Bytes name;      // the transaction's name
   const uint64_t syncs;  // This was Term::syncs when the batch began.
   // This is the key's expiry time. It is looked up only if the batch outlasts its first turn.
   std::optional<uint64_t> expires_ms;
-  // So many earlier requests have run commands on the open draft. A draft with parts cannot begin again.
+  // Counts the earlier requests that have run commands on the open draft. Such a draft cannot begin again.
   uint32_t parts = 0;
 
  private:
@@ -130,8 +130,7 @@ void KeyScheduler::expire(Errc code, const char* why, Instant due) {
 
 // -- One batch
 
-// Runs or resumes the key's first request, lets the requests behind it share the draft, and commits the
-// draft.
+// Runs or resumes the key's first request, lets later requests share the draft, and submits the update.
 void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   KeyWaits::Waiter* first = waits_.next_ready(key);
   if (first == nullptr || !runs_on_draft(first->request.op) || (runs_script(first->request.op) && !has_turn))
@@ -188,7 +187,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   const bool ran_scripts = runs_script(last.op);
   term_.partition.data().note_passed(batch.draft().passed());
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot());
-  // The next batch waits for the commit of this one's update. Without an update, it would run in this event.
+  // The next batch waits until this update is committed. Without an update, it would run in this event.
   const bool yields = !update && batch.is_full() && is_batched(last.op);
   finish(std::move(finished), std::move(update));
   if (ran_scripts) term_.work.scripts.spend_until(term_.node.host.interpreter->time_used());
@@ -314,8 +313,8 @@ void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& o
   finish(std::move(one), std::nullopt);
 }
 
-// Commits a batch's update, and answers its requests. A request that has only read waits for the update, too,
-// because it may have seen the writes of the others.
+// Hands a batch's update to the Committer, and answers its requests. A request that has only read waits for
+// the update, too, because it may have seen the writes of the other requests.
 void KeyScheduler::finish(std::vector<Finished>&& all, std::optional<crdt::Delta>&& update) {
   const auto refuse_all = [&](const Error& error) {
     for (const Finished& one : all) waits_.refuse(one.waiter, error);

@@ -34,10 +34,10 @@ class KeyScheduler {
   bool take(const Request& request, const ReplyTo& to, Instant deadline);
   // Runs the requests that need not wait any longer.
   void run_ready();
-  // Does the same, but only if the head of some queue has gone.
+  // Does the same, but only if a key has been released since the last run.
   void run_released();
   void take_turn(const ScriptTurns::Turn& turn);
-  // Rejects the waiting requests whose timeout is not after `due`.
+  // Rejects the waiting requests that time out by `due`.
   void expire(Errc code, const char* why, Instant due);
 
  private:

@@ -11,12 +11,12 @@
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kWaitingBytesMax = 64u << 20;  // of a node
+constexpr size_t kWaitingBytesMax = 64u << 20;  // for the whole node
 // Transactions that yield may be large, and leave room for the requests of other keys.
 constexpr size_t kYieldingBytesMax = 48u << 20;
 // A deferred update is offered again much sooner, unless its sender has gone.
 constexpr Duration kArrivalAwaitedFor = Duration::millis(500);
-// The limit for a partition's conditional writes that wait: promises and exchanges carry all in one message.
+// This limits a partition's pending conditional writes, because a promise or a sync lists all in one message.
 constexpr size_t kPendingBytesMax = 2u << 20;
 constexpr const char* kLongTransaction =
     "the request timed out during a large transaction on its key; send smaller transactions";
@@ -91,7 +91,7 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   return true;
 }
 
-// Accounts for a request that is about to wait. False: it was refused.
+// Accounts for a request that is about to wait. Returns false if the request was refused.
 bool KeyWaits::admit(const Request& request, const ReplyTo& to) {
   if (!has_room_for(request)) {
     replies_.reject(
@@ -107,7 +107,7 @@ bool KeyWaits::admit(const Request& request, const ReplyTo& to) {
   return true;
 }
 
-// Whether something has begun on the request's key that no write may overtake.
+// Returns whether something has begun on the request's key that no write may overtake.
 bool KeyWaits::is_key_busy(const Request& request) const {
   return partition_.conditional.waits_for(request.key) || is_in_transaction(request.key) ||
          is_held(request.key) || partition_.awaits_merge(request);
@@ -220,7 +220,7 @@ void KeyWaits::begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> 
     std::stable_partition(at->second.begin(), at->second.end(), std::bind_front(&KeyWaits::goes_first, this));
 }
 
-// The router holds back new reads in the same way. It has let these pass before they began to wait.
+// The router holds back new reads in the same way, but these reads had passed the router before they waited.
 bool KeyWaits::waits_for_replies(const Request& request, const ReplyTo& to) const {
   return work_.answers.are_many(node_.now.monotonic, to.via, work_.out.bytes()) && reads_key(request.op) &&
          !runs_on_draft(request.op);
@@ -232,9 +232,9 @@ bool KeyWaits::has_room_for(const Request& request) const {
          (!runs_script(request.op) || work_.scripts.has_room_for(request));
 }
 
-// A write that began with too few replicas would be answered as unknown, and might take effect long after. A
-// conditional one would also be acknowledged by replicas that lack what it has to follow (rule 13), and not
-// be carried out there; and of those only so many may be under way.
+// A write that began with too few replicas would be answered as unknown, and might take effect much later. A
+// conditional write also waits until the updates that it must follow are committed (rule 13). Replicas that
+// lack those updates would acknowledge the write, and could not apply it.
 bool KeyWaits::lacks_replicas(const Request& request) const {
   if (reads_key(request.op)) return false;
   const bool is_faulty = runs_script(request.op) ? canary(Canary::script_on_unsettled_rows)
@@ -247,8 +247,8 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
          (partition_.conditional.pending_bytes() >= kPendingBytesMax && is_conditional(request));
 }
 
-// A takeover may lose these updates and keep a script or transaction that was made of them. Those of other
-// regions come again.
+// An election may lose this region's uncommitted updates, yet keep a script or transaction that has read
+// them. The updates of other regions are sent again, so they do not count.
 bool KeyWaits::has_own_uncommitted(KeyView key) const {
   const auto is_ours = [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; };
   if (std::ranges::any_of(partition_.commits.bulk().entries(), is_ours, &crdt::DotSet::Entry::actor))
@@ -324,13 +324,13 @@ void KeyWaits::return_to_router(Waiter& waiter) const {
 
 void KeyWaits::run(const Execute& execute) {
   if (!try_open() || partition_.staging.is_merging())
-    return;  // while it merges an exchange, rows are ahead of the clock
+    return;  // While a sync is being merged, the rows are ahead of the version vector.
   std::vector<Key> keys = std::exchange(released_, {});
   if (partition_.conditional.pending_bytes() < kPendingBytesMax && quorum_.reaches())
     for (const Key& key : std::exchange(held_back_, {})) keys.push_back(key);
   size_t items = 0;
   for (const Key& key : keys) {
-    auto node = waiting_.extract(key);  // execute() may hold other requests of the key
+    auto node = waiting_.extract(key);  // execute() may queue other requests of the key.
     if (node.empty()) continue;
     Queue& queue = node.mapped();
     while (!queue.empty() && !partition_.conditional.waits_for(key) && !is_held_back(queue.front().request)) {
@@ -349,7 +349,7 @@ void KeyWaits::run(const Execute& execute) {
       const size_t returned = work_.effects.given_back();
       execute(next.request, next.to, next.deadline);
       if (work_.effects.given_back() == returned) continue;
-      for (Waiter& waiter : queue) {  // behind one that found no room and comes again
+      for (Waiter& waiter : queue) {  // The request found no room and is retried; these follow it.
         forget(waiter);
         return_to_router(waiter);
       }
@@ -402,7 +402,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
         waiter.deadline = std::min(waiter.deadline, usual_deadline);
       if (due < waiter.deadline) return false;
       forget(waiter);
-      // Nobody can say here that nothing happened of an increment that is asked about again.
+      // A retried increment may have run before, so it cannot be rejected as not done.
       if (waiter.to.unsure)
         return_to_router(waiter);
       else if (code == Errc::timeout && has_holder)
@@ -419,7 +419,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
         refuse(waiter, {code, why});
       return true;
     });
-    if (gone > 0) released_.push_back(at->first);  // a read may not have to wait
+    if (gone > 0) released_.push_back(at->first);  // A read behind the expired requests may be free to run.
     at = at->second.empty() ? waiting_.erase(at) : std::next(at);
   }
 }

@@ -16,9 +16,8 @@
 // The requests of a key keep their order, with these exceptions:
 // - Holders go ahead of the requests that wait for their holds.
 // - A move that waits for its hold lets the requests that need no draft pass.
-// - A transaction that yields has no later request of its connection behind it. Whenever one has run, the
-// key's
-//   other requests and the updates of other regions go ahead of the next one.
+// - A transaction that yields has no later request of its connection behind it. After each such transaction,
+//   the key's other requests and the updates of other regions go ahead of the next such transaction.
 
 #include <deque>
 #include <functional>
@@ -60,32 +59,32 @@ class KeyWaits {
 
   bool empty() const { return waiting_.empty(); }
   size_t keys() const { return waiting_.size(); }
-  // True: the request waits, or was refused because too many do. `stale`: a read below R, which may pass
-  // queued requests, but no undecided conditional write.
+  // Returns true if the request was queued, or refused because too many requests wait. `stale` marks a read
+  // below R, which may pass queued requests, but not an undecided conditional write.
   bool hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale);
-  // A conditional write of this key is committed.
+  // A conditional write of this key is committed, so the key's requests may go on.
   void note_committed(const Key& key) {
     if (waiting_.contains(key)) released_.push_back(key);
   }
-  // Executes those that need not wait any longer.
+  // Executes the requests that need not wait any longer.
   void run(const Execute& execute);
-  // Calls run() if a request has expired and those behind it may go on.
+  // Calls run() if a key has been released, for example because its first request has timed out.
   void run_released(const Execute& execute) {
     if (!released_.empty()) run(execute);
   }
   // Requests that were held back may go on with the next run().
   void release_held_back() { released_.insert(released_.end(), held_back_.begin(), held_back_.end()); }
-  // The partition is cut off (cut_off.h). This concerns the requests that wait for other replicas.
+  // Shortens the timeouts of the requests that wait for other replicas, in a cut-off partition (cut_off.h).
   void shorten_deadlines();
-  // Rejects those whose deadline is not after `due`: they have not begun.
+  // Rejects the requests that time out by `due`, which have not begun. Also ends the holds that are due.
   void expire(Errc code, const char* why, Instant due);
 
   // Answers that the request was not carried out.
   void refuse(const Waiter& waiter, const Error& why) const;
-  // Whether a transaction of the key has begun and not ended. No update of the key may enter then.
+  // Returns whether a transaction of the key has begun and not ended. No update of the key may enter then.
   bool is_in_transaction(const Key& key) const;
-  // Holds the key for a transaction that goes on or stays open. The hold of one that goes on also keeps reads
-  // waiting. Requires: nobody holds the key.
+  // Holds the key for a transaction that goes on in a later part, or that stays open. In the first case, the
+  // hold also keeps reads waiting. Requires: nobody holds the key.
   void begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> open);
   // Returns the hold's open draft, or nullptr.
   std::shared_ptr<KeyBatch> end_hold(const Key& key) { return std::move(holds_.extract(key).mapped().open); }
@@ -94,7 +93,7 @@ class KeyWaits {
   // Returns whether the request's transaction holds any key of the partition.
   bool holds_any_for(const Request& request) const;
   bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
-  // Whether the key is between two parts of a split transaction, where no read may see it.
+  // Returns whether the key is between two parts of a split transaction, where no read may see it.
   bool blocks_reads(const Key& key) const;
   // These three take a step of a move. hold_member() requires that the step has passed hold().
   bool holds_member(const Request& step) const { return members_.is_holder(step); }
@@ -106,18 +105,18 @@ class KeyWaits {
   // An update from elsewhere is about to enter. Returns true if a transaction has taken its key, and keeps
   // the key free for the update's next offer.
   bool defers_arrival(const Key& key);
-  // A key whose first request is a transaction or batched write that can run now. It is in its turn from now
-  // on.
+  // Returns a key whose first request is a transaction or batched write that can run now. The key then has
+  // its turn until end_turn().
   std::optional<Key> take_due();
 
-  // -- weak writes that lack a quorum (rule 35); a candidate may call these, too
-  // Whether such a write may pass the key's waiting requests.
+  // -- Weak writes that lack a quorum (rule 35). A candidate may call these functions, too.
+  // Returns whether the weak write may pass the key's waiting requests.
   bool lets_weak_pass(const Request& request) const;
-  // Queues a write that may not pass.
+  // Queues a weak write that may not pass.
   void hold_until_quorum(const Request& request, const ReplyTo& to, Instant deadline);
-  // A candidate never calls run(). Its keys are all held back, and will be looked at anyway.
+  // A candidate never calls run(). All its keys are held back, so the first run() visits them anyway.
   void forget_released() { released_.clear(); }
-  // Takes out the weak writes that may pass by now, in their order.
+  // Removes and returns the weak writes that may pass by now, in their order.
   std::vector<Waiter> take_weak(const std::function<bool(const Request&)>& lacks_quorum);
 
   // -- While a key has its turn
@@ -139,7 +138,7 @@ class KeyWaits {
     std::shared_ptr<KeyBatch> open;
   };
 
-  // The takeover's verdicts are held. The first time, all keys are released.
+  // Returns whether W replicas have the election's verdicts. The first success releases all keys.
   bool try_open();
   bool is_held_back(const Request& request) const {
     return waits_for_hold(request) || lacks_replicas(request) || partition_.awaits_merge(request) ||
@@ -166,17 +165,17 @@ class KeyWaits {
   const Quorum& quorum_;
   Verdicts& verdicts_;
   const Replies& replies_;
-  std::map<Key, Queue> waiting_;  // by key
-  std::vector<Key> released_;     // keys whose first request may go on
-  std::set<Key> held_back_;       // keys whose first request lacks replicas, or waits for a hold or a merge
-  std::set<Key> in_turn_;         // keys that wait in ScriptTurns, or in due_
+  std::map<Key, Queue> waiting_;
+  std::vector<Key> released_;  // keys whose first request may go on
+  std::set<Key> held_back_;    // keys whose first request lacks replicas, or waits for a hold or a merge
+  std::set<Key> in_turn_;      // keys that wait in ScriptTurns, or in due_
   std::vector<Key> due_;
   std::map<Key, Hold> holds_;
   MemberHolds members_;
   std::map<Key, Instant> arrivals_;  // Until when each key waits for a deferred update.
 };
 
-// Gives a patient request the usual timeout from now on, as far as its limit allows (patience.h).
+// Restarts the usual timeout of a patient request, as far as the request's limit allows (patience.h).
 void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter);
 
 }  // namespace atolldb::region

@@ -23,16 +23,16 @@ inline MoveStep step_of(const Request& request) {
 class MemberHolds {
  public:
   bool holds_any_of(const Key& key) const { return !by_key_.empty() && by_key_.contains(key); }
-  // Whether the request has to wait until a hold has ended.
+  // Returns whether the request has to wait until a hold has ended.
   bool blocks(const Request& request) const { return holds_any_of(request.key) && meets_hold(request); }
-  // Whether the request is a step of the move that holds its member.
+  // Returns whether the request is a step of the move that holds its member.
   bool is_holder(const Request& request) const;
 
   // Begins or prolongs the hold of the step's move. Requires: no other move holds the member.
   void hold(const Request& step, Instant until);
   // Has no effect unless the step's move holds the member.
   void release(const Request& step);
-  // Ends the holds whose time is not after `due`, and appends their keys to `released`.
+  // Ends the holds that expire by `due`, and appends their keys to `released`.
   void expire(Instant due, std::vector<Key>& released);
 
  private:

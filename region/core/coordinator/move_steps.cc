@@ -16,7 +16,7 @@ void MoveSteps::perform(const Request& step, const ReplyTo& to, Instant deadline
     remove_member(step, to, deadline);
   else
     writes.write(step, to, deadline);
-  // A write that has found no room comes again, and keeps its hold until then.
+  // A write that has found no room is retried, and keeps its hold until then.
   const MoveStep kind = step_of(step);
   if ((kind != MoveStep::finish && kind != MoveStep::release) || term.work.effects.given_back() != returned)
     return;

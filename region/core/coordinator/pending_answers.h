@@ -1,7 +1,7 @@
 #pragma once
-// Answers that a coordinator has made and may not give yet: writes until W logs have them, reads until what
-// they show is committed and enough replicas have confirmed the epoch since they began
-// (docs/internals/replication.md, rules 7 to 9).
+// Answers that a coordinator has computed and may not send yet. The answer to a write waits until W logs have
+// the write. The answer to a read waits until its data is committed, and enough replicas have confirmed the
+// epoch since the read began (docs/internals/replication.md, rules 7 to 9).
 
 #include <list>
 #include <memory>
@@ -23,28 +23,28 @@ struct PendingAnswer {
   Instant since, deadline;
   bool write = false;
   Acked acked = Acked::by_quorum;
-  // It waits until all of these are committed:
-  std::optional<Dot> own;                        // this update
+  // The answer waits until all of these are committed:
+  std::optional<Dot> own;                        // the request's own update
   std::shared_ptr<const KeyUncommitted> of_key;  // the key's updates up to number `up_to`
   uint64_t up_to = 0;
   bool of_all_keys = false;  // the updates of all keys up to that number
-  bool bulk = false;         // what an exchange has brought
+  bool bulk = false;         // the updates that a sync has brought
   // The client asked for more than W copies of `dot`.
   uint32_t copies = 0;
   Dot dot;
-  // Of a sloppy write that may yet go to stand-ins: its W, and where the log has its update.
+  // These two are the W and the log position of a sloppy write that may yet go to stand-ins.
   uint32_t sloppy_copies = 0;
   storage::LogPosition logged_at;
-  crdt::Hlc raised;  // it depends on a deadline that has passed: W logs have a stamp at that time or above
+  crdt::Hlc raised;  // An answer that relies on a key's expiry waits until W logs have this timestamp.
   Epoch entered;     // A read waits until the synced log says that this epoch has entered (rule 12).
-  // It needs other replicas to confirm the epoch, so that `r` answer for it at the least; and the round that
-  // asks for them; 0: not asked yet.
+  // If `confirm` is set, at least `r` replicas, this one included, must confirm the epoch in `round` or a
+  // later round. A `round` of 0 means that the replicas have not been asked yet.
   bool confirm = false;
   uint32_t r = 0;
   uint64_t round = 0;
   bool session = false;
-  crdt::Hlc stamp;  // of the answer in a session; none: that of the latest committed update when it leaves
-  // Of a large answer (LargeAnswers):
+  crdt::Hlc stamp;  // This goes into the session's token. If unset, the latest committed timestamp does.
+  // These two account for a large answer in LargeAnswers.
   size_t bytes = 0;
   uint64_t period = 0;
 };
@@ -58,8 +58,8 @@ class PendingAnswers {
   bool empty() const { return answers_.empty(); }
   size_t size() const { return answers_.size(); }
 
-  // Whether the reply is so large that it should wait for a round of confirmations in any case. The rounds
-  // keep a node from making hundreds of megabytes of replies at once (LargeAnswers).
+  // Returns whether the reply is so large that it should wait for a round of confirmations in any case. The
+  // rounds keep a node from making hundreds of megabytes of replies at once (LargeAnswers).
   static bool is_paced(const Response& response);
   PendingAnswer make(const Request& request, const ReplyTo& to, Instant deadline, Response&& response) const {
     return {.to = to,
@@ -74,11 +74,11 @@ class PendingAnswers {
     answer.up_to = partition_.commits.last_entered();
     answer.bulk = !partition_.commits.bulk().empty();
   }
-  // Answers at once if nothing is left to wait for.
+  // Queues the answer, or sends it at once if nothing is left to wait for.
   void add(PendingAnswer&& answer);
-  // Answers what has become ripe.
+  // Sends the answers that have nothing left to wait for.
   void serve();
-  // Forgets the answers that `takes` has moved away, which it says by returning true.
+  // Offers each answer to `takes`, which returns true if it has moved the answer away.
   template <typename Takes>
   void take_if(const Takes& takes) {
     for (auto at = answers_.begin(); at != answers_.end();) {
@@ -88,22 +88,22 @@ class PendingAnswers {
       answers_.erase(one);
     }
   }
-  // Rejects late reads; late writes are unknown.
+  // Rejects the reads that have timed out, and answers such writes as unknown.
   void expire();
-  // The partition is cut off (cut_off.h).
+  // Shortens the timeouts, because the partition is cut off (cut_off.h).
   void shorten_deadlines();
-  // The same for all, because another node coordinates now.
+  // Rejects all reads, and answers all writes as unknown, because another node coordinates now.
   void resign(const char* why);
 
-  // Updates with stamps up to this one are committed.
+  // Records the timestamp of a committed update.
   void note_committed(crdt::Hlc stamp) { committed_ = std::max(committed_, stamp); }
 
-  // W logs have this stamp, so that the partition's time does not fall below it any more.
+  // Records that W logs have this timestamp, so that the partition's time cannot fall below it any more.
   void note_raised(crdt::Hlc stamp) { raised_ = std::max(raised_, stamp); }
 
-  // Reads that wait for confirmations are served by this round.
+  // Assigns this round of confirmations to the answers that have no round yet.
   void assign_round(uint64_t round);
-  // Whom to ask: R-1 replicas, or all where those have not answered in time.
+  // Returns the replicas to ask for confirmation: R-1 replicas, or all if a confirmation is overdue.
   std::vector<NodeNumber> confirmers() const;
 
  private:
@@ -118,7 +118,7 @@ class PendingAnswers {
   const Replies& replies_;
   std::list<PendingAnswer> answers_;
   crdt::Hlc raised_;
-  crdt::Hlc committed_;  // the highest stamp of a committed update
+  crdt::Hlc committed_;  // the highest timestamp of a committed update
   bool ask_everybody_ = false;
 };
 

@@ -18,8 +18,7 @@ void ReadPath::mark_if_behind(const Request& request, Response& response) const 
   if (response.behind) response.stale = true;
 }
 
-// Returns whether the promise that came with a forwarded read is all the confirmation that it needs (rule
-// 37).
+// Returns whether the promise that came with a forwarded read is enough to confirm the read (rule 37).
 bool ReadPath::is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const {
   const bool is_promised = to.promised_epoch == term_.epoch.number ||
                            (to.token != 0 && canary(Canary::promise_of_any_epoch_confirms));

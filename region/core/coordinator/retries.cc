@@ -63,7 +63,7 @@ IdDecision decide_by_id(const Term& term, const Request& request, BytesView enco
   const Partition& partition = term.partition;
   const bool is_first = request.attempt <= 1;
   const Outcome if_unsure = is_first ? Outcome::rejected : Outcome::unknown;
-  // A client numbers the regions by its own file, which does not show the places of removed regions.
+  // A client numbers the regions by its own topology file, which does not show the places of removed regions.
   const RegionId named = term.node.region_of(id.epoch.node);
   const RegionId origin = named == topology::kNoRegion ? id.region : named;
   if (origin != term.node.region && !canary(Canary::request_id_of_elsewhere))

@@ -9,7 +9,7 @@
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kBehindBytesMax = 64u << 20;  // of a node
+constexpr size_t kBehindBytesMax = 64u << 20;  // for the whole node
 }
 
 // A region that was removed alive has handed over everything that it ever showed (rule 28).
@@ -20,7 +20,7 @@ crdt::Hlc SessionWaits::covered_of(RegionId region) const {
                   crdt::Hlc{state->given_up ? state->safe_stamp : UINT64_MAX});
 }
 
-// What this region itself has answered needs no look: its coordinator has it, and a quorum confirms that.
+// This region's own replies need no check: the coordinator has their updates, and a quorum confirms that.
 std::optional<Behind> SessionWaits::most_missing(const Request& request, bool with_gone) const {
   if (canary(Canary::token_ignored)) return std::nullopt;
   std::optional<Behind> out;
@@ -58,8 +58,8 @@ Response SessionWaits::too_far_behind(const Request& request, const Behind& behi
 }
 
 bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadline) {
-  // The token of a session that predates its region's disks stands still, so no later request could wait for
-  // the session's write. A put-back has its token only to wait for increments.
+  // The token of a session that predates its region's disks no longer advances, so no later request could
+  // wait for the session's write. A put-back has its token only to wait for increments.
   const bool is_untracked_write =
       !reads_key(request.op) && request.op != Op::put_back &&
       std::ranges::any_of(request.seen, [this](const SeenIn& seen) { return node_.predates_disks(seen); });
@@ -113,7 +113,7 @@ void SessionWaits::tick() {
   for (auto at = waiters_.begin(); at != waiters_.end();) {
     const auto missing = awaited(at->request);
     if (node_.now.monotonic < at->deadline || (!missing && !partition_.staging.is_merging())) {
-      want_watermarks(at->request);  // asked again where an answer was lost
+      want_watermarks(at->request);  // An earlier answer may have been lost.
       ++at;
       continue;
     }

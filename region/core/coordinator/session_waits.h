@@ -1,7 +1,6 @@
 #pragma once
-// Requests whose session has seen more of another region than is committed here
-// (docs/internals/replication.md, rule 18). They wait until that region's updates have arrived, as the client
-// has chosen.
+// Requests whose session has seen more of another region than is committed here (rule 18 of
+// docs/internals/replication.md). If the client has chosen so, they wait for that region's updates.
 
 #include <list>
 #include <optional>
@@ -23,19 +22,19 @@ class SessionWaits {
       : node_(node), work_(work), partition_(partition), replies_(replies) {}
 
   bool empty() const { return waiters_.empty(); }
-  // Of the regions that the session has seen, the one of which most is missing here.
+  // Returns the region that this replica lags furthest behind the request's session, if there is any.
   std::optional<Behind> behind(const Request& request) const { return most_missing(request, true); }
-  // True: the request waits, or was answered, because this region is behind its session.
+  // Returns true if the request was queued or refused because this region is behind the request's session.
   bool hold(const Request& request, const ReplyTo& to, Instant deadline);
-  // Takes out those for which everything is here.
+  // Removes and returns the requests whose awaited updates have all arrived.
   std::list<Waiter> take_ready();
-  // Answers those whose deadline has passed, and asks other regions again for what the others wait for.
+  // Answers the requests that have timed out, and asks again for the watermarks that the others await.
   void tick();
-  // Hands all of them back to the router: they have not begun, and whoever coordinates now takes them.
+  // Returns all requests to the router. They have not begun, so the next coordinator can take them.
   void return_all();
 
  private:
-  // The same without the regions that are gone, since waiting would bring nothing of theirs.
+  // Works like behind(), but ignores regions that are gone, because no more of their updates will arrive.
   std::optional<Behind> awaited(const Request& request) const { return most_missing(request, false); }
   std::optional<Behind> most_missing(const Request& request, bool with_gone) const;
   crdt::Hlc covered_of(RegionId region) const;

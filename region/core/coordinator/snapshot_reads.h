@@ -28,19 +28,19 @@ class SnapshotReads {
       : node_(node), work_(work), partition_(partition), replies_(replies) {}
 
   bool empty() const { return by_key_.empty(); }
-  // Whether the transaction can go on here.
+  // Returns whether the transaction can go on as a snapshot read.
   bool takes(const Request& transaction) const;
   // Requires: the read has passed its key's queue.
   void add(KeyWaits::Waiter&& read);
-  // Gives the key's first read a turn of so many steps. A read that begins now sees the key at `stamp`.
+  // Runs the key's first read for at most `steps` steps. A read that begins now sees the key at `stamp`.
   std::optional<Ended> run(const Key& key, crdt::Hlc stamp, uint64_t steps, bool may_begin);
-  // Rejects the reads whose deadline is not after `due`.
+  // Rejects the reads that time out by `due`.
   void expire(Errc code, const char* why, Instant due);
 
  private:
   struct Reads {
     std::deque<KeyWaits::Waiter> waiting;  // never empty
-    std::unique_ptr<Batch> draft;          // of the first read, once it has begun
+    std::unique_ptr<Batch> draft;          // the first read's draft, once that read has begun
     uint64_t snapshot = 0;                 // the id of the draft's snapshot
   };
 

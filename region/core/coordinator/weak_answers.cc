@@ -8,7 +8,7 @@
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kHintedBytesMax = 64U << 20;  // of the writes that wait for stand-ins
+constexpr size_t kHintedBytesMax = 64U << 20;  // for all writes that wait for stand-ins
 constexpr Duration kStandInPatience = Duration::millis(300), kFullStandInRest = Duration::seconds(1);
 
 bool is_among(const auto& nodes, NodeNumber node) { return std::ranges::find(nodes, node) != nodes.end(); }
@@ -21,7 +21,7 @@ bool may_enter_any_time(const crdt::Delta& delta) {
   return std::ranges::none_of(delta.parts, adds) || canary(Canary::increments_hinted);
 }
 
-// -- this node's log
+// -- This node's log
 
 void WeakAnswers::add(Answer&& answer) {
   answer.after = canary(Canary::weak_reply_before_sync) ? storage::LogPosition{} : node_.store.log_end();
@@ -38,10 +38,10 @@ void WeakAnswers::serve() {
   }
 }
 
-// -- stand-ins
+// -- Stand-ins
 
-// The live nodes that follow the replicas on the ring. Other replicas come last: those that are up either get
-// the write anyway, or have failed to acknowledge it.
+// Returns the live nodes that follow the replicas on the ring. Other replicas come last, because a replica
+// that is up either gets the write anyway, or has failed to acknowledge it.
 std::vector<NodeNumber> WeakAnswers::find_stand_ins(PartitionId partition) {
   if (!longer_ring_ || ring_version_ != node_.rings.version()) {
     topology::Topology longer = node_.topology;
@@ -127,7 +127,7 @@ void WeakAnswers::on_hint_kept(NodeNumber from, const HintKept& m) {
   add(take(at));
 }
 
-// -- time
+// -- Timeouts
 
 void WeakAnswers::give_up(const Answer& answer, const char* why) {
   Response response = rejected(Errc::timeout, why);

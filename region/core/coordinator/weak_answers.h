@@ -16,8 +16,8 @@
 
 namespace atolldb::region {
 
-// Whether the update may enter its partition at any later time. An increment may not: its client's retry may
-// have been counted meanwhile, and its running total may bring back a deleted sum. Rule 41 has the exception.
+// Returns whether the update may enter its partition at any later time. An increment may not (but see rule
+// 41): its retry may have been counted meanwhile, and its running total may bring back a deleted sum.
 bool may_enter_any_time(const crdt::Delta& delta);
 
 class WeakAnswers {
@@ -38,7 +38,7 @@ class WeakAnswers {
 
   // Returns why a sloppy write cannot begin now, or nullptr.
   const char* why_no_hints(PartitionId partition, uint32_t copies);
-  // Whether stand-ins have acknowledged a hint of this update.
+  // Returns whether stand-ins have acknowledged a hint of this update.
   bool is_hinted(PartitionId partition, const Dot& dot) const;
   void forget_committed(PartitionId partition, const crdt::DotSet& committed) {
     kept_[partition].subtract(committed);
@@ -47,7 +47,7 @@ class WeakAnswers {
   void on_hint_kept(NodeNumber from, const HintKept& m);
   // Sends the replies whose writes are synced.
   void serve();
-  // Asks further stand-ins, and replies *unknown* where the deadline has passed.
+  // Asks further stand-ins, and replies *unknown* to the writes that have timed out.
   void tick();
 
  private:

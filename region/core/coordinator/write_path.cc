@@ -23,7 +23,7 @@ constexpr const char* kNoSpaceForWrite =
 constexpr const char* kReserveOnly =
     "this node accepts only deletes now: its disk or its memtables are full; delete what is not needed, or "
     "give the disk more space";
-// An update that is made in one event may change so many rows. A draft has a limit of its own.
+// This limits the rows of an update that is made in one event. A draft has a limit of its own.
 constexpr size_t kPartsMax = 300'000;
 constexpr size_t kUncommittedOfKeyMax = 16'384;
 

@@ -1,6 +1,6 @@
 #pragma once
 // Turns the writes of this region's clients into updates, and hands them to the Committer (rule 10 of
-// docs/internals/replication.md). A write arrives here when nothing of its key stands before it any more.
+// docs/internals/replication.md). A write arrives here when it no longer has to wait in its key's queue.
 
 #include <span>
 
@@ -25,7 +25,7 @@ class WritePath {
   // Returns the answer to a request that has written.
   PendingAnswer answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                           Response&& response) const;
-  // Commits the update of a draft as a conditional write. After an error, the answers remain the caller's.
+  // Submits the update of a draft as a conditional write. After an error, the answers remain the caller's.
   Status commit_draft(const crdt::Delta& delta, BytesView encoded, std::span<PendingAnswer> answers);
   const char* why_no_room() const;
 

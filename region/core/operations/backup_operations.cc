@@ -225,10 +225,10 @@ class DumpWalk {
   Bytes prefix_;
   uint64_t hash_ = 0;
   size_t rows_of_key_ = 0;
-  std::optional<crdt::Piece> single_row_;  // its content, provided that no further row follows
+  std::optional<crdt::Piece> single_row_;  // that key's content, provided that no further row follows
 };
 
-// A dump would report the keys of these rows as deleted.
+// Returns whether rows of the partition are missing. A dump would report their keys as deleted.
 bool lacks_rows(const NodeState& node, PartitionId partition) {
   const auto first = node.held.missing.lower_bound({partition, 0});
   return first != node.held.missing.end() && first->first.first == partition;

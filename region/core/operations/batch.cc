@@ -18,11 +18,11 @@ namespace atolldb::region {
 namespace {
 // The weight of a batch counts written rows. A script or transaction has a fixed weight.
 constexpr size_t kBatchedRequestsMax = 256, kBatchWeightMax = 4'096, kWeightOfProgram = kBatchWeightMax / 64;
-// So many bytes of values, or so many rows that are only read, weigh as much as one written row.
+// This many bytes of values, or rows that are only read, weigh as much as one written row.
 constexpr size_t kBytesOfBatchedRow = 256, kReadsOfBatchedRow = 16;
 
 constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
-// A transaction replaces its key, and prepares its update, in portions of so many rows.
+// A transaction replaces its key, and prepares its update, in portions of this many rows.
 constexpr size_t kRowsOfPortion = 1'024;
 
 // Returns the most items that a write passes while it looks for its place in a list.

@@ -55,7 +55,7 @@ class Batch final : KeyDraft::Meter {
 
   KeyDraft draft_;
   Interpreter& interpreter_;
-  size_t ended_ = 0;   // So many requests have ended.
+  size_t ended_ = 0;   // Counts the requests that have ended.
   size_t weight_ = 0;  // This is the weight of those requests.
   uint64_t script_steps_ = 0;
 

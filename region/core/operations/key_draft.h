@@ -62,8 +62,8 @@ class KeyDraft {
   // Returns the latest expiry time that has influenced a request, or 0.
   uint64_t passed() const;
 
-  // These two require that no savepoint is open. prepare_update() does the work of take_update() for so many
-  // rows, and returns true when all rows are done. No request may follow it.
+  // These two require that no savepoint is open. prepare_update() does the work of take_update() for
+  // `rows_max` rows, and returns true when all rows are done. No request may follow it.
   bool prepare_update(size_t rows_max);
   // Returns nothing if the writes leave the key as it is.
   std::optional<crdt::Delta> take_update(const Dot& dot);
@@ -91,7 +91,7 @@ class KeyDraft {
   Meter* meter_ = nullptr;
   std::vector<std::unique_ptr<Layer>> layers_;  // This is never empty.
   std::optional<crdt::Delta> only_write_;       // A direct write stays here until a request follows.
-  uint64_t passed_ = 0;                         // of the layers that are gone
+  uint64_t passed_ = 0;                         // the value of passed() for the layers that are gone
 };
 
 }  // namespace atolldb::region

@@ -19,7 +19,7 @@ namespace atolldb::region {
 
 namespace {
 
-// The key's conflicts that have one of these ids.
+// Returns the key's conflicts that have one of these ids.
 std::vector<crdt::Conflict> find(const NodeState& node, Partition& partition, KeyView key,
                                  const std::vector<BytesView>& ids) {
   std::vector<crdt::Conflict> out;
@@ -54,7 +54,7 @@ class LaterValues {
     return std::ranges::any_of(now_.context.dots, [this](const Named& one) { return is_later(one); });
   }
 
-  // Marks the names of those that the new value does not carry on.
+  // Marks the replaced values that go to the journal. A value that the new value carries on is never marked.
   void mark(crdt::NamedContext& replaced, const Bytes& value, bool doubts_winner) const {
     const Bytes winner = now_.values.empty() ? Bytes("0") : now_.values.front();
     const bool keeps_shown = with_added(winner, now_.added) == value;
@@ -107,8 +107,8 @@ Result<crdt::Mutation> resolve_without_context(Partition& partition, const Reque
   return crdt::strings::set_with_context(data, request.key, request.value, *replaced, dot, stamp);
 }
 
-// Without a delta: there is no such conflict any more, because somebody has put it right.
-// Errc::refused: the sum was counted in another region, which alone can tell what has been brought back.
+// Returns no delta if the conflict no longer exists, because somebody has resolved it. Returns Errc::refused
+// if the sum was counted in another region, which alone can tell what has been restored.
 Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partition, const Request& request,
                                         const Dot& dot, crdt::Hlc stamp) {
   const std::vector<Bytes>& args = request.args;

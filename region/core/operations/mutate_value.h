@@ -1,5 +1,5 @@
 #pragma once
-// Turns a write of one key's value into the update that it is, and that into its answer.
+// Turns a write of one key's value into an update, and the update's result into a response.
 
 #include "crdt/base/decimal.h"
 #include "crdt/replica/replica.h"
@@ -10,8 +10,8 @@ namespace atolldb::region {
 struct NodeState;
 class Partition;
 
-// Calls the handler of a write whose site is `value`.
-// Changes nothing: the caller gives the update its deadline (mutate_expiry.h), and merges it.
+// Calls the handler of a write whose site is `value`. Changes nothing: the caller gives the update its expiry
+// time (mutate_expiry.h), and merges it.
 Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
                                     crdt::Hlc stamp);
 // Does the same for a write whose site is `value` or `partition`.
@@ -20,10 +20,10 @@ Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition
 // Takes the values out of `mutation`.
 Response response_of(const Request& request, crdt::Mutation& mutation);
 
-// The amount of a decimal increment. Errc::invalid.
+// Returns the amount of a decimal increment, or Errc::invalid.
 Result<Decimal> decimal_amount(const Request& request);
 
-// Whether only nodes that have Feature::ordered_types can merge the update.
+// Returns whether only nodes that have Feature::ordered_types can merge the update.
 bool needs_ordered_types(const crdt::Delta& delta);
 
 }  // namespace atolldb::region

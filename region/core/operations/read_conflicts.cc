@@ -1,4 +1,4 @@
-// `conflicts`: a page of the conflicts of a partition, from its index.
+// The handler of `conflicts`, which reads a page of a partition's conflicts from its index.
 
 #include <algorithm>
 #include <utility>
@@ -18,9 +18,9 @@ namespace atolldb::region {
 
 namespace {
 constexpr size_t kPagePlaces = 256;
-constexpr size_t kPlacesLookedAt = 1024;  // where most conflicts have expired, a page shows few or none
+constexpr size_t kPlacesLookedAt = 1024;  // If most conflicts have expired, a page shows few or none.
 constexpr size_t kKeyBytes = 32u << 20;
-constexpr size_t kPageEntryBytes = 4u << 20;  // a key's journal, which comes whole, may be on top
+constexpr size_t kPageEntryBytes = 4u << 20;  // A key's journal is never split, and may exceed this.
 
 Bytes shortened(Bytes&& value, size_t bytes_max) {
   value.resize(utf8_beginning(value, bytes_max).size());
@@ -31,7 +31,7 @@ Bytes shortened(Bytes&& value, size_t bytes_max) {
 struct AtPlace {
   std::vector<crdt::Conflict> conflicts;
   Bytes context;
-  crdt::Type shown_type = crdt::Type::none;  // of the key, if it hides a sorted set or list
+  crdt::Type shown_type = crdt::Type::none;  // the key's type, if it hides a sorted set or list
 };
 
 AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& place) {
@@ -73,7 +73,7 @@ ConflictEntry entry_of(uint64_t hash, const Key& key, crdt::Conflict&& conflict,
   return out;
 }
 
-// The place where the next partition begins; empty behind the last one.
+// Returns the cursor at which the next partition begins, which is empty after the last partition.
 Bytes next_partition(const Placement& placement, PartitionId partition) {
   const uint64_t next = raw(partition) + uint64_t{1};
   Bytes out;
@@ -81,7 +81,7 @@ Bytes next_partition(const Placement& placement, PartitionId partition) {
   return out;
 }
 
-// Whole values, as many as a frame holds; the rest is shortened.
+// Adds conflicts to a response, with whole values as long as they fit into a frame, and then shortened.
 class WholeValues {
  public:
   explicit WholeValues(Response& response) : response_(response) {}
@@ -108,8 +108,7 @@ Response conflicts_of_key(const Placement& placement, Partition& partition, cons
   return response;
 }
 
-// Conflicts whose ids begin so. Their keys lie together, at the end of one partition and the beginning of
-// another at most.
+// Returns the conflicts whose ids begin with `id`. Their keys are adjacent, and span at most two partitions.
 Response conflicts_of_id(const Placement& placement, Partition& partition, Bytes&& from, BytesView id) {
   Response response;
   response.found = partition.conflicts.whole();

@@ -13,7 +13,7 @@
 
 namespace atolldb::region {
 
-// A response that says that nothing has happened.
+// Returns a response which says that nothing has happened.
 inline Response rejected(Errc code, std::string message) {
   Response response;
   response.outcome = Outcome::rejected;
@@ -39,12 +39,12 @@ class Replies {
   void reject(const ReplyTo& to, Errc code, std::string message) const {
     send(to, rejected(code, std::move(message)));
   }
-  // An answer to `request` that was made at once, from rows that may hold uncommitted updates.
+  // Sends an answer that was made at once, from rows that may hold uncommitted updates.
   void send_uncommitted(const Request& request, const ReplyTo& to, Response&& response) const;
-  // Tells a session up to which stamp it has now seen this region, and other regions that there are sessions.
+  // Tells a session up to which timestamp it has seen this region, and other regions that there are sessions.
   void note_session(Response& response, crdt::Hlc stamp) const;
 
-  // The time that request ids are made at now.
+  // Returns the time for new request ids.
   uint64_t present_ms() const;
 
  private:

@@ -18,7 +18,7 @@ constexpr uint64_t kRowReadSteps = 60, kRowWrittenSteps = 400;
 constexpr size_t kCopiesOfWritten = 6, kReadFaster = 4;
 constexpr size_t kFirstRequests = 6;
 // A collection that is too small for an index of its new life is walked with its expired items, several times
-// in one request. Each request therefore reads so many rows of such a key for free.
+// in one request. Each request therefore reads this many rows of such a key for free.
 constexpr size_t kFreeReadsBesideExpired = 512;
 
 class MeteredKey final : public ScriptKey, KeyDraft::Meter {
@@ -74,7 +74,7 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
   KeyDraft::Meter* const previous_;
   ScriptBudget* budget_ = nullptr;  // This is set from the script's first request on.
   size_t requests_ = 0;
-  size_t reads_ = 0;          // The present request has read so many rows.
+  size_t reads_ = 0;          // Counts the rows that the present request has read.
   bool changes_ttl_ = false;  // This describes the present request.
   // These two describe the key when the script began, in a partition that has TTLs.
   bool was_absent_ = false, has_expired_items_ = false;

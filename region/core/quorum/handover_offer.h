@@ -1,6 +1,6 @@
 #pragma once
 // Offers a partition to a replica that is preferred to its coordinator. While the offer stands, the
-// coordinator begins nothing new, so an offer that is not taken ends soon, and the next one comes later.
+// coordinator begins no new requests. An offer that is not taken therefore ends soon, and a pause follows.
 
 #include <utility>
 
@@ -10,7 +10,7 @@ namespace atolldb::region {
 
 class HandoverOffer {
  public:
-  // False: no offer is made now.
+  // Makes or upholds the offer. Returns false if the offer has timed out, and during the pause after that.
   bool stand(Instant now) {
     if (now < not_before_) return false;
     if (!std::exchange(stands_, true)) since_ = now;
@@ -21,7 +21,7 @@ class HandoverOffer {
   }
   void withdraw() { stands_ = false; }
   bool stands() const { return stands_; }
-  // Whether the other replica is to be told now; it may have missed the last time.
+  // Returns whether to send the offer now. It is repeated because the other replica may have missed it.
   bool take_turn(Instant now) {
     if (now - told_ < kEvery) return false;
     told_ = now;

@@ -10,8 +10,8 @@ namespace {
 bool asks_only_some() { return canary(Canary::horizon_by_some); }
 }  // namespace
 
-// With the promises of all replicas, nothing can come to light that an earlier coordinator has issued. Any
-// replica may go on to write alone (rule 35), so each of them must have acknowledged `seen`, too.
+// Once all replicas have promised, no unknown update of an earlier coordinator can appear. Any replica may go
+// on to write alone (rule 35), so each replica must have acknowledged `seen`, too.
 std::optional<Horizon> Horizons::report(const crdt::DotSet& seen) {
   if (!quorum_.has_all_promises() && !asks_only_some()) return std::nullopt;
   if (!seen_by_all().covers(seen)) return std::nullopt;
@@ -41,7 +41,7 @@ crdt::DotSet Horizons::seen_by_all() const {
   return seen;
 }
 
-// A departed region cannot answer. The others answer for it once they all have the same updates of it.
+// A departed region cannot answer. The other regions answer for it once they all have the same updates of it.
 void Horizons::begin() {
   if (std::ranges::count(node_.revision.regions, topology::RegionStep::levelling,
                          &topology::RegionState::step) > 0)

@@ -1,14 +1,14 @@
 #pragma once
-// Finds out what no baseline of a deleted total is needed for any more (rule 13 of
-// docs/internals/data-model.md). An actor that has not seen the delete may yet issue an add which contains
-// what was deleted. So every region is asked what its actors have issued; what they issue after their answer
-// has seen all that was asked about.
+// Finds out which baselines of deleted totals are no longer needed (rule 13 of docs/internals/data-model.md).
+// An actor that has not seen the delete may yet issue an increment whose total contains the deleted amount. A
+// round therefore asks every region what its actors have issued. Any update that they issue after the answer
+// has seen all updates that the question named.
 //
 // The same round finds out which updates of given-up regions exist anywhere, so that replicas can retire the
 // nodes of those regions (rule 30 of docs/internals/replication.md).
 //
-// Replicas that wait for one ask again and again, and each question takes the round a step further: Horizons
-// has no timer of its own.
+// Horizons has no timer of its own. Replicas that wait for a horizon ask repeatedly, and each question takes
+// the round a step further.
 
 #include <map>
 #include <memory>
@@ -23,14 +23,14 @@ namespace atolldb::region {
 
 class Horizons {
  public:
-  static constexpr Duration kPatience = Duration::seconds(60);  // with a round: what it waits for may be lost
+  static constexpr Duration kPatience = Duration::seconds(60);  // A longer round is restarted.
 
   Horizons(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum, const Epoch& epoch)
       : node_(node), work_(work), partition_(partition), quorum_(quorum), epoch_(epoch) {}
 
-  // Somebody in this region waits for one. All are told once it is there.
+  // A replica of this region waits for a horizon. All replicas are notified when the round has ended.
   void advance();
-  // Another region's coordinator asks. Nothing: that cannot be said now.
+  // Answers the question of another region's coordinator. Returns nothing if no answer is possible now.
   std::optional<Horizon> report(const crdt::DotSet& seen);
   void on_answer(RegionId region, const Horizon& answer);
 
@@ -39,13 +39,13 @@ class Horizons {
     Horizon found;
     std::map<RegionId, bool> answered;  // the other regions
     Instant began;
-    std::vector<RegionId> regions;  // the round is void once the cluster has other regions
+    std::vector<RegionId> regions;  // The round is void once the cluster has other regions than these.
     // Older programs fold other totals together, so a round must begin after their last fold (rule 40).
     bool lets_totals_fold = false;
   };
 
   uint64_t confirm_revision();
-  // The committed updates that every replica has acknowledged.
+  // Returns the committed updates that every replica has acknowledged.
   crdt::DotSet seen_by_all() const;
   void begin();
   void finish();

@@ -9,7 +9,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kProgressEvery = Duration::millis(100), kProgressSoon = Duration::millis(10);
-// A report costs about as much as a write. Where many partitions are busy, each of them reports less often.
+// A report costs about as much as a write. If many partitions are busy, each of them reports less often.
 constexpr Duration kProgressPerBusyPartition = Duration::millis(4), kProgressEveryMax = Duration::millis(400);
 }  // namespace
 
@@ -25,8 +25,8 @@ void ProgressReports::forget_synced_outcomes() {
   if (!unsynced_outcomes_.empty()) acknowledged_ = true;  // They are counted again after the sync.
 }
 
-// The updates that have durably taken effect at this node. For a conditional write, the quorum counts the own
-// log as soon as it has the verdict, which is not enough here.
+// Returns the updates that have durably taken effect at this node. Quorum counts this node's log for a
+// conditional write as soon as the log has the verdict, which is not enough here.
 crdt::DotSet ProgressReports::applied_here() const {
   crdt::DotSet here = quorum_.own_durable();
   here.intersect(partition_.data().clock());
@@ -34,7 +34,7 @@ crdt::DotSet ProgressReports::applied_here() const {
   return here;
 }
 
-// An update is confirmed when every replica has it and, if it is of this region, every other region.
+// An update is confirmed when every replica has it and, if this region made it, every other region too.
 void ProgressReports::confirm() {
   forget_synced_outcomes();
   const crdt::DotSet here = applied_here();
@@ -49,7 +49,8 @@ void ProgressReports::confirm() {
   if (!partition_.backlog.confirmed().covers(here)) count_applied(crdt::restrict_to(here, ours));
 }
 
-// A takeover need not wait for these updates, even after the log has dropped them (rule 12).
+// Records the updates that W replicas have applied. An election need not wait for these updates, even after
+// the log has dropped them (rule 12).
 void ProgressReports::count_applied(const crdt::DotSet& here) {
   const crdt::DotSet fresh = quorum_.held_among(
       crdt::minus(crdt::minus(here, partition_.backlog.confirmed()), partition_.commits.applied_by_quorum()));
@@ -69,7 +70,7 @@ void ProgressReports::tick() {
     return crdt::restrict_to(dots, [&](const Actor& actor) { return changed.contains(actor); });
   };
   for (Follower& follower : quorum_.followers()) {
-    if (!node_.peers.up(follower.node)) continue;  // it is told everything when it is back
+    if (!node_.peers.up(follower.node)) continue;  // It gets a whole report when it is back.
     if (changed.empty() && !covered && !follower.progress_whole) continue;
     Progress progress{partition_.id,
                       epoch_,

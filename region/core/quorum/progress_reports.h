@@ -1,7 +1,7 @@
 #pragma once
-// Tells the other replicas what is committed, and what nobody needs as a delta any more
-// (docs/internals/replication.md, rule 7). Only what has changed is told again: whole clocks grow with the
-// number of regions, and every region's updates change them.
+// Tells the other replicas which updates are committed, and which deltas nobody needs any more
+// (docs/internals/replication.md, rule 7). Only changes are reported, because whole version vectors grow with
+// the number of regions, and every region's updates change them.
 
 #include <deque>
 #include <set>
@@ -16,7 +16,7 @@ class ProgressReports {
   ProgressReports(const NodeState& node, Work& work, Partition& partition, Quorum& quorum, const Epoch& epoch)
       : node_(node), work_(work), partition_(partition), quorum_(quorum), epoch_(epoch) {}
 
-  // Updates of this actor were committed. Other regions' streams hear of that, too.
+  // Updates of this actor were committed. The streams to other regions are notified, too.
   void note_committed(const Actor& actor) {
     actors_.insert(actor);
     if (node_.has_other_regions())
@@ -27,13 +27,13 @@ class ProgressReports {
   }
   // A replica has missed that updates of this actor are committed.
   void repeat(const Actor& actor) { actors_.insert(actor); }
-  // A conditional write was carried out: it has no effect at other replicas until they are told.
+  // A conditional write was applied. It has no effect at other replicas until a report reaches them.
   void note_carried_out(const Dot& dot) {
     soon_ = true;
     unsynced_outcomes_.emplace_back(node_.store.log_end(), dot);
   }
   void note_acknowledged() { acknowledged_ = true; }
-  // More of other regions is covered here (rule 18).
+  // The watermark of another region has risen (rule 18).
   void note_covered() { covered_ = true; }
 
   bool idle() const {
@@ -53,11 +53,11 @@ class ProgressReports {
   Partition& partition_;
   Quorum& quorum_;
   const Epoch epoch_;
-  std::set<Actor> actors_;  // of which more is committed or confirmed than was told
-  // The conditional writes that a power loss would make pending again, with the log position that ends that.
+  std::set<Actor> actors_;  // the actors with committed or confirmed updates that are not reported yet
+  // The conditional writes that a power loss would make pending again until the log is synced that far.
   std::deque<std::pair<storage::LogPosition, Dot>> unsynced_outcomes_;
   bool covered_ = false;
-  bool acknowledged_ = true;  // more may be confirmed since the last tick
+  bool acknowledged_ = true;  // More updates may have become confirmed since the last report.
   bool soon_ = false;
   Instant told_{INT64_MIN / 2};
 };

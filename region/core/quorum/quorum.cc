@@ -81,7 +81,7 @@ bool Quorum::has_all_promises() const {
       followers_, [](const Follower& follower) { return follower.rings == 0 || follower.promise_counts; });
 }
 
-// A closed takeover needs W replicas anyway, so asking for up to W promises costs no availability.
+// The closed phase needs W replicas anyway, so asking for up to W promises costs no availability.
 bool Quorum::has_promises_of_readers() const {
   const Counts promised = count(true, [](const Follower& follower) { return follower.promise_counts; });
   for (size_t i = 0; i < members_.rings().size(); ++i) {

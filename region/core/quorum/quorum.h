@@ -1,8 +1,8 @@
 #pragma once
-// The other replicas of a partition as its coordinator knows them: what they have promised, acknowledged and
-// confirmed under its epoch, and whether that is enough (docs/internals/replication.md, rules 4 to 8). Only
-// replicas that have a vote count, and the coordinator's own log is one of them. While the region's ring
-// changes, two rings count, each by its own N, R and W (rule 21).
+// Tracks what the replicas of a partition have promised, acknowledged and confirmed under the coordinator's
+// epoch, and decides whether that is a quorum (docs/internals/replication.md, rules 4 to 8). Only voting
+// members count, and the coordinator's own node is one of them. While the region's ring changes, two rings
+// count, each by its own N, R and W (rule 21).
 
 #include <array>
 #include <cstdint>
@@ -23,33 +23,33 @@ namespace atolldb::region {
 // Another replica, and the stream of updates to it.
 struct Follower {
   NodeNumber node{};
-  uint8_t rings = 0;   // a bit for each of Members::rings() that has it; none: it is to come, and learns
-  uint8_t counts = 0;  // of these, those where it counts
-  // The number of the file that it went by when it voted last under this epoch.
+  uint8_t rings = 0;   // one bit for each of Members::rings() that has the node; 0 for a future replica
+  uint8_t counts = 0;  // the bits of the rings in which the node's votes count
+  // The revision of the topology that the node used when it last voted under this epoch.
   std::optional<uint64_t> voted;
   storage::DeltaStream stream;
-  // Its promise has come, and does not count yet: it names updates that are still to be fetched.
+  // A promise that does not count yet, because it names updates that are still to be fetched.
   std::optional<Promise> open_promise;
   bool promise_counts = false;
   uint64_t lost_epoch = 0;    // see Promise
-  uint64_t stands_round = 0;  // the latest round in which it confirmed that the epoch stands
-  // Conditional writes that it has with this epoch's verdict, and has not carried out yet.
+  uint64_t stands_round = 0;  // the latest round in which the node has confirmed the epoch
+  // The conditional writes that the node has with this epoch's verdict, and has not applied yet.
   crdt::DotSet judged;
-  Instant pending_sent{INT64_MIN / 2};  // when conditional writes were last sent to it again
-  Duration pending_pause;               // before the next time
-  bool progress_whole = true;           // the next Progress tells it everything
+  Instant pending_sent{INT64_MIN / 2};  // when conditional writes were last resent to the node
+  Duration pending_pause;               // the pause before they are resent again
+  bool progress_whole = true;           // The next Progress has to repeat everything.
   uint64_t progress_number = 0;
   Instant asked{INT64_MIN / 2};           // when Prepare last went out
-  Instant exchange_asked{INT64_MIN / 2};  // when it was last told to fetch the partition
+  Instant exchange_asked{INT64_MIN / 2};  // when the node was last asked to sync the partition
 };
 
 class Quorum {
  public:
-  // `members`: who counts under the coordinator's epoch.
+  // `members` are the replicas that count under the coordinator's epoch.
   Quorum(const NodeState& node, Members members);
 
   const Members& members() const { return members_; }
-  // Replicas that are to come get everything from now on, and have no vote.
+  // Adds the future replicas of `ring` as followers, which receive updates and have no vote.
   void set_learners(const RingMembers& ring);
 
   std::vector<Follower>& followers() { return followers_; }
@@ -57,7 +57,7 @@ class Quorum {
   Follower* find(NodeNumber node);
   const Follower* find(NodeNumber node) const { return const_cast<Quorum*>(this)->find(node); }
 
-  // The node's own log is synced with this update, or with the promise and all that it holds.
+  // These three record that this node's synced log has updates, or its promise with all that it names.
   void note_durable(const Dot& dot) { own_.insert(dot); }
   void note_durable(const crdt::DotSet& dots) { own_.join(dots); }
   void note_own_promise(const crdt::DotSet& clock) {
@@ -65,61 +65,61 @@ class Quorum {
     own_promise_ = true;
   }
   const crdt::DotSet& own_durable() const { return own_; }
-  // The update was judged again: the log's earlier record of it does not count.
+  // The update has a new verdict, so its earlier record in this node's log does not count.
   void forget_durable(const Dot& dot) { own_.erase(dot); }
 
-  // -- promises
+  // -- Promises
   bool own_promise() const { return own_promise_; }
-  // Whether so many have promised the epoch that every earlier coordinator lacks W acknowledgements.
+  // Returns whether so many replicas have promised that no earlier coordinator can get W acknowledgements.
   bool has_promises() const;
   bool has_all_promises() const;
-  // Whether the promises include a replica of every read. With R < W, has_promises() does not imply that.
+  // Returns whether a replica of every read has promised. With R < W, has_promises() does not imply that.
   bool has_promises_of_readers() const;
-  // Whether enough replicas with a vote are up for has_promises().
+  // Returns whether enough voting replicas are up for has_promises().
   bool may_get_promises() const;
 
-  // -- acknowledgements
+  // -- Acknowledgements
   bool has_copies(const Dot& dot, uint32_t copies) const;
-  bool holds(const Dot& dot) const;            // W logs have it
-  bool holds(const crdt::DotSet& dots) const;  // W logs have all of them
+  bool holds(const Dot& dot) const;            // W logs have the update.
+  bool holds(const crdt::DotSet& dots) const;  // W logs each have all these updates.
   crdt::DotSet held_by_all() const;
   // Returns those of `dots` that W logs have. A conditional write counts at another replica only with its
   // outcome.
   crdt::DotSet held_among(crdt::DotSet dots) const;
-  // W logs have something: this node's, where `own`, and those of other replicas for which `has` holds.
+  // Returns whether W logs count. This node's log counts if `own` is set, and another node's if has(node).
   template <typename Has>
   bool is_in_logs(bool own, const Has& has) const {
     return is_enough(
         own, [&](const Follower& f) { return has(f.node); }, &RingMembers::w);
   }
 
-  // -- confirmations. `r`: how many replicas answer for a read at the least, this one included.
+  // -- Confirmations. `r` is the least number of replicas that answer for a read, this one included.
   bool needs_confirming(uint32_t r) const;
-  // Whether so many have confirmed in this round or a later one that the epoch stands.
+  // Returns whether enough replicas have confirmed the epoch in this round or a later one.
   bool is_confirmed(uint64_t round, uint32_t r) const;
-  // Whether this node and one other replica are enough.
+  // Returns whether this node and `other` are enough to confirm a read.
   bool is_confirmed_by(NodeNumber other, uint32_t r) const;
-  // Whom to ask: as many as it takes, those first that answered last; or everybody.
+  // Returns the replicas to ask: all of them, or as many as needed, preferring the latest to have answered.
   std::vector<NodeNumber> confirmers(uint32_t r, bool everybody) const;
 
-  // -- who is there
-  // Whether W replicas are up, this one included, and `replicas` of them.
+  // -- Reachability
+  // Returns whether at least W replicas, and at least `replicas`, are up. This replica is included.
   bool reaches(uint32_t replicas = 0) const;
-  // So many replicas are not heard of that they could do without this one: another one may have taken over.
+  // Returns whether so many replicas are unreachable that they may be working under another coordinator.
   bool may_be_passed_over() const;
 
-  // -- changes of the ring
-  // So many replicas of this ring may not have voted under this epoch, going by that file or a later one.
+  // -- Ring changes
+  // Returns how many replicas of the ring may not have voted for this epoch under `revision` or a later one.
   uint32_t left_without(const RingMembers& ring, uint64_t revision) const;
-  // Whether W replicas of this ring have all of these in their logs.
+  // Returns whether W replicas of this ring have all these updates in their logs.
   bool is_in(const RingMembers& ring, const crdt::DotSet& dots) const;
-  // Whether so many replicas of this ring have logged that the epoch has entered that every takeover there
-  // hears of it before giving verdicts. Requires: this node has logged it.
+  // Returns whether so many replicas of this ring have logged that the epoch has entered that every election
+  // in the ring learns of it before giving verdicts. Requires: this node has logged it.
   bool has_entered_in(const RingMembers& ring) const;
 
  private:
   using Counts = std::array<uint32_t, 2>;  // by ring
-  // Only replicas with a vote.
+  // Counts the voting replicas for which `has` is true, and this node if `own` is set.
   template <typename Has>
   Counts count(bool own, const Has& has) const {
     Counts out{};

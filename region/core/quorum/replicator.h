@@ -13,7 +13,7 @@
 
 namespace atolldb::region {
 
-// What the messages of a plain SET say beside the update, so that replicas have less to do.
+// Hints that the messages of a plain SET carry beside the update, so that replicas have less to do.
 struct SetHints {
   Append::Over over = Append::Over::unsaid;
   crdt::Digest replaced = {};

@@ -53,7 +53,7 @@ std::optional<uint32_t> RingChange::next_stage() const {
   if (rings.size() == 1 && rings.front() == target) return std::nullopt;
   if (rings.size() > 1 && canary(Canary::way_back_direct)) return last;
   if (stage_of(term_.epoch) + 1 < last) {
-    // Newcomers receive committed updates only, and committing one takes W replicas that count.
+    // Future replicas receive only committed updates, and a commit takes W replicas that count.
     if (rings.size() == 1 && counts_otherwise() && !term_.quorum.reaches()) return stage_of(term_.epoch);
     return rings.size() > 1 || have_learned() ? std::optional(last - 1) : std::nullopt;
   }
@@ -66,8 +66,8 @@ std::optional<uint32_t> RingChange::next_stage() const {
 }
 
 // The new ring has to know that this epoch has entered, because the replicas that have served earlier reads
-// may all leave (rule 12). A takeover that full disks keep closed goes on without that: the change may be the
-// operator's way to get room.
+// may all leave (rule 12). An exception is an election that full disks keep in its closed phase, because the
+// change may be the operator's way to get room.
 bool RingChange::has_passed_entered_on() const {
   if (canary(Canary::ring_forgets_entered)) return true;
   if (term_.partition.epochs.has_logged_entered(term_.epoch))
@@ -78,7 +78,7 @@ bool RingChange::has_passed_entered_on() const {
          });
 }
 
-// Whether an operator has declared a replica dead since this epoch began.
+// Returns whether an operator has declared a replica dead since this epoch began.
 bool RingChange::counts_otherwise() const {
   const Members now = term_.node.rings.members(term_.partition.id, stage_of(term_.epoch));
   return now.rings().back().silent != term_.quorum.members().rings().back().silent;

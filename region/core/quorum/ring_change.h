@@ -12,17 +12,17 @@ class RingChange {
  public:
   RingChange(Term& term, const Replicator& replicator) : term_(term), replicator_(replicator) {}
 
-  // Returns whether the partition is on the ring of the newest file, and no earlier change can begin any
-  // more.
+  // Returns whether the partition is on the ring of the newest topology, and no earlier change can still
+  // begin.
   bool has_arrived() const;
   // Starts streams to the future replicas.
   void teach();
   // Returns the stage of the next election, if that stage may begin.
   std::optional<uint32_t> next_stage() const;
   // Returns whether requests may wait in this stage for ever. Replicas refuse the stage if they know a later
-  // change, and too few of them may be running.
+  // change, and too few replicas may be running.
   bool is_superseded() const;
-  // Asks the replicas for the votes that the next stage needs, because an idle partition gets no others.
+  // Asks the replicas for the votes that the next stage needs, because an idle partition gets no other votes.
   void tick();
   // The epoch has entered, and the next tick passes that news on.
   void note_entered() { votes_asked_ = Instant{INT64_MIN / 2}; }

@@ -11,7 +11,7 @@
 
 namespace atolldb::region {
 
-// A partition, and all partitions of a node, may have so many uncommitted updates.
+// These limit the uncommitted updates of one partition, and of all partitions of a node.
 inline constexpr size_t kUncommittedMax = 65'536, kUncommittedOfNodeMax = 262'144;
 
 struct Term {
@@ -33,15 +33,15 @@ struct Term {
   Verdicts verdicts;
   const Replies replies;
   bool active = false;  // The election is won.
-  uint64_t syncs = 0;   // So many anti-entropy syncs have been merged during this term.
+  uint64_t syncs = 0;   // Counts the anti-entropy syncs that were merged during this term.
 
   Instant now() const { return node.now.monotonic; }
   // Returns whether a corrupt row has been read. Nothing may be answered from the partition then.
   bool is_damaged() const { return node.held.damaged.contains(partition.id); }
   Dot next_dot(const Actor& actor) const { return {actor, partition.last_of(actor) + 1}; }
   Dot next_dot() const { return next_dot(node.actor()); }
-  // Returns a timestamp above all that have entered. It is never further ahead than the clocks are, because
-  // timestamps decide when keys expire.
+  // Returns a timestamp above all that have entered. It is never further ahead than the wall clocks are,
+  // because timestamps decide when keys expire.
   crdt::Hlc next_stamp() const;
   // Raises the partition's timestamp to those that the request's session has seen. A key that the session has
   // seen expire thus stays expired in every region.

@@ -27,14 +27,14 @@ crdt::Delta delta_of(const ConditionalWrites::Pending& write) {
   return std::move(*delta);
 }
 
-// A delta without a context cannot tell, and its rival may have been answered.
+// A delta without a context is assumed to have seen `other`, because either write may have been answered.
 bool may_have_seen(const crdt::Delta& delta, const Dot& other) {
   return delta.contexts.empty() ||
          std::ranges::any_of(delta.contexts, [&](const crdt::DotSet& seen) { return seen.contains(other); });
 }
 
-// Two writes of one key are rivals if neither has seen the other. Adds to `losers` each one whose rival holds
-// under a higher epoch.
+// Two writes of one key are rivals if neither has seen the other. Adds to `losers` each write whose rival
+// holds under a higher epoch.
 void find_losers(std::vector<Holding>& of_key, std::set<Dot>& losers) {
   std::ranges::sort(of_key, std::greater<>{}, [](const Holding& one) { return one.write->judged; });
   if (of_key.front().write->judged == of_key.back().write->judged) return;
@@ -48,8 +48,8 @@ void find_losers(std::vector<Holding>& of_key, std::set<Dot>& losers) {
 }
 }  // namespace
 
-// Every takeover sees a committed write. So a write was never committed if a takeover above its verdict's
-// epoch has missed it: either that takeover has opened without judging it, or it has let a rival hold.
+// Every election sees every committed write. So a write was never committed if an election above its
+// verdict's epoch has missed it: that epoch has entered without judging the write, or let a rival hold.
 std::set<Dot> Verdicts::never_committed() const {
   std::set<Dot> out;
   std::map<Key, std::vector<Holding>> by_key;
@@ -65,7 +65,7 @@ std::set<Dot> Verdicts::never_committed() const {
   return out;
 }
 
-// Every other write may have been answered, and keeps its verdict.
+// A write that may have been committed may also have been answered, and keeps its verdict.
 bool Verdicts::judge_all() {
   const std::set<Dot> superseded = never_committed();
   std::vector<Dot> unjudged;
@@ -78,14 +78,14 @@ bool Verdicts::judge_all() {
     entry.judged = epoch_;
     if (partition_.merge(epoch_, entry, delta_of(pending)) != Merged::merged) return false;
     if (entry.verdict != pending.verdict) ++work_.counted.superseded;
-    quorum_.forget_durable(dot);  // the record of an earlier coordinator here
+    quorum_.forget_durable(dot);  // The log's record is that of an earlier coordinator.
     work_.effects.logged(node_.store.log_end(), partition_.id, dot);
   }
   return true;
 }
 
-// The write may not hold even where its condition does: a later takeover would take it for the rival of an
-// answered write that it has not seen.
+// The write must not hold even if its condition is true, because a later election would take it for the rival
+// of an answered write that it has not seen.
 void Verdicts::judge_late(Entry& entry, const crdt::Delta& delta) const {
   ensure(entry.pending() && partition_.conditional.find_pending(delta.dot()) == nullptr,
          "a late write waits for its verdict, and the takeover has not judged it");

@@ -8,12 +8,12 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kRaiseEvery = Duration::millis(300);
-// Stamps are issued from clocks that are at most kDriftMaxMs off the median of all, to either side.
+// Timestamps come from wall clocks that are at most kDriftMaxMs off the median of all, to either side.
 constexpr uint64_t kAheadMaxMs = 2 * crdt::HybridClock::kDriftMaxMs;
 }  // namespace
 
 bool Watermarks::want(crdt::Hlc at_least, bool entered) {
-  const bool issued = at_least <= work_.hlc.highest();  // or this node would issue it for the next write
+  const bool issued = at_least <= work_.hlc.highest();  // The next write here would reach it anyway.
   if (!issued && at_least.wall_ms() > node_.peers.clamped_wall(node_.now) + kAheadMaxMs) return false;
   wanted_ = std::max({wanted_, at_least, entered ? partition_.stamp() : crdt::Hlc{}});
   if (wanted_ <= latest_)
@@ -23,13 +23,13 @@ bool Watermarks::want(crdt::Hlc at_least, bool entered) {
   return true;
 }
 
-// From here on nothing enters up to the marker's stamp: not here, and once W logs have the stamp, at no later
-// coordinator, because N-W+1 promises name it. What has entered up to it has to be committed, or a later
-// coordinator may find it gone.
+// From now on, no update enters here at or below the watermark's timestamp. Once W logs have the timestamp,
+// that holds for later coordinators too, because one of any N-W+1 promises names it. The updates that have
+// already entered must be committed first, or a later coordinator might not find them.
 void Watermarks::begin() {
   ensure(!making_, "one marker is made at a time");
   if (!partition_.log_stamp(std::max(partition_.stamp(), wanted_)))
-    return;  // no room; tried again in the next tick
+    return;  // There is no room, and the next tick tries again.
   making_ = std::make_unique<Making>();
   making_->stamp = partition_.stamp();
   making_->uncommitted.reserve(partition_.commits.uncommitted().size());

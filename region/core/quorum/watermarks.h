@@ -1,6 +1,6 @@
 #pragma once
-// Makes markers for sessions that go to another region (docs/internals/replication.md, rule 18). A marker is
-// a stamp: all that has entered the partition with a stamp up to it, or ever will, is committed.
+// Makes watermarks for sessions that move to another region (docs/internals/replication.md, rule 18). A
+// watermark is a timestamp. All updates up to that timestamp are committed, and no more of them can enter.
 
 #include <functional>
 #include <memory>
@@ -14,7 +14,7 @@ namespace atolldb::region {
 
 class Watermarks : public std::enable_shared_from_this<Watermarks> {
  public:
-  // `made`: is told of each marker.
+  // `made` is called with each new watermark.
   Watermarks(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum,
              const Epoch& epoch, std::function<void(crdt::Hlc)>&& made)
       : node_(node),
@@ -24,32 +24,32 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
         epoch_(epoch),
         made_(std::move(made)) {}
 
-  // Makes a marker at `at_least` or above, and above all that has `entered` if that is wanted: latest() will
-  // say so. False: that stamp is further ahead than clocks may be.
+  // Makes latest() rise to `at_least` or above. With `entered`, the watermark also covers all updates that
+  // have entered. Returns false if `at_least` is further ahead than wall clocks may be.
   bool want(crdt::Hlc at_least, bool entered);
   crdt::Hlc latest() const { return latest_; }
   bool idle() const { return !making_ && wanted_ <= latest_; }
 
   void handle_raised(NodeNumber from, const Raised& raised);
-  // This replica has lost its log, and what it said of it.
+  // The replica has an empty or outdated disk, so its Raised no longer counts.
   void forget(NodeNumber replica);
-  // Completes the marker that is being made, if everything up to its stamp is committed.
+  // Completes the watermark that is being made, if all updates up to its timestamp are committed.
   void complete();
   void tick();
 
  private:
   struct Making {
     crdt::Hlc stamp;
-    std::vector<Dot> uncommitted;  // that had entered; complete() looks at the last ones first
-    bool bulk = false;             // what an exchange had brought was uncommitted, too
-    bool own = false;              // this node's log has the stamp
-    std::set<NodeNumber> logged;   // other replicas whose logs have it
+    std::vector<Dot> uncommitted;  // the updates to wait for; complete() checks them from the back
+    bool bulk = false;             // The updates of a sync have to be committed, too.
+    bool own = false;              // This node's synced log has the timestamp.
+    std::set<NodeNumber> logged;   // the other replicas whose logs have the timestamp
     Instant asked;
   };
 
   void begin();
   void ask();
-  bool is_raised() const;  // W logs have the stamp
+  bool is_raised() const;  // Returns whether W logs have the timestamp.
 
   const NodeState& node_;
   Work& work_;

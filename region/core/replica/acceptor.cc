@@ -5,9 +5,9 @@
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kLateBytes = 512u << 10;   // of one message
-constexpr size_t kLateBytesMax = 4u << 20;  // for one Prepare
-constexpr size_t kLateEntries = 4096;       // of one message
+constexpr size_t kLateBytes = 512u << 10;   // per message
+constexpr size_t kLateBytesMax = 4u << 20;  // per Prepare
+constexpr size_t kLateEntries = 4096;       // per message
 constexpr Duration kLackingPatience = Duration::millis(500);
 }  // namespace
 
@@ -42,7 +42,7 @@ void Acceptor::append(NodeNumber from, const Append& m) {
     if (!delta || entry.epoch > m.epoch) break;
     const Merged merged = partition_.merge(m.epoch, entry, *delta);
     if (merged == Merged::damaged && delta->fold) return;
-    if (merged == Merged::no_room) {  // a remove behind it may find room all the same
+    if (merged == Merged::no_room) {  // A later removal may still find room.
       missed_.dropped(partition_, {m.epoch, delta->dot()});
       continue;
     }
@@ -58,14 +58,14 @@ void Acceptor::append(NodeNumber from, const Append& m) {
   if (damaged_.contains(partition_.id)) return;
   partition_.epochs.hear(m.epoch);
   if (partition_.promised() < m.epoch && store_.has_reserve()) partition_.promise(m.epoch);
-  // A node without a vote says nothing that could be counted once it has one again (rule 16).
+  // A node that is not a voting member sends no Ack, which could be counted once it votes again (rule 16).
   if (standing_ == Standing::vote && partition_.promised() == m.epoch)
     acknowledge(from, m.epoch, std::move(dots));
 }
 
-// An acknowledgement names all that the clock has of an actor: lost acknowledgements need not be sent again.
-// A conditional write is not in the clock until its verdict is committed; with a verdict of this epoch it is
-// acknowledged by itself.
+// An acknowledgement names all updates of an actor that the version vector has, so a lost acknowledgement
+// need not be resent. A conditional write is not in the version vector until its verdict is committed. If the
+// verdict is of this epoch, the write is acknowledged separately.
 void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots) {
   crdt::DotSet judged = partition_.conditional.judged_by(epoch, dots);
   crdt::DotSet whole;
@@ -116,8 +116,8 @@ void Acceptor::prepare(NodeNumber from, const Prepare& m) {
   out_.send_when(after, from, promise);
 }
 
-// As far as the outbox has it, and a bounded part at a time: the candidate asks again, with its clock of
-// then.
+// Sends the missing updates that the backlog has, a bounded portion at a time. The candidate then asks again
+// with its new version vector.
 void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::LogPosition after) {
   std::vector<Backlog::Sendable> read;
   std::vector<storage::Outbox::Entry> unreadable;
@@ -130,7 +130,7 @@ void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::L
     read.clear();
     bytes = 0;
   };
-  read.reserve(kLateEntries);  // views point into the records: no reallocation while they are in use
+  read.reserve(kLateEntries);  // Views point into the records, so the vector must not reallocate.
   for (uint64_t s = partition_.backlog.begin(); s < partition_.backlog.end(); ++s) {
     const auto& entry = partition_.backlog.at(s);
     if (clock.contains(entry.dot) || !partition_.backlog.is_newest(entry)) continue;
@@ -146,7 +146,7 @@ void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::L
     if (bytes >= kLateBytes || read.size() == kLateEntries) flush();
   }
   flush();
-  for (const auto& entry : unreadable) partition_.backlog.lose(entry);  // an exchange brings it
+  for (const auto& entry : unreadable) partition_.backlog.lose(entry);  // A sync has to bring it.
 }
 
 bool Acceptor::confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after) {
@@ -175,8 +175,8 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
   if (m.epoch < partition_.promised()) return;
   if (!partition_.progress_order.take(m.epoch, m.number, m.whole))
     out_.send(from, ProgressLost{partition_.id, m.epoch});
-  // Updates of this epoch may still come, and have not seen what is committed now. Logging the epoch here
-  // spares its first read the wait for a sync.
+  // Updates of this epoch may still arrive, and have not seen what is committed now. Logging the epoch here
+  // spares its first read the wait for a disk sync.
   partition_.log_entered(m.epoch);
   if (!partition_.conditional.pending().empty()) carry_out(from, m);
   partition_.mark_committed(m.committed);
@@ -193,9 +193,9 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
   partition_.note_confirmed(confirmed);
 }
 
-// Rule 12. A conditional write is logged with its coordinator's verdict, and waits here until W logs have
-// both: then it takes effect, or is dropped. Its dot among the settled ones says so, if the same coordinator
-// gave the verdict.
+// Rule 12: a conditional write is logged with its coordinator's verdict, and is pending until W logs have
+// both. The write then takes effect, or is dropped. A Progress that lists the write as committed proves that
+// point only if the same coordinator gave the verdict.
 void Acceptor::carry_out(NodeNumber from, const Progress& m) {
   crdt::DotSet dots, late;
   partition_.conditional.judged_by(m.epoch, m.committed).each([&](const Dot& dot) {
@@ -204,7 +204,7 @@ void Acceptor::carry_out(NodeNumber from, const Progress& m) {
   });
   if (damaged_.contains(partition_.id)) return;
   late.each([&](const Dot& dot) {
-    missed_.dropped(partition_, {m.epoch, dot, true});  // asked for when there is room
+    missed_.dropped(partition_, {m.epoch, dot, true});  // It is requested again when there is room.
     return true;
   });
   if (standing_ == Standing::vote) acknowledge(from, m.epoch, std::move(dots));
@@ -239,8 +239,8 @@ void Acceptor::look_for_uncommitted() {
   offer_uncommitted();
 }
 
-// Asks the coordinator to repeat what is committed: its message may have been lost, or have come before the
-// updates that it was about. A coordinator that has nothing to do sends each message once.
+// Asks the coordinator to repeat what is committed. Its Progress may have been lost, or may have arrived
+// before the updates that it named, and an idle coordinator sends each Progress only once.
 void Acceptor::ask_what_is_committed() {
   const bool any = partition_.commits.any_uncommitted();
   const bool due = partition_.uncommitted_watch.tick_ask(partition_.commits.last_entered());
@@ -248,10 +248,9 @@ void Acceptor::ask_what_is_committed() {
     out_.send(partition_.promised().node, ProgressLost{partition_.id, partition_.promised()});
 }
 
-// Tells the coordinator which updates this replica has uncommitted, since the coordinator may never have
-// heard of them: they may come from an exchange with another region that began while this node coordinated
-// and ended afterwards, and that region may be gone. A busy partition always has uncommitted updates; its
-// coordinator then finds that it has them all.
+// Tells the coordinator which updates are uncommitted here, since it may never have heard of them. They may
+// come from a sync with another region that ended after this node was deposed, and that region may be gone. A
+// busy partition always has uncommitted updates, and its coordinator then finds that it has them all.
 void Acceptor::offer_uncommitted() {
   const bool any = partition_.commits.any_uncommitted();
   if (!partition_.uncommitted_watch.tick_offer(any) || standing_ != Standing::vote ||
@@ -260,7 +259,7 @@ void Acceptor::offer_uncommitted() {
   crdt::DotSet dots = partition_.commits.bulk();
   for (const auto& [dot, uncommitted] : partition_.commits.uncommitted())
     if (partition_.conditional.find_pending(dot) == nullptr)
-      dots.insert(dot);  // else its verdict is on its way
+      dots.insert(dot);  // The verdict of a pending write is on its way.
   if (dots.empty()) return;
   out_.send(partition_.promised().node, Offer{partition_.id, partition_.promised(), std::move(dots)});
 }

@@ -1,16 +1,16 @@
 #pragma once
-// A replica of one partition as its coordinator meets it (docs/internals/replication.md): what it promises,
-// logs and acknowledges. The other half is coordinator.h; each answers the other like this:
+// The follower's side of the replication protocol for one partition (docs/internals/replication.md): it
+// promises, logs and acknowledges. The leader's side is coordinator.h. These are the requests and replies:
 //
 //   Prepare   Late..., Promise   here is what you lack; nobody of a lower epoch is obeyed any more
 //   Append    Ack                the updates are in this log, and it is synced
 //   Confirm   Stands             no higher epoch has been promised here, and this one is logged as entered
 //   Progress  -                  what W logs have is committed, and takes effect here too
-//   Raise     Raised             what enters later has a higher stamp
+//   Raise     Raised             later updates get higher timestamps
 //
-// A coordinator below the promised epoch is told Fenced instead, except for Progress, which it sends unasked.
-// Owned by HeldPartitions; Inbox hands on what counts: from a replica of the partition, under an epoch that
-// can have come about.
+// A coordinator below the promised epoch gets Fenced instead, except that its Progress is ignored.
+// HeldPartitions owns the acceptors. Inbox passes on only the messages that come from a replica of the
+// partition, under an epoch that can exist.
 
 #include "region/core/formats/message.h"
 #include "region/core/replica/missed_updates.h"
@@ -31,34 +31,34 @@ class Acceptor {
         standing_(standing),
         damaged_(damaged) {}
 
-  // Rules 3 and 4: somebody wants to coordinate.
+  // Rules 3 and 4: promises a candidate's epoch.
   void prepare(NodeNumber from, const Prepare& m);
-  // Rule 6: updates, which also promise their coordinator's epoch.
+  // Rule 6: logs and acknowledges updates, and promises their coordinator's epoch.
   void append(NodeNumber from, const Append& m);
-  // Rule 9. True: the epoch stands, once the log is synced up to `after`, which is raised for that.
+  // Rule 9: returns whether no higher epoch is promised. Raises `after` to the promise's log position.
   bool confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after);
   // Rule 12: a confirmation for reads also needs the log to say that the epoch has entered. Raises `after`
   // to that record. Returns false if there is no room for the record.
   bool log_entered(const Epoch& epoch, storage::LogPosition& after);
-  // Rule 37: the epoch that a read which is forwarded to `coordinator` now may confirm, or none.
+  // Rule 37: returns the epoch that a read confirms if it is forwarded to `coordinator` now, or Epoch{}.
   Epoch promise_for(NodeNumber coordinator, storage::LogPosition durable) const;
-  // Rules 7 and 12: what is committed.
+  // Rules 7 and 12: learns which updates are committed, and applies their verdicts.
   void progress(NodeNumber from, const Progress& m);
-  // Rule 18: promises the epoch, too.
+  // Rule 18: logs the timestamp of a watermark, and promises the epoch.
   void raise(NodeNumber from, const Raise& m);
 
-  // -- read repair (rule 34)
+  // -- Read repair (rule 34)
 
-  // Whether the coordinator has reported committed updates that this replica lacks.
+  // Returns whether the coordinator has reported committed updates that this replica lacks.
   bool is_behind() const { return !lacking_.empty() && !partition_.data().clock().covers(lacking_); }
-  // Asks the coordinator to send them again, unless they are arriving.
+  // Asks the coordinator to resend those updates, unless they are arriving.
   void ask_for_lacking(Instant now);
 
-  // -- without being asked
+  // -- Messages that the replica sends unasked
 
-  // Tells the coordinator all that the log has: it may have counted on something else.
+  // Acknowledges all updates here, after a sync or when the node becomes a voting member again.
   void acknowledge_all();
-  // Once a second.
+  // Reminds the coordinator of updates that stay uncommitted. It is called once a second.
   void look_for_uncommitted();
 
  private:
@@ -75,9 +75,9 @@ class Acceptor {
   Outgoing& out_;
   MissedUpdates& missed_;
   const Standing& standing_;
-  const std::set<PartitionId>& damaged_;  // partitions with a damaged row, which say nothing
+  const std::set<PartitionId>& damaged_;  // Partitions with a corrupt row acknowledge nothing.
   crdt::DotSet lacking_;
-  Dot awaited_;  // the first of them, as a read has found it
+  Dot awaited_;  // the first update of `lacking_`, as a read has found it
   Instant awaited_since_;
 };
 

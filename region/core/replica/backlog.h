@@ -60,7 +60,7 @@ class Backlog : public storage::Outbox {
   // Adds a merged update to `journalled` if later updates of its key have to follow it.
   void note_journalled(const crdt::Delta& delta);
 
-  // Notes the time for this region's unconfirmed updates, once a second. Returns whether any of them is new.
+  // Records the time for this region's unconfirmed updates, once a second. Returns whether any is new.
   bool note_ages();
   // Returns the wall time at which the oldest of these unconfirmed updates of this region entered.
   std::optional<uint64_t> oldest_ms(const crdt::DotSet& among) const;

@@ -1,7 +1,8 @@
 #pragma once
-// Which updates of a partition are committed (docs/internals/replication.md, rule 7), and which have entered
-// and are not: reads wait for these. The key of an update is known if it entered as a delta. An exchange
-// brings rows, and only the dots of their updates are known: they are committed in bulk. Owned by Partition.
+// Tracks which updates of a partition are committed (docs/internals/replication.md, rule 7), and which have
+// entered and are still uncommitted, so that reads wait for them. The key of an update is known if the update
+// entered as a delta. A sync brings rows and only the dots of their updates, so those updates are committed
+// in bulk. Owned by Partition.
 
 #include <map>
 #include <memory>
@@ -22,7 +23,7 @@ class KeyUncommitted {
  public:
   explicit KeyUncommitted(KeyView key) : key_(key) {}
   const Key& key() const { return key_; }
-  // Another key's from now on. Requires: it is empty, and nobody else holds it.
+  // Reuses the object for another key. Requires: the object is empty, and nobody else holds it.
   void begin(KeyView key) { key_ = Key(key); }
   bool empty() const { return first_ == 0; }
   size_t size() const { return empty() ? 0 : 1 + more_.size() - gone_; }
@@ -31,13 +32,13 @@ class KeyUncommitted {
     return first_;
   }
   void add(uint64_t number);
-  void erase(uint64_t number);  // requires: it is one of them
+  void erase(uint64_t number);  // Requires: the number was added.
 
  private:
   Key key_;
-  uint64_t first_ = 0;          // 0: empty
+  uint64_t first_ = 0;          // 0 if there is no update
   std::vector<uint64_t> more_;  // ascending
-  size_t gone_ = 0;             // how many at the beginning of `more_` are no longer in
+  size_t gone_ = 0;             // This many numbers at the front of `more_` have been erased.
 };
 
 class Commits {
@@ -45,11 +46,11 @@ class Commits {
   struct Uncommitted {
     uint64_t number = 0;
     std::shared_ptr<KeyUncommitted> of_key;
-    crdt::Hlc stamp;    // with which it entered here
-    bool weak = false;  // this process has acknowledged it (rules 35 and 36)
+    crdt::Hlc stamp;    // the timestamp with which the update entered here
+    bool weak = false;  // This process has acknowledged the update before its commit (rules 35 and 36).
   };
 
-  // `node_count`: the uncommitted updates in all partitions of the node whose keys are known.
+  // `node_count` counts the uncommitted updates with known keys in all partitions of the node.
   explicit Commits(uint64_t& node_count) : node_count_(node_count) {}
 
   const crdt::DotSet& committed() const { return committed_; }
@@ -61,13 +62,13 @@ class Commits {
   bool is_uncommitted(const Dot& dot) const { return uncommitted().contains(dot); }
   // Returns the uncommitted updates that a sync has brought. Their keys are unknown.
   const crdt::DotSet& bulk() const { return bulk_; }
-  // The uncommitted updates of a key, or nullptr. A reader that waits keeps the object: updates leave it as
-  // they commit, and once it is empty, the key's next update gets another one.
+  // Returns the uncommitted updates of a key, or nullptr. A waiting reader keeps the object, which loses its
+  // updates as they commit. Once the object is empty, the key's next update gets a new object.
   std::shared_ptr<const KeyUncommitted> uncommitted_of(KeyView key) const;
-  // The number of the update that entered last.
+  // Returns the number of the update that entered last.
   uint64_t last_entered() const { return last_entered_; }
 
-  // An update has entered; nothing changes where it is committed, or known, already.
+  // Records that an update has entered. Does nothing if the update is committed or known already.
   void enter(const Dot& dot, KeyView key, crdt::Hlc stamp);
   // Like enter(), for a replica that does not coordinate. Such a replica rarely looks its uncommitted updates
   // up, so they are indexed only when it does.
@@ -83,7 +84,7 @@ class Commits {
     committed_ = std::move(committed);
     applied_by_quorum_ = std::move(applied_by_quorum);
   }
-  // The clock has changed as a whole: what it has, and is neither committed nor known by key, is bulk.
+  // Recomputes bulk(): the updates of the version vector that are neither committed nor known by key.
   void recount(const crdt::DotSet& clock);
   void clear();
 
@@ -117,14 +118,14 @@ class Commits {
   std::shared_ptr<KeyUncommitted> find_or_add(KeyView key);
 
   uint64_t& node_count_;
-  crdt::DotSet committed_;  // part of the clock
+  crdt::DotSet committed_;  // a subset of the version vector
   uint64_t last_entered_ = 0;
   using All = std::map<Dot, Uncommitted>;
   using ByKey = std::unordered_map<KeyView, std::shared_ptr<KeyUncommitted>, KeyHash, KeyEqual>;
   All uncommitted_;
   std::vector<Unindexed> unindexed_;  // They have entered after all that are in `uncommitted_`.
-  ByKey by_key_;                      // views of the keys in the objects
-  // What has left them, for the next updates: their memory is most of what an update costs here.
+  ByKey by_key_;                      // Its keys are views into the KeyUncommitted objects.
+  // The nodes that leave the two maps are reused, because allocation is most of what an update costs here.
   static constexpr size_t kSparesMax = 64, kUnindexedKeptMax = 128;
   std::vector<All::node_type> spare_;
   std::vector<ByKey::node_type> spare_keys_;

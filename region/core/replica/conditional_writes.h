@@ -1,8 +1,8 @@
 #pragma once
-// The conditional writes of one partition (docs/internals/replication.md, rule 12). One that waits for its
-// verdict is logged, but in no clock, and has no effect yet. One whose verdict is committed has been carried
-// out; the log then has its delta as it was before the verdict, and a record that it was carried out. Owned
-// by Partition, which logs and merges them.
+// The conditional writes of one partition (docs/internals/replication.md, rule 12). A pending write is
+// logged, but is in no version vector and has no effect yet. Once its verdict is committed, the write is
+// applied ("carried out"). The log then has the original delta, and a record that the verdict was applied.
+// Partition owns this object, and logs and merges the writes.
 
 #include <deque>
 #include <map>
@@ -27,17 +27,17 @@ class ConditionalWrites {
     Epoch epoch;
     Verdict verdict{};
     Epoch judged;             // the epoch that gave the verdict
-    storage::LogPosition at;  // of its newest record
-    // Whether the record may stand ahead of an update that the write has to follow (rule 13).
+    storage::LogPosition at;  // the position of the write's newest record
+    // The record may stand ahead of an update that the write has to follow (rule 13).
     bool logged_early = true;
   };
   using AllPending = std::map<Dot, Pending>;
   using Place = AllPending::const_iterator;
 
-  // -- those that wait for their verdicts
+  // -- Pending writes
 
   const AllPending& pending() const { return pending_; }
-  // end(): the write does not wait.
+  // Returns end() if the write is not pending.
   Place find(const Dot& dot) const { return pending_.empty() ? pending_.end() : pending_.find(dot); }
   Place end() const { return pending_.end(); }
   // Returns nullptr if the write does not await a verdict.
@@ -47,42 +47,42 @@ class ConditionalWrites {
   }
   bool waits(const Dot& dot) const { return find(dot) != end(); }
   bool waits_for(KeyView key) const { return !pending_.empty() && of_key_.contains(key); }
-  // The size of all their deltas.
+  // Returns the total size of the pending deltas.
   size_t pending_bytes() const { return pending_bytes_; }
-  // The writes of `among` that wait and have a verdict of this epoch.
+  // Returns the writes of `among` that are pending with a verdict of this epoch.
   crdt::DotSet judged_by(const Epoch& epoch, const crdt::DotSet& among) const;
-  // The highest counter of the actor's writes that wait; 0: none does.
+  // Returns the highest counter of the actor's pending writes, or 0.
   uint64_t last_of(const Actor& actor) const;
 
-  // The write waits from now on, or has been given another verdict.
+  // Adds a pending write, or replaces it with a version that has a new verdict.
   void add(const Dot& dot, Pending&& pending);
-  // Its outcome is known.
+  // Removes a pending write whose outcome is known.
   void remove(Place place);
-  // Removes all that the clock has: an exchange has brought their outcomes.
+  // Removes the pending writes that the version vector has, because a sync has brought their outcomes.
   void remove_known(const crdt::DotSet& clock);
 
-  // -- those that were carried out, for as long as somebody may need their deltas
+  // -- Applied writes, which are tracked for as long as somebody may need their deltas
 
-  // The log says at `at` that the write was carried out.
+  // `at` is the position of the record which says that the write was applied.
   void note_carried_out(const Dot& dot, storage::LogPosition at);
-  // A checkpoint has kept these.
+  // Restores the applied writes that a checkpoint has kept.
   void restore_carried_out(const crdt::DotSet& dots) { carried_out_.join(dots); }
   bool carried_out(const Dot& dot) const { return carried_out_.contains(dot); }
-  // The writes whose outcome was logged within `range`; a checkpoint keeps them.
+  // Returns the writes whose outcome was logged within `range`, so that a checkpoint can keep them.
   crdt::DotSet carried_out_in(storage::LogRange range) const;
-  // A checkpoint has kept all of which the log says so before `end`.
+  // Forgets the log positions before `end`, because a checkpoint has kept those writes.
   void forget_places_before(storage::LogPosition end);
-  // Nobody needs the deltas in `confirmed` any more.
+  // Forgets the writes in `confirmed`, whose deltas nobody needs any more.
   void confirm(const crdt::DotSet& confirmed);
 
   void clear() { *this = {}; }
 
  private:
   AllPending pending_;
-  std::unordered_map<Key, uint32_t, KeyHash, KeyEqual> of_key_;  // how many writes of each key wait
+  std::unordered_map<Key, uint32_t, KeyHash, KeyEqual> of_key_;  // the number of pending writes of each key
   size_t pending_bytes_ = 0;
   crdt::DotSet carried_out_;
-  // Where the log says so, in its order, without what a checkpoint has kept.
+  // The positions of the records of `carried_out_`, in log order, except those that a checkpoint has kept.
   std::deque<std::pair<storage::LogPosition, Dot>> carried_out_at_;
 };
 

@@ -17,15 +17,15 @@ constexpr size_t kBeforeHash = 3, kBeforeKey = kBeforeHash + 8 + 1 + sizeof(crdt
 constexpr size_t kCountOfReadsBytes = 2 * sizeof(uint64_t);
 constexpr size_t kNamesMax = 100;  // A conflict with more values counts as not read at all.
 
-constexpr char kVersion = 2;  // 1, without a byte for it, kept entries of fields whose map was deleted
+constexpr char kVersion = 2;  // Version 1 had no version byte, and kept the entries of deleted hashes.
 
-// Whether the update may take items that it does not name.
+// Returns whether the update may remove items that it does not name.
 bool clears_items(const crdt::Delta& delta) {
   return !delta.parts.empty() && delta.parts.front().name.tag == crdt::RowTag::header;
 }
 
-// Whether the update is a set with context, whose value may stand beside siblings or in front of increments.
-// Every other write of a value clears the key, or has seen its field's row with a whole clock.
+// Returns whether the update is a SET with a context, whose value may leave siblings or hide increments.
+// Every other write of a value clears the key, or has seen its field's row with a whole version vector.
 bool may_leave_values(const crdt::Delta& delta) {
   const auto is_value = [](const crdt::Live& l) { return !l.standing && !l.is_total(); };
   return std::ranges::any_of(delta.parts, [&](const crdt::Part& part) {
@@ -64,7 +64,7 @@ Bytes ConflictIndex::name_of(const KeyPlace& at, KeyView key, const crdt::RowNam
   return out;
 }
 
-// What the entry of the whole index says.
+// Encodes the value of the entry that describes the whole index.
 Bytes ConflictIndex::kept_since(uint32_t start) {
   Bytes out;
   append_big_endian(out, uint64_t{start});
@@ -140,7 +140,7 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::Delta& delta, 
   return out;
 }
 
-// A delete names no fields.
+// A delete names no fields, so all listed fields of the key are checked.
 void ConflictIndex::look_at_others(const KeyPlace& at, const crdt::Delta& delta, storage::Batch& batch) {
   for (const crdt::RowName& place : places_of(delta.key))
     if (crdt::is_item_with_value(place.tag) &&
@@ -185,7 +185,7 @@ size_t ConflictIndex::build(uint32_t start, size_t rows_max, storage::Batch& bat
   return looked_at;
 }
 
-// One run of neighbouring leaves after the other.
+// Each call works on the first run of adjacent unread leaves.
 size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, const Found& on_found) {
   const auto begin_of = [this](uint32_t leaf) {
     return leaf == kTreeLeaves ? Bytes() : crdt::leaf_begin(placement_, data_.partition(), leaf);
@@ -221,7 +221,7 @@ size_t ConflictIndex::drop_outdated(size_t entries_max, storage::Batch& batch) {
 ConflictIndex::Page ConflictIndex::page(BytesView from, size_t entries_max) const {
   Page out;
   Bytes first = begin() + Bytes(from);
-  if (from.empty()) first.push_back('\0');  // behind the entry that speaks of the whole index
+  if (from.empty()) first.push_back('\0');  // This skips the entry that describes the whole index.
   store_.walk_meta(first, begin() + Bytes(kBeforeKey, '\xff'), [&](BytesView name, BytesView) {
     auto entry = parse(name);
     if (!entry) return true;

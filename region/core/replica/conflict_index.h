@@ -1,11 +1,11 @@
 #pragma once
-// Which keys of a partition are in conflict (crdt/deltas/conflict.h): listing them reads this index, and no
-// rows but theirs. It costs nothing where there are no conflicts. An update can only make one if it is not
-// fresh, that is if its coordinator may not have seen all that this replica has; or it writes a journal
-// record, and says so. Only updates of keys that are listed here can end one.
+// Lists the keys of a partition that are in conflict (crdt/deltas/conflict.h), so that a listing reads only
+// their rows. The index costs nothing if there are no conflicts. An update can cause a conflict only if it
+// writes a journal record, or if it is not *fresh*: its coordinator may not have seen all that this replica
+// has. Only an update of a listed key can end a conflict.
 //
-// An entry may stand for a conflict that is over: whoever reads it looks at the key. None is missing, but
-// while the index is being built: after an exchange, and at the first start of a version that has it.
+// An entry may be outdated, so its reader checks the key. No entry is missing, except while the index is
+// being built: after a sync, and at the first start of a version that has the index.
 //
 // The entry of an open conflict also names the values that the conflict had when somebody may first have read
 // it. A resolution without a context journals all other values that it replaces. Only the coordinator knows
@@ -13,8 +13,8 @@
 //
 // Meta keys: 'c' partition | hash 8 | database and tag 1 | id 16 | key, where tag and id are those of a place
 // (crdt::Replica::in_conflict), and the database has the upper 4 bits. The value is empty, or the count of
-// reads (16 bytes) and an encoded context. 'c' partition holds the start of the process that last kept the
-// index whole, and a version.
+// reads (16 bytes) and an encoded context. 'c' partition holds the incarnation number of the process that
+// last kept the index complete, and a version.
 
 #include <bitset>
 #include <optional>
@@ -33,28 +33,28 @@ class ConflictIndex {
   ConflictIndex(storage::Store& store, const Placement& placement, crdt::Replica& data)
       : store_(store), placement_(placement), data_(data) {}
 
-  // The update was merged into the rows. Returns the places that are in conflict since.
+  // The update was merged into the rows. Returns the places that are newly in conflict.
   std::vector<crdt::RowName> note_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);
-  // Keys and fields with values behind the one that is shown.
+  // Returns the number of keys and fields that have siblings.
   size_t open() const { return open_; }
-  // Whether even a fresh update of the key has to be looked at.
+  // Returns whether even a fresh update of the key has to be checked.
   bool is_watched(KeyView key) const { return watches_any() && watches(placement_.place(key).hash); }
-  // A fresh update may not have seen what this key has now. That holds until forget_expected().
+  // Watches the key until forget_expected(), because a fresh update may not have seen what the key has now.
   void expect(KeyView key) { expected_.add(placement_.place(key).hash); }
   void forget_expected() { expected_ = {}; }
-  // Rows of these leaves have changed in another way: they are read again.
+  // Schedules these leaves to be read again, because their rows have changed without note_merged().
   void begin_again(const crdt::Leaves& leaves, storage::Batch& batch);
 
-  // Reads are counted while this node coordinates the partition, under an epoch with this number; 0: none.
+  // Reads are counted while this node coordinates the partition. `epoch` is the epoch's number, or else 0.
   void count_reads_in(uint64_t epoch) { counting_in_ = epoch; }
   void note_read() { ++reads_; }
-  // The values that the conflict had when it may first have been read. Nothing: there is no conflict.
+  // Returns the values that the conflict had when it may first have been read, or nothing without a conflict.
   std::optional<crdt::NamedContext> first_read(KeyView key, const crdt::RowName& place) const;
 
-  // At recovery of a partition that a checkpoint has; `start`: of the process that wrote it.
+  // Recovers the index from a checkpoint. `start` is the incarnation number of the process that wrote it.
   void restore(uint32_t start);
-  // Looks at about `rows_max` further rows and entries, if the index is not whole. Returns how many; 0: it
-  // is. `found` hears of each place that was not listed, such as a conflict that an exchange has brought.
+  // Checks about `rows_max` further rows and entries, and returns their number, or 0 if the index is
+  // complete. `found` is called for each place that was not listed, such as a conflict from a sync.
   using Found = std::function<void(KeyView key, const crdt::RowName& place)>;
   size_t build(uint32_t start, size_t rows_max, storage::Batch& batch, const Found& found = {});
   bool whole() const { return step_ == Step::none; }
@@ -65,16 +65,16 @@ class ConflictIndex {
   };
   struct Page {
     std::vector<Entry> entries;
-    Bytes next;  // where the next page begins; empty: that was all
+    Bytes next;  // where the next page begins, or empty after the last page
   };
-  // Entries from a place on; empty: from the first.
+  // Returns the entries from the cursor `from` on. An empty cursor starts at the first entry.
   Page page(BytesView from, size_t entries_max) const;
   std::vector<crdt::RowName> places_of(KeyView key) const;
 
  private:
   enum class Step : uint8_t { rows, entries, none };
 
-  // A set of keys by their hashes. It may also seem to have keys that were never added.
+  // A set of keys by their hashes, which may give false positives.
   struct KeyFilter {
     bool may_have(uint64_t hash) const { return any && bits[hash % bits.size()]; }
     void add(uint64_t hash) {
@@ -105,11 +105,11 @@ class ConflictIndex {
   crdt::Replica& data_;
   KeyFilter listed_;  // the keys that have or had an entry
   KeyFilter expected_;
-  size_t open_ = 0;         // entries, but for those of journals
-  Step step_ = Step::none;  // an empty partition has no conflicts
+  size_t open_ = 0;         // the number of entries, without those of journals
+  Step step_ = Step::none;  // An empty partition has no conflicts.
   crdt::Leaves unread_;     // leaves whose rows have yet to be read
-  Bytes cursor_;            // of the step
-  uint32_t noted_ = 0;      // the start that the store has
+  Bytes cursor_;            // how far the present step has got
+  uint32_t noted_ = 0;      // the incarnation number in the stored entry of the whole index
   uint64_t counting_in_ = 0, reads_ = 0;
 };
 

@@ -1,6 +1,6 @@
 #pragma once
-// The epochs that one replica of a partition knows (docs/internals/replication.md, rules 2 to 6). Each only
-// rises. Owned by Partition, which logs what is promised.
+// The epochs that one replica of a partition knows (docs/internals/replication.md, rules 2 to 6). Each of
+// them only rises. Partition owns this object, and logs the promises.
 
 #include <algorithm>
 
@@ -10,7 +10,7 @@
 
 namespace atolldb::region {
 
-// No counting could have reached more.
+// Elections cannot have counted up to a higher epoch number.
 inline constexpr uint64_t kEpochNumberMax = uint64_t{1} << 60;
 
 class Epochs {
@@ -19,10 +19,10 @@ class Epochs {
   const Epoch& promised() const { return promised_; }
   // The promise is durable once the log is synced up to here.
   storage::LogPosition promised_at() const { return promised_at_; }
-  // The highest epoch that was promised or heard of. A coordinator on this node gives way to it.
+  // Returns the highest epoch that was promised or heard of. A coordinator on this node gives way to it.
   const Epoch& highest() const { return std::max(promised_, heard_); }
-  // The highest epoch whose takeover is known to have opened: an update, an outcome, a Progress or a read
-  // came under it (rule 12).
+  // Returns the highest epoch that is known to have left its closed phase, because an update, an outcome, a
+  // Progress or a read came under it (rule 12).
   const Epoch& entered() const { return entered_; }
   // Returns whether this process has logged that the epoch has entered. The record is durable once the log is
   // synced up to entered_at(), and the replica answers for no read before that.
@@ -33,7 +33,7 @@ class Epochs {
     ensure(promised_ < epoch, "a replica promises only upwards");
     promised_ = epoch;
   }
-  // Promises `epoch` unless a higher one is promised. True: the promise has risen.
+  // Promises `epoch` unless a higher one is promised. Returns whether the promise has risen.
   bool promise_at_least(const Epoch& epoch) {
     if (epoch <= promised_) return false;
     promised_ = epoch;
@@ -50,13 +50,13 @@ class Epochs {
     entered_at_ = log_end;
   }
 
-  // Takes over the epochs that a checkpoint kept.
+  // Restores the epochs that a checkpoint has kept.
   void restore(const Epoch& promised, const Epoch& entered) {
     promised_ = promised;
     entered_ = entered;
   }
 
-  // Breaks a promise: a canary's fault.
+  // Only a canary (a seeded bug) calls this.
   void break_promise(const Epoch& epoch) { promised_ = std::min(promised_, epoch); }
 
  private:

@@ -1,6 +1,6 @@
 #pragma once
-// The partitions that this node has a replica of. Those with something under way are awake, and looked at in
-// each tick; whoever handles something of a partition wakes it.
+// The partitions of which this node has a replica. A partition with work in flight is *awake*, and is visited
+// in each tick. Code that handles an event of a partition wakes the partition.
 
 #include <functional>
 #include <map>
@@ -17,18 +17,18 @@ namespace atolldb::region {
 
 class HeldPartitions {
  public:
-  // `hurry`: a partition is awake that was not.
+  // `hurry` is called whenever a resting partition wakes.
   HeldPartitions(const NodeState& node, Work& work, Journal& journal, HeldRows& held,
                  std::function<void()> hurry);
 
   // Changes nothing. Returns nullptr if the partition is not held here.
   const Partition* peek(PartitionId id) const { return at(id); }
-  // Of a partition that is held here.
+  // Requires: the partition is held here.
   Acceptor& acceptor(PartitionId id) const { return *acceptors_[raw(id)]; }
   const Partitions& all() const { return all_; }
 
   Partition& hold(PartitionId id);
-  // Those that this node has, or is to get.
+  // Holds the partitions of which this node is a replica or a future replica.
   void hold_own();
 
   // Schedules the partition for the next tick, and returns it so that an event can change it. Returns nullptr
@@ -51,7 +51,7 @@ class HeldPartitions {
   const std::function<void()> hurry_;
   MissedUpdates missed_;
   Partitions all_;
-  std::vector<Partition*> by_number_;  // nullptr: not held here
+  std::vector<Partition*> by_number_;  // nullptr for a partition that is not held here
   std::vector<std::unique_ptr<Acceptor>> acceptors_;
   std::vector<Partition*> awake_;
 };

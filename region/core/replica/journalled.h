@@ -1,11 +1,11 @@
 #pragma once
-// What an update has to name and come behind (docs/internals/data-model.md, rule 14): of each key the updates
-// of this region that write down what they overwrite unseen, for as long as a replica or a region may lack
-// them. The update behind them voids the same values and says nothing of them: whoever had that one alone,
-// and could not get the others any more, would have lost them without a record.
+// The updates that a key's next update has to name and follow (docs/internals/data-model.md, rule 14). These
+// are the updates of this region that journal the values which they overwrite unseen, for as long as a
+// replica or a region may lack them. The next update removes the same values without a record. A replica that
+// got only that update, and could no longer get the earlier ones, would have lost the values silently.
 //
-// Not all updates of an actor are ordered: a replica that was away for longer than the log reaches could then
-// acknowledge nothing before a complete exchange has ended.
+// Not all updates of an actor are ordered, because a replica that was away for longer than the log reaches
+// could then acknowledge nothing before a complete sync has ended.
 
 #include <algorithm>
 #include <functional>
@@ -21,9 +21,9 @@ namespace atolldb::region {
 
 class Journalled {
  public:
-  // `after`: those that it names itself, and that need not be named beside it any more. `sendable`: what
-  // still leaves as deltas. What does not, and was not confirmed, comes with a complete exchange; it is kept
-  // while there is little of it.
+  // Adds an update. It replaces the updates in `after`, which it names itself. `sendable` has the updates
+  // that can still be sent as deltas. Any other unconfirmed update travels with a complete sync, and is kept
+  // here only while there are few keys.
   void note(KeyView key, const Dot& dot, const crdt::DotSet& after, const crdt::DotSet& sendable) {
     if (of_key_.size() >= look_at_) {
       std::erase_if(of_key_, [&](const auto& one) { return !sendable.intersects(one.second); });
@@ -34,14 +34,14 @@ class Journalled {
     if (!after.empty()) at->second.subtract(after);
     at->second.insert(dot);
   }
-  // What another replica knows of it, of a bounded number of keys. No outbox here has these updates.
+  // Adds what another replica has listed, for a bounded number of keys. The backlog here lacks these updates.
   void join(KeyView key, const crdt::DotSet& dots) {
     auto at = of_key_.find(key);
     if (at == of_key_.end()) at = of_key_.emplace(Key(key), crdt::DotSet()).first;
     at->second.join(dots);
     look_at_ = std::max(look_at_, 2 * of_key_.size());
   }
-  // The key's updates that a replica or a region may still lack.
+  // Returns the key's updates that a replica or a region may still lack.
   crdt::DotSet unconfirmed(KeyView key, const crdt::DotSet& confirmed) const {
     crdt::DotSet dots;
     if (const auto at = of_key_.find(key); at != of_key_.end()) (dots = at->second).subtract(confirmed);

@@ -24,8 +24,8 @@ class LateIncrement {
   // Requires: the replica has merged the increment.
   bool is_deleted_at(const crdt::Replica& data) const { return !counts_at(data, total_.dot.counter); }
 
-  // Whether the running total contains increments that the replica has deleted. Requires: the replica is
-  // ready for the increment.
+  // Returns whether the running total contains increments that the replica has deleted. Requires: the replica
+  // is ready for the increment.
   bool contains_deleted(const crdt::Replica& data) const {
     return previous() != 0 && !counts_at(data, previous());
   }
@@ -58,7 +58,7 @@ class LateIncrement {
   LateIncrement(KeyView key, crdt::Part& part, const crdt::Live& total)
       : key_(key), part_(part), total_(total) {}
 
-  // The counter of the increment before this one in its running total, or 0.
+  // Returns the counter of the increment before this one in its running total, or 0.
   uint64_t previous() const { return part_.after.empty() ? part_.after_add : part_.after.front().counter; }
 
   bool counts_at(const crdt::Replica& data, uint64_t counter) const {

@@ -6,9 +6,8 @@
 namespace atolldb::region {
 
 namespace {
-constexpr Duration kAskAgainEvery =
-    Duration::millis(200);        // well above the way to another node of the region
-constexpr uint32_t kAsksMax = 6;  // each after twice the time
+constexpr Duration kAskAgainEvery = Duration::millis(200);  // This is well above the latency within a region.
+constexpr uint32_t kAsksMax = 6;                            // The pause doubles after each request.
 constexpr Duration kRemovesEvery = Duration::seconds(1), kRemovesEveryMax = Duration::seconds(16);
 }  // namespace
 
@@ -25,7 +24,7 @@ const MissedUpdates::First* MissedUpdates::on_its_way(const Partition& partition
   return &asked;
 }
 
-// What comes when the first is asked for may be newer, and itself be dropped.
+// An outstanding request keeps its update as the first, because the update that is dropped now may be newer.
 void MissedUpdates::dropped(const Partition& partition, const Missed& what) {
   const First* earlier = on_its_way(partition, what.epoch);
   const First first = earlier != nullptr ? *earlier : First{&partition, what, {}, 0};
@@ -44,8 +43,8 @@ void MissedUpdates::ask_where_there_is_room() {
   ask_for_all();
 }
 
-// There may be removes among what was dropped, and a full disk takes them. But whoever is asked reads all
-// from there on again and sends it: as long as nothing comes of it, less and less often.
+// The dropped updates may include removals, which a full disk accepts. But the sender rereads and resends
+// everything from the first dropped update on, so the interval doubles while no update is merged.
 void MissedUpdates::ask_for_removes() {
   if (missed_.empty() || now_.monotonic - removes_asked_ < removes_every_) return;
   removes_every_ =
@@ -75,8 +74,8 @@ void MissedUpdates::ask(First& first) {
   if (first.partition->promised() <= epoch) out_.send(epoch.node, SendAgain{first.partition->id, epoch});
 }
 
-// The word that there is room may be lost, and so may what it brings. Or whoever is asked is slow: then
-// asking often makes it slower.
+// The request may be lost, and so may the resent updates. The pause grows, because frequent requests would
+// make a slow sender even slower.
 void MissedUpdates::repeat() {
   if (!store_.has_room()) return;
   std::erase_if(asked_,

@@ -1,7 +1,7 @@
 #pragma once
-// Updates that replicas here were sent and could not take: there was no room, or what they have to come
-// behind was not there. Who has sent them waits for an acknowledgement, and with it whoever waits for W of
-// them. So the sender is asked for them again, as soon as they would be taken.
+// Updates that this node's replicas received and could not merge, because there was no room or a predecessor
+// was missing. The sender waits for an acknowledgement, and so may clients that wait for W acknowledgements.
+// The sender is therefore asked to resend the updates as soon as they can be merged.
 
 #include <map>
 
@@ -16,41 +16,41 @@ namespace atolldb::region {
 class MissedUpdates {
  public:
   struct Missed {
-    Epoch epoch;  // of the coordinator that has sent it
+    Epoch epoch;  // the epoch of the coordinator that sent the update
     Dot dot;
-    bool carried_out = false;  // it waits here, and its verdict is to be carried out
+    bool carried_out = false;  // The update is pending here, and only its verdict remains to be applied.
   };
 
   MissedUpdates(const storage::Store& store, Outgoing& out, const Now& now)
       : store_(store), out_(out), now_(now) {}
 
-  // There was no room for it.
+  // There was no room for the update.
   void dropped(const Partition& partition, const Missed& what);
-  // A frame before it was lost, or the word that a verdict is committed is on its way.
+  // An earlier frame was lost, or the news that a verdict is committed is still on its way.
   void out_of_order(const Partition& partition, const Missed& what);
-  // An update has entered: on a full disk, a remove.
+  // An update has been merged. On a full disk, that update is a removal.
   void note_taken() { taken_ = true; }
 
-  // After anything that may have made room.
+  // Requests the missed updates if the store has room. It is called after anything that may have made room.
   void ask_where_there_is_room();
   // The partition's half-merged key takes updates again.
   void ask_again(PartitionId id);
-  // With each tick.
+  // Repeats the requests that have had no effect. It is called in each tick.
   void repeat();
-  // Once a second, on a full disk.
+  // Requests the missed updates although the disk is full. It is called once a second.
   void ask_for_removes();
   bool none() const { return missed_.empty() && asked_.empty(); }
 
  private:
-  // The first of a partition: all from it on is sent again.
+  // A partition's first missed update. The sender resends everything from that update on.
   struct First {
     const Partition* partition = nullptr;
     Missed what;
-    Instant asked;  // when last, and how often
+    Instant asked;  // the time of the last request; `asks` counts the requests
     uint32_t asks = 0;
   };
   static bool is_missing(const First& first);
-  // The first update that this coordinator was asked for, if it has not come yet; else nullptr.
+  // Returns the update that this coordinator was asked to resend, or nullptr if none is outstanding.
   const First* on_its_way(const Partition& partition, const Epoch& epoch) const;
   void ask_for_all();
   void ask(First& first);
@@ -59,8 +59,8 @@ class MissedUpdates {
   Outgoing& out_;
   const Now& now_;
   std::map<PartitionId, First> missed_, asked_;
-  bool taken_ = false;                             // since removes were last asked for
-  Duration removes_every_ = Duration::seconds(1);  // as long as there is no room
+  bool taken_ = false;                             // An update was merged since the last ask_for_removes().
+  Duration removes_every_ = Duration::seconds(1);  // the interval while the disk is full
   Instant removes_asked_;
 };
 

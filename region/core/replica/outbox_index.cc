@@ -23,8 +23,8 @@ void fields(Io& io, OutboxImage& i) {
 namespace {
 constexpr uint8_t kRowVersion = 2;
 constexpr char kRowTag = 'o';
-// A row speaks of at least as much log as one segment, or there would be many small ones; and of not much
-// more where a log was kept that no row speaks of, or it would be large.
+// A row covers at least one log segment, so that there are not many small rows. If a long log has no index
+// yet, this limit keeps each row from getting large.
 constexpr uint64_t kSegmentsMax = 4;
 
 struct Row {
@@ -35,7 +35,7 @@ void fields(Io& io, Row& r) {
   io(r.partitions);
 }
 
-// 'o' begin end.
+// A row's key is 'o', followed by the begin and the end of its range.
 Bytes row_key(storage::LogRange range) {
   Bytes key(1, kRowTag);
   append_big_endian(key, range.begin.value);
@@ -55,7 +55,7 @@ bool of_this_version(BytesView value) {
 }
 }  // namespace
 
-// A row that does not verify is passed over by the walk, and the next one continues nothing.
+// The walk skips a row that fails its checksum, so the next row begins a new chain.
 void OutboxIndex::find() {
   const Bytes begin(1, kRowTag), end(1, kRowTag + 1);
   store_.walk_meta(begin, end, [this](BytesView key, BytesView value) {

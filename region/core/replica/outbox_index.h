@@ -1,10 +1,10 @@
 #pragma once
-// What checkpoints keep of the outboxes, so that a start need not read the log for them: about six bytes for
-// each delta that still waited for somebody when the part of the log that holds it was indexed. A row of the
-// meta entries speaks of a range of the log, and stands there in the same transaction as the rows of that
-// range or a later one: it is never ahead of them, never half written, and positions are never used twice.
-// The rows that continue each other up to the newest one count; where they say nothing, the log is read.
-// docs/internals/formats/records.md has the bytes.
+// The index of the replication backlogs that checkpoints keep, so that a restart need not read the log for
+// them. It has about six bytes for each delta that was unconfirmed when its part of the log was indexed. Each
+// meta row of the index covers a range of the log. The row is stored in the same transaction as the data of
+// that range, or in a later one. So it is never ahead of the data or half written, and log positions are
+// never reused. Only the unbroken chain of rows that ends in the newest row counts, and the rest of the log
+// is read. docs/internals/formats/records.md has the format.
 
 #include <deque>
 #include <functional>
@@ -21,22 +21,22 @@
 
 namespace atolldb::region {
 
-// Of one partition, within a row's range.
+// The backlog of one partition within a row's range.
 struct OutboxImage {
   struct Uncommitted {
     Dot dot;
-    crdt::Hlc stamp;  // with which it entered
+    crdt::Hlc stamp;  // the timestamp with which the update entered
     Key key;
   };
   PartitionId partition{};
   Bytes entries;             // packed (storage/interface/packed_entries.h)
-  crdt::DotSet carried_out;  // by verdicts whose records stand in the range
+  crdt::DotSet carried_out;  // the writes whose verdicts were applied by records in the range
   std::vector<Uncommitted> uncommitted;
   struct Journalled {
     Dot dot;
     Key key;
   };
-  std::vector<Journalled> journalled;  // what later updates have to name (journalled.h)
+  std::vector<Journalled> journalled;  // the updates that later updates have to name (journalled.h)
   bool empty() const { return entries.empty() && carried_out.empty(); }
 };
 
@@ -44,28 +44,29 @@ class OutboxIndex {
  public:
   explicit OutboxIndex(storage::Store& store) : store_(store) {}
 
-  // -- at a start. Before the store's recovery: which rows there are.
+  // -- Startup
+  // Finds the rows of the index, before the store's recovery.
   void find();
-  // What they cover.
+  // Returns the range of the log that the rows cover.
   storage::LogRange known() const;
-  // What they say, oldest first. Errc::corrupt: a row that find() has seen is gone, or no such row.
+  // Visits the images, oldest first. Returns Errc::corrupt if a row that find() has seen is gone or invalid.
   Status load(const std::function<Status(const OutboxImage&)>& visit) const;
 
-  // -- at a checkpoint
-  // The range that the next row is to speak of, all of it below log_end(); nothing: not yet. `waits_from`
-  // gives the position of the first entry of any outbox from a position on, if there is one.
+  // -- Checkpoints
+  // Returns the range for the next row, which ends by log_end(), or nothing if no row is due. `waits_from`
+  // returns the position of the first entry of any backlog from a given position on, if there is one.
   std::optional<storage::LogRange> due(
       const std::function<std::optional<storage::LogPosition>(storage::LogPosition)>& waits_from) const;
-  // Adds the row, and the erasure of those that nobody needs any more.
+  // Adds the new row to `meta`, and erases the rows that are no longer needed.
   void write(storage::LogRange range, const std::vector<OutboxImage>& images,
              std::vector<storage::Batch::Change>& meta) const;
-  // The checkpoint with it has begun.
+  // The checkpoint with the row for `range` has begun.
   void written(storage::LogRange range);
 
  private:
   storage::Store& store_;
-  std::deque<storage::LogRange> rows_;    // each continues the one before
-  std::vector<storage::LogRange> stale_;  // rows that are not continued up to the newest one
+  std::deque<storage::LogRange> rows_;    // Each range begins where the previous range ends.
+  std::vector<storage::LogRange> stale_;  // rows outside the chain that ends in the newest row
 };
 
 }  // namespace atolldb::region

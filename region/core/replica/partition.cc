@@ -70,7 +70,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   if (!waits) {
     if (is_held) conditional.remove(held);
     apply(delta, entry.stamp, entry.request_id, fresh, batch, entry.delta);
-    if (held_.damaged.contains(id)) return Merged::damaged;  // it begins again: nothing of this is committed
+    if (held_.damaged.contains(id)) return Merged::damaged;  // The partition is reset, so nothing is stored.
   }
   const storage::LogPosition at = journal_.commit(std::move(batch));
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
@@ -118,9 +118,9 @@ bool Partition::log_entered(const Epoch& epoch) {
   return true;
 }
 
-// A coordinator's own write, which comes behind all that had entered before it. Updates of other regions, and
-// late ones, were made by somebody else. Those of an earlier epoch have not seen what entered since, even if
-// the same process coordinates again.
+// Returns whether the update is its coordinator's own write, and so has seen all that had entered before it.
+// Updates of other regions and late updates were made elsewhere. An update of an earlier epoch has not seen
+// what has entered since, even if the same process coordinates again.
 bool Partition::is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const {
   return entry_stamp >= stamp_ && epoch == epochs.entered() && epoch.made(dot) && commits.bulk().empty();
 }
@@ -146,7 +146,7 @@ bool Partition::follow_epoch(const Epoch& epoch, KeyView key) {
   return promises;
 }
 
-// A conflict is counted where the partition is coordinated: once in each region.
+// Only the coordinator's node counts a conflict, so each region counts it once.
 void Partition::index_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch) {
   const std::vector<crdt::RowName> places = conflicts.note_merged(delta, fresh, batch);
   if (epochs.entered().node != node_.self || (places.empty() && !crdt::journals(delta))) return;
@@ -175,7 +175,7 @@ void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView
   check_own_start();
 }
 
-// -- verdicts (rule 12)
+// -- Verdicts (rule 12)
 
 void Partition::keep(const Dot& dot, ConditionalWrites::Pending&& pending) {
   ensure(is_pending(pending.verdict, pending.judged), "only an undecided write waits for its verdict");
@@ -185,7 +185,7 @@ void Partition::keep(const Dot& dot, ConditionalWrites::Pending&& pending) {
 }
 
 bool Partition::carry_out(const Dot& dot_in) {
-  const Dot dot = dot_in;  // it may be that of the entry which goes here
+  const Dot dot = dot_in;  // `dot_in` may refer to the entry that is erased below.
   const auto at = conditional.find(dot);
   if (at == conditional.end()) return true;
   if (data_.is_half_merged(at->second.key)) return false;
@@ -209,9 +209,9 @@ bool Partition::carry_out(const Dot& dot_in) {
   return true;
 }
 
-// Logs the outcome of a write as a delta, where a record of the verdict alone is not enough. If the log has
-// lost the write, each replica that lacks it would need an exchange of the whole partition. If the write
-// stands ahead of a predecessor, a stream could fill its window with outcomes that cannot be merged.
+// Logs the outcome of a write as a delta, if a record of the verdict alone is not enough. If the log has lost
+// the write, each replica that lacks it would need a sync of the whole partition. If the write stands ahead
+// of a predecessor, a stream could fill its window with outcomes that cannot be merged.
 bool Partition::log_outcome(const ConditionalWrites::Pending& pending, const crdt::Delta& delta) {
   Entry outcome = pending.entry();
   outcome.epoch = epoch_of_outcome(pending.epoch, pending.judged);
@@ -223,7 +223,7 @@ bool Partition::log_outcome(const ConditionalWrites::Pending& pending, const crd
   return merge(promised(), outcome, superseded) == Merged::merged;
 }
 
-// False: an add before it is missing here (rule 13).
+// Returns false if an earlier increment is missing here (rule 13).
 bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delta, storage::Batch& batch,
                             BytesView encoded) {
   const bool superseded = at->second.verdict == Verdict::superseded;
@@ -262,7 +262,7 @@ bool Partition::drop_baselines(const std::vector<OldBaselines::One>& rows) {
   return store_rows();
 }
 
-// An exchange that is kept aside may bring updates that the coordinator has not heard of.
+// A staged sync may bring updates that the coordinator has not heard of.
 void Partition::retire_given_up(uint64_t revision, const crdt::DotSet& issued) {
   if (revision != 0 && !staging.any()) data_.retire(node_.revision.given_up_nodes(revision), issued);
 }
@@ -272,7 +272,7 @@ bool Partition::strip_retired(size_t rows_max) {
   return store_rows();
 }
 
-// Commits changed rows without a record: no other replica hears of the change.
+// Stores changed rows without a log record, so no other replica hears of the change.
 bool Partition::store_rows() {
   dirty_ = true;
   storage::Batch batch;
@@ -293,7 +293,7 @@ void Partition::erase_all(storage::Batch& batch) {
   commits.clear();
   conditional.clear();
   backlog.journalled.clear();
-  backlog.clear();  // it would go on sending what is not here any more, and wait for that to be committed
+  backlog.clear();  // It would go on sending erased updates, and wait for their commit.
   progress_order.restart();
   remote.forget_watermarks();
 }

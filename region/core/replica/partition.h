@@ -93,10 +93,10 @@ class Partition {
 
   // Returns the replicas that count under the highest known epoch.
   const Members& members() const;
-  // A node that is no member is a future replica or a former one.
+  // A node that is not a member is a future replica or a former one.
   bool is_member() const { return members().has(node_.self); }
   // Returns whether this replica has been empty at the start of `stage`. A future replica must erase older
-  // data, because the ring may have repeated those writes without it.
+  // data, because clients may have repeated those writes in the ring without it.
   bool learns_in(uint32_t stage) const { return learns_in_ == stage + 1; }
   void begin_to_learn(uint32_t stage) {
     learns_in_ = stage + 1;

@@ -7,7 +7,8 @@
 
 namespace atolldb::region {
 
-// A stray has overwritten values that all other replicas keep. A merge would spread their removal.
+// A stray is an update of an outdated disk that a fold takes for a filler. It has overwritten values that all
+// other replicas keep, and a merge would spread their removal.
 bool Partition::reset_for_strays(const crdt::DotSet& strays) {
   if (strays.empty() || canary(Canary::strays_stay)) return false;
   if (held_.damaged.insert(id).second)
@@ -18,7 +19,7 @@ bool Partition::reset_for_strays(const crdt::DotSet& strays) {
   return true;
 }
 
-// An exchange does not say which dots of a floor were issued. Those that were committed here certainly were.
+// A sync does not say which dots of a floor were issued. The dots that were committed here certainly were.
 bool Partition::reset_if_outdated(const crdt::DotSet& clock) {
   return resets_ == 0 &&
          reset_for_strays(crdt::strays_of(data_.clock(), {crdt::floors_of(clock), commits.committed()}));

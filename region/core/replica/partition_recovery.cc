@@ -1,4 +1,4 @@
-// What a partition reads back from the log and from a checkpoint, and what it puts there for the next time.
+// A partition saves its state in checkpoints, and recovers from a checkpoint and the log.
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/fields.h"
@@ -7,7 +7,7 @@
 namespace atolldb::region {
 
 namespace {
-// Version 2: an exchange by difference is being received, which version 1 would take for a complete one.
+// In version 2, a sync of differences is staged, which version 1 would take for a complete sync.
 constexpr uint8_t kStateVersionPlain = 1, kStateVersion = 2;
 
 struct PendingImage {
@@ -32,17 +32,17 @@ struct State {
   uint64_t lost_epoch = 0;
   uint64_t ids_forgotten_ms = 0;
   uint64_t ids = 0;
-  bool exchanging = false;  // the four fields behind speak of an exchange
+  bool exchanging = false;  // The next four fields describe a staged sync.
   crdt::DotSet staging_clock;
   uint32_t staged = 0, applied = 0;
   bool complete = false;
   Bytes data;
   Epoch entered;
   std::vector<PendingImage> pending;
-  std::vector<std::pair<Key, crdt::DotSet>> journalled;  // that an exchange brought: no outbox has it
+  std::vector<std::pair<Key, crdt::DotSet>> journalled;  // those from a sync, which no backlog has
   uint32_t learns_in = 0;
   Bytes idle_sums;
-  Bytes equal;       // leaves that the exchange leaves out
+  Bytes equal;       // the leaves that the staged sync leaves out
   crdt::DotSet had;  // see crdt::Difference
   crdt::DotSet applied_by_quorum;
   UpdateAges::Groups ages;
@@ -127,8 +127,8 @@ Status Partition::remember(const DeltaRecord& record, storage::LogPosition at) {
   return ok();
 }
 
-// The process that coordinates knows its own updates. Others may have entered under an epoch before, and may
-// be here alone.
+// The coordinating process knows its own updates. Any other update may have entered under an earlier epoch,
+// and only this replica may have it.
 void Partition::enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp) {
   commits.enter(dot, key, stamp);
   if (!epochs.entered().made(dot)) conflicts.expect(key);
@@ -205,7 +205,7 @@ Bytes Partition::encode_state() const {
   for (const auto& [dot, p] : conditional.pending())
     state.pending.push_back({dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at.value});
   for (const auto& [key, dots] : backlog.journalled.all()) {
-    if (backlog.dots().covers(dots)) continue;  // nearly all
+    if (backlog.dots().covers(dots)) continue;  // This is true of nearly all keys.
     if (crdt::DotSet rest = minus(minus(dots, backlog.dots()), backlog.confirmed()); !rest.empty())
       state.journalled.emplace_back(key, std::move(rest));
   }

@@ -9,7 +9,7 @@
 namespace atolldb::region {
 
 namespace {
-// Each holds its encoded update in memory. Further large updates are merged at once.
+// Each half-merged key holds its encoded update in memory. Further large updates are merged at once.
 constexpr size_t kHalfMergedMax = 16;
 
 bool reads_other_keys(const Request& request) { return info_of(request.op).site == OpSite::partition; }

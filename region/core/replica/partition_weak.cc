@@ -8,7 +8,7 @@
 
 namespace atolldb::region {
 
-// Single writes are marked in memory only. The log says which process has last acknowledged any.
+// Individual weak writes are marked in memory only. The log names the last process that has acknowledged any.
 void Partition::note_weak(const Dot& dot) {
   commits.mark_weak(dot);
   if (work_.weak_start == node_.own.start || !node_.store.has_reserve()) return;

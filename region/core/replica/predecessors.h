@@ -1,6 +1,6 @@
 #pragma once
 // The updates that a replica must have merged before it merges a given update (rule 13 of
-// docs/internals/replication.md). crdt::Replica::ready() tells whether a clock has them all.
+// docs/internals/replication.md). crdt::Replica::ready() tells whether a version vector has them all.
 
 #include <algorithm>
 
@@ -8,7 +8,7 @@
 
 namespace atolldb::region {
 
-// Whether `test` holds for any update that `delta` has to follow.
+// Returns whether `test` holds for any update that `delta` has to follow.
 template <typename Test>
 bool any_predecessor(const crdt::Delta& delta, const Test& test) {
   bool found = false;

@@ -1,6 +1,6 @@
 #pragma once
-// Notices that a Progress message was lost. A coordinator tells its replicas only what has changed since its
-// last Progress, so a message can be relied on only directly behind the one before it. Owned by Partition.
+// Notices that a Progress message was lost. A coordinator reports only what has changed since its last
+// Progress, so a message is reliable only if the previous message has arrived. Owned by Partition.
 
 #include <algorithm>
 #include <cstdint>
@@ -11,8 +11,8 @@ namespace atolldb::region {
 
 class ProgressOrder {
  public:
-  // Takes the message with `number` of the coordinator with `epoch`; `whole`: it repeats everything. False:
-  // an earlier message is missing, and the coordinator has to repeat everything.
+  // Takes message `number` of the coordinator with `epoch`. A `whole` message repeats everything. Returns
+  // false if an earlier message is missing, so that the coordinator has to repeat everything.
   bool take(const Epoch& epoch, uint64_t number, bool whole) {
     const bool follows = epoch == epoch_ && number <= number_ + 1;
     if (!whole && !follows) return false;
@@ -21,12 +21,12 @@ class ProgressOrder {
     number_ = std::max(number_, number);
     return true;
   }
-  // Earlier messages may have spoken of updates that this replica did not have yet: only a message that
-  // repeats everything can be relied on next.
+  // Accepts only a whole message next, because earlier messages may have named updates that were missing
+  // here.
   void restart() { epoch_ = {}; }
 
  private:
-  Epoch epoch_;  // of the coordinator whose messages are counted
+  Epoch epoch_;  // the epoch of the coordinator whose messages are counted
   uint64_t number_ = 0;
 };
 

@@ -8,14 +8,14 @@
 namespace atolldb::region {
 
 namespace {
-// Meta keys: 'r' partition id → entry. Numbers are big-endian, so that order is meaning; an id begins with
-// the stamp that it was made at.
+// Meta keys: 'r' partition id → entry. Numbers are big-endian, so that keys sort numerically. An id begins
+// with the timestamp at which it was made.
 constexpr size_t kIdAt = 1 + 2;
 
 void put_be(Bytes& out, uint64_t value, int width) {
   for (int i = width - 1; i >= 0; --i) out.push_back(static_cast<char>(value >> (8 * i)));
 }
-Bytes end_of(Bytes prefix) {  // behind every key that begins with it
+Bytes end_of(Bytes prefix) {  // Returns a key above all keys with this prefix.
   for (size_t i = prefix.size(); i-- > 0;)
     if (++reinterpret_cast<unsigned char&>(prefix[i]) != 0) return prefix;
   return {};
@@ -121,8 +121,8 @@ uint64_t RequestIds::forget_oldest(size_t count_max, storage::Batch& batch) {
   return forget(UINT64_MAX, count_max, batch);
 }
 
-// Erases the oldest ids that were made up to a stamp. The walk begins behind what was erased before: the
-// store may still have to pass those entries.
+// Erases the oldest ids up to a timestamp. The walk begins after the ids that were erased before, because the
+// store may still have to step over those entries.
 uint64_t RequestIds::forget(uint64_t up_to_ms, size_t count_max, storage::Batch& batch) {
   uint64_t count = 0, erased_ms = 0;
   Bytes from;

@@ -1,8 +1,8 @@
 #pragma once
-// A partition's record of increments that were named by their clients (rule 14): committed with the increment
-// on every replica of the region, kept for ten minutes, and at most a million a node. The store has one meta
-// entry for each id, in the order of the stamps that the ids were made at, which is the order in which they
-// are forgotten. Owned by Partition.
+// The request ids of a partition's increments (rule 14). Every replica of the region stores an id together
+// with its increment, and keeps the id for ten minutes, up to a million ids per node. The store has one meta
+// entry for each id, ordered by the ids' timestamps, and the oldest ids are forgotten first. Owned by
+// Partition.
 
 #include <algorithm>
 #include <functional>
@@ -20,37 +20,36 @@ namespace atolldb::region {
 
 class RequestIds {
  public:
-  // Of this process's time: no wall clock decides what is forgotten.
+  // This is process time, so that no wall clock decides what is forgotten.
   static constexpr Duration kKept = Duration::seconds(600);
-  static constexpr uint64_t kCountMax = 1'000'000;  // of a node
+  static constexpr uint64_t kCountMax = 1'000'000;  // per node
 
-  // `node_count`: the ids that are kept in all partitions of the node.
+  // `node_count` counts the ids that are kept in all partitions of the node.
   RequestIds(storage::Store& store, PartitionId partition, uint64_t& node_count)
       : store_(store), partition_(partition), node_count_(node_count) {}
 
   static Bytes encode(const RequestId& id);
-  // The stamp that an encoded id was made at, in milliseconds.
+  // Returns the timestamp at which an encoded id was made, in milliseconds.
   static uint64_t made_ms(BytesView id);
 
-  // The dot under which the increment was counted.
+  // Returns the dot under which the increment was counted.
   std::optional<Dot> find(BytesView id) const;
   uint64_t count() const { return count_; }
-  // Ids that were made up to this stamp may have been forgotten: nobody can tell whether their increments
-  // were counted.
+  // Ids up to this timestamp may have been forgotten, so nobody can tell whether their increments counted.
   uint64_t forgotten_ms() const { return forgotten_ms_; }
 
-  // Adds the entry to the batch that commits the increment, unless ids of its age are forgotten already: it
-  // would never be forgotten again.
+  // Adds the id to the batch that stores the increment. An id up to forgotten_ms() is skipped, because it
+  // would never be erased.
   void remember(BytesView id, const Dot& dot, storage::Batch& batch);
-  // Entries as walk() gave them at another replica, which an exchange has brought.
+  // Adds the entries that a sync has brought from another replica's walk().
   void adopt(const std::vector<std::pair<BytesView, BytesView>>& entries, storage::Batch& batch);
 
-  // Forgets ids kKept after they were made; `highest` is the partition's stamp. Puts the erasures of at most
-  // `count_max` ids into the batch, and returns how many these are. Asked once a second.
+  // Forgets ids kKept after they were made. `highest` is the partition's timestamp. Puts the erasures of at
+  // most `count_max` ids into the batch, and returns their number. It is called once a second.
   uint64_t forget_old(Instant now, crdt::Hlc highest, size_t count_max, storage::Batch& batch);
-  // The same for the oldest ids, however young they are.
+  // Does the same for the oldest ids, however young they are.
   uint64_t forget_oldest(size_t count_max, storage::Batch& batch);
-  // Others have forgotten, or never knew, ids that were made up to this stamp.
+  // Records that other replicas have forgotten, or never knew, ids up to this timestamp.
   void note_forgotten(uint64_t up_to_ms) {
     forgotten_ms_ = std::max(forgotten_ms_, up_to_ms);
     has_changed = true;
@@ -62,11 +61,11 @@ class RequestIds {
     lost_epoch_ = lost_epoch;
     note_forgotten(forgotten_ms);
   }
-  // What a checkpoint says of the entries in the store.
+  // Restores what a checkpoint says about the entries in the store.
   void restore(uint64_t forgotten_ms, uint64_t count);
 
-  // For a complete exchange: entries behind a cursor (empty: all), in order, until `visit` answers false; the
-  // cursor of an entry is its id.
+  // Visits the entries after `cursor` in order, for a complete sync, until `visit` returns false. The cursor
+  // of an entry is its id, and an empty cursor starts at the first entry.
   using Visitor = std::function<bool(BytesView id, BytesView entry)>;
   void walk(BytesView cursor, const Visitor& visit) const;
 
@@ -84,12 +83,12 @@ class RequestIds {
   uint64_t count_ = 0;
   uint64_t lost_epoch_ = 0;
   uint64_t forgotten_ms_ = 0;
-  uint64_t erased_ms_ = 0;  // the store has no id that was made up to this stamp; 0 after a start
-  uint64_t due_ms_ = 0;     // ids that were made up to this stamp are old enough to be forgotten
-  // The partition's stamp at an instant: kKept later, ids that were made up to it are due.
+  uint64_t erased_ms_ = 0;  // The ids up to this timestamp are erased. It is 0 after a restart.
+  uint64_t due_ms_ = 0;     // The ids up to this timestamp are old enough to be forgotten.
+  // The partition's timestamp at `noted_`. The ids up to that timestamp are due kKept later.
   uint64_t mark_ms_ = 0;
   Instant noted_{INT64_MIN / 2};
-  bool adopted_ = false;  // an exchange has brought ids: a delta may bring the same ones
+  bool adopted_ = false;  // A sync has brought ids, so a delta may bring an id that is stored already.
 };
 
 }  // namespace atolldb::region

@@ -1,7 +1,7 @@
 #pragma once
-// The chunks of a complete exchange that a partition receives (exchange.h). They are kept aside durably until
-// all of them are there, and are then merged one after the other: in between, rows are ahead of the clock,
-// and nothing is answered from them. Owned by Partition.
+// The chunks of a complete anti-entropy sync that a partition receives (exchange.h). The chunks are staged
+// durably until all have arrived, and are then merged one by one. During the merge, the rows are ahead of the
+// version vector, and nothing is answered from them. Owned by Partition.
 
 #include "crdt/base/ids.h"
 #include "crdt/causality/dot_set.h"
@@ -22,31 +22,30 @@ class StagedChunks {
 
   StagedChunks(storage::Store& store, PartitionId partition) : store_(store), partition_(partition) {}
 
-  // An exchange is being received, or merged.
+  // Returns whether a sync is being received or merged.
   bool any() const { return any_; }
-  // All chunks are there: they are being merged.
+  // Returns whether all chunks have arrived, so that they can be merged.
   bool complete() const { return image_.complete; }
-  // Some chunks are merged and others are not, so the rows are ahead of the version vector.
+  // Returns whether some chunks are merged and others are not, so the rows are ahead of the version vector.
   bool is_merging() const { return complete() && merged() > 0; }
-  // The sender's clock from before its scan.
+  // Returns the sender's version vector from before its scan.
   const crdt::DotSet& clock() const { return image_.clock; }
-  // What the exchange leaves out.
+  // Returns what the sync leaves out.
   const crdt::Difference& difference() const { return image_.difference; }
-  // How many chunks have come, and how many of these are merged.
+  // These three count the chunks that have arrived, that are merged, and that remain to be merged.
   uint32_t staged() const { return image_.staged; }
   uint32_t merged() const { return image_.merged; }
-  // How many lie aside.
   uint32_t left() const { return image_.staged - image_.merged; }
-  // Reads the record of the next chunk to merge, or of one `ahead` of it. False: the store does not have it.
+  // Reads the next chunk to merge, or the chunk `ahead` places later. Returns false if the store lacks it.
   bool read(Bytes& chunk_record, uint32_t ahead = 0) const;
 
   void begin(const crdt::DotSet& clock, crdt::Difference&& difference = {});
-  // Keeps a chunk's record once `batch` is committed. Requires: an exchange has begun.
+  // Adds a chunk's record to `batch`. Requires: a sync has begun.
   void add(BytesView chunk_record, bool last, storage::Batch& batch);
-  // The next chunk has been merged: its record goes with `batch`, and with the last one the exchange ends.
-  // Requires: a chunk lies aside.
+  // Erases the chunk that has just been merged, in `batch`. The last chunk ends the sync. Requires: left() >
+  // 0.
   void remove_merged(storage::Batch& batch);
-  // Gives up the exchange: all records go with `batch`.
+  // Gives up the sync, and erases all its chunks in `batch`.
   void drop(storage::Batch& batch);
 
   const Image& image() const { return image_; }
@@ -61,7 +60,7 @@ class StagedChunks {
   storage::Store& store_;
   const PartitionId partition_;
   bool any_ = false;
-  Image image_;  // empty where no exchange is received
+  Image image_;  // This is empty unless a sync is being received.
 };
 
 }  // namespace atolldb::region

@@ -1,7 +1,7 @@
 #pragma once
-// Decides when a replica reminds its coordinator of updates that stay uncommitted: the message that commits
-// them may have been lost, or the coordinator may never have heard of them. Owned by Partition; Acceptor asks
-// it once a second.
+// Decides when a replica reminds its coordinator of updates that stay uncommitted. The Progress that reports
+// their commit may have been lost, or the coordinator may never have heard of them. Partition owns this
+// object, and Acceptor calls it once a second.
 
 #include <bit>
 #include <cstdint>
@@ -11,17 +11,17 @@ namespace atolldb::region {
 
 class UncommittedWatch {
  public:
-  // Whether the replica asks now what is committed: 1, 2, 4, 8... seconds after the last update entered,
-  // because too few replicas may be up to commit anything. `last_entered` is the number of that update.
+  // Returns whether to ask now what is committed: 1, 2, 4, 8... seconds after update number `last_entered`
+  // entered. The pauses grow because too few replicas may be up to commit anything.
   bool tick_ask(uint64_t last_entered) {
     if (std::exchange(last_entered_, last_entered) != last_entered) quiet_seconds_ = 0;
     return std::has_single_bit(++quiet_seconds_);
   }
-  // An exchange has brought updates: begins again with the short pauses.
+  // Begins again with the short pauses, because a sync has brought updates.
   void restart() { quiet_seconds_ = 0; }
 
-  // Whether the replica offers its uncommitted updates to the coordinator now: after 4 seconds in which there
-  // were always some (`any`), and then every 16 seconds.
+  // Returns whether to offer the uncommitted updates to the coordinator now. That is due when there have been
+  // some (`any`) for 4 seconds without a break, and then every 16 seconds.
   bool tick_offer(bool any) {
     uncommitted_seconds_ = any ? uncommitted_seconds_ + 1 : 0;
     return uncommitted_seconds_ % kOfferSeconds == kOfferSeconds / 4;
@@ -31,8 +31,8 @@ class UncommittedWatch {
   static constexpr uint32_t kOfferSeconds = 16;
 
   uint64_t last_entered_ = 0;
-  uint32_t quiet_seconds_ = 0;        // since an update entered
-  uint32_t uncommitted_seconds_ = 0;  // in which there was always an uncommitted update
+  uint32_t quiet_seconds_ = 0;        // seconds since the last update entered
+  uint32_t uncommitted_seconds_ = 0;  // consecutive seconds with an uncommitted update
 };
 
 }  // namespace atolldb::region
