@@ -6,8 +6,8 @@
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kMovesMax = 4;  // at once, of the partitions whose data has to be sent
-// Other partitions need only two elections. So many of those begin in one tick, and the rest keep serving.
+constexpr size_t kMovesMax = 4;  // partitions whose data is sent to learners at the same time
+// Other partitions need only two elections. This many elections begin per tick; the rest keep serving.
 constexpr uint32_t kQuickStepsMax = 8;
 }  // namespace
 
@@ -28,7 +28,7 @@ Coordinator* Coordinators::wake(PartitionId id) {
   return nullptr;
 }
 
-// The node has to know whose votes count under the next epoch.
+// A candidate has to know whose votes count under the next epoch.
 bool Coordinators::may_coordinate(const Partition& partition, const Epoch& above) const {
   const uint32_t stage = stage_of(std::max(partition.highest(), above));
   return !node_.rings.is_unknown(stage) && node_.rings.members(partition.id, stage).has(node_.self);
@@ -39,7 +39,7 @@ void Coordinators::take_over(Partition& partition) {
     take_over(partition, node_.rings.stage_behind(partition.id, partition.highest()));
 }
 
-// A lone candidate deposes the coordinator when it meets that node again, so a short silence is not enough.
+// A lone candidate deposes the coordinator when the two meet again, so a short silence is not enough.
 bool Coordinators::may_stand_alone(const Partition& partition) const {
   constexpr Duration kMissedFor = Duration::millis(250);
   const Members& members = partition.members();
@@ -72,7 +72,7 @@ void Coordinators::take_over(Partition& partition, uint32_t stage, bool alone) {
   count_own_log(partition.id);
 }
 
-// Once it is synced, the log that holds all of a partition counts for its coordinator here.
+// Once the log is synced, the local coordinator counts it as an acknowledgement of the whole partition.
 void Coordinators::count_own_log(PartitionId id) {
   const auto at = running_.find(id);
   if (at == running_.end()) return;
@@ -94,7 +94,7 @@ void Coordinators::depose(PartitionId id) {
       node_.now.monotonic + Duration::millis(100 + static_cast<int64_t>(work_.prng.below(200)));
 }
 
-// True: again in the next tick.
+// Returns whether the partition needs the next tick, too.
 bool Coordinators::tick(Partition& partition) {
   if (partition.coordinator() != nullptr && partition.coordinator()->deposed()) {
     depose(partition.id);
@@ -102,7 +102,7 @@ bool Coordinators::tick(Partition& partition) {
     Coordinator& coordinator = *partition.coordinator();
     if (!coordinator.active() && !fitness_.may_take_over(partition.members()) &&
         !coordinator.has_lone_clients()) {
-      depose(partition.id);  // it would fence others when it hears them again
+      depose(partition.id);  // The candidate would fence the other replicas once it hears them again.
       return false;
     }
     const bool busy = coordinator.tick();
@@ -126,12 +126,12 @@ bool Coordinators::preferred(const Partition& partition) const {
   const Epoch& epoch = partition.highest();
   const Members& members = partition.members();
   if (fitness_.first(members) != node_.self || !fitness_.may_take_over(members)) return false;
-  // A coordinator that serves is left to finish, and hands over itself.
+  // A coordinator that is serving is not deposed: it hands the partition over by itself.
   return epoch.number == 0 || epoch.node == node_.self || !fitness_.holds(members, epoch);
 }
 
-// The first fit replica leaves a partition to the holder of the epoch that it has promised. Who has promised
-// a later one that nobody serves, or holds that epoch itself and serves no more, says so.
+// The preferred replica leaves a partition to the holder of the epoch that it has promised. This node
+// therefore tells that replica if nobody serves the highest epoch known here, which may be this node's own.
 void Coordinators::report_vacant(const Partition& partition) {
   const Epoch& epoch = partition.highest();
   const auto to = fitness_.first(partition.members());
@@ -139,8 +139,8 @@ void Coordinators::report_vacant(const Partition& partition) {
   if (!fitness_.holds(partition.members(), epoch)) work_.out.send(*to, Handover{partition.id, epoch});
 }
 
-// The node that should take the partition over from this one. Only a member of the new ring can end a change,
-// so a member that was silent of late takes it, too.
+// Returns the node that should succeed this coordinator. Only a member of the new ring can complete a ring
+// change, so such a member is chosen even if it was silent recently.
 std::optional<NodeNumber> Coordinators::heir(const Partition& partition) const {
   const auto better = fitness_.better(partition.members());
   const RingMembers& target = node_.rings.target(partition.id);
@@ -155,7 +155,7 @@ std::optional<NodeNumber> Coordinators::heir(const Partition& partition) const {
   return able == target.nodes.end() ? better : std::optional(*able);
 }
 
-// Takes the next step of a partition's way to another ring. True: it is being taken.
+// Takes the partition's next step in a ring change. Returns true while a step is in progress.
 bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
   const PartitionId id = partition.id;
   if (!coordinator.active() || coordinator.ring_change().has_arrived()) {
@@ -181,8 +181,8 @@ bool Coordinators::move_on(Partition& partition, Coordinator& coordinator) {
   return true;
 }
 
-// A round of confirmations serves the reads that waited when it was sent; one message a peer for all
-// partitions.
+// A round of confirmations serves the reads that were waiting when the round was sent. Each peer gets one
+// message for all partitions.
 void Coordinators::ask_for_confirmations() {
   if (!work_.effects.any_confirmations()) return;
   ++round_;
@@ -192,7 +192,7 @@ void Coordinators::ask_for_confirmations() {
     if (coordinator == nullptr) continue;
     const auto confirmers = coordinator->answers().confirmers();
     if (confirmers.empty()) {
-      work_.effects.want_confirmation(id);  // asked again when somebody is there
+      work_.effects.want_confirmation(id);  // The round is tried again when a replica can confirm.
       continue;
     }
     for (const NodeNumber node : confirmers) {
@@ -205,18 +205,18 @@ void Coordinators::ask_for_confirmations() {
   for (const auto& [node, ask] : asks) work_.out.send(node, ask);
 }
 
-// Rule 11. False: it cannot enter now.
+// Enters an update from elsewhere (rule 11). Returns false if the update cannot enter now.
 bool Coordinators::enter(PartitionId id, const Entry& entry) {
   Coordinator* coordinator = wake(id);
   if (coordinator != nullptr && coordinator->active()) return coordinator->incoming().enter(entry);
   Partition& partition = *partitions_.wake(id);
   auto delta = crdt::decode_update(entry.delta);
-  if (!delta) return true;  // broken for good
+  if (!delta) return true;  // A corrupt delta can never enter.
   Entry in = entry;
   if (in.stamp == crdt::Hlc{}) in.stamp = partition.stamp();
   if (in.epoch.number > kEpochNumberMax) return true;
-  // Where it names no epoch, it may not say that anything has entered under the promised one: that may still
-  // be closed (rule 12).
+  // An entry without an epoch must not imply that the promised epoch has entered, because that epoch may
+  // still be in its closed phase (rule 12).
   const Merged merged = partition.merge(partition.epochs.entered(), in, *delta);
   if (merged == Merged::merged && coordinator != nullptr && !in.pending())
     work_.effects.logged(node_.store.log_end(), id, delta->dot());

@@ -11,7 +11,7 @@ namespace atolldb::region {
 namespace {
 void say(std::string& out, const std::string& what) { out += (out.empty() ? "" : ", ") + what; }
 
-// Empty if there are no names.
+// Returns `before` and the list of names, or an empty string if there are no names.
 std::string names_of(const char* before, const std::set<std::string>& names) {
   std::string list;
   for (const std::string& name : names) say(list, name);
@@ -88,7 +88,7 @@ std::string Coordinators::waits_for(PartitionId id) const {
          but;
 }
 
-// For whoever reads the log behind an outage: takeovers end sooner than this is said.
+// Logs an outage for the operator. An ordinary election ends before the warning is due.
 void Coordinators::tell_if_unserved() {
   constexpr uint32_t kSeconds = 3;
   if (node_.own.joining || node_.leaving) return;

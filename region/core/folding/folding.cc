@@ -13,7 +13,7 @@
 namespace atolldb::region {
 namespace {
 
-// Every update has a key of its partition. A fold does not change that key.
+// Returns a key for a fold, because every update needs a key of its partition. The key is not changed.
 Key key_of_fold(const Placement& placement, PartitionId partition) {
   for (uint64_t number = 0;; ++number)
     if (Key key = "atoll:fold:" + std::to_string(number); placement.place(key).partition == partition)
@@ -35,7 +35,7 @@ bool Folding::is_to_fold(const Actor& actor) const {
          actor.start < start_by_time(node_.now.wall_ms);
 }
 
-// A floor ends with a start that has an update here, so every replica can tell the node a higher start.
+// A floor ends at an incarnation with an update here, so every replica can tell the node a higher number.
 crdt::DotSet Folding::choose_floors(const Partition& partition) const {
   const crdt::DotSet& clock = partition.data().clock();
   std::map<NodeNumber, uint32_t> last_starts;
@@ -135,8 +135,8 @@ void Folding::begin_round(const Partition& partition, Wanted& wanted) {
   go_on(partition, wanted);
 }
 
-// A hint that has left its node before the first pass is at a replica in the second pass. A write that a
-// replica has made before it answered the first pass is committed by the second pass, or that pass finds it.
+// A hint that left its node before the first pass is at a replica in the second pass. A write that a replica
+// made before answering the first pass is committed by the second pass, or that pass finds it.
 void Folding::go_on(const Partition& partition, Wanted& wanted) {
   Round& round = wanted.round.value();
   if (round.unanswered.empty() && !is_second_pass(round.question)) {
@@ -191,7 +191,7 @@ void Folding::ask_for_horizon(const Partition& partition, size_t& rounds_left) {
 
 // -- Messages
 
-// An agreement speaks for this node's disk, so it leaves once the log is synced.
+// An agreement describes this node's disk, so it is sent only after the log is synced.
 void Folding::on(NodeNumber from, const AskFold& m) {
   if (raw(m.partition) >= node_.topology.placement.partitions) return;
   const FoldAnswer answer{m.partition, m.round, judge(m)};

@@ -21,7 +21,7 @@ bool has_hints(const HintStore& hints, const AskFold& question) {
   return hints.count(question.partition) > 0 && !canary(Canary::fold_over_hints);
 }
 
-// A conditional write that waits for its verdict is in no version vector, and neither is a staged exchange.
+// A pending conditional write is in no version vector, and neither are the updates of a staged sync.
 bool has_same_updates(const Partition& partition, const AskFold& question) {
   const auto is_beneath = [&](const auto& write) { return question.floors.contains(write.first); };
   if (std::ranges::any_of(partition.conditional.pending(), is_beneath) || partition.staging.any())
@@ -30,7 +30,7 @@ bool has_same_updates(const Partition& partition, const AskFold& question) {
   return crdt::hash_of_clock(held) == question.issued || (held.empty() && !partition.is_member());
 }
 
-// An update that is still on its way comes from an ended process, or under an earlier epoch.
+// An update that is still in flight must come from an ended process, or carry an earlier epoch.
 bool refuses_stragglers(const NodeState& node, const Partition* partition, const AskFold& question) {
   const auto has_ended = [&](const crdt::DotSet::Entry& floor) { return is_over(node, floor.actor); };
   return std::ranges::all_of(question.floors.entries(), has_ended) &&
@@ -63,7 +63,7 @@ FoldObstacle find_obstacle(const NodeState& node, const Partition* partition, co
                                                                    : FoldObstacle::behind;
 }
 
-// Updates that came in bulk, or that a restart has recovered in bulk, have no numbers.
+// Updates that arrived in bulk, or that a restart has recovered in bulk, have no sequence numbers.
 bool has_uncommitted_up_to(const Partition& partition, uint64_t last_entered) {
   const auto is_earlier = [&](const auto& update) { return update.second.number <= last_entered; };
   return !partition.commits.bulk().empty() ||

@@ -13,7 +13,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kSurveyLasts = Duration::millis(3'500);
-// By then the answers have come, and a node that starts has heard of a steward with a lower number.
+// By this round the surveys have arrived, and a starting node has heard of any lower-numbered steward.
 constexpr uint32_t kRoundsBeforeActing = 3;
 // Nodes notice a failure at slightly different times, and a short split is not worth a warning.
 constexpr Duration kDisputedAfter = Duration::seconds(5);
@@ -49,7 +49,7 @@ bool Steward::votes() const {
          node_.revision.file.find(node_.self) != nullptr;
 }
 
-// -- what every node does
+// -- What every node does
 
 Survey Steward::survey(uint64_t asked) const {
   Survey out;
@@ -75,7 +75,7 @@ Survey Steward::survey(uint64_t asked) const {
 
 void Steward::on(NodeNumber from, const AskSurvey& m) {
   if (node_.own.joining || node_.region_of(from) != node_.region) return;
-  // A steward whose disk does not take the present revision can achieve nothing, so it holds nobody back.
+  // A steward whose disk cannot store the current revision can achieve nothing, so no node defers to it.
   if (from < node_.self && node_.peers.up(from) && node_.peers.find(from)->revision >= node_.revision.number)
     lower_asked_ = node_.now.monotonic;
   work_.out.send(from, survey(m.asked));
@@ -106,7 +106,7 @@ void Steward::note_revision() {
   }
 }
 
-// -- what the steward does
+// -- What the steward does
 
 void Steward::on(NodeNumber from, const Survey& m) {
   if (rounds_ == 0 || node_.region_of(from) != node_.region) return;
@@ -164,7 +164,7 @@ Findings Steward::gather() const {
     if (absences_.is_most(count)) found.back.insert(node);
   for (const NodeNumber node : absences_.missed_for(out_after_ + kDisputedAfter))
     if (!found.overdue.contains(node)) found.disputed.insert(node);
-  // A node that most others miss cannot vote in their partitions, even if the steward hears it.
+  // A node that most other nodes cannot hear has no vote in their partitions, even if the steward hears it.
   for (const NodeNumber node : found.overdue) found.able.erase(node);
   found.moves_elsewhere = moves_elsewhere_.value_or(false);
   found.has_arrived = node_.revision.moves() && has_arrived();
@@ -231,8 +231,8 @@ Remedy Steward::act() {
                                            [this](RegionId id) { return id != node_.region; });
   Remedy remedy = find_remedy(now, gather());
   if (remedy.next) return propose(std::move(remedy));
-  // A steward that stopped halfway has left a proposal behind, which would stand in an operator's way. Paxos
-  // completes either that proposal or this revision, which changes nothing.
+  // A steward that stopped halfway has left a proposal behind, which would block an operator's change. Paxos
+  // completes either that proposal or the revision below, which changes nothing.
   const auto is_begun = [&](const auto& one) {
     return one.second.revision == now.number && one.second.has_proposal;
   };
@@ -262,7 +262,7 @@ void Steward::tick() {
   if (node_.revision.has_left(node_.self)) return;
   proposer_.tick();
   if (const auto chosen = proposer_.take_chosen()) {
-    // The peers are told at once, because this node's disk may not take the revision.
+    // The peers are notified at once, because this node's disk may fail to store the revision.
     for (const NodeNumber node : node_.home().nodes)
       if (node_.peers.up(node)) work_.out.send(node, Revised{*chosen});
     if (adopt_(*chosen)) propose_after_ = node_.now.monotonic;

@@ -14,8 +14,8 @@ bool leads(const Partition& partition) {
 }
 
 // Streams run from a coordinator to its replicas, and from the region that issued an update to the other
-// regions. What travels that way is delivered once it is confirmed. Nothing travels the opposite way, or
-// from a region that the topology no longer has, so such updates count as soon as they are committed.
+// regions. An update on such a stream counts as delivered once it is confirmed. No stream runs the opposite
+// way, or from a region that has left the topology, so those updates count as soon as they are committed.
 void ClockGaps::tell_delivered(NodeNumber peer, bool peer_leads, const Partition& partition) {
   const RegionId there = node_.region_of(peer);
   const crdt::DotSet& streamed =
@@ -34,7 +34,7 @@ void ClockGaps::tell_delivered(NodeNumber peer, bool peer_leads, const Partition
       return issuer == there || !node_.is_present(issuer);
     }));
   }
-  dots.intersect(partition.data().clock());  // a replica that was reset remembers what was confirmed
+  dots.intersect(partition.data().clock());  // After a reset, confirmed() still names the dropped updates.
   if (!dots.empty()) work_.out.send(peer, Delivered{partition.id, std::move(dots)});
 }
 
@@ -67,7 +67,7 @@ void ClockGaps::tick_second(Exchanges& exchanges) {
         node_.note(LogLevel::info, "missing updates were fetched partition=" + std::to_string(raw(id)));
       forget(id, from);
     } else if (!may_fetch(partition, from)) {
-      forget(id, from);  // a later comparison finds the gap again
+      forget(id, from);  // A later comparison finds the gap again.
     } else if (!exchanges.wanted(id) && !partition.staging.complete() &&
                ++gap.idle_seconds % kIdleSeconds == 0) {
       fetch(id, from, gap, exchanges);

@@ -13,12 +13,12 @@
 namespace atolldb::region {
 
 namespace {
-constexpr uint32_t kStagedInReserve = 4;  // chunks: what a full disk keeps aside of an exchange
+constexpr uint32_t kStagedInReserve = 4;  // the most chunks of one sync that a full disk stages
 }  // namespace
 
-// The receiver; who sends is in exchange_scans.cc.
+// This file is the receiver's side of a sync. The sender's side is in exchange_scans.cc.
 
-// Requests to a node that is away do not count: they may never be answered, and others can be asked.
+// Queued pulls from a node that is down do not count: they may never run, and other nodes can be asked.
 bool Exchanges::wanted(PartitionId partition) const {
   return pulls_.contains(partition) || std::any_of(queue_.begin(), queue_.end(), [&](const Wanted& w) {
            return w.partition == partition && node_.peers.up(w.from);
@@ -43,7 +43,7 @@ void Exchanges::want(PartitionId partition, NodeNumber from, bool lost, crdt::Do
 }
 
 void Exchanges::start_next() {
-  // Another region that says nothing may not do so for long, and would hold up those that this one needs.
+  // A silent remote region may stay silent for long, so its pulls must not hold up this region's own pulls.
   size_t busy = 0, aside = 0;
   for (const auto& [partition, running] : pulls_) {
     if (applying_.contains(partition))
@@ -51,7 +51,7 @@ void Exchanges::start_next() {
     else
       busy += is_near(running.from) || running.unanswered == 0 ? weight(partition) : 0;
   }
-  // Replicas of this region wait for the near ones, and what lies aside may wait for them in turn.
+  // Local pulls go first: this region's replicas wait for them, and staged syncs may wait for those replicas.
   std::stable_partition(queue_.begin(), queue_.end(), [this](const Wanted& w) { return is_near(w.from); });
   constexpr size_t kMost = kPullsMax * kSmallPulls;
   for (auto at = queue_.begin(); at != queue_.end() && busy < kMost;) {
@@ -71,7 +71,7 @@ void Exchanges::start_next() {
     running.compared = std::move(at->compared);
     running.lacks = std::move(at->lacks);
     running.unanswered = at->unanswered;
-    if (!is_near(at->from)) running.cursor = kRows;  // request ids stay in their region
+    if (!is_near(at->from)) running.cursor = kRows;  // Request ids stay in their region.
     const PartitionId partition = at->partition;
     at = queue_.erase(at);
     ask(partition, running);
@@ -79,16 +79,16 @@ void Exchanges::start_next() {
   }
 }
 
-// A sender that says nothing must not keep others waiting, of the same partition above all: whoever has no
-// room, is about to merge an exchange itself, or waits until its region has committed something, may be
-// silent for long. What has come from another region already is given up for this one.
+// Returns whether a pull should yield to queued pulls, above all to those of the same partition. A sender may
+// be silent for long if its disk is full, if it is about to merge a sync itself, or if it waits for its
+// region to commit. A pull from another region yields to a local pull even if chunks have arrived.
 bool Exchanges::gives_way(PartitionId partition, const Running& running, bool silent) const {
   const auto waits = [&](auto&& which) {
     return std::any_of(queue_.begin(), queue_.end(), [&](const Wanted& w) {
       return w.partition == partition && node_.peers.up(w.from) && which(w);
     });
   };
-  // One that has been silent itself takes turns with the other region.
+  // A local sender that has been silent itself takes turns with the remote region.
   const auto near = [&](const Wanted& w) {
     return is_near(w.from) && (w.unanswered == 0 || running.dropped);
   };
@@ -112,8 +112,8 @@ void Exchanges::ask(PartitionId partition, Running& running) {
   work_.out.send(running.from, pull);
 }
 
-// Where there is nothing yet, everything differs. A disk that has damaged rows may have more of them, and a
-// complete exchange reads them all.
+// Prepares a sync by difference, except in two cases. An empty replica differs everywhere. A disk with
+// corrupt rows may have more of them, and a complete sync reads all rows.
 void Exchanges::compare(const Partition& partition, Running& running) const {
   running.compared = {};
   if (!node_.compatibility.allows(Feature::syncs_by_difference) || partition.data().clock().empty()) return;
@@ -122,7 +122,7 @@ void Exchanges::compare(const Partition& partition, Running& running) const {
   running.compared.sums = partition.data().sums();
 }
 
-// False: nobody has asked for this difference, or what it was compared with is gone. Then it begins again.
+// Returns false if the pull must restart: the difference was not requested, or the compared state is gone.
 bool Exchanges::begin(Partition& partition, Running& running, const Chunk& chunk,
                       storage::Batch& batch) const {
   crdt::Difference difference = std::exchange(running.compared, {});
@@ -146,7 +146,7 @@ void Exchanges::abandon(PartitionId id, storage::Batch& batch) {
   stop(id, batch);
 }
 
-// What has arrived completely is kept: it needs its sender no more.
+// A sync whose chunks have all arrived is kept, because it no longer needs its sender.
 void Exchanges::stop(PartitionId id, storage::Batch& batch) {
   const auto at = pulls_.find(id);
   if (at == pulls_.end() || applying_.contains(id)) return;
@@ -180,7 +180,7 @@ void Exchanges::forget(PartitionId partition) {
 }
 
 void Exchanges::on_peer_down(NodeNumber node) {
-  if (!node_.store.has_reserve()) return;  // asked again when the peer is back
+  if (!node_.store.has_reserve()) return;  // The pulls are repeated when the peer is back.
   std::vector<Wanted> broken;
   for (const auto& [partition, running] : pulls_)
     if (running.from == node && !applying_.contains(partition))
@@ -188,7 +188,7 @@ void Exchanges::on_peer_down(NodeNumber node) {
   storage::Batch batch;
   for (Wanted& wanted : broken) {
     stop(wanted.partition, batch);
-    queue_.push_back(std::move(wanted));  // goes on when the peer is back
+    queue_.push_back(std::move(wanted));  // The pull restarts when the peer is back.
   }
   if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
   start_next();
@@ -200,8 +200,8 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   if (applying_.contains(chunk.partition)) return;
   Running& running = at->second;
   if (chunk.cursor != running.cursor || (running.scan != 0 && chunk.scan != running.scan))
-    return;  // a duplicate
-  // Asked for again.
+    return;  // The chunk is a duplicate.
+  // If too many pulls have staged chunks, this chunk is dropped and requested again later.
   if (!running.begun && !is_near(from) && begun() >= kPullsMax * kSmallPulls) return;
   Partition& partition = *wake_(chunk.partition);
   if (!running.begun && running.lost && node_.own.earlier_disk_may_return &&
@@ -221,7 +221,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   const Bytes bytes = to_bytes(record);
   running.dropped =
       !may_stage(partition) || !journal_.store.secure_space(bytes.size(), storage::IfNoSpace::wait);
-  if (running.dropped) return;  // asked for again when there is some
+  if (running.dropped) return;  // The chunk is requested again when the disk has room.
   storage::Batch batch;
   if (!running.begun && !begin(partition, running, chunk, batch)) {
     const Running again = std::move(running);
@@ -244,9 +244,9 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   if (!running.held) ask(chunk.partition, running);
 }
 
-// A replica that has left the ring may hold an increment that its client has repeated since (rule 21). Only
-// the last chunk tells the sender's stage. A sender in a later stage may count although this replica does not
-// know that yet.
+// A replica that has left the ring may hold an increment that its client has retried since (rule 21). Only
+// the last chunk reveals the sender's stage. A sender in a later stage may be a member although this replica
+// does not know that yet.
 bool Exchanges::is_from_former_replica(const Partition& partition, NodeNumber from,
                                        const Chunk& chunk) const {
   if (!is_near(from) || partition.members().has(from) || canary(Canary::leaver_is_synced)) return false;
@@ -261,8 +261,8 @@ bool Exchanges::merges_from_outside(PartitionId id, const Epoch& epoch) const {
   return is_near(from) && !node_.rings.members(id, stage_of(epoch)).has(from);
 }
 
-// Updates of this region that this replica lacks still: another one does not know their request ids, and
-// whoever asks again for an increment must not be told that nobody has counted it.
+// Returns whether a remote chunk brings updates of this region that this replica lacks. The remote region
+// does not know their request ids, and a retried increment must not be treated as never counted.
 bool Exchanges::brings_own(const Partition& partition, const Chunk& chunk) const {
   const auto lacks = [&](const crdt::DotSet& dots) {
     const crdt::DotSet own =
@@ -276,8 +276,8 @@ bool Exchanges::brings_own(const Partition& partition, const Chunk& chunk) const
          });
 }
 
-// Another region sends deltas without stamps and verdicts. An update of this region among them may be the
-// outcome of a conditional write, so a takeover has to treat it as one (rule 12).
+// Another region sends deltas without timestamps and verdicts. An update of this region among them may be the
+// outcome of a conditional write, so an election has to treat the update as an outcome (rule 12).
 Entry Exchanges::as_possible_outcome(Entry entry) const {
   if (entry.stamp != crdt::Hlc{} || entry.verdict != Verdict::none) return entry;
   const auto delta = crdt::decode_update(entry.delta);
@@ -287,7 +287,7 @@ Entry Exchanges::as_possible_outcome(Entry entry) const {
   return entry;
 }
 
-// Another region's difference is mostly small, and then the way there and back is what takes the time.
+// A sync by difference with another region is usually small, so the round trip takes most of its time.
 bool Exchanges::expects_little(PartitionId id) const {
   const auto at = pulls_.find(id);
   const StagedChunks& staging = wake_(id)->staging;
@@ -297,14 +297,14 @@ bool Exchanges::expects_little(PartitionId id) const {
 
 size_t Exchanges::weight(PartitionId id) const { return expects_little(id) ? 1 : kSmallPulls; }
 
-// The weight of all that have chunks aside that are not all there: what that takes on disk is bounded by it.
+// Returns the total weight of the pulls that have staged chunks. The weight bounds their disk usage.
 size_t Exchanges::begun() const {
   size_t out = 0;
   for (const auto& [partition, running] : pulls_) out += running.begun ? weight(partition) : 0;
   return out;
 }
 
-// A few of the pulls that turn out to bring much go on at a time.
+// Of the remote pulls that turn out to be large, only a few continue at a time.
 bool Exchanges::may_go_on(PartitionId id) const {
   if (is_near(pulls_.at(id).from) || expects_little(id)) return true;
   size_t before = 0;
@@ -315,31 +315,32 @@ bool Exchanges::may_go_on(PartitionId id) const {
   return before < kPullsMax;
 }
 
-// Where little is left, an exchange may be what makes room: others have removed what is here still. One that
-// brings much would eat up the reserve.
+// On a nearly full disk, a sync may free space, because other replicas may have deleted rows that are still
+// here. A large sync would use up the reserve, though.
 bool Exchanges::may_stage(const Partition& partition) const {
   if (node_.store.has_room()) return true;
   return node_.store.has_reserve() && partition.staging.left() < kStagedInReserve;
 }
 
-// Request ids are known at once; all else waits until everything is there.
+// Stages a chunk. Request ids take effect at once; everything else waits until all chunks have arrived.
 void Exchanges::keep_aside(Partition& partition, const PullChunkRecord& record, BytesView bytes,
                            storage::Batch& batch) {
   partition.request_ids.adopt(record.request_ids, batch);
   if (is(kRows, record.cursor) || is(kEntries, record.cursor))
     partition.staging.add(bytes, record.last, batch);
   partition.request_ids.note_forgotten(record.ids_forgotten_ms);
-  if (!record.last) return;  // whoever is told of its rows before all has entered has to hear of these, too
+  // A peer that pulls the rows before all deltas have entered needs the epoch and the timestamp, too.
+  if (!record.last) return;
   partition.enter_epoch(record.entered);
   partition.raise_stamp(record.stamp);
 }
 
-// Nobody reads what another region has changed until enough replicas have it: a few partitions at a time, and
-// the others serve on. What is only kept aside holds up nobody, unless a replica of this region asks for the
-// partition, or this node is to fetch it from one.
+// A remote sync's changes cannot be read until enough replicas have them, so only a few partitions merge at a
+// time while the rest keep serving. A sync that is only staged delays nobody, unless a replica of this region
+// asks for the partition, or this node has to pull the partition from such a replica.
 bool Exchanges::admit_merge(const Partition& partition) {
   const auto pull = pulls_.find(partition.id);
-  // A node that regains its memory serves nobody before it has everything.
+  // A node that recovers from an empty or outdated disk serves nobody until it has everything.
   if (pull == pulls_.end() || is_near(pull->second.from) || pull->second.lost) return true;
   if (partition.staging.is_merging() || merged_.contains(partition.id)) return true;
   const auto fetched_here = [&](const Wanted& w) { return w.partition == partition.id && is_near(w.from); };
@@ -360,7 +361,7 @@ bool Exchanges::admit_merge(const Partition& partition) {
   return true;
 }
 
-// Merges what lies aside, a few chunks at a time: the rest in the next tick.
+// Merges a few staged chunks. The remaining chunks follow in later ticks.
 void Exchanges::apply_some(PartitionId id) {
   Partition& partition = *wake_(id);
   if (partition.data().is_half_merged() || !admit_merge(partition)) return;
@@ -389,8 +390,8 @@ void Exchanges::apply_some(PartitionId id) {
 void Exchanges::finish(Partition& partition, storage::Batch&& batch) {
   ensure(applying_.contains(partition.id), "an exchange ends once all its chunks are there");
   const auto at = pulls_.find(partition.id);
-  const Running running = at != pulls_.end() ? at->second : Running{};  // none after a restart
-  // One commit: what the first of two fills up would leave no room for the second.
+  const Running running = at != pulls_.end() ? at->second : Running{};  // A restart leaves no pull.
+  // The batch and the promise share one write to the store: a first write could leave no room for a second.
   const bool joins = running.lost || (!node_.rings.is_outdated(running.promised, partition.promised()) &&
                                       !node_.rings.is_unknown(stage_of(running.promised)));
   if (running.promised > partition.promised() && joins)
@@ -414,17 +415,18 @@ Result<Exchanges::Applied> Exchanges::apply_next(Partition& partition, Bytes& ch
   if (record == nullptr) return Error{Errc::corrupt, "what was kept aside is no chunk"};
   if (is(kRows, record->cursor)) {
     if (Status merged = apply_rows(partition, *record, batch); !merged) return merged.error();
-  } else if (!replayed) {  // each is logged as it enters
+  } else if (!replayed) {  // Each delta is logged as it enters, so a replay skips this.
     for (const Entry& entry : record->entries)
       if (!enter_(partition.id, as_possible_outcome(entry))) return Applied::later;
-    if (!node_.store.has_reserve()) return Applied::later;  // for the record that all have entered
+    // The log needs room for the record that all deltas have entered.
+    if (!node_.store.has_reserve()) return Applied::later;
   }
   partition.unstage(batch);
   partition.request_ids.note_forgotten(record->ids_forgotten_ms);
   if (record->last) {
     partition.mark_committed(record->committed);
     partition.enter_epoch(record->entered);
-    partition.note_logged_stamp(record->stamp);  // with `batch`
+    partition.note_logged_stamp(record->stamp);  // `batch` logs the timestamp.
     for (const auto& [key, dots] : record->journalled) partition.backlog.journalled.join(key, dots);
   }
   return record->last ? Applied::all : Applied::chunk;
@@ -472,7 +474,7 @@ void Exchanges::drop_departed() {
 void Exchanges::tick() {
   const Instant now = node_.now.monotonic;
   if (!pulls_.empty() || !queue_.empty()) drop_departed();
-  if (!node_.own.joining)  // a log that is being judged stays as it is
+  if (!node_.own.joining)  // The log must not change while the disk is being checked (rule 15).
     for (const PartitionId partition : std::set<PartitionId>(applying_)) apply_some(partition);
   for (auto at = pulls_.begin(); at != pulls_.end();) {
     auto& [partition, running] = *at;
@@ -481,12 +483,12 @@ void Exchanges::tick() {
       continue;
     }
     if (std::exchange(running.held, false)) ask(partition, running);
-    // Less and less often: a sender that is slow is not helped by being asked again.
+    // Retries back off, because asking again does not help a slow sender.
     const int64_t factor = int64_t{1} << std::min(running.unanswered, 3u);
     const bool silent = now - running.asked > kPatience * factor + node_.peers.delay(node_.now, running.from);
     running.unanswered += silent ? 1 : 0;
     if (gives_way(partition, running, silent)) {
-      // Chunks that are still on their way are not for the next pull.
+      // Chunks that are still in flight must not match the next pull.
       const uint64_t id = running.begun ? 0 : running.id;
       const Wanted again{partition,          running.from,     running.lost, id,
                          running.unanswered, running.compared, running.lacks};
@@ -504,14 +506,14 @@ void Exchanges::tick() {
       ++at;
       continue;
     }
-    if (!node_.store.has_reserve()) break;  // rows change with the end of a scan
+    if (!node_.store.has_reserve()) break;  // Ending a scan changes rows.
     at = end_scan(at);
   }
   if (!node_.own.joining) answer_those_that_wait();
   start_next();
 }
 
-// -- recovery
+// -- Recovery
 
 Status Exchanges::replay(const PullBeginRecord& record) {
   if (Partition* partition = wake_(record.partition)) partition->staging.begin(record.clock);
@@ -563,7 +565,7 @@ void Exchanges::recovered(Partition& partition, storage::Batch& batch) {
   if (partition.staging.complete())
     applying_.insert(partition.id);
   else if (partition.staging.any())
-    drop(partition, batch);  // its sender's scan was for a process that is gone
+    drop(partition, batch);  // The sender's scan belonged to an earlier process of this node.
 }
 
 }  // namespace atolldb::region

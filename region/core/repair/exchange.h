@@ -1,7 +1,7 @@
 #pragma once
-// Exchange of a partition: the receiver pulls, the sender scans. Inside a region and between regions
-// alike. The sender's clock from before its scan is joined once everything has arrived
-// (docs/internals/data-model.md, rules 9 to 11, and 16).
+// The anti-entropy sync of a partition, inside a region or between regions: the receiver pulls, and the
+// sender scans. When all chunks have arrived, the receiver joins the version vector that the sender had
+// before its scan (docs/internals/data-model.md, rules 9 to 11, and 16).
 //
 //   receiver                     sender
 //   Pull(scan 0)        ------>  begins a scan
@@ -11,24 +11,24 @@
 //   Pull(scan, cursor)  ------>
 //   Chunk(entries, last, committed, promise) <------  ends the scan
 //
-// Inside a region the request ids come first, page by page, then the rows: whoever joins a clock knows the
-// ids of all that is in it. Rows are newer than the clock from before the scan by what entered meanwhile, so
-// the deltas of that come at last, as they were logged: afterwards no row is ahead of the clock. A cursor is
-// 'i' and the last id, 'd' and the last place, or 'l' and the numbers of the next delta and of the next chunk
-// of what the sender itself has not merged yet; empty: the beginning.
+// Inside a region, the request ids come first, page by page, and then the rows. A replica that joins a
+// version vector thus knows the ids of all its updates. The rows may include updates that entered during the
+// scan, so the deltas of those updates come last, as they were logged. Afterwards no row is ahead of the
+// version vector. A cursor is empty (the beginning), 'i' and the last id, 'd' and the last row position, or
+// 'l' and two numbers: the next delta, and the next staged chunk that the sender itself has not merged yet.
 //
-// Sending rows as they were when the scan began would need old versions of all that changes, for as long as
-// another continent takes to fetch a partition.
+// A snapshot of the rows would need old versions of every changed row, for as long as another continent takes
+// to fetch a partition.
 //
-// Chunks are kept aside, durably, until the last one is there: merged rows are ahead of the clock, and what a
-// coordinator reads from such rows is known to nobody else.
+// The receiver stages the chunks durably until the last chunk has arrived. Rows merged earlier would be ahead
+// of the version vector, and a coordinator would read values that no other replica knows.
 //
-// Every step may be lost or come twice; the receiver asks again, and begins again when the sender no longer
-// knows the scan.
+// Any message may be lost or duplicated. The receiver repeats its request, and restarts the sync if the
+// sender no longer knows the scan.
 //
-// What is not committed may still be lost in its region, and would stay in another one for good: there the
-// last chunk follows when all that was told of the own region's updates is committed. A region that cannot
-// commit them begins no exchange.
+// An uncommitted update may still be lost in its own region, but would stay in another region forever. The
+// last chunk therefore goes to another region only when all updates of the sender's region that the sync has
+// revealed are committed. A region that cannot commit those updates begins no further sync of the partition.
 
 #include <functional>
 #include <map>
@@ -43,41 +43,41 @@ namespace atolldb::region {
 
 class Exchanges {
  public:
-  static constexpr size_t kPullsMax = 8;     // at once; the rest waits
-  static constexpr size_t kSmallPulls = 8;   // by difference, with one chunk at most, count as one
+  static constexpr size_t kPullsMax = 8;     // concurrent pulls; further pulls wait
+  static constexpr size_t kSmallPulls = 8;   // This many one-chunk syncs by difference count as one pull.
   static constexpr size_t kScansMax = 1024;  // per node
   static constexpr size_t kChunkBytes = 256u << 10;
-  static constexpr size_t kApplyBytes = 1u << 20;  // merged at once; other work goes on in between
-  static constexpr size_t kUncommittedMax = 2;     // partitions that another region's exchange has changed
+  static constexpr size_t kApplyBytes = 1u << 20;  // merged per step; other work runs between the steps
+  static constexpr size_t kUncommittedMax = 2;     // partitions with uncommitted changes of remote syncs
   static constexpr Duration kUncommittedPatience = Duration::seconds(2);
   static constexpr size_t kIdsPerChunk = 2'000;         // about 130 KiB
-  static constexpr size_t kPendingBytesMax = 8u << 20;  // conditional writes of the last chunk
+  static constexpr size_t kPendingBytesMax = 8u << 20;  // pending conditional writes in the last chunk
   static constexpr Duration kPatience = Duration::millis(1000);
-  static constexpr uint32_t kAsksMax = 5;   // unanswered, before other partitions that wait have their turn
-  static constexpr uint32_t kAsksSome = 2;  // unanswered, before another node may stand in
-  static constexpr Duration kLookAgain = Duration::millis(100);  // at pulls that wait for their answers
+  static constexpr uint32_t kAsksMax = 5;   // unanswered requests before waiting partitions get their turn
+  static constexpr uint32_t kAsksSome = 2;  // unanswered requests before another node may stand in
+  static constexpr Duration kLookAgain = Duration::millis(100);  // interval for retrying deferred pulls
   static constexpr Duration kScanIdle = Duration::seconds(30);
   static constexpr Duration kScanDone =
-      Duration::seconds(3);  // after the last chunk, which may have to be sent again
-  static constexpr Duration kScanDoneFar = Duration::seconds(10);    // it may have had to ask for it often
-  static constexpr Duration kCommitPatience = Duration::seconds(5);  // what was told
+      Duration::seconds(3);  // A finished scan stays this long, in case its last chunk must be resent.
+  static constexpr Duration kScanDoneFar = Duration::seconds(10);  // A remote receiver may need many retries.
+  static constexpr Duration kCommitPatience = Duration::seconds(5);  // wait for sent updates to commit
 
   using Wake = std::function<Partition*(PartitionId)>;  // See HeldPartitions::wake().
   struct Pulled {
     PartitionId partition{};
     NodeNumber from{};
-    bool vote = false;  // of the sender, when its scan began
-    bool lost = false;  // it was to regain what this node's memory has lost
+    bool vote = false;  // The sender was a voting member when its scan began.
+    bool lost = false;  // The pull was part of a recovery from an empty or outdated disk.
   };
   using PartMerged = std::function<void(PartitionId)>;
   using NoteForgot = std::function<bool(NodeNumber, uint32_t)>;  // Memory::note_forgot()
   using Done = std::function<void(const Pulled&)>;
 
-  // Takes a delta that is not known yet into the partition. False: it cannot enter now.
+  // Enters a new delta into the partition. Returns false if the delta cannot enter now.
   using Enter = std::function<bool(PartitionId, const Entry&)>;
 
-  // `done`: the partition's clock now has all that the sender had when the pull ended.
-  // `part_merged`: a part was merged and logged, and others follow, which may have to wait for what it has.
+  // `done` is called when the partition's version vector covers all that the sender had at the end of the
+  // pull. `part_merged` is called when a part is merged and logged; later parts may wait for that part.
   Exchanges(const NodeState& node, Work& work, Journal& journal, HeldRows& held, Wake wake, Enter enter,
             PartMerged part_merged, NoteForgot note_forgot, Done done)
       : node_(node),
@@ -90,23 +90,23 @@ class Exchanges {
         note_forgot_(std::move(note_forgot)),
         done_(std::move(done)) {}
 
-  // Pulls a partition from a node, unless that is going on or waiting already. `lost`: to regain what this
-  // node's memory has lost (rule 16). `lacks`: what it is wanted for, if that is known. Where another pull
-  // has brought that by then, this one does not begin.
+  // Pulls a partition from a node, unless that pull is already running or queued. `lost` marks a recovery
+  // from an empty or outdated disk (rule 16). `lacks` names the missing updates, if they are known. The pull
+  // is skipped if another pull brings those updates first.
   void want(PartitionId partition, NodeNumber from, bool lost, crdt::DotSet lacks = {});
   bool wanted(PartitionId partition) const;
-  // False: it has been asked for the partition again and again, in vain.
+  // Returns false if `from` has left repeated requests for the partition unanswered.
   bool answers(PartitionId partition, NodeNumber from) const;
-  // Whether the partition is merging rows of a node of this region that may not count in the epoch. A promise
-  // would then omit updates that this replica is about to have.
+  // Returns whether the partition is merging rows from a node of this region that may not count in `epoch`. A
+  // promise would then omit updates that this replica is about to have.
   bool merges_from_outside(PartitionId partition, const Epoch& epoch) const;
   bool idle() const { return pulls_.empty() && queue_.empty() && applying_.empty() && later_.empty(); }
-  // Everything that runs is abandoned, in the log too once `batch` is committed; the partition begins again.
+  // Abandons queued and running pulls before a partition is reset. Writing `batch` to the store logs this.
   void abandon(PartitionId partition, storage::Batch& batch);
   void abandon_all(storage::Batch& batch);
-  // The partition begins again: nothing of an exchange is left.
+  // Forgets the running sync of a partition that is reset.
   void forget(PartitionId partition);
-  // The partition has been reset: who pulls it begins again.
+  // Drops the scans of a partition that was reset. Their receivers restart their pulls.
   void drop_scans(PartitionId partition) {
     std::erase_if(scans_, [&](const auto& scan) { return scan.second.partition == partition; });
     told_uncommitted_.erase(partition);
@@ -118,13 +118,13 @@ class Exchanges {
   void on_peer_down(NodeNumber node);
   void tick();
 
-  // At recovery, from the log.
+  // These functions replay log records during recovery.
   Status replay(const PullBeginRecord& record);
   Status replay(const DifferenceBeginRecord& record);
   Status replay(const PullChunkRecord& record);
   Status replay(const PullAppliedRecord& record);
   Status replay(const PullAbandonRecord& record);
-  // After all that: what has arrived completely goes on, the rest is dropped with `batch`.
+  // Ends the replay. A sync whose chunks have all arrived continues; any other sync is dropped with `batch`.
   void recovered(Partition& partition, storage::Batch& batch);
 
  private:
@@ -132,26 +132,26 @@ class Exchanges {
     PartitionId partition{};
     NodeNumber from{};
     bool lost = false;
-    uint64_t id = 0;  // of a pull that has been asked for already: its sender may have begun
+    uint64_t id = 0;  // set if the pull was already sent, because its sender may have begun a scan
     uint32_t unanswered = 0;
-    crdt::Difference compared = {};  // with that question
+    crdt::Difference compared = {};  // the state that was sent with that pull
     crdt::DotSet lacks = {};
   };
   struct Running {
     NodeNumber from{};
     bool lost = false;
     bool begun = false;
-    bool dropped = false;  // a chunk came, and there was no room
-    bool held = false;     // the next one is asked for when fewer others bring many
+    bool dropped = false;  // A chunk arrived, and the disk had no room for it.
+    bool held = false;     // The next chunk is requested when fewer large pulls are running.
     uint32_t unanswered = 0;
     uint64_t id = 0, scan = 0;
-    // Clock and sums of this replica when it chose the id, to exchange by difference: a repeated question
-    // says the same.
+    // The version vector and leaf sums that this replica had when it chose `id`, for a sync by difference. A
+    // repeated request sends the same values.
     crdt::Difference compared;
-    crdt::DotSet lacks;  // as with want()
+    crdt::DotSet lacks;  // See want().
     Bytes cursor;
     Instant asked;
-    bool vote = false;  // of its sender, and what that had promised: with the last chunk
+    bool vote = false;  // The last chunk sets the sender's `vote` and `promised`.
     Epoch promised;
   };
   struct Serving {
@@ -159,19 +159,19 @@ class Exchanges {
     NodeNumber to{};
     uint64_t pull = 0;
     crdt::DotSet clock;
-    Bytes equal;  // by difference: leaves that are left out
+    Bytes equal;  // the leaves that a sync by difference leaves out
     bool vote = false;
     uint64_t entered = 0;  // number of the first delta that entered after the scan began
     bool done = false;
     Instant used;
     Bytes sent_cursor;  // of the chunk that was sent last
     Instant sent{INT64_MIN / 2};
-    bool far = false;  // for another region
-    // Its receiver has no vote here, and gets nothing that may yet be lost.
+    bool far = false;  // The receiver is in another region.
+    // The receiver is no member of the partition here, and gets no update that may still be lost.
     bool outside = false;
-    bool lost = false;  // for who has lost its memory
-    // When the last row was told to another region: what has to be committed before the exchange ends, and
-    // the number of the delta that would have entered next.
+    bool lost = false;  // The receiver is recovering from an empty or outdated disk.
+    // These fields are set when the last row goes to an outside receiver: the updates that must be committed
+    // before the sync ends, and the number of the next delta to enter.
     std::optional<crdt::DotSet> told;
     uint64_t told_end = 0;
     Instant told_at;
@@ -188,7 +188,7 @@ class Exchanges {
   void ask(PartitionId partition, Running& running);
   void compare(const Partition& partition, Running& running) const;
   bool begin(Partition& partition, Running& running, const Chunk& chunk, storage::Batch& batch) const;
-  // What a chunk borrows from.
+  // Owns the bytes that an outgoing chunk refers to.
   struct Held {
     std::vector<std::pair<Bytes, Bytes>> ids;
     crdt::Replica::Chunk rows;
@@ -206,7 +206,7 @@ class Exchanges {
   bool may_end(const Partition& partition, const Serving& serving) const;
   bool needs_other_regions(const Partition& partition) const;
   bool give_up_if_late(const Partition& partition, const Serving& serving);
-  // False: learners have been sent as much as topology::Revision::bytes_per_second allows.
+  // Returns false if learners have been sent as much as topology::Revision::bytes_per_second allows.
   bool refill_teaching_budget(const Partition& partition, NodeNumber to);
   bool is_outside(const Partition& partition, NodeNumber to) const;
   bool admit_scan(const Partition& partition, NodeNumber to, const Pull& pull);
@@ -245,26 +245,26 @@ class Exchanges {
   PartMerged part_merged_;
   NoteForgot note_forgot_;
   Done done_;
-  std::vector<Wanted> queue_;  // at most one for each partition and node
+  std::vector<Wanted> queue_;  // at most one entry per partition and node
   std::map<PartitionId, Running> pulls_;
-  std::set<PartitionId> applying_;  // all chunks are there
-  // What came from other regions and is merged here, until enough replicas have it.
+  std::set<PartitionId> applying_;  // partitions whose chunks have all arrived
+  // A sync from another region that is merged here, and that too few replicas have so far.
   struct Merged {
     Instant since;
     size_t weight = 0;
   };
   std::map<PartitionId, Merged> merged_;
   Scans scans_;
-  // What exchanges with other regions have told in vain, since it did not commit: the next one waits for it.
+  // Updates that an outside receiver was sent, but that did not commit. Later outside syncs wait for them.
   std::map<PartitionId, crdt::DotSet> told_uncommitted_;
   struct Later {
     Pull pull;
-    Bytes cursor, sums;  // what the pull's refer to
+    Bytes cursor, sums;  // the bytes that the views in `pull` refer to
     Instant heard;
   };
-  std::map<std::pair<NodeNumber, PartitionId>, Later> later_;  // pulls that wait for their answers
+  std::map<std::pair<NodeNumber, PartitionId>, Later> later_;  // deferred pulls
   Instant looked_{INT64_MIN / 2};
-  int64_t teach_bytes_ = 0;  // what learners may be sent now
+  int64_t teach_bytes_ = 0;  // bytes that may be sent to learners now
   Instant taught_{INT64_MIN / 2};
   uint64_t next_pull_ = 0;
 };

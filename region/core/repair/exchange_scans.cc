@@ -1,4 +1,4 @@
-// The sender of a complete exchange; who receives is in exchange.cc.
+// This file is the sender's side of a sync. The receiver's side is in exchange.cc.
 
 #include <algorithm>
 #include <utility>
@@ -13,14 +13,14 @@
 namespace atolldb::region {
 
 namespace {
-constexpr uint64_t kScanNumbers = uint64_t{1} << 40;  // of a partition
+constexpr uint64_t kScanNumbers = uint64_t{1} << 40;  // per partition
 constexpr Duration kBehindMax = Duration::seconds(10);
-// A learner gets its data little by little, as much at once as the rate gives in this time: it also works for
-// clients.
+// A learner gets its data in small bursts, because the node also serves clients. A burst is as large as the
+// rate allows in this time.
 constexpr Duration kAtOnce = Duration::millis(20);
-constexpr size_t kJournalledMax = 10'000;  // keys: 5 MB with the longest names
+constexpr size_t kJournalledMax = 10'000;  // keys, which take 5 MB if all have the maximum length
 
-// Whether all replicas that count in the ring are up, and fewer than `enough` of them have a vote.
+// Returns whether all replicas that count in the ring are up, and fewer than `enough` of them vote.
 bool is_short_of_voters(const NodeState& node, const RingMembers& ring, uint32_t enough) {
   const auto is_up = [&](NodeNumber one) { return one == node.self || node.peers.up(one); };
   const auto votes = [&](NodeNumber one) {
@@ -30,16 +30,16 @@ bool is_short_of_voters(const NodeState& node, const RingMembers& ring, uint32_t
   return std::ranges::all_of(nodes, is_up) && std::ranges::count_if(nodes, votes) < enough;
 }
 
-// Whether this node is a replica of a partition that commits nothing until another replica, or this one, has
-// regained its vote.
+// Returns whether this node is a replica of a partition that can commit nothing until a replica, possibly
+// this node, has regained its vote.
 bool commits_after_recovery(const NodeState& node, const Partition& partition) {
   const auto is_short = [&](const RingMembers& ring) { return is_short_of_voters(node, ring, ring.w); };
   return partition.members().has(node.self) && std::ranges::any_of(partition.members().rings(), is_short);
 }
 }  // namespace
 
-// What cannot be answered yet is looked at again here: its receiver asks less and less often, and its region
-// may wait for the answer with all that is asked of that partition.
+// Defers a pull that cannot be answered yet. The sender retries by itself, because the receiver backs off,
+// and all requests for the partition in the receiver's region may be waiting for the answer.
 void Exchanges::answer_later(NodeNumber from, const Pull& pull, Instant heard) {
   if (later_.size() >= kScansMax) return;
   Later& later = later_[{from, pull.partition}];
@@ -51,7 +51,7 @@ void Exchanges::answer_later(NodeNumber from, const Pull& pull, Instant heard) {
   later.heard = heard;
 }
 
-// Whoever still waits has asked again by now.
+// Retries the deferred pulls. Old pulls are dropped, because a receiver that still waits has asked again.
 void Exchanges::answer_those_that_wait() {
   const Instant now = node_.now.monotonic;
   if (later_.empty() || now - looked_ < (node_.revision.moves() ? kAtOnce : kLookAgain)) return;
@@ -72,21 +72,21 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
   if (partition == nullptr) return;
   storage::LogPosition after;
   if (pull.lost_start != 0) {
-    // The puller hears with the latest file whom it may vote for then.
+    // The receiver must have the latest topology revision, which says for whom it may vote after recovery.
     if (node_.peers.find(from)->revision < node_.revision.number) return;
-    // It needs replicas that have written down that it had no vote.
+    // The receiver needs replicas that have logged that its earlier incarnations no longer count (rule 16).
     if (!note_forgot_(from, pull.lost_start)) return;
     after = node_.store.log_end();
   }
-  // Of its clock. What its rows speak of then and has not entered yet may be lost still: another region gets
-  // it only if it has lost its memory.
+  // Rows that are ahead of the version vector are not sent. Updates that merged rows include, but that have
+  // not entered yet, may still be lost. A remote node gets them only if it is recovering from a lost state.
   if (partition->rows_ahead() || (partition->staging.complete() && !is_near(from) && pull.lost_start == 0))
     return answer_later(from, pull, heard);
   if (!refill_teaching_budget(*partition, from)) return answer_later(from, pull, heard);
   auto serving = scans_.find(pull.scan);
   if (pull.scan == 0) {
     const auto same = [&](const auto& s) { return s.second.to == from && s.second.pull == pull.id; };
-    serving = std::find_if(scans_.begin(), scans_.end(), same);  // the first chunk was lost
+    serving = std::find_if(scans_.begin(), scans_.end(), same);  // If found, the first chunk was lost.
     if (serving == scans_.end()) {
       if (!admit_scan(*partition, from, pull)) return answer_later(from, pull, heard);
       serving = begin_scan(*partition, from, pull);
@@ -103,11 +103,11 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
       !fill(*partition, serving->second, serving->first, out, held)) {
     if (held_.damaged.contains(pull.partition)) return;
     serving->second.pull = 0;
-    serving->second.used = Instant{INT64_MIN / 2};  // ends with the next tick that has room
+    serving->second.used = Instant{INT64_MIN / 2};  // The scan ends in the next tick with disk space.
     return work_.out.send(from, PullGone{pull.partition, pull.id});
   }
   if (!out.last && out.next == out.cursor)
-    return answer_later(from, pull, heard);  // what was told is not committed
+    return answer_later(from, pull, heard);  // The updates that were sent are not committed yet.
   serving->second.done = out.last;
   serving->second.sent_cursor = Bytes(pull.cursor);
   serving->second.sent = node_.now.monotonic;
@@ -115,12 +115,12 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
     teach_bytes_ -= static_cast<int64_t>(out.units.size());
     work_.counted.bytes_taught += out.units.size();
   }
-  // What is told must be durable here: the receiver will answer for it.
+  // The chunk's content must be durable here before it is sent, because the receiver will vouch for it.
   work_.out.send_when(std::max(after, node_.store.log_end()), from, out);
 }
 
-// Whether the chunk that is asked for again is still queued on a slow link. A copy would only queue behind
-// it.
+// Returns whether the chunk that is requested again is still queued on a slow link. A copy would only queue
+// behind the original.
 bool Exchanges::is_under_way(const Serving& serving, BytesView cursor) const {
   const Duration delay = node_.peers.delay(node_.now, serving.to);
   return delay > Duration{} && cursor == serving.sent_cursor &&
@@ -153,8 +153,8 @@ bool Exchanges::admit_scan(const Partition& partition, NodeNumber to, const Pull
   return true;
 }
 
-// Replicas that have processed the same updates have the same rows. Where they do not, one of them is
-// damaged: its receiver would take for deleted what only the other one has.
+// Replicas that have processed the same updates have the same rows, unless a replica is corrupt. No rows are
+// sent then, because the receiver would treat rows that the sender lacks as deleted.
 crdt::Difference Exchanges::difference(const Partition& partition, const Pull& pull) {
   const bool same = pull.had == partition.data().clock();
   return {same ? ~crdt::Leaves() : partition.data().equal_leaves(crdt::sums_of(pull.sums)), pull.had};
@@ -177,8 +177,8 @@ Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumbe
   return scans_.emplace((uint64_t{raw(partition.id)} << 40) + scan.number, std::move(serving)).first;
 }
 
-// What this region's own actors have issued, when the last row has been told. The rest was committed in the
-// regions that it is from.
+// Records the updates of this region's own actors when the last row has been sent. All other updates were
+// committed in the regions that they came from.
 void Exchanges::note_told(const Partition& partition, Serving& serving) {
   serving.told =
       crdt::restrict_to(partition.data().clock(), [this](const Actor& actor) { return is_near(actor.node); });
@@ -186,16 +186,16 @@ void Exchanges::note_told(const Partition& partition, Serving& serving) {
   serving.told_at = node_.now.monotonic;
 }
 
-// Whether this region has lost so many disks that it regains the partition from other regions (rule 16).
+// Returns whether this region has lost so many disks that it needs other regions to recover (rule 16).
 bool Exchanges::needs_other_regions(const Partition& partition) const {
   return std::ranges::any_of(partition.members().rings(), [this](const RingMembers& ring) {
     return is_short_of_voters(node_, ring, std::min(ring.n() - 1, ring.alone()));
   });
 }
 
-// An uncommitted increment may be lost here and run again, so it must not leave. The exception keeps two
-// regions that have both lost their disks from waiting for each other. It is safe because this region then
-// forgets its request ids, and runs no increment again.
+// An uncommitted increment may be lost here and run again, so it must not leave the region. One exception
+// keeps two regions that have both lost their disks from waiting for each other. That exception is safe
+// because this region then forgets its request ids, and runs no increment again.
 //
 // A second exception keeps two recovering nodes of this region from waiting for each other, when each is a
 // learner of a partition that needs the other's vote. It is safe because a chunk is durable here before it
@@ -212,7 +212,7 @@ bool Exchanges::is_late(const Serving& serving) const {
   return serving.told && node_.now.monotonic - serving.told_at > kCommitPatience;
 }
 
-// Its receiver has better things to do than to wait for a region without a quorum.
+// Gives up a scan whose updates do not commit, so that no receiver waits for a region without a quorum.
 bool Exchanges::give_up_if_late(const Partition& partition, const Serving& serving) {
   if (!is_late(serving) || may_end(partition, serving)) return false;
   told_uncommitted_.insert_or_assign(partition.id, *serving.told);
@@ -232,7 +232,7 @@ Exchanges::Scans::iterator Exchanges::end_scan(Scans::iterator scan) {
   if (partition == nullptr) return after;
   partition->data().end_scan(number);
   partition->note_changed();
-  storage::Batch batch;  // contexts that were only kept for the scan
+  storage::Batch batch;  // for the causal contexts that were kept only for the scan
   held_.rows.drain(batch);
   if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
   std::optional<uint64_t> needed;
@@ -242,7 +242,7 @@ Exchanges::Scans::iterator Exchanges::end_scan(Scans::iterator scan) {
   return after;
 }
 
-// False: there is no room for what changes with the end of a scan.
+// Returns false if the disk has no room for the row changes that ending a scan causes.
 bool Exchanges::end_scans(PartitionId partition) {
   for (auto at = scans_.begin(); at != scans_.end();) {
     if (at->second.partition == partition && !node_.store.has_reserve()) return false;
@@ -251,7 +251,7 @@ bool Exchanges::end_scans(PartitionId partition) {
   return true;
 }
 
-// What the cursor asks for. False: it cannot be had any more.
+// Fills `out` with the data at its cursor. Returns false if that data is no longer available.
 bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chunk& out, Held& held) {
   const bool local = !serving.far;
   out.partition = partition.id;
@@ -265,7 +265,8 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   } else if (is(kRows, out.cursor)) {
     held.rows = partition.data().scan(scan % kScanNumbers, out.cursor.substr(1), kChunkBytes);
     note_missing(node_, held_, partition.id, held.rows.differing);
-    if (is_being_mended(node_, partition.id)) return false;  // its receiver would take rows for deleted
+    // The receiver would treat missing rows as deleted.
+    if (is_being_mended(node_, partition.id)) return false;
     if (held_.damaged.contains(partition.id)) return false;
     out.units = held.rows.units;
     if (held.rows.next.empty() && serving.outside) note_told(partition, serving);
@@ -278,7 +279,7 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
     return false;
   }
   out.next = held.next;
-  if (!out.last || !local) return true;  // what follows is a matter of one region
+  if (!out.last || !local) return true;  // The remaining fields stay inside the region.
   out.committed = partition.commits.committed();
   out.stamp = partition.stamp();
   out.promised = partition.promised();
@@ -292,7 +293,7 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   return true;
 }
 
-// A page of request ids; they are a matter of one region.
+// Fills `out` with a page of request ids. Request ids never leave their region.
 void Exchanges::fill_ids(Partition& partition, bool local, Chunk& out, Held& held) {
   const BytesView cursor = out.cursor.empty() ? BytesView() : out.cursor.substr(1);
   auto& ids = held.ids;
@@ -305,8 +306,8 @@ void Exchanges::fill_ids(Partition& partition, bool local, Chunk& out, Held& hel
   for (const auto& [id, entry] : ids) out.request_ids.emplace_back(id, entry);
 }
 
-// Deltas that have entered since the scan began: by now, or until its last row was told, where all that has
-// to commit. False: the log does not have them any more.
+// Fills `out` with deltas that have entered since the scan began. For an outside receiver, the deltas end
+// where the last row was sent, because they all have to commit. Returns false if the log no longer has them.
 bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk& out, Held& held) {
   const bool local = !serving.far;
   const EnteredDeltas& entered = partition.entered_deltas;
@@ -319,7 +320,7 @@ bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk
     bytes += sendable->record_bytes.size();
     held.entries.push_back(std::move(*sendable));
   }
-  // Stamps, request ids and verdicts are a matter of one region, too.
+  // Timestamps, request ids and verdicts stay inside the region, too.
   for (const auto& sendable : held.entries)
     out.entries.push_back(local ? sendable.entry() : Entry{{}, {}, sendable.record.delta});
   const uint64_t staged = staged_of(out.cursor);
@@ -333,9 +334,9 @@ bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk
   return !out.last || !local || add_pending(partition, out);
 }
 
-// The next chunk of what an exchange has brought here and could not enter yet, while the rows that came with
-// it speak of it: those who ask may be whom it waits for. Returns the number of the one behind it; 0: none is
-// left.
+// Adds the next staged chunk of deltas that a sync has brought here and that could not enter yet, although
+// the merged rows include them. The deltas may be waiting for the very replica that is pulling. Returns the
+// number of the following chunk, or 0 if no chunk is left.
 uint64_t Exchanges::add_staged(const Partition& partition, uint64_t number, bool local, Chunk& out,
                                Held& held) {
   if (!partition.staging.complete()) return 0;
@@ -345,13 +346,13 @@ uint64_t Exchanges::add_staged(const Partition& partition, uint64_t number, bool
   if (!staging.read(held.staged, static_cast<uint32_t>(number - staging.merged()))) return 0;
   const auto record = decode_record(held.staged);
   const auto* chunk = record ? std::get_if<PullChunkRecord>(&*record) : nullptr;
-  if (chunk == nullptr) return 0;  // whoever merges it says so
+  if (chunk == nullptr) return 0;  // apply_next() reports the error.
   for (const Entry& entry : chunk->entries)
     if (local || !entry.pending()) out.entries.push_back(local ? entry : Entry{{}, {}, entry.delta});
   return number + 1;
 }
 
-// Conditional writes that wait are in no row. False: these are too many for a message.
+// Adds the pending conditional writes, which are in no row. Returns false if they do not fit in a message.
 bool Exchanges::add_pending(const Partition& partition, Chunk& out) {
   size_t bytes = 0;
   for (const auto& [dot, pending] : partition.conditional.pending()) {

@@ -12,9 +12,9 @@ namespace atolldb::region {
 namespace {
 constexpr Duration kAskForHandoffEvery = Duration::seconds(1);
 constexpr Duration kLeavingRest = Duration::seconds(5);  // Hints wait while their partition is being left.
-constexpr size_t kHandoffBytes = 512U << 10;             // in one tick
+constexpr size_t kHandoffBytes = 512U << 10;             // per tick
 constexpr size_t kLeavingUpdatesAtOnce = 4096;
-constexpr uint64_t kCommittedWithinMs = 1'000;  // by a partition that has its quorum
+constexpr uint64_t kCommittedWithinMs = 1'000;  // A partition with a quorum commits a write in this time.
 }  // namespace
 
 bool Hints::is_for_this_node(NodeNumber from, PartitionId partition) const {
@@ -22,7 +22,7 @@ bool Hints::is_for_this_node(NodeNumber from, PartitionId partition) const {
          raw(partition) < node_.topology.placement.partitions;
 }
 
-// -- keeping
+// -- Keeping hints
 
 void Hints::on_hint(NodeNumber from, const Hint& m) {
   if (!is_for_this_node(from, m.partition)) return;
@@ -43,9 +43,9 @@ void Hints::on_hint(NodeNumber from, const Hint& m) {
 }
 
 namespace {
-// Whether the partition still needs the effect of an uncommitted update. It does not need a conditional write
-// or an ordinary increment, which nobody has acknowledged. An increment that this replica has deleted could
-// arrive after the partition has forgotten the delete.
+// Returns whether the partition still needs the effect of an uncommitted update. A conditional write or an
+// ordinary increment is not needed, because nobody has acknowledged it. An increment that this replica has
+// deleted is left out, because it could arrive after the partition has forgotten the delete.
 bool is_worth_handing_off(const crdt::Replica& data, const DeltaRecord& record, crdt::Delta& delta) {
   if (record.verdict != Verdict::none) return false;
   const auto increment = record.weak() ? LateIncrement::of(delta) : std::nullopt;
@@ -56,8 +56,8 @@ bool is_worth_handing_off(const crdt::Replica& data, const DeltaRecord& record, 
 }  // namespace
 
 // An update of this node that is not handed off is replaced by a *filler*, which has its dot and no effect.
-// Otherwise every version vector of the partition would keep a gap for it. `coming` has the updates that are
-// committed or handed off. An update stops following other updates, because those may be lost.
+// Otherwise every version vector of the partition would keep a gap. `coming` holds the updates that are
+// committed or handed off. A hint follows only updates in `coming`, because all other updates may be lost.
 bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, crdt::DotSet& coming) {
   auto delta = crdt::decode_update(record.delta);
   if (!delta) return true;
@@ -66,7 +66,7 @@ bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, 
   const bool keeps_effect =
       (is_own || !record.weak()) && is_worth_handing_off(partition.data(), record, *delta);
   if (!keeps_effect && !is_own) return true;
-  // Before form 7, lone increments were logged without their previous sums.
+  // Before format 7, a lone candidate logged increments without their previous sums.
   if (!keeps_effect && !record.weak() && record.epoch == kLoneEpoch) note_dropped(partition.id, 1);
   Entry entry{crdt::Hlc::from_wall(node_.now.wall_ms), {}, record.delta, kLoneEpoch};
   if (record.weak()) entry.request_id = record.request_id;
@@ -86,7 +86,7 @@ bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, 
 }
 
 // A write can be handed off only while the replication backlog has it. The backlog of a node that reaches no
-// quorum grows only by weak writes, so these are refused in time.
+// quorum grows only by weak writes, so weak writes are refused before the backlog overflows.
 void Hints::watch_weak_writes(const Partitions& partitions) {
   const auto has_waiting_writes = [this](const auto& one) {
     return one.second->weak_writes().oldest_ms < node_.now.wall_ms - kCommittedWithinMs;
@@ -96,8 +96,8 @@ void Hints::watch_weak_writes(const Partitions& partitions) {
   work_.weak_writes_fill_log = end > *all_committed_at_ + node_.topology.outbox_bytes_max / 2;
 }
 
-// These hints may exceed HintStore::kBytesMax. The bound on uncommitted updates holds for them, and their
-// data is on this disk already.
+// These hints may exceed HintStore::kBytesMax. The limit on uncommitted updates bounds the hints, and their
+// data is already on this disk.
 bool Hints::keep_weak_writes(const Partition& partition) {
   const crdt::DotSet weak = partition.weak_writes().dots;
   if (weak.empty() || canary(Canary::weak_writes_left_behind)) return true;
@@ -131,7 +131,7 @@ void Hints::note_dropped(PartitionId partition, uint64_t writes) {
                  std::to_string(raw(partition)) + " writes=" + std::to_string(writes));
 }
 
-// -- handing off
+// -- Handing hints off
 
 void Hints::send(NodeNumber to, const Handoff& m) {
   if (to == node_.self)
@@ -148,7 +148,7 @@ void Hints::ask(PartitionId partition, Delivery& delivery) {
   for (const NodeNumber replica : node_.replicas(partition)) send(replica, question);
 }
 
-// Returns the bytes that were sent. The next question shows which hints have not entered.
+// Returns the number of bytes sent. The reply to the next ask() shows which hints have not entered.
 size_t Hints::send_some(PartitionId partition, Delivery& delivery) {
   std::vector<Bytes> records;
   crdt::DotSet taken;

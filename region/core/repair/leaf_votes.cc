@@ -14,8 +14,8 @@ namespace atolldb::region {
 
 namespace {
 
-// Orders the contents of a leaf for a tied vote. Damage loses rows or brings older ones back, so the leaf
-// with more rows wins, and then the one with later values.
+// Ranks the contents of a leaf to break a tied vote. Corruption loses rows or brings older rows back, so the
+// leaf with more rows wins, and then the leaf with later values.
 struct LeafRank {
   size_t rows = 0;
   uint64_t stamps_ms = 0;
@@ -23,7 +23,7 @@ struct LeafRank {
   auto order() const { return std::tuple(rows, stamps_ms, digest); }
 };
 
-// Returns nothing if one of `rows` is not a row.
+// Returns nullopt if any of `rows` cannot be decoded.
 template <typename Rows>
 std::optional<LeafRank> rank_of_leaf(const Rows& rows) {
   LeafRank rank;
@@ -82,7 +82,7 @@ void LeafVotes::tick() {
   if (!poll.source && poll.next_leaf == kTreeLeaves) poll_.reset();
 }
 
-// The partitions that differ take turns.
+// Begins a poll. The partitions that differ between replicas take turns.
 void LeafVotes::begin() {
   if (held_.differing.empty() || node_.now.monotonic < paused_until_) return;
   const auto next = held_.differing.lower_bound({next_partition_, NodeNumber{}});
@@ -132,7 +132,7 @@ void LeafVotes::look_at_next_dispute(Poll& poll) {
   while (poll.next_leaf < kTreeLeaves && !is_disputed(poll.next_leaf)) ++poll.next_leaf;
   if (poll.next_leaf == kTreeLeaves) return;
   const uint32_t leaf = poll.next_leaf++;
-  // The digest may be what is wrong here. The scrub repairs that, and would not notice it for hours.
+  // The local digest itself may be wrong. The scrub repairs that fault, but would not notice it for hours.
   const auto rows = read_leaf_and_clear_damage(*partitions_.at(poll.partition), leaf);
   if (rows && !rows->whole) note_missing(node_, held_, poll.partition, {leaf});
 
@@ -150,7 +150,7 @@ void LeafVotes::look_at_next_dispute(Poll& poll) {
   work_.out.send(*poll.source, AskLeaf{poll.partition, leaf});
 }
 
-// As in the scrub, a damaged row counts as missing and does not reset the partition.
+// As in the scrub, a corrupt row counts as missing and does not reset the partition.
 std::optional<crdt::Replica::LeafRows> LeafVotes::read_leaf_and_clear_damage(const Partition& partition,
                                                                              uint32_t leaf) {
   auto rows = partition.data().leaf_rows(leaf, Scrub::kLeafBytesMax);

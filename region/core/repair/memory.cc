@@ -31,7 +31,7 @@ bool Memory::has_local_peers() const { return node_.home().n > 1 && node_.home()
 void Memory::ask() {
   asked_ = node_.now.monotonic;
   const Hello hello{own_.start, own_.random, disk_start_, disk_position_};
-  // Those of other regions stay asked: in a large cluster they are many, and their answers take a while.
+  // Remote nodes that have answered are not asked again: a large cluster has many, and they answer slowly.
   for (const auto& [node, peer] : peers_.all()) {
     if (!peer.local && agreed_.contains(node)) continue;
     work_.out.send(node, node_.configuration());
@@ -39,7 +39,7 @@ void Memory::ask() {
   }
 }
 
-// Every other region whose nodes can be reached.
+// Returns whether a node of every other region has answered.
 bool Memory::regions_answered() const {
   for (const auto& [node, peer] : peers_.all())
     if (!peer.local && !regions_.contains(peer.region)) return false;
@@ -48,7 +48,8 @@ bool Memory::regions_answered() const {
 
 void Memory::on_hello(NodeNumber from, const Hello& hello) {
   const Peer& peer = *peers_.find(from);
-  if (peer.revision < node_.revision.number) return;  // it is told of the later file, and asks again
+  // A peer with an older topology revision is sent the later revision, and then asks again.
+  if (peer.revision < node_.revision.number) return;
   Position answer;
   answer.start = hello.start;
   answer.random = hello.random;
@@ -62,7 +63,8 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
     answer.has_data =
         std::ranges::any_of(partitions_(), [](Partition* one) { return !one->data().clock().empty(); });
   }
-  work_.out.send(from, node_.configuration());  // first: the answer counts only where both agree
+  // The configuration goes first, because the answer counts only if both configurations agree.
+  work_.out.send(from, node_.configuration());
   work_.out.send(from, answer);
 }
 
@@ -76,8 +78,8 @@ uint32_t Memory::highest_start_in_clocks(NodeNumber node) const {
   return highest;
 }
 
-// A region whose disks are all outdated cannot tell that by itself. Its next start could lie beneath a floor
-// in the other regions, which would then ignore its writes (rule 39).
+// A region whose disks are all outdated cannot detect that by itself. A node's next incarnation could lie
+// beneath a floor in the other regions, which would then ignore the node's writes (rule 39).
 void Memory::start_above_floors() {
   own_.start = std::max(own_.start, highest_start_in_clocks(node_.self) + 1);
   const bool is_confirmed = is_vouched_for_ || regions_answered();
@@ -117,7 +119,7 @@ Status Memory::forget_earlier_disk() {
   return ok();
 }
 
-// Covered is also what another coordinator here has told.
+// Returns the region's highest watermark, including those learned from other coordinators of this region.
 crdt::Hlc Memory::highest_marker(RegionId region) const {
   crdt::Hlc highest = work_.sessions.marker(region);
   for (const Partition* partition : partitions_())
@@ -126,8 +128,8 @@ crdt::Hlc Memory::highest_marker(RegionId region) const {
 }
 
 void Memory::on_position(NodeNumber from, const Position& position) {
-  // Below what its region has marked, other regions take everything for covered. Its clock may be behind, and
-  // its disks lost.
+  // Other regions treat all timestamps below this region's watermark as covered. New timestamps must be
+  // higher, even if this region has lost its disks and its wall clock is behind.
   work_.hlc.restore(position.marked);
   marked_ = std::max(marked_, position.marked);
   if (!own_.joining || joined_ || position.start > own_.start || position.random != own_.random) return;
@@ -150,13 +152,13 @@ void Memory::on_position(NodeNumber from, const Position& position) {
                    " known_position=" + std::to_string(position.known_position.value) + " disk_start=" +
                    std::to_string(disk_start_) + " disk_position=" + std::to_string(disk_position_.value));
   }
-  // A new disk of an old node: it may have started once more, shortly before the end of its region.
+  // An old node with a new disk may have had unheard incarnations shortly before its region went down.
   const uint32_t beyond = disk_start_ == 0 && position.highest_start > 0 ? kStartsUnheard : 1;
   own_.start = std::max(own_.start, position.highest_start + beyond);
   agreed_.insert(from);
   const Peer& peer = *peers_.find(from);
   regions_.insert(peer.region);
-  // No floors exist while a program runs that cannot read them.
+  // No floors exist while any node runs a version that cannot read them.
   if (peer.local && (position.vouches || !has_feature(peer, Feature::floors))) is_vouched_for_ = true;
   // Older versions do not say whether they have data.
   if (position.has_data || (!peer.local && peer.vote && !has_feature(peer, Feature::region_changes)))
@@ -182,17 +184,17 @@ crdt::Hlc Memory::lowest_next_stamp() const {
   return std::max(work_.hlc.highest(), crdt::Hlc::from_wall(peers_.clamped_wall(node_.now)));
 }
 
-// Whether a peer with a topology file that places partitions elsewhere keeps this node from joining. A new
-// disk has nothing to say against who has joined before; one that was used gives way to those at work in its
-// region.
+// Returns whether a peer whose topology file places partitions differently keeps this node from joining. A
+// node with a new disk yields to any peer that has joined. A node with a used disk yields only to peers that
+// are running in its region.
 bool Memory::gives_way_to(const Peer& peer) const {
   if (peer.joining || !node_.configurations.disagrees(peer.node)) return false;
-  if (node_.revision.number > 0 && !peer.up) return false;  // what its cluster has agreed on counts
+  if (node_.revision.number > 0 && !peer.up) return false;  // The revision that the cluster agreed on counts.
   return disk_start_ == 0 || (peer.local && peer.up);
 }
 
-// Nodes of the region that have not answered a node that nobody knows, where they are as many as hold a
-// partition: an older cluster may be among them, and hold what this file gives to new nodes.
+// At a node's first start, returns the nodes of its region that have not answered, if they are at least N. An
+// older cluster may be among those nodes, and hold partitions that this topology file gives to new nodes.
 std::vector<NodeNumber> Memory::missing_at_first_start() const {
   std::vector<NodeNumber> missing;
   if (disk_start_ != 0 || lost_) return missing;
@@ -205,8 +207,8 @@ bool Memory::is_to_be_told() const {
   return node_.host.awaits_file && disk_start_ == 0 && node_.revision.number == 0;
 }
 
-// Whether the node starts for the first time, and may be the one to whom its region turns for data that it
-// has never had. A ring change teaches its new nodes, and a voting replica has what the region has.
+// Returns whether the node is new, and its region may ask it for data that it has never had. That cannot
+// happen if a ring change brings the node its data, or if each partition has a voting replica.
 bool Memory::may_be_of_new_region() const {
   if (disk_start_ != 0 || lost_ || canary(Canary::new_region_votes_empty)) return false;
   if (node_.revision.moves() && node_.revision.other.find(node_.self) == nullptr) return false;
@@ -215,14 +217,14 @@ bool Memory::may_be_of_new_region() const {
       partitions_(), [&](const Partition* one) { return std::ranges::none_of(one->members().all(), votes); });
 }
 
-// The first node of a region that answers may hold only empty partitions.
+// All remote voters are awaited, because the first node that answers may hold only empty partitions.
 bool Memory::awaits_word_of_data() const {
   return !others_have_data_ && std::ranges::any_of(peers_.all(), [this](const auto& one) {
     return !one.second.local && one.second.up && one.second.vote && !agreed_.contains(one.first);
   });
 }
 
-// Two nodes that have lost their disks together would take each other's word that the region is new.
+// Two nodes that have lost their disks together would otherwise convince each other that the region is new.
 bool Memory::awaits_word_of_history() const {
   if (disk_start_ != 0 || lost_ || canary(Canary::empty_disks_vouch)) return false;
   return std::ranges::any_of(
@@ -245,7 +247,7 @@ std::string Memory::waits_for() const {
                              " nodes are missing, and these have not answered: " + names;
 }
 
-// For who starts it and wonders.
+// Logs once why the node does not join, for the operator who has started it.
 void Memory::tell_if_waiting() {
   if (told_waiting_ || node_.now.monotonic - began_ < kTellAfter) return;
   const std::string why = waits_for();
@@ -254,7 +256,7 @@ void Memory::tell_if_waiting() {
   node_.note(LogLevel::warn, "this node does not join: " + why);
 }
 
-// Whatever a node witnessed before it went out of the ring, the partitions' new replicas have heard since.
+// A node that is out of the ring is not awaited: the new replicas have since heard all that it witnessed.
 bool Memory::is_awaited_when_down(NodeNumber node) const {
   const topology::Revision& now = node_.revision;
   const bool has_gone_out = now.is_out(node) && (!now.moves() || find_out(now.other_out, node) != nullptr);
@@ -264,7 +266,7 @@ bool Memory::is_awaited_when_down(NodeNumber node) const {
 void Memory::try_join() {
   if (!own_.joining || joined_) return;
   const Duration since = node_.now.monotonic - std::exchange(looked_, node_.now.monotonic);
-  if (since > kAsleepAfter) began_ = began_ + since;  // it has not listened
+  if (since > kAsleepAfter) began_ = began_ + since;  // The process was suspended and heard nothing.
   if (!node_.store.has_reserve() || is_to_be_told()) return;
   const Duration age = node_.now.monotonic - began_;
   size_t witnesses = 0, against = 0;
@@ -278,13 +280,13 @@ void Memory::try_join() {
     else if (peer.local ? peer.up || is_awaited_when_down(node) : peer.up && age < kFarAnswersWithin)
       return;
   }
-  // Nobody has joined yet, and their files differ: most of them go on.
+  // If nobody has joined yet and the topology files differ, only a majority with the same file continues.
   if (against > 0 && disk_start_ == 0 && (witnesses + 1) * 2 <= node_.home().nodes.size()) return;
   if (!missing_at_first_start().empty()) return;
   const bool alone = peers_.all().empty();
   if (has_local_peers() ? witnesses == 0 || age < kHearAtLeast : !alone && age < kRegionsWithin) return;
-  // An empty disk may be a new one for an old node, in a region that has lost all of them: then only other
-  // regions know the starts that have been.
+  // An empty disk may belong to an old node in a region that has lost all disks. Only other regions then know
+  // the node's earlier incarnations.
   if (canary(Canary::start_waits_for_regions) && !regions_answered()) return;
   if (disk_start_ == 0 && !regions_answered() && age < kRegionsWithin) return;
   if (awaits_word_of_history() && age < kRegionsWithin) return;
@@ -299,8 +301,8 @@ void Memory::try_join() {
   join(std::exchange(on_joining_, {}));
 }
 
-// The standing comes first: a power cut may keep the beginning of a batch, and what is behind it would make a
-// disk without memory look like the latest.
+// The StandingRecord comes first. A power cut may keep only the beginning of a batch, and the other records
+// alone would make an empty or outdated disk look current.
 void Memory::join(storage::Batch&& batch) {
   ensure(own_.joining, "a node joins once for each start");
   joined_ = true;
@@ -316,7 +318,7 @@ void Memory::join(storage::Batch&& batch) {
   own_.logged.start = own_.start;
   own_.logged.standing = standing;
   work_.out.run_when(node_.store.log_end(), [this, standing, start = own_.start] {
-    if (start != own_.start) return;  // memory was lost again
+    if (start != own_.start) return;  // The node has lost its state again.
     own_.joining = false;
     own_.standing = standing;
     node_.note(LogLevel::info,
@@ -353,8 +355,8 @@ std::vector<NodeNumber> Memory::witnesses(const Partition& partition) const {
   for (const NodeNumber replica : partition.members().all())
     if (replica != node_.self) out.push_back(replica);
   if (!out.empty()) return out;
-  // It was alone: whether others have taken the partition over since, only those can tell that were to get
-  // it.
+  // This node was the only replica. Only the replicas of the target ring can tell whether they have taken the
+  // partition over since.
   out = far_witnesses(partition);
   if (node_.rings.moves(partition.id))
     for (const NodeNumber replica : node_.rings.target(partition.id).nodes)
@@ -362,8 +364,8 @@ std::vector<NodeNumber> Memory::witnesses(const Partition& partition) const {
   return out;
 }
 
-// One of each other region: who has given back its part, else the first that is up and answers. A node that
-// is fetching the data itself is no witness, or two new regions would wait for each other.
+// Returns one replica per other region: a replica already pulled, or else the first that is up and answers. A
+// node that is still fetching the data is no witness, or two new regions would wait for each other.
 std::vector<NodeNumber> Memory::far_witnesses(const Partition& partition) const {
   const auto done = exchanged_.find(partition.id);
   const auto gave = [&](NodeNumber n) { return done != exchanged_.end() && done->second.any.contains(n); };
@@ -389,7 +391,7 @@ bool Memory::can_regain_now(const Partition& partition) const {
   return std::any_of(others.begin(), others.end(), has_it) || too_few_kept_theirs(partition);
 }
 
-// Other replicas that have to give back their part of a ring.
+// Returns how many other replicas of the ring a recovering node has to pull from.
 uint32_t Memory::needed(const RingMembers& ring, NodeNumber self) {
   const uint32_t others = ring.n() - (ring.has(self) ? 1 : 0);
   return std::min(others, canary(Canary::memory_from_one) ? 1 : ring.alone());
@@ -403,18 +405,18 @@ bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& 
   const Members& members = partition.members();
   if (!is_alone(partition)) return std::ranges::all_of(members.rings(), is_given_back);
   const auto far = far_witnesses(partition);
-  // With nothing of its own and no source, it would answer that existing keys are absent.
+  // With no data of its own and no source, the node would answer that existing keys are absent.
   const bool may_do_without = !node_.has_other_regions() || !partition.data().clock().empty();
   return (far.empty() ? may_do_without : std::ranges::any_of(far, has)) &&
          (!node_.rings.moves(partition.id) || is_given_back(node_.rings.target(partition.id)));
 }
 
-// All other replicas are there, and too few of them have a vote to give this one back its own: what W disks
-// had alone is gone, and waiting brings nothing back. What all of them and the other regions still have is
-// all there is (docs/internals/replication.md, rule 16).
+// Returns whether all other replicas are up, but too few of them vote for an ordinary recovery. Updates that
+// only W lost disks had are gone, and waiting brings nothing back. Only the data of the remaining replicas
+// and of the other regions can be recovered (docs/internals/replication.md, rule 16).
 //
-// A node of a new region has never acknowledged anything, so it needs only W replicas to be there. The others
-// will start as voters without data, and are too few to elect one of themselves.
+// A node of a new region has never acknowledged anything, so it needs only W replicas to be up. The other
+// replicas will start as voters without data, and are too few to elect a coordinator among themselves.
 bool Memory::too_few_kept_theirs(const Partition& partition) const {
   if (is_alone(partition)) return false;
   const auto is_there = [this](NodeNumber node) {
@@ -427,7 +429,7 @@ bool Memory::too_few_kept_theirs(const Partition& partition) const {
          !has_enough(partition, voting_replicas(partition));
 }
 
-// The other replicas that are up and have a vote.
+// Returns the other replicas that are up and are voting members.
 std::set<NodeNumber> Memory::voting_replicas(const Partition& partition) const {
   std::set<NodeNumber> out;
   for (const NodeNumber replica : partition.members().all())
@@ -436,8 +438,8 @@ std::set<NodeNumber> Memory::voting_replicas(const Partition& partition) const {
   return out;
 }
 
-// Every committed update is on one of any N-W+1 voting replicas. Beside so many, other regions have nothing
-// to give back, and waiting for them could close a cycle: they may be waiting for this node's vote.
+// Any N-W+1 voting replicas together hold every committed update. Other regions then have nothing to add, and
+// waiting for them could deadlock, because they may be waiting for this node's vote.
 bool Memory::hold_all_committed(const Partition& partition, const std::set<NodeNumber>& voters) const {
   const auto is_covered = [&](const RingMembers& ring) {
     const auto counts = [&ring](NodeNumber node) { return ring.counts(node); };
@@ -470,7 +472,7 @@ void Memory::regain() {
   uint64_t ids_forgotten_ms = 0;
   for (Partition* partition : partitions_()) {
     const bool last_resort = too_few_kept_theirs(*partition);
-    if (last_resort || is_alone(*partition))  // nobody can tell which increments have been counted
+    if (last_resort || is_alone(*partition))  // Nobody can tell which increments have been counted.
       ids_forgotten_ms =
           std::max(work_.hlc.highest().wall_ms(), node_.now.wall_ms) + crdt::HybridClock::kDriftMaxMs;
     const bool is_new = is_of_new_region_ || node_.step == topology::RegionStep::arriving;
@@ -507,7 +509,7 @@ void Memory::regain() {
   journal_.commit(std::move(batch));
   own_.logged.standing = Standing::vote;
   work_.out.run_when(node_.store.log_end(), [this, start = own_.start] {
-    if (start != own_.start) return;  // memory was lost again
+    if (start != own_.start) return;  // The node has lost its state again.
     lost_ = is_of_new_region_ = false;
     own_.standing = Standing::vote;
     node_.note(LogLevel::info, "memory regained start=" + std::to_string(own_.start));
@@ -533,7 +535,7 @@ void Memory::tick() {
     try_join();
     if (!joined_) tell_if_waiting();
   }
-  // A clock that was ahead when the disk was new must not put new sessions into the gap.
+  // A wall clock that was ahead when the disk was new must not put new sessions into the history gap.
   if (joined_ && work_.hlc.highest() < own_.gap.before && lowest_next_stamp() < own_.gap.before)
     set_gap({own_.gap.after, lowest_next_stamp()});
   if (!own_.joining && own_.standing == Standing::lost && node_.store.has_room()) regain();

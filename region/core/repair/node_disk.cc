@@ -57,7 +57,7 @@ Error would_move(const std::string& what) {
 }  // namespace
 
 Status NodeDisk::check_placement(const topology::RegionPlacements& kept) {
-  if (node_.revision.number > 0) return ok();  // partitions may be anywhere between two rings
+  if (node_.revision.number > 0) return ok();  // Partitions may be anywhere between two rings.
   const topology::RegionPlacements& own = node_.configurations.own().placement;
   const std::string moved = topology::difference(own, topology::without_removed(kept, own));
   if (!moved.empty()) return would_move(moved);
@@ -65,7 +65,7 @@ Status NodeDisk::check_placement(const topology::RegionPlacements& kept) {
   return ok();
 }
 
-// Each checkpoint has the states of all partitions that its node held.
+// Returns the partitions with a stored state. A checkpoint stores the state of every held partition.
 std::set<PartitionId> NodeDisk::kept_states() const {
   std::set<PartitionId> kept;
   journal_.store.walk_meta("p", "q", [&](BytesView key, BytesView) {
@@ -94,7 +94,7 @@ Status NodeDisk::check_states() const {
                     std::to_string(come) + " come");
 }
 
-// For a log that does not say to which placement it belongs: a partition's coordinator held it, too.
+// Checks a log that does not record its placement: the last coordinator of each partition must be a replica.
 Status NodeDisk::check_epochs() const {
   if (!own_.logged.placement.empty() || node_.revision.number > 0) return ok();
   for (const auto& [id, partition] : partitions_.all()) {
@@ -116,7 +116,7 @@ Status NodeDisk::recover() {
   outbox_index_.find();
   const storage::LogRange known = outbox_index_.known();
   bool loaded = false;
-  // Entries of the outboxes stand in the order of the log.
+  // The entries of the replication backlogs must be restored in log order.
   const auto load_up_to = [&](storage::LogPosition at) {
     if (!restore_once()) return false;
     if (at >= known.end && !std::exchange(loaded, true))
@@ -145,7 +145,7 @@ Status NodeDisk::recover() {
         return failed.has_value();
       },
       known);
-  if (!recovered) return failed ? recovered : failed;  // why the replay stopped it, where it did
+  if (!recovered) return failed ? recovered : failed;  // If the replay stopped the store, its error wins.
   if (!load_up_to(known.end)) return failed;
   if (auto same = check_epochs(); !same) return same;
   storage::Batch dropped;
@@ -156,11 +156,11 @@ Status NodeDisk::recover() {
     work_.hlc.restore(std::max(work_.hlc.highest(), partition->stamp()));
   }
   journal_.durable = journal_.told_end = node_.store.log_end();
-  // What replay found damaged begins again once this start has joined (check_news).
+  // Partitions that the replay found corrupt are reset once this incarnation has joined (Node::check_news).
   const bool lost = standing_ == Standing::lost || node_.store.log_damaged() || !held_.damaged.empty();
   own_.logged.start = start_;
-  own_.logged.standing = lost ? Standing::lost : standing_;  // a checkpoint covers up damage
-  // The disk is judged by where its log ends: until that is done, nothing more is written to it.
+  own_.logged.standing = lost ? Standing::lost : standing_;  // A checkpoint would hide the corruption.
+  // The disk is judged by where its log ends (rule 15), so nothing is written to the log until then.
   storage::Batch on_joining;
   on_joining.records = std::exchange(dropped.records, {});
   memory_.begin(start_, node_.store.log_end(), lost, std::move(on_joining));
@@ -250,7 +250,7 @@ Status NodeDisk::replay(storage::LogPosition at, BytesView bytes) {
           if (p == nullptr)
             return Status(would_move("found partition " + std::to_string(raw(r.partition)) +
                                      " at other nodes, expected it at this one, whose log has it"));
-          p->note_changed();  // no checkpoint has it yet
+          p->note_changed();  // No checkpoint has this record yet.
         }
         return replay(at, r);
       },
@@ -348,7 +348,7 @@ bool NodeDisk::checkpoint() {
   return true;
 }
 
-// What a start would have to read the log for, where there is enough of it.
+// Indexes the backlog entries that a restart would have to read from the log, if there are enough.
 std::optional<storage::LogRange> NodeDisk::index_outboxes(std::vector<storage::Batch::Change>& meta) const {
   const auto range = outbox_index_.due([this](storage::LogPosition from) {
     std::optional<storage::LogPosition> lowest;

@@ -1,5 +1,5 @@
 #pragma once
-// What a node reads back from its disk when it starts, and what its checkpoints put there for the next time.
+// Recovers a node's state from its disk at startup, and writes that state into checkpoints.
 
 #include <map>
 #include <memory>
@@ -35,7 +35,7 @@ class NodeDisk {
 
   Status recover();
 
-  // Begins a checkpoint if the store wants one. False: it does not, or one runs.
+  // Begins a checkpoint if the store wants one and none is running. Returns whether a checkpoint began.
   bool checkpoint();
   bool checkpoint_runs() const { return checkpoint_runs_; }
   void note_checkpoint_done() { checkpoint_runs_ = false; }
@@ -82,7 +82,7 @@ class NodeDisk {
   Exchanges& exchanges_;
   Memory& memory_;
   OutboxIndex outbox_index_;
-  uint32_t start_ = 0;  // as the disk has them
+  uint32_t start_ = 0;  // `start_` and `standing_` are the values read from the disk.
   Standing standing_ = Standing::unsure;
   bool checkpoint_runs_ = false;
 };

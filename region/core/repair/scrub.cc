@@ -6,7 +6,7 @@
 namespace atolldb::region {
 
 namespace {
-// All that hold the partition, this region's first.
+// Returns the partition's other replicas in all regions, with those of this region first.
 std::vector<NodeNumber> other_holders(const NodeState& node, PartitionId partition) {
   std::vector<NodeNumber> out;
   const auto add = [&](RegionId region) {
@@ -19,7 +19,7 @@ std::vector<NodeNumber> other_holders(const NodeState& node, PartitionId partiti
   return out;
 }
 
-// The holders that are up.
+// Returns the other replicas that are up.
 std::vector<NodeNumber> others(const NodeState& node, PartitionId partition) {
   std::vector<NodeNumber> out = other_holders(node, partition);
   std::erase_if(out, [&](NodeNumber other) { return !node.peers.up(other); });
@@ -44,7 +44,7 @@ void Scrub::tick() {
   }
   const auto at = partitions_.find(*at_);
   const crdt::Replica::Checked checked = at->second->data().check(kRowsAStep, kBytesAStep);
-  held_.damaged.erase(*at_);  // such rows are missing in their leaf, and nobody has asked for them
+  held_.damaged.erase(*at_);  // Corrupt rows count as missing from their leaf; no request has read them.
   work_.counted.rows_checked += checked.rows;
   note_missing(node_, held_, *at_, checked.differing);
   if (!checked.all) return;
@@ -52,7 +52,8 @@ void Scrub::tick() {
   at_ = !is_round_ || next == partitions_.end() ? std::nullopt : std::optional(next->first);
 }
 
-// In turn, and each time somebody else: writes under way may keep two replicas apart, or both lack the same.
+// Requests the missing leaves in turn, each time from another replica. Writes in flight may keep two replicas
+// different, or both replicas may lack the same rows.
 void Scrub::ask() {
   const Instant now = node_.now.monotonic;
   const auto is_due = [&](const auto& one) { return one.second.next <= now; };
@@ -92,7 +93,7 @@ bool Scrub::is_exhausted(const Search& search, const LeafName& leaf, const Parti
 
 void Scrub::recount(const LeafName& leaf, Partition& partition) {
   if (!node_.store.has_room() || partition.data().is_half_merged()) return;
-  // A row that cannot be read is still damage, whatever the digest says.
+  // An unreadable row is still corrupt, whatever the digest says.
   partition.data().leaf_rows(leaf.second, kLeafBytesMax);
   if (held_.damaged.erase(leaf.first) > 0) return;
   partition.data().recount(leaf.second);
