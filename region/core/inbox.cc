@@ -7,17 +7,17 @@
 namespace atolldb::region {
 
 namespace {
-// A coordinator that others have gone past is told so, by who fenced it or by who asks for another.
+// A superseded coordinator learns of the higher epoch from a Fenced or a Handover message.
 bool hears_of_higher_epochs() { return !canary(Canary::fenced_goes_on); }
 }  // namespace
 
-// What replicas say to each other counts from no one else; nor does an epoch that no counting could have
-// reached.
+// Returns nullptr if the message must be ignored. Messages between replicas count only if a replica sent
+// them, and only if their epoch number is low enough to have been reached by counting.
 Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch) {
   Partition* partition = partitions_.wake(id);
   if (partition == nullptr || node_.own.joining || epoch.number > kEpochNumberMax) return nullptr;
   if (!partition->listens_to(from_) && !partition->counts_in(epoch, from_) &&
-      !canary(Canary::who_has_left_is_heard)) {  // it has left, and may not know
+      !canary(Canary::who_has_left_is_heard)) {  // The sender has left, and may not know that.
     if (epoch.number > 0 && epoch < partition->promised() && node_.region_of(from_) == node_.region)
       work_.out.send(from_, Fenced{id, partition->promised()});
     return nullptr;
@@ -27,8 +27,8 @@ Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch) {
   return counts && moves_.reset_if_left(*partition, epoch) ? partition : nullptr;
 }
 
-// As above, of who says that this epoch has been promised. One of an earlier change's stages is not promised
-// any more, but the next is to be above it all the same.
+// Works like admit_sender(), for a sender that reports `epoch` as promised. An epoch from the stages of an
+// earlier ring change is no longer promised here, but the next epoch must still be higher.
 Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
   const Partition* held = partitions_.peek(id);
   if (held == nullptr) return nullptr;
@@ -40,7 +40,7 @@ Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
   return partition;
 }
 
-// What the others say to a replica here. A coordinator that is deposed by it is let go of at once.
+// These handlers take the messages for a local replica. A coordinator that they depose is retired at once.
 void Inbox::on(const Prepare& m) {
   Acceptor* acceptor = admit_to_acceptor(m);
   if (acceptor != nullptr && !exchanges_.merges_from_outside(m.partition, m.epoch))
@@ -121,7 +121,7 @@ void Inbox::on(const Late& m) {
   const uint32_t stage = stage_of(partitions_.peek(m.partition)->promised());
   for (const Entry& entry : m.entries)
     if (stage_of(entry.epoch) <= stage)
-      coordinators_.enter(m.partition, entry);  // else it comes with that stage
+      coordinators_.enter(m.partition, entry);  // An entry of a later stage arrives again with that stage.
   if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_caught_up();
 }
 
@@ -202,7 +202,7 @@ void Inbox::on(const Configuration& m) {
 
 void Inbox::on(const Hearing& m) {
   const Peer* peer = node_.peers.find(from_);
-  // A second process beside another hears nobody, for its peers are connected to the first.
+  // A node's second process hears nobody, because its peers are connected to the first process.
   if (peer->speaks == process_ && fitness_.note_report(from_, m)) partitions_.wake_all();
 }
 
@@ -215,7 +215,7 @@ void Inbox::on(const ForwardReply& m) { router_.on_forward_reply(from_, m); }
 
 void Inbox::on(const Refuse& m) {
   if (node_.own.joining || m.start < node_.own.start) return;
-  // Of two that run under one number, the address may be that of the one that the others listen to.
+  // If two processes share a node number, the refusal may reach the process that the peers have accepted.
   if (m.start == node_.own.start && m.random == node_.own.random) return;
   work_.fatal = "another process has taken over as node " + node_.name_of(node_.self) + " (its start is " +
                 std::to_string(m.start) + ", this one's is " + std::to_string(node_.own.start) +
@@ -226,21 +226,21 @@ void Inbox::on(const Handover& m) {
   Partition* partition = partitions_.wake(m.partition);
   if (partition == nullptr || node_.leaving || node_.own.standing != Standing::vote) return;
   if (!coordinators_.may_coordinate(*partition, m.epoch)) return;
-  // Who says it of another may not have heard of it yet: of a node, or of the process beside which it begins.
+  // A third party may not have heard the coordinator yet, and a second process may not know of the first.
   const bool of_itself = from_ == m.epoch.node && node_.peers.find(from_)->random == process_;
   if (!of_itself && fitness_.holds(partition->members(), m.epoch)) return;
-  // Whoever has no room may have to fetch something before it can serve. Who gives the partition back serves
-  // on.
+  // A node without room may have to fetch data before it can serve. It therefore declines the handover from a
+  // coordinator that can keep serving.
   if (of_itself && !node_.store.has_room() && !node_.peers.find(from_)->full &&
       !node_.peers.find(from_)->leaving)
     return;
-  // One that serves here under a lower epoch has been passed over, and nobody else would ever tell it so.
+  // A local coordinator with a lower epoch has been superseded, and no other message would tell it so.
   coordinators_.retire_if_deposed(m.partition);
   const Coordinator* present = coordinators_.peek(m.partition);
   const bool passed_over = present != nullptr && present->epoch() < m.epoch && hears_of_higher_epochs();
   if (partition->highest() > m.epoch || (present != nullptr && !passed_over) || !node_.store.has_reserve())
     return;
-  if (hear_of(m.partition, m.epoch) == nullptr) return;  // the new one goes above it
+  if (hear_of(m.partition, m.epoch) == nullptr) return;  // The new epoch must be higher than this epoch.
   coordinators_.retire_if_deposed(m.partition);
   if (!node_.store.has_reserve()) return;
   coordinators_.take_over(*partition);

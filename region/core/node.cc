@@ -1,4 +1,4 @@
-// Life of a node: frames in and out, peers, storage, time.
+// Handles the events of a node: incoming and outgoing frames, peers, storage and time.
 
 #include "region/core/node.h"
 
@@ -11,7 +11,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kSecond = Duration::seconds(1);
-// How often what was heard of other regions' logs is written down.
+// The log positions heard from other regions' nodes are logged at this interval.
 constexpr uint64_t kFarPositionsSeconds = 10;
 constexpr Duration kMergeEvery = Duration::millis(1);  // A step takes longer, so the loop does not idle.
 constexpr size_t kFramePortionBytes = 8U << 10;
@@ -70,8 +70,8 @@ void Node::hurry() { next_tick_ = std::min(next_tick_, state_.now.monotonic + kT
 // -- frames
 
 void Node::take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out) {
-  check_news();  // may end this start, whose votes must not be sent then
-  state_.work.out.open_gates(state_.journal.durable);  // what was put behind a log that is synced already
+  check_news();  // This may end the incarnation, whose votes must then not be sent.
+  state_.work.out.open_gates(state_.journal.durable);  // Releases messages whose log is already synced.
   if (state_.work.awaited.any_changed()) waiters_.wake();
   coordinators_.ask_for_confirmations();
   if (!state_.work.out.has_frames()) return;
@@ -97,8 +97,8 @@ std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, Byte
     return {};
   }
   if (versions_.refuse_if_too_old(from, *header)) {
-    // A node that is alone in its region joins even without answers. It must learn first if its disk is
-    // empty.
+    // A node that is alone in its region joins even without answers. If its disk is empty, it must learn so
+    // before it joins.
     if (header->joining && !state_.peers.find(from)->local)
       memory_.on_hello(from, {header->start, header->random});
     return {};
@@ -111,8 +111,8 @@ std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, Byte
                                     handled.error().message + "\"");
   else if (done != nullptr)
     *done -= frame.size();
-  // What comes in one turn of the loop may be more than a memtable takes. On a full disk any batch is worth a
-  // checkpoint, and ticks set the pace.
+  // One iteration of the event loop may bring more than a memtable holds. On a full disk, every batch would
+  // justify a checkpoint, so the ticks set the pace instead.
   if (!state_.store.disk_full()) checkpoint();
   return inbox_.take_wan_messages();
 }
@@ -132,20 +132,20 @@ bool Node::hear(NodeNumber from, const FrameHeader& header) {
     // A coordinator that does not know that the region is closed must not commit anything (rule 28).
     if (before.local && state_.step == topology::RegionStep::closed) return false;
   }
-  for (const auto& [node, start] : header.forgot)  // every frame says it
+  for (const auto& [node, start] : header.forgot)  // Every frame repeats this list.
     if (node != state_.self && !state_.own.joining) memory_.note_forgot(node, start);
-  // It spoke before it lost its memory: what it had acknowledged counts no more.
+  // The frame is from before the sender lost its disk's state, so its acknowledgements no longer count.
   if (before.local && !header.joining && header.start < state_.peers.find(from)->forgot) return false;
   if (before.local && header.sessions != crdt::Hlc{}) {
     state_.work.effects.for_streams().sessions = true;
     state_.work.hlc.observe(header.sessions,
-                            state_.peers.clamped_wall(now));  // this node's markers reach it, too
+                            state_.peers.clamped_wall(now));  // Local watermarks must reach that timestamp.
   }
-  check_news();  // before anything of this frame is counted
+  check_news();  // This must happen before any message of the frame is counted.
   if (heard == Peers::Heard::came_up) {
     if (before.local) fitness_.note_return(from, before.heard_of() && before.random == header.random);
     if (before.local) state_.work.out.send(from, fitness_.report());
-    router_.on_peer_down(from);  // what its earlier process had in work is gone
+    router_.on_peer_down(from);  // The requests in flight at the peer's earlier process are lost.
     state_.note(LogLevel::info,
                 "peer is up peer=" + state_.name_of(from) + " start=" + std::to_string(header.start));
     if (before.local) coordinators_.each([&](Coordinator& coordinator) { coordinator.on_peer_up(from); });
@@ -153,7 +153,7 @@ bool Node::hear(NodeNumber from, const FrameHeader& header) {
   if (before.local &&
       (heard == Peers::Heard::came_up || before.vote != header.vote || before.leaving != header.leaving ||
        before.joining != header.joining || before.full != header.full))
-    wake_all();  // others are preferred now
+    wake_all();  // The preferred coordinators may have changed.
   return true;
 }
 
@@ -222,11 +222,11 @@ void Node::handle_storage(Now now) {
   if (events.failed) state_.work.fatal = "the store failed: " + events.failed->message;
   if (events.checkpoint_done) {
     disk_.note_checkpoint_done();
-    checkpoint();  // the other memtable may be waiting for this: there is no room before
+    checkpoint();  // The other memtable may be waiting for a checkpoint, and there is no room until then.
   }
   const bool room = state_.store.has_room();
   if (events.checkpoint_done || (room && !had_room_)) {
-    // Their clients wait for an answer, and what the next message brings may fill up the memtable again.
+    // Waiting requests go first: their clients are waiting, and the next message may fill the memtable again.
     coordinators_.each([](Coordinator& coordinator) { coordinator.on_room(); });
     router_.retry_parked();
   }
@@ -263,7 +263,7 @@ void Node::handle_tick(Now now) {
   fitness_.refresh();
   if (disk_watch_.look()) wake_all();
   memory_.tick();
-  // It has a vote again: coordinators count what this replica holds from now on.
+  // When this node votes again, coordinators can count the updates that its replicas hold.
   if (std::exchange(standing_seen_, state_.own.standing) == Standing::lost &&
       state_.own.standing == Standing::vote)
     for (const auto& [id, partition] : partitions()) partitions_.acceptor(id).acknowledge_all();
@@ -272,8 +272,8 @@ void Node::handle_tick(Now now) {
   memory_.witness(second, seconds_ % kFarPositionsSeconds == 0);
   if (second) tick_second();
   upkeep_.forget_surplus_ids();
-  // What is awake has something under way. Time alone, or the news of a peer, may give the others something
-  // to do: all are looked at once a second.
+  // Only awake partitions have work under way. Time alone, or news of a peer, may give work to the other
+  // partitions, so all partitions are woken once a second.
   std::vector<Partition*> again;
   for (Partition* partition : partitions_.take_awake()) {
     partition->is_awake = false;
@@ -299,7 +299,7 @@ void Node::handle_tick(Now now) {
   next_tick_ = std::min(next_tick_, state_.peers.next_timeout());
 }
 
-// Takes one step of a large update. When the update is whole, what has waited for its key goes on.
+// Merges one step of a large update. After the last step, the work that waited for the key continues.
 void Node::merge_on() {
   next_merge_ = state_.now.monotonic + kMergeEvery;
   const PartitionId id = state_.held.half_merged.front();
@@ -376,7 +376,7 @@ void Node::end_notice(Now now) {
 }
 
 bool Node::drained() const {
-  // The last frames have said that this node leaves; what waits for durability has gone out.
+  // Two heartbeats have told the peers that this node leaves, and no output still waits for a log sync.
   return state_.leaving && router_.in_work() == 0 && state_.work.out.gates_empty() &&
          state_.now.monotonic - drain_began_ > Peers::kHeartbeatLocal * 2;
 }
@@ -385,13 +385,13 @@ void Node::checkpoint() {
   if (disk_.checkpoint()) upkeep_.note_checkpoint();
 }
 
-// A damaged row, or one that is gone, counts as lost memory (docs/internals/hazards.md, 30 and 38): its
-// partition begins again with an empty clock, and the node begins a new start that has no vote until
-// exchanges have brought everything back.
+// A damaged or missing row is handled like an outdated disk (docs/internals/hazards.md, 30 and 38). The row's
+// partition begins again with an empty version vector. The node begins a new incarnation, which does not vote
+// until anti-entropy syncs have brought everything back.
 void Node::recover_from_damage() {
   for (const PartitionId id : state_.held.damaged) {
     const Partition* partition = wake(id);
-    // The reset erases intact rows, too: another node has to be there that can supply them.
+    // The reset erases intact rows, too, so another node must be available to supply them.
     if (partition == nullptr || memory_.can_regain_now(*partition)) continue;
     if (memory_.can_regain(*partition)) return;
     state_.work.fatal =
@@ -400,15 +400,15 @@ void Node::recover_from_damage() {
         "from a backup";
     return;
   }
-  // A node that still regains its memory has acknowledged nothing since its start, and needs no new one.
+  // A node that is still recovering has acknowledged nothing in this incarnation, so it needs no new one.
   const bool new_start = state_.own.joining || !memory_.regaining();
   if (new_start) {
     coordinators_.depose_all();
-    state_.own.joining = true;  // silent about its data until the loss is logged, which needs room
+    state_.own.joining = true;  // The node hides its data until it has room to log the loss.
   }
   if (!state_.store.has_room()) return;
   const std::set<PartitionId> damaged = std::exchange(state_.held.damaged, {});
-  storage::Batch batch;  // one, for there may be no room for a second
+  storage::Batch batch;  // There may be no room for a second batch.
   if (new_start) exchanges_.abandon_all(batch);
   state_.work.counted.partitions_lost += damaged.size();
   for (const PartitionId id : damaged) {
@@ -438,7 +438,7 @@ void Node::exchanged(const Exchanges::Pulled& pulled) {
   memory_.look_for_skipped_starts(partition);
   if (Coordinator* coordinator = wake_coordinator(id)) {
     coordinators_.count_own_log(id);
-    // What its last chunk said is committed was committed without a word; the streams look for themselves.
+    // The last chunk marked updates as committed without notifying the streams, so the streams must check.
     for (const topology::Region& region : state_.topology.regions)
       state_.work.effects.for_streams().committed.emplace(id, region.id);
     return coordinator->on_synced();

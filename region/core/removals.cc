@@ -7,14 +7,14 @@
 namespace atolldb::region {
 
 namespace {
-// While clients wait for answers, so few that they notice little: tests/bench/expire_million.py.
+// Steps are small while clients wait, so that clients notice little (tests/bench/expire_million.py).
 constexpr size_t kKeysAStep = 5, kKeysBesideClients = 1;
 constexpr size_t kBaselinesAStep = 20, kBaselinesBesideClients = 4;
 constexpr size_t kContextsAStep = 20, kContextsBesideClients = 4;
 constexpr Duration kRest = Duration::seconds(1);
-// Other replicas look at an entry so much later: by then its coordinator has mostly removed the key.
+// Non-coordinators look at an expired key this much later. By then the coordinator has usually removed it.
 constexpr uint64_t kFollowsAfterMs = 60'000;
-// Regions take turns, so that mostly one of them removes a key for all.
+// Regions take turns, so that usually only one region removes a key for all regions.
 constexpr uint64_t kTurnMs = 2'000;
 
 // A replica that does not coordinate removes nothing. Returns when to look at the key again, or kNever.
@@ -43,7 +43,7 @@ bool Removals::step() {
   return false;
 }
 
-// Up to which deadline every other region has told all that it did before. Asks those that have not.
+// Returns the time up to which all other regions' watermarks are covered. Asks lagging regions for new ones.
 uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_ms) {
   if (canary(Canary::removal_waits_for_nobody)) return now_ms;
   uint64_t out = now_ms;
@@ -61,8 +61,8 @@ uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_m
   return out;
 }
 
-// Up to which deadline no later coordinator can prolong a key either: W logs have a stamp above it. One that
-// was deposed and does not know it yet would delete what its successor has prolonged.
+// Returns the time up to which no later coordinator can extend a key's TTL, because W logs have a higher
+// timestamp. Otherwise a deposed coordinator could delete a key that its successor has extended.
 uint64_t Removals::marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const {
   if (canary(Canary::removal_by_deposed)) return now_ms;
   if (coordinator.watermark().wall_ms() < held_.deadlines.first_of(partition))
@@ -70,11 +70,11 @@ uint64_t Removals::marked(Coordinator& coordinator, PartitionId partition, uint6
   return coordinator.watermark().wall_ms();
 }
 
-// False: nothing can be removed there now.
+// Returns false if nothing can be removed from the partition now.
 bool Removals::step(Partition& partition, uint64_t now_ms) {
   Coordinator* coordinator = partition.coordinator();
   if (coordinator != nullptr && (!coordinator->active() || coordinator->deposed())) return false;
-  if (coordinator != nullptr && !node_.region_serves()) return false;  // such a region issues no updates
+  if (coordinator != nullptr && !node_.region_serves()) return false;  // Such a region issues no updates.
   const RegionId turn = topology::position_in_file(node_.topology, node_.region);
   const uint64_t later = coordinator == nullptr ? kFollowsAfterMs : raw(turn) * kTurnMs;
   uint64_t up_to = now_ms - std::min(now_ms, later);
@@ -90,7 +90,7 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
     const uint64_t next = coordinator != nullptr ? coordinator->remove_expired(one.key, up_to)
                                                  : look_at_expired(partition, one.key, now_ms);
     if (held_.damaged.contains(partition.id)) {
-      held_.deadlines.reload(partition.id);  // nothing of this was written
+      held_.deadlines.reload(partition.id);  // Nothing of this step was written.
       return false;
     }
     batch.meta.push_back({one.name, std::nullopt});

@@ -33,14 +33,14 @@ void Upkeep::tick() {
   if (next_removal_ == Instant::never()) remove_expired();
 }
 
-// Clears that have begun since the last tick, or were under way when this process started.
+// Finds the clears that have begun since the last tick, or were under way when this process started.
 void Upkeep::look_for_sweeps() {
   for (const auto& [id, partition] : partitions_)
     if (partition->data().sweeping()) sweeping_.insert(id);
   if (!sweeping_.empty()) next_sweep_ = std::min(next_sweep_, node_.now.monotonic);
 }
 
-// A step of one clear; the partitions take turns. Rows that go wait in a memtable: checkpoints set the pace.
+// Runs one step of one clear; partitions take turns. Erasures fill the memtable, so checkpoints set the pace.
 void Upkeep::sweep() {
   next_sweep_ = sweeping_.empty() ? Instant::never() : node_.now.monotonic + kSweepEvery;
   if (sweeping_.empty() || !knows_its_data() || !node_.store.has_reserve()) return;
@@ -68,7 +68,7 @@ void Upkeep::remove_expired() {
     next_removal_ = std::max(due + Removals::kEvery, now + Removals::kPauseMin);
 }
 
-// Some partitions after the others. Those whose index is whole cost a look.
+// Builds the conflict indexes, a few partitions at a time. A partition with a complete index costs one check.
 void Upkeep::index_conflicts() {
   indexing_ = false;
   if (!knows_its_data() || !node_.store.has_room() || !held_.half_merged.empty()) return;
@@ -108,7 +108,7 @@ void Upkeep::forget_old_ids(storage::Batch& batch) {
     left -= partition->request_ids.forget_old(node_.now.monotonic, partition->stamp(), left, batch);
 }
 
-// Beyond a million, the partition that has the most forgets its oldest, faster than new ones can come.
+// Above a million ids, the partition with the most ids forgets its oldest, faster than new ids can arrive.
 void Upkeep::forget_surplus_ids() {
   if (work_.load.ids <= RequestIds::kCountMax || node_.own.joining || !node_.store.has_room()) return;
   const auto most =

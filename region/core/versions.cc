@@ -9,15 +9,15 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kTellConfigurationEvery = Duration::seconds(30);
-// Since a peer came up. It is told more often, for frames may be lost; and one that has said nothing by then
-// runs a version that does not.
+// For this long after a peer came up, the peer gets the configuration more often, because frames may be lost.
+// A peer that has sent no configuration by then runs a version without that message.
 constexpr Duration kConfigurationWithin = Duration::seconds(3), kTellNewPeerEvery = Duration::millis(800);
-// A starting node may hear of a protected peer a moment before it hears of one that is not protected.
+// A starting node may hear of a protected peer a moment before it hears of an unprotected peer.
 constexpr Duration kLogRefusalAfter = Duration::seconds(1);
 
 bool is_new(const Peer& peer, Instant now) { return now - peer.up_since <= kConfigurationWithin; }
 
-// The newest form that the node's last Configuration named; 0 if none has arrived.
+// Returns the newest format that the node's last Configuration named, or 0 if none has arrived.
 uint32_t forms_of(const Configurations& configurations, NodeNumber node) {
   const Configurations::Other* other = configurations.find(node);
   return other == nullptr ? 0 : other->forms;
@@ -51,7 +51,7 @@ void Versions::look_who_is_older() {
   }
 }
 
-// The newest form that every node has said it reads; 0 while a node has said nothing.
+// Returns the newest format that every node has reported it can read, or 0 until all nodes have reported.
 uint32_t Versions::read_by_all() const {
   uint32_t lowest = kForms;
   for (const auto& [node, peer] : peers_.all()) lowest = std::min(lowest, forms_of(configurations_, node));
@@ -64,8 +64,8 @@ void Versions::make_final() {
   compatibility_.required = form;
 }
 
-// Logs once what all nodes have said, or what another node knows. The others hear of it
-// ahead of the first key that this node may take now.
+// Logs each new agreed format once. The format comes from the reports of all nodes, or from a node that knows
+// the agreement. The peers hear of the format ahead of the first key that this node may now accept.
 void Versions::agree() {
   look_who_is_older();
   make_final();
@@ -80,7 +80,7 @@ void Versions::agree() {
   tell_again();
 }
 
-// For whoever wonders why some keys are refused. A new cluster agrees before this is said.
+// Logs why some keys are refused. A new cluster reaches its agreement before the warning is due.
 void Versions::tell_if_some_wait() {
   constexpr uint32_t kSeconds = 10;
   if (node_.own.joining) return;
@@ -138,7 +138,7 @@ void Versions::on_configuration(NodeNumber from, uint32_t process, const Configu
   const auto news = configurations_.hear(from, process, m, same);
   judge_protection();
   compatibility_.agreed = std::max(compatibility_.agreed, m.common);
-  agree();  // before it receives a key of such a form
+  agree();  // This must happen before the node receives a key of that format.
   const std::string who = " peer=" + node_.name_of(from);
   if (news.version)
     node_.note(LogLevel::info, "a peer runs version " + m.version + ", this node " + own.version + who);
@@ -158,8 +158,8 @@ bool Versions::refuse_if_too_old(NodeNumber from, const FrameHeader& header) {
                                     node_.name_of(from) + " remedy=\"install version " +
                                     configurations_.own().version + " on that node, and restart it\"");
   work_.out.send(from, node_.configuration());
-  // Versions up to 0.3 exit only when they are told that another process has their node's number. The
-  // message names the sender's own start, so that it cannot end an upgraded successor if the frame was late.
+  // Versions up to 0.3 exit only when they are told that another process has their node's number. The message
+  // names the sender's own incarnation, so a late frame cannot make an upgraded successor exit.
   if (!header.joining && compatibility_.required > 0)
     work_.out.send(from, Refuse{header.start, ~header.random});
   return true;

@@ -1,6 +1,6 @@
 #pragma once
-// What a node says of its program, its topology file and its protection, what others say of theirs, and which
-// forms of data the cluster has agreed to write: rule 9 of tests/model/EXPIRY.md.
+// Reports this node's program version, topology file and protection to its peers, and handles their reports.
+// Also tracks which data format the cluster has agreed to write (rule 9 of tests/model/EXPIRY.md).
 
 #include <cstdint>
 #include <optional>
@@ -22,18 +22,18 @@ class Versions {
         journal_(journal),
         peers_(peers) {}
 
-  // With each tick.
+  // Sends this node's configuration to the peers for which it is due. Runs in each tick.
   void tell();
-  // Once a second.
+  // Logs a warning if the first agreement keeps waiting for a node. Runs once a second.
   void tell_if_some_wait();
-  // Once a second, and whenever something has changed that Protection depends on.
+  // Runs once a second, and whenever something has changed that Protection depends on.
   void judge_protection();
 
   void on_configuration(NodeNumber from, uint32_t process, const Configuration& m);
-  // Whether the frame comes from a program that cannot read what the cluster has finally agreed on. Such a
-  // process is not listened to, and it is told to exit if it has joined.
+  // Returns whether the frame comes from a program that cannot read the format that the cluster has made
+  // final. Such a process is ignored, and is told to exit if it has joined.
   bool refuse_if_too_old(NodeNumber from, const FrameHeader& header);
-  // The peer's topology file places partitions elsewhere.
+  // Records that the peer's topology file places partitions differently.
   void disagree(NodeNumber peer, const std::string& why);
 
  private:
@@ -51,7 +51,7 @@ class Versions {
   Work& work_;
   Journal& journal_;
   Peers& peers_;
-  uint32_t told_as_ = 0;  // the process that has told its configuration: one that loses its memory is another
+  uint32_t told_as_ = 0;  // the process that has sent its configuration; a loss of state makes a new process
   uint32_t wait_seconds_ = 0;
   DeclaredProtection told_protection_;
   std::optional<ProtectionMemory> kept_protection_;

@@ -8,7 +8,7 @@
 namespace atolldb::node {
 
 namespace {
-// Within this time after joining, a node has heard of the nodes of other regions that run.
+// Within this time after joining, a node has heard from all running nodes of other regions.
 constexpr Duration kHearsAllWithin = Duration::seconds(3);
 
 uint64_t process_name(uint32_t start, uint32_t random) {
@@ -16,7 +16,7 @@ uint64_t process_name(uint32_t start, uint32_t random) {
 }
 }  // namespace
 
-// Every program that reads this form has pub/sub.
+// Returns 0 until the node has joined, and the agreed format shows that all nodes have pub/sub.
 uint64_t BrokerPort::process() const {
   const region::NodeState& state = node_.state();
   if (state.own.joining || !state.compatibility.has_agreed_on(region::Feature::pubsub)) return 0;

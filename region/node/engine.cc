@@ -24,8 +24,8 @@ namespace atolldb::node {
 
 namespace {
 constexpr size_t kScanKeys = 1000;
-constexpr size_t kEntriesOfRead = 16;  // reading a key takes as long as passing these
-constexpr size_t kWalksOfScan = 8;     // tools ask for it, which want much at a time
+constexpr size_t kEntriesOfRead = 16;  // Reading a key takes as long as walking past this many entries.
+constexpr size_t kWalksOfScan = 8;     // Scans come from tools, which want large portions.
 constexpr size_t kMuchOutput = 4u << 20;
 constexpr Duration kKeysEvery = Duration::seconds(1);
 constexpr const char* kHasLeft =
@@ -85,7 +85,7 @@ class Engine::Impl {
     node.host().token_key = config.token_key;
   }
 
-  // `direct`: the frame came on the link from its sender, and not on a detour.
+  // `direct` is true if the frame came on the link from its sender, and not on a detour.
   void handle_frame(Now now, NodeNumber from, BytesView frame, bool direct, size_t* done = nullptr) {
     const auto process = listens(from);
     for (const auto& message : node.handle_frame(now, from, frame, done)) {
@@ -116,7 +116,7 @@ class Engine::Impl {
 
   void handle_wan_message(Now now, const region::Node::WanMessage& message) {
     if (wan::is_unheard(message.bytes)) {
-      // A second process of a node hears nobody: its peers are connected to the first.
+      // A node's second process hears nobody, because its peers are connected to the first process.
       if (!node.runs_beside_another(message.from)) reach.handle_unheard(now, message.from);
       return;
     }
@@ -143,7 +143,7 @@ class Engine::Impl {
     const auto unheard = reach.handle_tick(now, [&](NodeNumber number) {
       const region::Peer* peer = node.state().peers.find(number);
       if (peer == nullptr) return wan::Reach::Signs{};
-      // What a detour carries says nothing of the direct connections.
+      // Frames that take a detour prove nothing about the direct connections.
       const bool heard = peer->up || peer->delay.is_receiving(now.monotonic);
       return wan::Reach::Signs{heard && !detours.is_silent(number),
                                peer->delay.is_sending(now.monotonic) && !detours.forwarder_of(number)};
@@ -174,7 +174,7 @@ class Engine::Impl {
     return out;
   }
 
-  // What the region has for its streams to others. False: nothing.
+  // Passes one kind of the region's news to the streams to other regions. Returns false if there is no news.
   bool tell_streams() {
     const Now now = node.state().now;
     region::Effects::StreamNews& news = node.work().effects.for_streams();
@@ -191,7 +191,7 @@ class Engine::Impl {
     return true;
   }
 
-  // Some clients ask for it whenever they connect: looked at once a second at most.
+  // Some clients ask for the key counts whenever they connect, so the counts are cached for a second.
   const region::KeyCounts& keys() {
     const Instant now = node.state().now.monotonic;
     if (now >= keys_again) {
@@ -249,13 +249,13 @@ class Engine::Impl {
     set_cut(request, false, response);
   }
 
-  // The process of a node that takes what regions send each other: one that is still joining drops it.
+  // Returns the node's process if it accepts messages between regions. A joining process drops them.
   std::optional<uint32_t> listens(NodeNumber number) {
     const region::Peer* peer = node.state().peers.find(number);
     return peer != nullptr && peer->up && !peer->joining ? std::optional(peer->random) : std::nullopt;
   }
 
-  // What was met of a damaged row is not to be told, and neither is what lies beside it.
+  // After a damaged row was found, neither that row nor the rows beside it may be returned.
   void refuse_if_damaged(region::Response& response) {
     if (node.state().held.damaged.empty()) return;
     response = {};
@@ -264,12 +264,12 @@ class Engine::Impl {
     response.message = region::kBeingRepaired;
   }
 
-  // Keys that show a value here, in row order, from the cursor (a row key) on.
+  // Lists the keys that have a value on this node, in row order, starting at the cursor (a row key).
   void scan(const region::Request& request, region::Response& response) {
     Bytes from = request.args.empty() ? Bytes() : request.args[0];
     storage::Steps steps{kWalksOfScan * node.state().host.walked_max, {}};
     for (auto& [id, partition] : node.partitions()) {
-      if (!partition->is_member()) continue;  // it has moved away, or is to come
+      if (!partition->is_member()) continue;  // The partition has moved away, or is still arriving.
       const Bytes end = crdt::partition_end(id);
       if (!from.empty() && !end.empty() && from >= end) continue;
       from = std::max(from, crdt::partition_begin(id));
@@ -356,7 +356,7 @@ class Engine::Impl {
   Cuts cuts;
   DetourPort detour_port;
   wan::Detours detours;
-  std::vector<RegionId> regions = node.state().present;  // as the streams know them
+  std::vector<RegionId> regions = node.state().present;  // the regions that the streams know of
   Health health;
   Departures departures;
   const std::shared_ptr<const pubsub::Subscriptions> subscriptions;

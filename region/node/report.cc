@@ -24,20 +24,20 @@ using nlohmann::json;
 namespace {
 constexpr size_t kExpiredCountedMax = 10'000;
 constexpr size_t kUnservedMax = 16;
-constexpr Duration kSaysItsVersionWithin = Duration::seconds(5);  // versions before that message never do
+constexpr Duration kSaysItsVersionWithin = Duration::seconds(5);  // Older versions never report theirs.
 
 // How much of a key an inspection shows. `item_bytes` limits members, fields and their values.
 struct InspectLimits {
   size_t items = 0, value_bytes = 0, item_bytes = 0;
   // Replicas differ in the rows of removed items that they keep. They still report the same count, because
-  // this bound is well below the rows of the budget.
+  // this limit is well below the number of rows in `budget`.
   uint64_t counted = UINT64_MAX;
   crdt::InspectionBudget budget = {};
 };
 constexpr InspectLimits kWholeValues{1000, SIZE_MAX, SIZE_MAX};
 constexpr InspectLimits kShortValues{100, 4096, 512, 1000, {2000, 16u << 20}};
 
-// Bytes that are shortened get the size and a hash of the whole, so that replicas can still be compared.
+// Shortened bytes come with the size and a hash of the whole, so that replicas can still be compared.
 void put_bytes(json& object, const std::string& name, BytesView bytes, size_t bytes_max) {
   if (bytes.size() > bytes_max) {
     object[name + "_bytes"] = bytes.size();
@@ -95,7 +95,7 @@ const char* step_name(topology::RegionStep step) {
   return step == topology::RegionStep::serving ? "serving" : "closed";
 }
 
-// Nodes that run with another topology file or version of the program than this one.
+// The nodes whose topology file or program version differs from this node's.
 struct Differing {
   json topology = json::array(), version = json::array();
 };
@@ -116,14 +116,14 @@ Differing differing_of(const region::NodeState& state) {
   return out;
 }
 
-// Nodes that keep new forms of data from being written (region/core/formats/forms.h).
+// Returns the nodes that keep new data formats from being written (region/core/formats/forms.h).
 json awaited_of(const region::NodeState& state) {
   json out = json::array();
   for (const NodeNumber node : state.compatibility.awaited) out.push_back(state.name_of(node));
   return out;
 }
 
-// Nodes that are refused because their programs cannot read the cluster's data.
+// Returns the nodes that are refused because their programs cannot read the cluster's data.
 json too_old_of(const region::NodeState& state) {
   json out = json::array();
   for (const auto& [node, peer] : state.peers.all())
@@ -138,12 +138,12 @@ json partitions_by_node(const region::NodeState& state,
   return out;
 }
 
-// The names of the third regions that carry this node's frames to nodes of `region`.
+// Returns the names of the third regions that carry this node's frames to nodes of `region`.
 json via_of(const region::NodeState& state, const wan::Detours& detours, const topology::Region& region) {
   std::set<std::string> names;
   for (const NodeNumber node : region.nodes) {
     const auto forwarder = detours.forwarder_of(node);
-    // A route outlives a forwarder that has left the topology by a moment.
+    // A route may briefly outlive a forwarder that has left the topology.
     const topology::Node* present = forwarder ? state.topology.find(*forwarder) : nullptr;
     if (present != nullptr) names.insert(state.topology.region(present->region).name);
   }
@@ -227,7 +227,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
   const region::Protection& protection = state.configurations.protection();
   const DiskSpace disk = health.disk_space();
   const topology::Node* const self = state.revision.file.find(state.self);
-  // A process that has just begun does not know yet what other regions have.
+  // A process that has just started does not know yet which updates other regions have.
   const bool has_asked =
       state.joined_at.ns > INT64_MIN && state.now.monotonic - state.joined_at > Duration::seconds(10);
   const auto alone = has_asked ? streams.alone() : wan::Streams::Alone();
@@ -240,7 +240,7 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
     const auto lag = streams.lag(region.id);
     const bool connected = std::any_of(region.nodes.begin(), region.nodes.end(),
                                        [&](NodeNumber n) { return state.peers.up(n); });
-    Instant heard{INT64_MIN / 2};  // of anybody there
+    Instant heard{INT64_MIN / 2};  // when any node of that region was last heard
     for (const NodeNumber n : region.nodes) heard = std::max(heard, state.peers.find(n)->heard);
     const bool silent = !connected && heard.ns > INT64_MIN / 2;
     const uint64_t silent_ms = silent ? static_cast<uint64_t>((state.now.monotonic - heard).as_millis()) : 0;
@@ -280,14 +280,14 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"regions_apart", state.host.regions_apart()},
       {"why_joining", node.why_joining()},
       {"start", state.own.start},
-      // Serves requests: what `atoll dev up` waits for.
+      // These say whether the node serves requests. `atoll dev up` waits for that.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},
       {"ready", unserved == 0 && !state.own.joining && !is_leaving && state.region_serves() &&
                     state.own.standing == region::Standing::vote && !protection.refuses_clients()},
       {"leaving", is_leaving},
       {"epochs_held", coordinated},
       {"partitions", held},
-      // The topology file that `atoll topology apply` has handed over, and what is on its way to its ring.
+      // These describe the file from `atoll topology apply`, and the partitions that move to its ring.
       {"file_number", state.revision.number},
       {"file_moves", state.revision.moves()},
       {"awaits_restart", self != nullptr && topology::has_moved(state.started_as, *self)},
@@ -360,13 +360,13 @@ std::string digest_json(region::Node& node) {
   json partitions = json::object(), partition_clocks = json::object();
   json clearing = json::array(), damaged = json::array();
   for (auto& [id, partition] : node.partitions()) {
-    if (!partition->is_member()) continue;  // it is to come, or has left
+    if (!partition->is_member()) continue;  // The partition is still arriving, or has moved away.
     const crdt::Digest digest = partition->data().digest();
     total += digest;
     Bytes clock;
     crdt::encode(partition->data().clock(), clock);
     for (const auto& [dot, pending] : partition->conditional.pending())
-      clock += to_string(dot);  // in no row yet
+      clock += to_string(dot);  // Pending writes are in no row yet.
     const crdt::Digest clock_hash = crdt::hash_of(std::to_string(raw(id)), clock);
     clocks += clock_hash;
     partition_clocks[std::to_string(raw(id))] = crdt::to_hex(clock_hash);

@@ -80,7 +80,7 @@ bool WanPort::may_enter(PartitionId id) const {
          !coordinator->incoming().has_deferred();
 }
 
-// Of a row that the receiver has seen, a sync sends little more than the name and the dots.
+// For a row that the receiver has seen, a sync sends little more than the name and the dots.
 wan::LeafWeight WanPort::weigh_leaf(PartitionId id, uint32_t leaf, const crdt::DotSet& lacks,
                                     size_t rows_max) {
   constexpr size_t kNameBytes = 24, kSeenRowBytes = 32;
@@ -109,7 +109,7 @@ wan::LeafWeight WanPort::weigh_leaf(PartitionId id, uint32_t leaf, const crdt::D
 
 void WanPort::relay(PartitionId id, NodeNumber origin, BytesView message) {
   const region::NodeState& state = node_.state();
-  if (relayed_ ||  // it is passed on once
+  if (relayed_ ||  // A message is relayed only once.
       raw(id) >= state.topology.placement.partitions)
     return;
   const region::Partition* partition = node_.peek(id);

@@ -1,5 +1,5 @@
 #pragma once
-// The streams between regions as seen from the region's side: wan::Port over region::Node.
+// Implements wan::Port on top of region::Node, which connects the streams between regions to their node.
 
 #include "region/core/node.h"
 #include "wan/core/port.h"
@@ -82,7 +82,7 @@ class WanPort final : public wan::Port {
   void send(NodeNumber to, BytesView message) override { node_.work().out.send_encoded(to, message); }
   void relay(PartitionId partition, NodeNumber origin, BytesView message) override;
 
-  // Whether the message that the streams handle next came through another node of this region.
+  // Records whether the message that the streams handle next came through another node of this region.
   void set_relayed(bool relayed) { relayed_ = relayed; }
 
  private:

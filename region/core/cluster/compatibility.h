@@ -31,7 +31,7 @@ struct Compatibility {
   bool has_agreed() const { return agreed > 0; }
   // Returns whether all nodes have reported that they have the feature. That suffices to accept a request.
   bool has_agreed_on(Feature feature) const { return agreed >= format_of(feature); }
-  // Returns whether, in addition, no program without the feature takes part or can come back with its data.
+  // Returns whether, in addition, no program without the feature is running or can return with its data.
   bool allows(Feature feature) const {
     return required >= format_of(feature) && lowest_up >= format_of(feature);
   }

@@ -1,7 +1,7 @@
 #pragma once
-// With which topology file and which version of the program the cluster's processes run, as they say
-// themselves. Two files that place partitions differently cannot both be right: a node that hears of another
-// one does not join (memory.h). Owned by NodeState.
+// Records the topology file and program version that each process of the cluster reports. Two files that
+// place partitions differently cannot both be right, so a node that hears of such a conflicting file does not
+// join (memory.h). NodeState owns this class.
 
 #include <map>
 #include <string>
@@ -18,33 +18,33 @@ namespace atolldb::region {
 class Configurations {
  public:
   struct Other {
-    uint64_t file = 0;  // 0: it has said nothing yet
+    uint64_t file = 0;  // the hash of the node's file, or 0 if the node has reported nothing yet
     Bytes version;
     uint32_t forms = 0;
-    uint32_t process = 0;   // that has said so
-    std::string elsewhere;  // what its file places elsewhere than this node's; empty: nothing
+    uint32_t process = 0;   // the process that sent the report
+    std::string elsewhere;  // how the node's file places partitions differently; empty if it does not
   };
   struct News {
-    bool file = false, version = false;  // another one than before
+    bool file = false, version = false;  // Each is true if the reported value has changed.
   };
 
-  // `rings`: of all regions.
+  // `rings` contains the rings of all regions.
   Configurations(const topology::Topology& topology, const std::vector<topology::Ring>& rings, Bytes version);
 
   const Configuration& own() const { return own_; }
   Protection& protection() { return protection_; }
   const Protection& protection() const { return protection_; }
-  // Another file counts here from now on. What others have said of theirs is judged anew when they say it
-  // again.
+  // Switches to another topology file. The files of other nodes are compared with the new file when those
+  // nodes report again.
   void adopt(const topology::Topology& topology, const std::vector<topology::Ring>& rings);
-  // `comparable`: both go by the same revision; else one of them is about to change its file.
+  // `comparable` is false if the two nodes use different revisions, so that one is about to change its file.
   News hear(NodeNumber from, uint32_t process, const Configuration& theirs, bool comparable = true);
-  // Notes how the file of a node differs that cannot report it itself. Returns whether that is news.
+  // Records how a node's file differs when the node cannot report that. Returns whether the record changed.
   bool note_elsewhere(NodeNumber node, std::string elsewhere);
 
-  // nullptr: it has said nothing, as versions before this message do.
+  // Returns nullptr if the node has reported nothing. Versions without Configuration messages never do.
   const Other* find(NodeNumber node) const;
-  // Whether its file places partitions elsewhere than this node's.
+  // Returns whether the node's file places partitions differently from this node's file.
   bool disagrees(NodeNumber node) const;
 
  private:

@@ -1,6 +1,6 @@
 #pragma once
-// The replicas that count in a partition, and how many of them are enough: those of one ring, or of two while
-// the region's ring changes (docs/internals/replication.md, rule 21).
+// Describes which replicas of a partition count toward quorums, and how many are needed. The replicas belong
+// to one ring, or to two rings while the region's ring changes (docs/internals/replication.md, rule 21).
 
 #include <algorithm>
 #include <cstdint>
@@ -14,22 +14,22 @@ namespace atolldb::region {
 // One ring's replicas of a partition.
 struct RingMembers {
   std::vector<NodeNumber> nodes;  // the preference list
-  uint32_t r = 0, w = 0;          // no more than there are nodes
-  // Members declared dead: they have no vote (rule 21). `w` is capped to the others, `w_of_all` is not.
+  uint32_t r = 0, w = 0;          // Neither exceeds the number of nodes.
+  // Members that were declared dead do not vote (rule 21). `w` is capped at running(), `w_of_all` is not.
   std::vector<NodeNumber> silent{};
   uint32_t w_of_all = 0;
 
   uint32_t n() const { return static_cast<uint32_t>(nodes.size()); }
-  // The members that have a vote, and their number.
+  // counting() returns the voting members, and running() returns their number.
   std::vector<NodeNumber> counting() const {
     std::vector<NodeNumber> out = nodes;
     std::erase_if(out, [this](NodeNumber node) { return !counts(node); });
     return out;
   }
   uint32_t running() const { return static_cast<uint32_t>(nodes.size() - silent.size()); }
-  // The number of promises that ends whatever an earlier coordinator had begun.
+  // Returns the number of promises that keeps an earlier coordinator from committing anything further.
   uint32_t promises() const { return n() - (silent.empty() ? w : w_of_all) + 1; }
-  // The number of replicas that can take over and commit updates without the others.
+  // Returns the number of replicas that can elect a coordinator and commit updates without the others.
   uint32_t alone() const { return std::max(promises(), w); }
   bool has(NodeNumber node) const { return std::ranges::find(nodes, node) != nodes.end(); }
   bool counts(NodeNumber node) const { return has(node) && std::ranges::find(silent, node) == silent.end(); }
@@ -39,7 +39,7 @@ struct RingMembers {
 class Members {
  public:
   Members() = default;
-  // The ring that is to stay comes first.
+  // The target ring comes first.
   explicit Members(std::vector<RingMembers> rings) : rings_(std::move(rings)) {
     for (const RingMembers& ring : rings_)
       for (const NodeNumber node : ring.nodes)
@@ -47,16 +47,16 @@ class Members {
   }
 
   const std::vector<RingMembers>& rings() const { return rings_; }
-  // Of all rings, in the order in which they are to coordinate.
+  // Returns the members of all rings, in their order of preference as coordinators.
   const std::vector<NodeNumber>& all() const { return all_; }
   bool has(NodeNumber node) const { return std::ranges::find(all_, node) != all_.end(); }
-  // How many replicas an update has at the least.
+  // Returns the minimum number of replicas that an update has.
   uint32_t n() const {
     uint32_t least = UINT32_MAX;
     for (const RingMembers& ring : rings_) least = std::min(least, ring.n());
     return least;
   }
-  // What a read asks of each ring at the least.
+  // Returns the smallest read quorum of the rings.
   uint32_t r() const {
     uint32_t least = UINT32_MAX;
     for (const RingMembers& ring : rings_) least = std::min(least, ring.r);

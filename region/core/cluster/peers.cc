@@ -12,12 +12,12 @@ namespace atolldb::region {
 
 namespace {
 
-constexpr int64_t kBehindMaxMs = 86'400'000;  // No frame queues for longer, and Duration holds it.
+constexpr int64_t kBehindMaxMs = 86'400'000;  // No frame queues for longer, and a Duration can hold this.
 constexpr Duration kRemoteTimeoutMin = Duration::seconds(3), kRemoteTimeoutMax = Duration::seconds(10);
 // The frames that have queued during a long pause show their senders' clocks as they were before the pause.
 constexpr Duration kLongPause = Duration::seconds(10), kQueuesEmptyWithin = Duration::seconds(10);
 constexpr Duration kTimerSlack = Duration::millis(50);  // A tick that is later than this reveals a pause.
-// A peer is gone after so long. A peer that was never heard may still be starting, like this node.
+// A peer is gone after these times. A peer that was never heard may still be starting, like this node.
 constexpr Duration kGoneAfter = Duration::seconds(1), kUnheardIsGoneAfter = Duration::seconds(5);
 
 bool sees_slow_links() { return !canary(Canary::slow_link_is_silent); }
@@ -73,8 +73,8 @@ const Peer* Peers::find(NodeNumber node) const { return const_cast<Peers*>(this)
 Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   ensure(find(from) != nullptr, "frames of unknown nodes are dropped before");
   Peer& peer = *find(from);
-  // A second process that begins says nothing of the first: that one has its vote and its partitions until it
-  // has gone.
+  // A second process that is joining proves nothing about the node's first process. The first process keeps
+  // its vote and its partitions until it has gone.
   if (header.joining && peer.runs_beside(header.random, now.monotonic)) return Heard::ok;
   const bool same = header.start == peer.start && header.random == peer.random;
   if (!header.joining) {
@@ -87,7 +87,7 @@ Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   }
   peer.suspicion.note_frame(note_running(now.monotonic), rhythm_of(peer));
   if (std::exchange(peer.speaks, header.random) != header.random) {
-    peer.deaf = false;  // an earlier one said so
+    peer.deaf = false;  // The flag came from an earlier process.
     peer.suspicion.forget_rhythm();
   }
   const bool news = !peer.deaf && (!peer.up || (!same && !header.joining));
@@ -141,7 +141,7 @@ Duration Peers::delay(Now now, NodeNumber node) const {
 
 Duration Peers::timeout(Now now, const Peer& peer) const {
   const Suspicion::Rhythm& rhythm = rhythm_of(peer);
-  // A link that broke and did not come back in three heartbeats is a process that died.
+  // If a broken link does not come back within three heartbeats, the peer's process has died.
   if (!peer.linked) return peer.local ? rhythm.heartbeat * 3 : rhythm.timeout_min;
   const Duration merging = peer.up ? merge_pause(now) : Duration{};
   // Older versions send no heartbeats while a large command holds their event loop.

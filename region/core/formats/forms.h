@@ -35,7 +35,7 @@ enum class Feature : uint8_t {
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
 inline constexpr uint32_t kForms = 8;  // This is the newest format that this program reads.
-// Nodes do not listen to peers that read less. Such peers know neither TTLs nor databases.
+// Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that
 // older programs refuse the directory, and nodes refuse peers that run older programs.

@@ -1,8 +1,8 @@
 #pragma once
-// What the nodes of a cluster say to each other. A frame is a header and any number of messages; the header
-// speaks for all of them: whose process this is, how far its log is synced, whether it has a vote. Votes are
-// Promise, Ack, Stands and Raised: a frame holds them only once what they say is synced. Rules are numbered
-// as in docs/internals/replication.md; bytes in docs/internals/formats/peer.md.
+// Defines the messages between the nodes of a cluster. A frame is a header and any number of messages. The
+// header applies to all its messages: it names the sending process, its synced log position, and whether it
+// is a voting member. Promise, Ack, Stands and Raised are votes, which are sent only after what they report
+// is synced. Rule numbers refer to docs/internals/replication.md. The encoding is in formats/peer.md.
 //
 // Views inside a decoded message borrow from the frame.
 
@@ -29,11 +29,11 @@
 namespace atolldb::region {
 
 inline constexpr uint8_t kPeerProtocolVersion = 1;
-inline constexpr size_t kPeerFrameTargetBytes =
-    1u << 20;  // a full frame goes out; the next message starts a new one
+// A frame of this size is sent, and the next message starts a new frame.
+inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
 
-// All messages with their types. Persistent on the wire: numbers are never reused, and those from 32 to 127
-// belong to wan/core.
+// Lists all messages with their type numbers. The numbers are part of the wire format and are never reused.
+// The numbers from 32 to 127 belong to wan/core.
 #define ATOLL_PEER_MESSAGES(X)        \
   X(1, append, Append)                \
   X(2, ack, Ack)                      \
@@ -98,23 +98,23 @@ enum class MessageType : uint8_t {
 struct FrameHeader {
   uint32_t start = 0;
   uint32_t random = 0;
-  bool vote = false;     // counts in R, W and epochs
-  bool joining = false;  // has not settled on its start yet (rule 15)
-  bool leaving = false;  // is draining: others take over
-  bool full = false;     // has had no room for writes for a while: others take over
+  bool vote = false;     // The sender counts in R, W and elections.
+  bool joining = false;  // The sender has not chosen its incarnation number yet (rule 15).
+  bool leaving = false;  // The sender is draining, so other nodes take over.
+  bool full = false;     // The sender has had no room for writes for a while, so other nodes take over.
   uint64_t wall_ms = 0;
-  uint64_t cluster = 0;  // hash of what must be equal on all nodes
+  uint64_t cluster = 0;  // a hash of the settings that must be equal on all nodes
   storage::LogPosition synced;
-  std::vector<std::pair<NodeNumber, uint32_t>>
-      forgot;  // starts known to have lost what came before them (rule 16)
-  // The highest stamp that the sender has answered a session at within the last second; none: it has not
-  // answered any. While somebody has, all partitions of the region are marked (rule 18).
+  // These incarnations are known to have lost the state of their node's earlier incarnations (rule 16).
+  std::vector<std::pair<NodeNumber, uint32_t>> forgot;
+  // The highest timestamp at which the sender has answered a session within the last second, or zero. While
+  // any node reports such a timestamp, all partitions of the region get watermarks (rule 18).
   crdt::Hlc sessions;
-  uint64_t revision = 0;           // the number of the file that the sender goes by (rule 21)
-  uint32_t forms = 0;              // of stored data, that it reads: see kForms
-  bool gives_notice = false;       // it was removed, and serves its clients until its notice period ends
+  uint64_t revision = 0;           // the number of the topology file that the sender uses (rule 21)
+  uint32_t forms = 0;              // the newest data format that the sender reads (see kForms)
+  bool gives_notice = false;       // The sender was removed, and serves clients until its notice period ends.
   uint64_t large_update_rows = 0;  // see LargeUpdates
-  uint64_t hint_bytes = 0;         // of the hints that the sender keeps as a stand-in (rule 36)
+  uint64_t hint_bytes = 0;         // the size of the hints that the sender keeps as a stand-in (rule 36)
 };
 
 // Coordinators begin no sloppy write that depends on a stand-in with so many `hint_bytes`.
@@ -127,8 +127,8 @@ struct Append {  // rule 6
   PartitionId partition{};
   Epoch epoch;
   std::vector<Entry> entries;
-  // Where its one entry is a SET of a key that was one plain string, or nothing, at its coordinator: which of
-  // both, and the digest of the row that was there.
+  // If the only entry is a SET, and the coordinator's key was one plain string or absent, `over` says which
+  // of the two. `replaced` is the digest of the overwritten row.
   enum class Over : uint8_t { unsaid = 0, nothing = 1, string = 2 };
   Over over = Over::unsaid;
   crdt::Digest replaced = {};
@@ -136,35 +136,35 @@ struct Append {  // rule 6
   // receiver has forwarded under this token.
   uint64_t value_of_forward = 0;
 };
-struct Ack {  // the clock's entries of the actors that an append touched; cumulative
+struct Ack {  // Cumulatively reports the version vector entries of the actors that an Append touched.
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet dots;
-  crdt::DotSet judged;  // conditional writes of the append that wait, with a verdict of this epoch (rule 12)
+  crdt::DotSet judged;  // the Append's pending conditional writes with a verdict of this epoch (rule 12)
 };
-struct Fenced {  // a hint to one who works under an epoch that has passed; proves nothing
+struct Fenced {  // Tells the receiver that its epoch is outdated. This is only a hint, and proves nothing.
   PartitionId partition{};
   Epoch promised;
 };
 struct Prepare {  // rule 3
   PartitionId partition{};
   Epoch epoch;
-  crdt::DotSet clock;  // of the candidate: what it lacks is sent along
+  crdt::DotSet clock;  // the candidate's version vector; the replica sends the updates that it lacks
 };
 struct Promise {  // rule 4
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet clock, committed;
-  crdt::Hlc stamp;  // the highest with which anything entered the partition
-  uint64_t lost_epoch =
-      0;  // number of the epoch under which this replica last regained its memory; 0: never lost it
-  bool needs_exchange = false;  // the clock holds what the outbox no longer has
-  Epoch entered = {};           // the highest under which anything entered the partition
-  std::vector<std::pair<Dot, Epoch>>
-      pending;  // conditional writes that wait, and are not in the clock: who gave their verdicts
-  uint64_t ids_forgotten_ms = 0;  // request ids made up to here may be missing at this replica
+  crdt::Hlc stamp;  // the highest timestamp of any update that entered the partition
+  // The number of the epoch in which this replica last recovered from an empty or outdated disk, or 0.
+  uint64_t lost_epoch = 0;
+  bool needs_exchange = false;  // `clock` covers updates that the backlog no longer has.
+  Epoch entered = {};           // the highest epoch under which anything entered the partition
+  // The pending conditional writes, which are not in `clock`, each with the epoch that gave its verdict.
+  std::vector<std::pair<Dot, Epoch>> pending;
+  uint64_t ids_forgotten_ms = 0;  // Request ids made up to this time may be missing at this replica.
 };
-struct Late {  // rule 11: what a promise brings, and repairs
+struct Late {  // Carries repairs, and the updates that accompany a promise (rule 11).
   PartitionId partition{};
   std::vector<Entry> entries;
 };
@@ -179,83 +179,84 @@ struct Stands {
   uint64_t round = 0;
   std::vector<std::pair<PartitionId, Epoch>> epochs;
 };
-struct Progress {  // the coordinator tells replicas what is committed, and what nobody needs any more
+struct Progress {  // Tells a replica which updates are committed, and which are no longer needed by anybody.
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet committed, confirmed;
-  bool whole = true;    // false: only actors of which something changed since the last one
-  uint64_t number = 0;  // of this coordinator to this replica: one that is missing is noticed
-  // What is committed here of other regions' (rule 18), where that has changed: a next coordinator knows it.
+  bool whole = true;    // If false, only the actors that changed since the last Progress are listed.
+  uint64_t number = 0;  // Counts the coordinator's reports to this replica, so that a lost report is noticed.
+  // The covered watermarks of other regions (rule 18), if changed, so that the next coordinator knows them.
   std::vector<std::pair<RegionId, crdt::Hlc>> covered;
   crdt::DotSet applied = {};  // Partition::applied_by_quorum()
 };
-struct ProgressLost {  // a Progress under this epoch is missing here: say everything
+struct ProgressLost {  // A Progress of this epoch was lost, so the replica asks for a complete report.
   PartitionId partition{};
   Epoch epoch;
 };
-struct Hello {  // rule 15: is this disk my latest?
+struct Hello {  // Asks whether the sender's disk is current (rule 15).
   uint32_t start = 0, random = 0;
-  uint32_t disk_start = 0;             // the last start that the disk knows
-  storage::LogPosition disk_position;  // and how far its log went
+  uint32_t disk_start = 0;             // the last incarnation that the disk knows
+  storage::LogPosition disk_position;  // the end of the disk's log
 };
 struct Position {
-  uint32_t start = 0, random = 0;  // of the hello that is answered
+  uint32_t start = 0, random = 0;  // copied from the Hello that is being answered
   uint32_t known_start = 0;
   storage::LogPosition known_position;
   uint32_t highest_start = 0;
-  bool running = false;   // another process of this node was heard of just now
-  crdt::Hlc marked;       // the highest marker of its region that was heard: it issues stamps above that
-  bool has_data = false;  // the sender is of another region, and holds updates
+  bool running = false;  // The sender has just heard from another process of the asking node.
+  crdt::Hlc marked;      // the highest watermark heard from the asker's region; its timestamps must be higher
+  bool has_data = false;  // The sender is in another region, and holds updates.
   bool vouches = false;   // see OwnStart::vouches
 };
 struct NeedExchange {
   PartitionId partition{};
   Epoch epoch;
 };
-struct Offer {  // from a replica, where these have long been uncommitted: unless its coordinator has them
-                // all, it is to pull the partition from there
+// Names updates that have long been uncommitted at the sending replica. Unless the coordinator has them all,
+// it pulls the partition from that replica.
+struct Offer {
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet dots;
 };
-struct SendAgain {  // some of what was sent under this epoch was dropped, and would be taken now
+struct SendAgain {  // The sender dropped some updates of this epoch, and can accept them now.
   PartitionId partition{};
   Epoch epoch;
 };
 struct Pull {
   PartitionId partition{};
-  uint64_t id = 0;          // chosen by the receiver
-  uint64_t scan = 0;        // 0: begin one
-  uint32_t lost_start = 0;  // not 0: the puller's start, which has lost its memory (rule 16)
+  uint64_t id = 0;          // chosen by the node that pulls
+  uint64_t scan = 0;        // 0 begins a new scan.
+  uint32_t lost_start = 0;  // the puller's incarnation if its disk is empty or outdated (rule 16), or 0
   BytesView cursor;
-  // With scan 0, to exchange by difference: sums over what the puller has in its leaves, and its clock.
+  // With scan 0, these ask for a sync by difference. They are the puller's leaf sums and version vector.
   BytesView sums = {};
   crdt::DotSet had = {};
 };
 struct Chunk {
   PartitionId partition{};
   uint64_t id = 0, scan = 0;
-  crdt::DotSet clock;  // of the sender, before the scan
+  crdt::DotSet clock;  // the sender's version vector before the scan
   BytesView cursor, units, next;
   bool last = false;
-  bool vote = false;  // the sender had one when the scan began
+  bool vote = false;  // The sender was a voting member when the scan began.
   Epoch promised;     // on the last chunk
   crdt::DotSet committed;
   uint64_t lost_epoch = 0;
-  uint64_t ids_forgotten_ms = 0;  // ids made up to here may be missing in the list
+  uint64_t ids_forgotten_ms = 0;  // Request ids made up to this time may be missing from `request_ids`.
   std::vector<std::pair<BytesView, BytesView>> request_ids;
   std::vector<Entry> entries;  // deltas that entered at the sender while it scanned
   Epoch entered = {};          // as in Promise; on the last chunk
-  crdt::Hlc stamp;  // on the last chunk, inside a region: the highest with which anything had entered
-  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};  // the same: by key, see journalled.h
-  // By difference: leaves that are as the puller has them. The exchange does not speak of them.
+  crdt::Hlc stamp;             // the highest timestamp that had entered; on the last chunk, inside a region
+  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};  // sent like `stamp`; see journalled.h
+  // In a sync by difference, these leaves are equal at both nodes, so the sync leaves them out.
   BytesView equal = {};
 };
-struct PullGone {  // the scan is not known (any more): begin again
+struct PullGone {  // The sender does not know the scan, or no longer does, so the puller must begin again.
   PartitionId partition{};
   uint64_t id = 0;
 };
-struct AskLeaf {  // rows are missing in this leaf of my hash tree: which do you have?
+struct AskLeaf {  // The sender lacks rows in this leaf of its hash tree, and asks for the receiver's rows.
   PartitionId partition{};
   uint32_t leaf = 0;
 };
@@ -263,36 +264,36 @@ struct Leaf {
   PartitionId partition{};
   uint32_t leaf = 0;
   crdt::DotSet clock;
-  bool whole = false;  // the rows are all that this clock speaks of there
+  bool whole = false;  // `rows` has all of the leaf's rows that `clock` covers.
   std::vector<std::pair<BytesView, BytesView>> rows;
 };
-// The trouble that a node has with another one of its region, mildest first.
+// The trouble that a node has with another node of its region, mildest first.
 enum class Trouble : uint8_t {
-  shaky = 0,   // it had fallen silent, not long ago
-  apart = 1,   // it says that it does not hear the sender
-  silent = 2,  // nothing comes from it
+  shaky = 0,   // The other node fell silent recently.
+  apart = 1,   // The other node says that it does not hear the sender.
+  silent = 2,  // Nothing arrives from the other node.
 };
-struct Hearing {  // rule 20; whom this does not name the sender works with
+struct Hearing {  // The sender works with all nodes that this message does not name (rule 20).
   std::vector<std::pair<NodeNumber, Trouble>> troubles;
-  BytesView padding = {};  // to a shaky node: whether large frames get through, too
+  BytesView padding = {};  // Tests whether large frames reach a shaky node, too.
   friend bool operator==(const Hearing&, const Hearing&) = default;
 };
 struct Forward {
   uint64_t token = 0;
   BytesView request;         // one frame of request_codec.h with one request
-  uint64_t refused = 0;      // the highest token of which the sender has heard that it was sent back
-  bool nobody_else = false;  // the sender hears of no other replica of the partition
-  bool weak = false;         // the write does not need a quorum (rules 35 and 36)
+  uint64_t refused = 0;      // the highest token that the sender knows to have been sent back
+  bool nobody_else = false;  // The sender hears no other replica of the partition.
+  bool weak = false;         // The write does not need a quorum (rules 35 and 36).
   Epoch promised = {};       // with a read: the sender's synced promise when it forwarded the read (rule 37)
 };
 struct ForwardReply {
   uint64_t token = 0;
   BytesView response;
 };
-struct Hint {  // rule 36: keep this update for the partition's replicas
+struct Hint {  // Asks a stand-in to keep this update for the partition's replicas (rule 36).
   PartitionId partition{};
   BytesView delta;
-  uint32_t copies = 0;  // the W of its write
+  uint32_t copies = 0;  // the W of the hinted write
 };
 struct HintKept {
   PartitionId partition{};
@@ -302,30 +303,30 @@ struct HintKept {
 struct Handoff {  // from a node with hints to the partition's coordinator
   PartitionId partition{};
   std::vector<Entry> entries;  // hints that the coordinator lacks
-  crdt::DotSet dots;           // of all hints, unless the message has entries
+  crdt::DotSet dots;           // the dots of all hints, unless the message has entries
   uint32_t copies = 0;
 };
 struct HandedOff {
   PartitionId partition{};
   crdt::DotSet done, lacks;  // hints that are committed, and hints that the coordinator does not have
 };
-struct Raise {  // what enters this partition from now on has a stamp above this one (rule 18)
+struct Raise {  // Updates that enter the partition from now on get timestamps above `stamp` (rule 18).
   PartitionId partition{};
   Epoch epoch;
   crdt::Hlc stamp;
 };
-struct Raised {  // that is in this replica's log
+struct Raised {  // Confirms that the replica has logged the Raise.
   PartitionId partition{};
   Epoch epoch;
   crdt::Hlc stamp;
 };
-// Baselines of deleted totals wait for a horizon (horizons.h). From another region's coordinator: what have
-// your actors issued without having seen this?
+// Baselines of deleted totals wait for a horizon (horizons.h). Another region's coordinator asks which
+// updates the actors of the receiver's region have issued without having seen `seen`.
 struct AskHorizon {
   PartitionId partition{};
   crdt::DotSet seen;
 };
-struct Horizon {  // of what is issued from now on, all that `issued` lacks has seen all of `seen`
+struct Horizon {  // Every update issued from now on is in `issued`, or has seen all of `seen`.
   PartitionId partition{};
   crdt::DotSet seen, issued;
   // `issued` has all surviving updates of the regions that were given up in this revision or earlier (rule
@@ -351,7 +352,7 @@ enum class FoldObstacle : uint8_t {
   topology = 4,    // A topology change is in progress.
   lost_disk = 5,   // An earlier disk of the node may come back.
   hints = 6,       // The node keeps hints beneath the floors.
-  behind = 7,      // The node has other updates beneath the floors, or has not heard of a start or an epoch.
+  behind = 7,      // The node has other updates beneath the floors, or has missed an incarnation or an epoch.
 };
 
 struct FoldAnswer {
@@ -360,15 +361,15 @@ struct FoldAnswer {
   FoldObstacle obstacle = FoldObstacle::none;
 };
 
-struct Handover {  // nobody serves under this epoch or has anything in work: take the partition over
+struct Handover {  // Asks the receiver to take over, as this epoch neither serves nor has requests in flight.
   PartitionId partition{};
   Epoch epoch;
 };
-// The topology file that the sender goes by, for who goes by an earlier one (rule 21).
+// Carries the sender's topology file to a node that uses an earlier file (rule 21).
 struct Revised {
   topology::Revision revision;
 };
-// A steward asks the nodes of its region how they are (rule 33).
+// A steward asks the nodes of its region for their state (rule 33).
 struct AskSurvey {
   uint64_t asked = 0;  // the steward's monotonic time, by which it knows the age of an answer
 };
@@ -376,13 +377,13 @@ struct Survey {
   uint64_t asked = 0;
   uint64_t revision = 0;
   bool votes = false;
-  std::vector<NodeNumber> overdue;   // The sender has missed these for its `out_after_s`.
-  std::vector<NodeNumber> back;      // These are out of the ring, and the sender has heard them for a while.
-  std::vector<PartitionId> arrived;  // It coordinates these, and they have ended the change of `revision`.
+  std::vector<NodeNumber> overdue;   // The sender has missed these nodes for its `out_after_s`.
+  std::vector<NodeNumber> back;      // These nodes are out of the ring, but have been heard for a while.
+  std::vector<PartitionId> arrived;  // The sender leads these, and they have ended the change of `revision`.
   uint32_t partitions = 0;
   uint64_t data_bytes = 0;
   uint64_t free_bytes = 0;    // UINT64_MAX: unknown
-  bool has_proposal = false;  // It has accepted a steward's next revision.
+  bool has_proposal = false;  // The sender has accepted a steward's next revision.
 };
 // A steward's ballot for the next revision, and a node's vote (rule 22), as file_vote.h encodes them.
 struct AskFileVote {
@@ -401,21 +402,21 @@ struct Report {
   uint64_t token = 0;
   BytesView json;
 };
-// Of replicas with the same clock (comparisons.h).
+// Lets replicas with the same version vector compare their rows (comparisons.h).
 struct PartitionSum {
   PartitionId partition{};
-  uint64_t clock = 0, digest = 0;  // hash of the clock; the lower half of the digest
+  uint64_t clock = 0, digest = 0;  // the hash of the version vector; the lower half of the digest
   bool leads = false;              // the sender is the partition's coordinator in its region
 };
 struct Compare {
   std::vector<PartitionSum> sums;
 };
-// Answers a sum with another clock: nobody is going to send these updates to the receiver (clock_gaps.h).
+// Answers a sum whose version vector differs. No stream is going to bring these updates (clock_gaps.h).
 struct Delivered {
   PartitionId partition{};
   crdt::DotSet dots;
 };
-// Asks for the digests of all leaves. Only a replica whose clock has this hash answers (leaf_votes.h).
+// Asks for all leaf digests. Only replicas with this version vector hash answer (leaf_votes.h).
 struct AskLeafVote {
   PartitionId partition{};
   uint64_t clock = 0;
@@ -431,21 +432,21 @@ struct ItemWait {
     waits = 0,     // The wait begins, or goes on.
     ended = 1,     // The client waits no longer.
     ready = 2,     // The key has an item for this client.
-    declined = 3,  // The client had gone when `ready` arrived, so the item is for the next one.
+    declined = 3,  // The client had gone when `ready` arrived, so the item is for the next client.
   };
   Step step = Step::waits;
   Key key;
   uint64_t connection = 0, since_us = 0;
   bool for_sorted_set = false;
 };
-// To the other nodes of the region (script_lookups.h).
+// Asks the other nodes of the region for script sources (script_lookups.h).
 struct AskScripts {
   uint64_t token = 0;
-  std::vector<Bytes> digests;  // whose texts are wanted; none: forget all texts
+  std::vector<Bytes> digests;  // the digests of the wanted sources; empty means "forget all sources"
 };
 struct Scripts {
   uint64_t token = 0;
-  std::vector<std::pair<BytesView, BytesView>> texts;  // by digest
+  std::vector<std::pair<BytesView, BytesView>> texts;  // pairs of digest and source
 };
 // Asks another node of the region which keys its clients use most (hot_survey.h).
 struct AskHotKeys {
@@ -455,19 +456,19 @@ struct HotAnswer {
   uint64_t token = 0;
   BytesView report;  // an encoded HotReport
 };
-struct Refuse {  // this node number belongs to the process with this start and this random part now
+struct Refuse {  // The receiver's node number now belongs to the process with this incarnation and `random`.
   uint32_t start = 0;
-  uint32_t random = 0;  // 0: not said
+  uint32_t random = 0;  // 0 if not given
 };
 
-// With what the sender's process runs: to who joins, and now and then to all.
+// Describes what the sender's process runs with. It is sent to joining nodes, and regularly to all nodes.
 struct Configuration {
   uint64_t file = 0;  // Topology::file_hash()
-  Bytes version;      // of the program
+  Bytes version;      // the program's version
   topology::RegionPlacements placement;
-  uint32_t forms = 0;   // of stored data, that it reads: see kForms
-  uint32_t common = 0;  // that all nodes read, as far as it knows
-  HistoryGap gap;       // of its region
+  uint32_t forms = 0;   // the newest data format that the sender reads (see kForms)
+  uint32_t common = 0;  // the format that all nodes read, as far as the sender knows
+  HistoryGap gap;       // the history gap of the sender's region
   DeclaredProtection protection = {};
 };
 
@@ -491,19 +492,19 @@ class MessageHandler {
   virtual void on_wan(BytesView /*encoded message*/) {}
 };
 
-// One message as bytes, appended to `out`.
+// Appends the encoded message to `out`.
 #define X(number, name, Message) void encode(const Message& message, Bytes& out);
 ATOLL_PEER_MESSAGES(X)
 #undef X
 
-// The beginning of a frame. Its messages follow.
+// Returns the beginning of a frame. The frame's messages follow the header.
 Bytes encode_header(const FrameHeader& header);
-// Errc::version: spoken by another version (the message names both). Errc::corrupt: not a frame.
+// Fails with Errc::version for another protocol version (naming both), and Errc::corrupt for a bad frame.
 Result<FrameHeader> decode_header(BytesView& frame);
-// Hands over every message of what is left of a frame, in order; those before a broken one have been handled
-// when Errc::corrupt comes back. Types that this version does not know are skipped.
+// Passes each message in the rest of a frame to `handler`, in order. At a broken message, returns
+// Errc::corrupt after handling the earlier messages. Types that this version does not know are skipped.
 Status dispatch(BytesView messages, MessageHandler& handler);
-// Dispatches the first messages, until they have `bytes` together, and removes them from `messages`.
+// Dispatches messages until they add up to `bytes`, and removes them from the front of `messages`.
 Status dispatch_some(BytesView& messages, size_t bytes, MessageHandler& handler);
 
 }  // namespace atolldb::region

@@ -282,7 +282,7 @@ bool deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
   return true;
 }
 
-// False: broken.
+// Returns false if the message is broken.
 bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler) {
   const size_t elements = reader.array();
   const uint64_t number = reader.uint(255);
@@ -301,7 +301,7 @@ bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler
     ATOLL_PEER_MESSAGES(X)
 #undef X
   }
-  for (size_t i = 1; i < elements && reader.ok(); ++i) reader.skip();  // a newer version's
+  for (size_t i = 1; i < elements && reader.ok(); ++i) reader.skip();  // The type is from a newer version.
   return reader.ok();
 }
 }  // namespace

@@ -1,7 +1,7 @@
 #pragma once
-// What a node's log says (docs/internals/formats/records.md). Replayed in order onto the state of the last
-// checkpoint these give back exactly the state that was synced. Views inside a decoded record borrow from its
-// bytes.
+// Defines the records of a node's log (docs/internals/formats/records.md). Replaying the records in order
+// onto the last checkpoint restores exactly the state that was synced. Views inside a decoded record borrow
+// from the record's bytes.
 
 #include <cstdint>
 #include <utility>
@@ -19,7 +19,7 @@
 
 namespace atolldb::region {
 
-// Persistent: numbers are never reused.
+// These numbers are stored on disk, and are never reused.
 enum class RecordType : uint8_t {
   start = 1,
   delta = 2,
@@ -40,17 +40,17 @@ enum class RecordType : uint8_t {
   weak = 18,
 };
 
-struct StartRecord {  // a process began; nothing of it is older
+struct StartRecord {  // A process began. This is the first record of that process.
   uint32_t start = 0, random = 0;
-  topology::RegionPlacements placement = {};  // that its data belongs to; none: written before there was one
+  topology::RegionPlacements placement = {};  // the placement of the node's data; empty in older records
 };
 // Room for the fields of a DeltaRecord beside its delta and its request id.
 inline constexpr size_t kRecordFixedBytes = 80;
-struct DeltaRecord {  // logging under an epoch promises it (rule 6)
+struct DeltaRecord {  // Logging a delta under an epoch also promises that epoch (rule 6).
   PartitionId partition{};
   Epoch epoch;
   crdt::Hlc stamp;
-  BytesView request_id;  // encoded; empty: none
+  BytesView request_id;  // encoded, or empty if the update has no request id
   BytesView delta;
   Verdict verdict = Verdict::none;
   Epoch judged = {};          // the epoch that gave the verdict
@@ -58,7 +58,7 @@ struct DeltaRecord {  // logging under an epoch promises it (rule 6)
 
   bool weak() const { return !sum_before.empty(); }
 };
-struct VerdictRecord {  // a conditional write's verdict is committed, and was carried out
+struct VerdictRecord {  // A conditional write's verdict is committed, and has been applied.
   PartitionId partition{};
   Dot dot;
 };
@@ -66,7 +66,7 @@ struct PromiseRecord {
   PartitionId partition{};
   Epoch epoch;
 };
-struct KnownRecord {  // the highest synced log position heard of a node (rule 15)
+struct KnownRecord {  // the highest synced log position that this node has heard from `node` (rule 15)
   NodeNumber node{};
   uint32_t start = 0, random = 0;
   uint64_t position = 0;
@@ -75,12 +75,12 @@ struct ForgotRecord {  // rule 16
   NodeNumber node{};
   uint32_t start = 0;
 };
-// Whether a disk that this node used before its present one may come back (rule 39).
+// Says whether a disk that this node used before its present disk may come back (rule 39).
 enum class EarlierDisk : uint8_t { unsaid = 0, may_return = 1, forgotten = 2 };
 
 struct StandingRecord {
   uint8_t standing = 0;
-  uint32_t forms = 0;  // that the cluster has agreed to write (forms.h); 0: the record says nothing of it
+  uint32_t forms = 0;  // the format that the cluster has agreed to write (forms.h), or 0 if not recorded
   EarlierDisk earlier_disk = EarlierDisk::unsaid;
   bool has_gap = false;
   HistoryGap gap;
@@ -89,12 +89,12 @@ struct PullBeginRecord {
   PartitionId partition{};
   crdt::DotSet clock;
 };
-// An exchange by difference begins. Older versions would take for deleted what is not in its chunks, but they
-// do not know this record, and do not start.
+// A sync by difference begins. Older versions would treat the rows that its chunks leave out as deleted, but
+// they do not know this record, and therefore refuse to start.
 struct DifferenceBeginRecord {
   PartitionId partition{};
   crdt::DotSet clock;
-  BytesView equal;  // leaves
+  BytesView equal;  // the leaves that are equal at both nodes
   crdt::DotSet had;
 };
 struct PullChunkRecord {
@@ -106,33 +106,33 @@ struct PullChunkRecord {
   std::vector<std::pair<BytesView, BytesView>> request_ids;
   std::vector<Entry> entries;
   Epoch entered = {};  // as in Promise; on the last chunk
-  crdt::Hlc stamp;     // of the last chunk: the highest with which anything had entered at its sender
-  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};  // the same; see Chunk
+  crdt::Hlc stamp;     // on the last chunk: the highest timestamp that had entered at the sender
+  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};  // on the last chunk; see Chunk
 };
 struct PullAbandonRecord {
   PartitionId partition{};
 };
-struct PullAppliedRecord {  // the next of the chunks that were kept aside
+struct PullAppliedRecord {  // The next staged chunk has been applied.
   PartitionId partition{};
 };
-struct RegainedRecord {  // every partition has been exchanged since the memory was lost
+struct RegainedRecord {  // Every partition has been synced since the disk was found empty or outdated.
   std::vector<std::pair<PartitionId, uint64_t>> lost_epochs;
-  uint64_t ids_forgotten_ms = 0;  // too few had kept theirs: ids made up to here may be known to nobody
+  uint64_t ids_forgotten_ms = 0;  // Too few disks survived, so request ids up to this time may be lost.
 };
-struct StampRecord {  // what enters from now on has a higher one
+struct StampRecord {  // Updates that enter from now on get timestamps above `stamp`.
   PartitionId partition{};
   crdt::Hlc stamp;
   Epoch entered = {};  // This epoch has entered (rule 12). Older versions skip the field.
 };
-struct ResetRecord {  // a damaged row: the partition begins again with an empty clock
+struct ResetRecord {  // A row was damaged, so the partition begins again with an empty version vector.
   PartitionId partition{};
 };
-struct HintRecord {  // rule 36; the node need not hold the partition
+struct HintRecord {  // The node need not hold the hint's partition (rule 36).
   PartitionId of{};
   Entry entry;
   uint32_t copies = 0;
 };
-struct WeakRecord {  // the process with this start acknowledges writes before their commit (rule 35)
+struct WeakRecord {  // This incarnation acknowledges writes before they are committed (rule 35).
   uint32_t start = 0;
 };
 
@@ -166,7 +166,7 @@ Bytes to_bytes(const R& record) {
   return out;
 }
 
-// Errc::version: a type or format that this version does not know. Errc::corrupt.
+// Fails with Errc::version for a type or format that this version does not know, or with Errc::corrupt.
 Result<Record> decode_record(BytesView bytes);
 
 }  // namespace atolldb::region

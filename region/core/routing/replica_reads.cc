@@ -13,7 +13,7 @@
 namespace atolldb::region {
 
 namespace {
-// A replica that has not replied by then may be frozen. The time doubles, since a large value takes longer.
+// A replica that takes longer may be frozen. The time doubles on each retry, since large values are slow.
 constexpr Duration kReplicaPatience = Duration::millis(250);
 constexpr uint32_t kPatienceDoublingsMax = 4;
 
@@ -28,7 +28,7 @@ bool may_succeed_elsewhere(const Response& response) {
 
 std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partition* partition,
                                                                   const Request& request) const {
-  // A partition that has moved away stays here without its rows, and one that is to come has only some.
+  // A partition that has moved away stays here without rows, and an arriving partition has only some rows.
   if (partition == nullptr || !partition->is_member()) {
     // C++ clients compute the ring from the file alone, and turn to the next replica after this error.
     if (node_.revision.is_excluded(node_.self))
@@ -44,7 +44,7 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partitio
   if (partition->may_show_part(request.key))
     return Refusal{Errc::unavailable,
                    "this node is merging the key from an anti-entropy sync; retry, or ask another node"};
-  // The read would finish the merge in one event. Only a client that has asked for this very node gets that.
+  // The read would finish the merge in one event. Only a client that asked for this very node may cause that.
   if (partition->awaits_merge(request) && (!request.local || request.forwarded))
     return Refusal{Errc::unavailable, "this node is merging a large update of the key"};
   return std::nullopt;
@@ -91,7 +91,7 @@ void ReplicaReads::answer_local(const Job& job) {
 
 // -- the search for a replica
 
-// This node comes first if it is among them.
+// Returns the replicas that may answer. This node comes first if it is a replica.
 std::vector<NodeNumber> ReplicaReads::sources(PartitionId partition) const {
   std::vector<NodeNumber> out;
   for (const NodeNumber replica : node_.replicas(partition)) {

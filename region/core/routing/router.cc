@@ -16,16 +16,16 @@
 namespace atolldb::region {
 
 namespace {
-// A retry that is refused so was decided upon before, and found that nobody had counted it.
+// A retry gets these errors only after the coordinator has found that no earlier attempt was counted.
 bool tells_that_it_never_ran(Errc code) { return code == Errc::wrong_type || code == Errc::overflow; }
 
-// A later attempt may succeed.
+// Returns whether a later attempt may succeed.
 bool may_pass(Errc code) {
   return code == Errc::busy || code == Errc::full || code == Errc::unavailable || code == Errc::behind ||
          code == Errc::timeout;
 }
 
-// Earlier versions say it in words alone (mutate_value.cc).
+// Earlier versions report an unknown operation only in the error's text (mutate_value.cc).
 bool is_unknown_operation(const Response& response) {
   return response.outcome == Outcome::rejected &&
          response.message.ends_with("is not one that this node knows");
@@ -49,7 +49,7 @@ constexpr bool has_usable_form(const OpInfo& row) {
 static_assert(std::ranges::all_of(kOperations, has_usable_form),
               "a row names a form that forms.h lacks, or does not name its feature");
 
-// The hash is 0 for a request that goes by a cursor.
+// The hash is 0 for a request that is routed by its cursor.
 KeyPlace locate_request(const Placement& placement, const Request& request) {
   const bool by_cursor = has_trait(request.op, op_table::kByCursor) ||
                          (has_trait(request.op, op_table::kByCursorWithoutKey) && request.key.empty());
@@ -67,15 +67,15 @@ std::string why_closed(const NodeState& node) {
                   : " is being removed from the cluster; use another region");
 }
 
-// Whether the requests that the node has accepted from its own clients have to wait. A starting node accepts
-// them before its peers have told it which protection the cluster requires.
+// Returns whether the requests that the node has accepted from its own clients have to wait. A starting node
+// accepts requests before its peers have told it which protection the cluster requires.
 bool awaits_protection(const NodeState& node) {
   const Protection& protection = node.configurations.protection();
   return protection.refuses_clients() || (node.own.joining && protection.is_unproven());
 }
 }  // namespace
 
-// True: the client was told why.
+// Returns true if the request was refused. The client has then been told why.
 bool Router::refuse_if_unacceptable(const ReplyTo& to, const Request& request) const {
   const auto refuse = [&](Errc code, std::string message) {
     reject(node_, work_, to, code, std::move(message));
@@ -115,7 +115,7 @@ void Router::handle(const ReplyTo& to, Request&& request) {
 }
 
 void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place) {
-  take_returned();  // this request comes behind those that waited at a coordinator
+  take_returned();  // This request must not overtake the requests that waited at a coordinator.
   if (refuse_if_unacceptable(to, request)) return;
   // A later timestamp in the token would hide from the session's next request that it has lost writes.
   for (const SeenIn& seen : request.seen)
@@ -128,8 +128,8 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
           .partition = place.partition,
           .key_hash = place.hash};
   job.to.turn = ++turns_;
-  if (job.request.by_user && is_ordered(job)) mark_as_patient(job.request);  // It is of the Redis port.
-  // Only the coordinator can tell what is missing here of all that a session has seen.
+  if (job.request.by_user && is_ordered(job)) mark_as_patient(job.request);  // It came from the Redis port.
+  // Only the coordinator can tell whether this region has everything that the session has seen.
   if (job.request.local && !job.request.seen.empty() && job.request.on_behind != OnBehind::stale)
     job.request.local = false;
   if (job.request.local) return replica_reads_.answer_local(job);
@@ -155,7 +155,7 @@ void Router::start(Job&& job, Way way, NodeNumber served_by) {
 
 // -- on the way to the coordinator
 
-// A connection's commands for a key stay in their order: nobody overtakes parked requests.
+// No request overtakes a parked request, so a connection's commands for a key stay in order.
 void Router::place_or_park(Job&& job) {
   if (const auto ahead = parked_.blocked_by(job)) return parked_.add(std::move(job), *ahead);
   const Placed placed = place(job);
@@ -164,9 +164,9 @@ void Router::place_or_park(Job&& job) {
   parked_.add(std::move(job), placed);
 }
 
-// Nothing overtakes an increment of its connection and key that may be counted yet.
+// A request never overtakes an increment of the same connection and key that may still be counted.
 void Router::park_or_hold(Job&& job) {
-  if (std::exchange(job.named, false)) job.request.id.reset();  // nothing has happened under that name
+  if (std::exchange(job.named, false)) job.request.id.reset();  // Nothing has run under that request id.
   if (unsure_.holds_back(job)) return unsure_.hold(std::move(job));
   parked_.add(std::move(job));
 }
@@ -222,7 +222,7 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   if (!serves || coordinator.is_paused_for(job.request) ||
       partitions_.peek(job.partition)->staging.is_merging())
     return Placed::nobody;
-  // Writers that are faster than checkpoints are slowed down. Those that meet a full disk are told.
+  // Writes that outpace the checkpoints are slowed down. Writes that meet a full disk get an error.
   const auto wanted = removes(job.request) ? storage::Room::reserve : storage::Room::plenty;
   if (!reads && node_.store.room() < wanted && !node_.store.disk_full(wanted)) return Placed::no_room;
   if (reads && work_.answers.are_many(node_.now.monotonic, job.to.via, work_.out.bytes())) {
@@ -234,9 +234,9 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
   if (const auto& window = windows_[index_of(channel_of(job))];
       !job.request.forwarded && window && !window->try_turn(node_.now.monotonic))
     return Placed::nobody;
-  // With N = 1, programs may count on the order of writes across keys, so a write does not wait by itself.
+  // With N = 1, programs may rely on the order of writes across keys, so writes do not wait for a prefetch.
   if ((reads || node_.home().n > 1) && prefetch_rows(node_, job)) return Placed::on_disk;
-  if (job.unsure) unsure_.note_decided(job);  // if it is handed back, it is undecided anew
+  if (job.unsure) unsure_.note_decided(job);  // If the coordinator hands it back, it is undecided again.
   job.to.unsure = job.unsure;
   coordinator.execute(job.request, job.to, job.deadline);
   take_returned();
@@ -265,7 +265,7 @@ Placed Router::forward(Job& job, NodeNumber to) {
     job.request.attempt = 1;
     job.named = true;
   }
-  job.request.forwarded = true;  // while it is encoded: it may yet be placed here
+  job.request.forwarded = true;  // The flag is set only for encoding, since the job may still run here.
   job.request.deadline_ms =
       static_cast<uint32_t>(std::max<int64_t>(1, (job.deadline - node_.now.monotonic).as_millis()));
   const Request* const one[] = {&job.request};
@@ -293,8 +293,8 @@ const Bytes* Router::forwarded_value(NodeNumber to, uint64_t token) const {
   return at != forwarded_.end() && at->second.sent_to == to ? &at->second.request.value : nullptr;
 }
 
-// Whether no other replica than `to` would serve the request. A replica takes a weak write without its quorum
-// only then, since the others may have a coordinator.
+// Returns whether no replica other than `to` would serve the request. Only then does a replica take a weak
+// write without its quorum, since the other replicas may have a coordinator.
 bool Router::has_nobody_else(const Job& job, NodeNumber to) const {
   const auto replicas = node_.replicas(job.partition);
   const auto is_up = [&](NodeNumber node) {
@@ -326,12 +326,12 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
   if (forward.promised.node == node_.self && forward.promised.start == node_.own.start)
     to.promised_epoch = forward.promised.number;
   if (const Peer* sender = node_.peers.find(from)) to.promised_in_start = sender->start;
-  to.in_order = request.attempt <= 1;  // who asks again makes what comes behind wait by itself
+  to.in_order = request.attempt <= 1;  // The sender of a retry holds later requests back by itself.
   to.heard = forward.refused;
   to.nobody_else = forward.nobody_else;
   to.weak = forward.weak && can_be_weak(request);
   if (work_.out.refused_forwards().overtakes(to)) {
-    // The coordinator is named here, too: the sender believes what it has heard last.
+    // This refusal names the coordinator, too, because the sender believes the latest reply.
     partitions_.wake(to.partition);
     coordinators_.retire_if_deposed(to.partition);
     const Coordinator* mine = coordinators_.peek(to.partition);
@@ -384,10 +384,10 @@ void Router::heard(Job&& job, Response&& response) {
       node_.now.monotonic < job.deadline) {
     if (!job.to.weak && is_cut_off(node_, job.partition))
       job.deadline = shortened(job.deadline, node_.now.monotonic);
-    return park_or_hold(std::move(job));  // certainly nothing happened
+    return park_or_hold(std::move(job));  // The request certainly had no effect.
   }
   if (job.unsure && response.outcome == Outcome::rejected && !tells_that_it_never_ran(response.code))
-    return unsure_.answer_unknown(job);  // the answer speaks of this attempt only
+    return unsure_.answer_unknown(job);  // The rejection applies only to this attempt.
   if (runs_script(job.request.op) && is_unknown_operation(response)) {
     response.code = Errc::unavailable;
     response.message =
@@ -397,11 +397,11 @@ void Router::heard(Job&& job, Response&& response) {
   if (job.unsure) unsure_.note_decided(job);
 }
 
-// True: this was no final answer, and the increment goes again or waits for that.
+// Returns true if the response is not to be passed on, as when the increment is going to be retried.
 bool Router::ask_again(Job& job, const Response& response) {
   known_.note_term(job.partition, response);
   if (response.outcome == Outcome::done) return false;
-  // Only a coordinator that serves names its epoch.
+  // Only an active coordinator names its epoch.
   const bool successor_cannot_tell =
       job.unsure && response.outcome == Outcome::unknown && response.epoch > job.request.id->epoch;
   if (successor_cannot_tell && unsure_.give_up_if_hopeless(job)) return true;
@@ -411,7 +411,7 @@ bool Router::ask_again(Job& job, const Response& response) {
     unsure_.wait(std::move(job));
     return true;
   }
-  // A first attempt under another epoch than the coordinator's: nothing happened.
+  // A first attempt whose request id names another epoch than the coordinator's had no effect.
   if (response.code != Errc::behind || response.behind || job.unsure) return false;
   job.request.id.reset();
   job.named = false;
@@ -446,7 +446,7 @@ Response Router::read_again() const {
   return response;
 }
 
-// Rejects returned reads that would show now what their connection wrote after them.
+// Rejects returned reads that would now see a later write of their own connection.
 void Router::reject_overtaken(PartitionId partition, const std::map<ConnectionKey, uint64_t>& written) {
   if (written.empty()) return;
   const auto is_overtaken = [&](const Job& job) {
@@ -479,7 +479,7 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
     forwarded_.erase(one);
   }
   for (const auto& [token, job] : jobs)
-    window_of(channel_of(job)).give_up();  // before any of them goes again
+    window_of(channel_of(job)).give_up();  // This must happen before any job is sent again.
   for (auto& [token, job] : jobs) {
     const Channel channel = channel_of(job);
     ForwardWindow& window = window_of(channel);
@@ -504,7 +504,7 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
 
 // -- time
 
-// There may be room for some only. Those that have waited longest get it, whatever their partition.
+// There may be room for only some requests. The oldest requests go first, whatever their partition.
 void Router::retry_parked() {
   reads_wait_ = false;
   items_retried_ = 0;
@@ -538,7 +538,7 @@ void Router::expire_forwarded() {
         "have happened");
   std::vector<std::pair<Channel, uint64_t>> answered;
   for (auto at = forwarded_.begin(); at != forwarded_.end();) {
-    // The coordinator answers at its own deadline; this one is for answers that were lost.
+    // The coordinator replies by itself when the request times out. This later timeout covers lost replies.
     if (now < at->second.deadline + Duration::millis(200)) {
       ++at;
       continue;

@@ -1,8 +1,8 @@
 #pragma once
-// Routes client requests to the coordinator of their partition: here, or at one other node (one hop, never
-// two). A request that certainly had no effect may be tried again until its deadline; one that may have had
-// is unknown. An increment whose client has not named it is named here before it leaves (rule 14), and so can
-// be asked about again. Requests that have asked for less than a quorum take other ways (ways.h).
+// Routes client requests to their partition's coordinator, on this node or one hop away (never two). A
+// request that certainly had no effect may be retried until its timeout. If it may have had an effect, its
+// outcome is unknown. An increment without a request id gets an id before it is forwarded (rule 14), so it
+// can be retried. Requests that ask for less than a quorum take other ways (ways.h).
 
 #include <functional>
 #include <map>
@@ -24,7 +24,7 @@ namespace atolldb::region {
 
 class Router {
  public:
-  // Parked, forwarded, undecided, and waiting at coordinators; beyond it: BUSY.
+  // Limits the requests that are parked, forwarded, undecided or waiting at coordinators. The rest get BUSY.
   static constexpr size_t kInWorkMax = 65'536;
 
   Router(const NodeState& node, Work& work, HeldPartitions& partitions, Coordinators& coordinators)
@@ -42,23 +42,23 @@ class Router {
           start(std::move(job), way, served_by);
         }) {}
 
-  // A keyed request of a client, or one that another node forwarded.
+  // Handles a request for a key, which comes from a client or was forwarded by another node.
   void handle(const ReplyTo& to, Request&& request);
-  // `process`: the random part of the process that sent it.
+  // `process` is the random part of the sending process's id.
   void on_forward(NodeNumber from, uint32_t process, const Forward& forward);
-  // The value of a request that this node has forwarded to `to` and still waits for, or nullptr.
+  // Returns the value of a request that this node has forwarded to `to` and still waits for, or nullptr.
   const Bytes* forwarded_value(NodeNumber to, uint64_t token) const;
   void on_forward_reply(NodeNumber from, const ForwardReply& reply);
-  // Takes what coordinators here have handed back (Effects::give_back): requests that had not begun when
-  // their coordinator was deposed, or for which room went away.
+  // Takes the requests that local coordinators have handed back (Effects::give_back). These requests had not
+  // begun when their coordinator was deposed or the store ran out of room.
   void take_returned();
   void on_peer_down(NodeNumber node);
-  // Requests that were on their way there may never arrive.
+  // Gives up on the requests that were forwarded to `node`, since they may never arrive.
   void on_connection_lost(NodeNumber node);
-  // A partition of this node has a coordinator now, or a peer came up: parked requests may go on.
+  // Retries the parked requests, for example after a partition has got a coordinator or a peer has come up.
   void retry_parked();
   void tick();
-  // Whether parked requests wait only for the next turn of the loop, or for large answers that have left.
+  // Returns whether parked requests wait only for the next iteration, or for large replies that have left.
   bool may_go_on() const {
     return items_retried_ >= kItemsOfTurnMax || key_order_.may_release() ||
            ((reads_wait_ || replica_reads_.waits_for_replies()) &&
@@ -87,7 +87,7 @@ class Router {
   void release_held();
 
   // -- answers of other nodes
-  // A partition, and whether its weak writes are meant: these may go to another node than its other requests.
+  // A channel is a partition and a flag for weak writes, which may go to another node than other requests.
   using Channel = std::pair<PartitionId, bool>;
   static Channel channel_of(const Job& job) { return {job.partition, job.to.weak}; }
   static size_t index_of(const Channel& channel) {
@@ -110,13 +110,13 @@ class Router {
   KnownCoordinators known_;
   ParkedRequests parked_;
   UnsureIncrements unsure_;
-  std::vector<std::unique_ptr<ForwardWindow>> windows_;  // by channel; nullptr: nothing was forwarded yet
+  std::vector<std::unique_ptr<ForwardWindow>> windows_;  // by channel; nullptr until the first forward
   std::map<uint64_t, Job> forwarded_;                    // by token
-  std::map<NodeNumber, SeenTokens> seen_;                // of each node that forwards
-  bool reads_wait_ = false;                              // for large answers
+  std::map<NodeNumber, SeenTokens> seen_;                // by forwarding node
+  bool reads_wait_ = false;                              // Reads wait for large replies to leave.
   size_t items_retried_ = 0;                             // members and fields, since retry_parked() began
   uint64_t turns_ = 0;
-  uint64_t next_token_;  // begins anywhere: an answer to an earlier process of this node finds nothing
+  uint64_t next_token_;  // Starts at random, so that replies to an earlier process match no request.
   ReplicaReads replica_reads_;
   KeyOrder key_order_;
 };

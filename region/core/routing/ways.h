@@ -1,7 +1,7 @@
 #pragma once
-// Decides whether a request takes the ordinary way to a quorum, or has asked for less
-// (docs/internals/replication.md, rules 34 to 36). The node that receives the request from its client
-// decides, once.
+// Decides whether a request takes the ordinary way to a quorum, or has asked for less than a quorum
+// (docs/internals/replication.md, rules 34 to 36). The node that receives the request from its client makes
+// this decision, once.
 
 #include <cstdint>
 
@@ -16,15 +16,15 @@ enum class Way : uint8_t {
   weak_write,   // a write with W = 1, or with a sloppy quorum
 };
 
-// Whether the region's quorums need not overlap. Its R = 1 or W = 1 then counts for every request.
+// Returns whether the region's quorums need not overlap. Its R = 1 or W = 1 then applies to every request.
 inline bool has_loose_quorums(const topology::Region& region) { return region.r + region.w <= region.n; }
 
-// Whether some requests with these quorums take another way than the ordinary one.
+// Returns whether a request with these quorums may take another way than the ordinary way.
 inline bool has_weak_quorums(const NodeState& node, const Request& request) {
   return request.r == 1 || request.w == 1 || is_sloppy(request) || has_loose_quorums(node.home());
 }
 
-// Whether the write is of a kind that does not need a quorum.
+// Returns whether the write is of a kind that does not need a quorum.
 bool can_be_weak(const Request& request);
 Way way_of(const NodeState& node, const Request& request);
 

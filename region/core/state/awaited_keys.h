@@ -1,6 +1,6 @@
 #pragma once
-// The keys for which blocked clients of this region wait at the coordinators of this node
-// (docs/internals/replication.md, rule 43). Each key has a line of waits, the oldest first.
+// Tracks the keys for which blocked clients of this region wait at this node's coordinators
+// (docs/internals/replication.md, rule 43). Each key has a queue of waits, the oldest first.
 //
 // The clients' nodes bound their waits, and repeat them every second. Forgetting a wait therefore only delays
 // its client, and a wait that is not repeated ends by itself.
@@ -35,7 +35,7 @@ class AwaitedKeys {
   std::vector<Place> take_first(const Key& key, bool for_sorted_set, uint64_t count);
   void expire(Instant now);
 
-  // Most writes call this, so it costs nothing where nobody waits.
+  // Most writes call this function, so it is made to cost nothing while no client waits.
   void note_change(KeyView key) {
     if (!lines_.empty() && lines_.contains(key)) changed_.emplace(key);
   }

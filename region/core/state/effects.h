@@ -1,7 +1,7 @@
 #pragma once
-// Collects the consequences of an event for others in the same node. Partitions, coordinators and their parts
-// note it here and never call each other for it. Node and Engine carry it out, each kind in one place, in
-// this order:
+// Collects the effects that an event has on other parts of the same node. Partitions, coordinators and their
+// parts record effects here instead of calling each other. Node and Engine apply the effects, each kind in
+// one place, in this order:
 //
 //   forgot     as soon as a frame's header is read, before anything in the frame counts
 //   logged     when the log is synced (Node::handle_storage)
@@ -27,13 +27,13 @@ namespace atolldb::region {
 
 class Effects {
  public:
-  // An update that this node has logged as a coordinator: its own log is one of the W.
+  // An update that this node has logged as a coordinator. The node's own log counts toward W.
   struct Logged {
-    storage::LogPosition after;  // durable once the log is synced up to here
+    storage::LogPosition after;  // The update is durable once the log is synced up to this position.
     PartitionId partition{};
     Dot dot;
   };
-  // A request that had not begun when its coordinator here had to let it go.
+  // A request that a local coordinator had to hand back before the request had begun.
   struct Returned {
     ReplyTo to;
     Request request;
@@ -41,11 +41,11 @@ class Effects {
   };
   // News for the streams to other regions.
   struct StreamNews {
-    std::set<std::pair<PartitionId, RegionId>>
-        committed;                 // updates of a region were committed in a partition
-    std::set<PartitionId> marked;  // a new marker can be given
-    std::map<std::pair<PartitionId, RegionId>, crdt::Hlc> wanted;  // markers that sessions here wait for
-    bool sessions = false;                                         // sessions were answered in this region
+    // Updates of these regions were committed in these partitions.
+    std::set<std::pair<PartitionId, RegionId>> committed;
+    std::set<PartitionId> marked;                                  // These partitions have a new watermark.
+    std::map<std::pair<PartitionId, RegionId>, crdt::Hlc> wanted;  // watermarks that local sessions wait for
+    bool sessions = false;                                         // Sessions were answered in this region.
   };
 
   void forgot(NodeNumber node) { forgot_.insert(node); }
@@ -71,7 +71,7 @@ class Effects {
   bool any_returned() const { return !returned_.empty(); }
   std::vector<Returned> take_returned() { return std::exchange(returned_, {}); }
 
-  // Reads of this partition wait for a round of confirmations.
+  // Records that reads of this partition wait for a round of confirmations.
   void want_confirmation(PartitionId partition) {
     if (confirm_.empty() || confirm_.back() != partition) confirm_.push_back(partition);
   }
@@ -87,7 +87,7 @@ class Effects {
   StreamNews& for_streams() { return streams_; }
 
  private:
-  std::set<NodeNumber> forgot_;  // nodes that turned out to have lost their memory
+  std::set<NodeNumber> forgot_;  // nodes that turned out to have an empty or outdated disk
   std::deque<Logged> logged_;    // in the log's order
   std::vector<Returned> returned_;
   std::vector<PartitionId> confirm_;

@@ -1,6 +1,6 @@
 #pragma once
-// What the protocols of one node go by: who it is, the time of the present event, its cluster and its rows.
-// Owned by Node. The machines of region/core read it; what one of them may change is given to it by name.
+// Holds the state that a node's protocols share: its identity, the current event's time, its cluster and its
+// rows. Node owns it. The parts of region/core read it, and get separate references to what they may change.
 
 #include <functional>
 #include <map>
@@ -30,11 +30,11 @@
 
 namespace atolldb::region {
 
-// Persistent: written into the log.
+// These numbers are written into the log.
 enum class Standing : uint8_t {
-  unsure = 0,  // nobody has agreed yet that this disk is the latest (rule 15)
+  unsure = 0,  // No peer has confirmed yet that this disk is current (rule 15).
   vote = 1,
-  lost = 2,  // it is not: no vote until complete exchanges have brought back what was acknowledged (rule 16)
+  lost = 2,  // The disk is outdated. The node votes again once syncs have restored its state (rule 16).
 };
 
 inline const char* to_string(Standing standing) {
@@ -51,64 +51,64 @@ inline const char* to_string(Standing standing) {
 
 using LeafName = std::pair<PartitionId, uint32_t>;
 
-// As Memory has settled it (rules 15 and 16).
+// This process's incarnation and node state, as Memory has determined them (rules 15 and 16).
 struct OwnStart {
   uint32_t start = 0, random = 0;
   Standing standing = Standing::unsure;
-  bool joining = true;  // this process has not settled on its start yet
+  bool joining = true;  // This process has not chosen its incarnation number yet.
   // Every other region, or a node that vouches, has confirmed that this disk is current. This node therefore
-  // knows all starts that a floor can cover (rule 39).
+  // knows all incarnations that a floor can cover (rule 39).
   bool vouches = false;
   bool earlier_disk_may_return = false;  // Nothing is folded until an operator rules that out (rule 39).
-  HistoryGap gap;                        // of this region
-  // This node's start, standing, gap and placement as its log has them.
+  HistoryGap gap;                        // the history gap of this region
+  // This node's incarnation, node state, gap and placement, as recorded in its log.
   struct Logged {
     uint32_t start = 0;
     Standing standing = Standing::unsure;
     HistoryGap gap;
-    topology::RegionPlacements placement;  // that its data belongs to; empty: the log does not say
+    topology::RegionPlacements placement;  // the placement of the node's data; empty if the log has none
   };
   Logged logged;
 };
 
-// The process around the node, as it says itself.
+// The settings and callbacks that the surrounding process provides to the node.
 struct Host {
   size_t walked_max = kWalkedMax;
   FoldPace folds;
-  // It comes to a cluster that runs already: until a file is applied that has it, it begins nothing.
+  // The node joins a running cluster, and does nothing until a topology file that lists it is applied.
   bool awaits_file = false;
-  // Makes a topology file durable; Errc::full: it is to be told again.
+  // Makes a topology file durable. After Errc::full, the file has to be offered again.
   std::function<Status(const topology::Revision&)> keep_file = [](const topology::Revision&) { return ok(); };
-  // Makes programs that do not read this form refuse the node's data directory.
+  // Makes programs that cannot read this format refuse the node's data directory.
   std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
   // Makes durable what the node remembers of its cluster's protections.
   std::function<Status(const ProtectionMemory&)> keep_protection = [](const ProtectionMemory&) {
     return ok();
   };
-  // Says what is wrong with the node's TLS certificate; empty if nothing is.
+  // Returns what is wrong with the node's TLS certificate, or an empty string.
   std::function<std::string()> certificate_fault = [] { return std::string(); };
   // Names the regions that run as a separate cluster since one side gave the other up.
   std::function<std::vector<std::string>()> regions_apart = [] { return std::vector<std::string>(); };
-  // These write the JSON that ClusterReports passes on: the node's status, and what it holds of a key.
+  // These write the JSON that ClusterReports passes on: the node's status, and the node's copy of a key.
   std::function<Bytes()> status_report = [] { return Bytes("{}"); };
   std::function<Bytes(KeyView)> key_report = [](KeyView) { return Bytes("{}"); };
-  std::shared_ptr<Interpreter> interpreter;  // nullptr: scripts are refused
+  std::shared_ptr<Interpreter> interpreter;  // Scripts are refused if this is nullptr.
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   // The process warns its clients when the node is not needed any more, and begins the drain by itself.
   bool gives_notice = false;
-  std::string token_key;         // the fingerprint of the token secret; empty: there is none
-  bool stopping = false;         // it has been told to, and serves for a moment yet
-  std::string access;            // digest of the file of users; empty: there is none
-  std::string access_fault;      // why the file that is there now is not used
-  bool admits_everybody = true;  // to everything
+  std::string token_key;         // the fingerprint of the token secret, or empty without a secret
+  bool stopping = false;         // The process was told to stop, but still serves for a moment.
+  std::string access;            // the digest of the users file, or empty without a file
+  std::string access_fault;      // the reason why the present users file is not used
+  bool admits_everybody = true;  // Everybody may do everything.
 };
 
-// The rows of all partitions, and what is known of them.
+// The rows of all partitions, and what is known about those rows.
 struct HeldRows {
   explicit HeldRows(storage::Store& store)
       : deadlines(store), rows(store, deadlines, old_baselines, damaged) {}
 
-  // With a damaged row, and not reset yet: reads are refused (docs/internals/hazards.md, 30 and 38).
+  // Partitions with a damaged row refuse reads until they are reset (docs/internals/hazards.md, 30, 38).
   std::set<PartitionId> damaged;
   // Partitions that merge a large update in steps, or have just ended that (partition_steps.cc). The
   // oldest update comes first, so that later updates cannot starve it.
@@ -116,14 +116,14 @@ struct HeldRows {
   DeadlineIndex deadlines;
   OldBaselines old_baselines;
   StoreRows rows;
-  // Leaves of the hash tree where rows are missing (scrub.h), how often others were asked for them, and when
-  // the next one is.
+  // For each leaf of the hash tree with missing rows (scrub.h), this records how often other replicas were
+  // asked for the rows, and when to ask next.
   struct Missing {
     uint32_t asks = 0;
     Instant next{INT64_MIN};
   };
   std::map<LeafName, Missing> missing;
-  // Partitions that hold other rows here than at another node, with the same clock (comparisons.h).
+  // Partitions whose rows differ from another node's although the version vectors are equal (comparisons.h).
   std::set<std::pair<PartitionId, NodeNumber>> differing;
   // Partitions that lack updates which the other node has and nobody is sending (clock_gaps.h).
   std::set<std::pair<PartitionId, NodeNumber>> lacking;
@@ -148,11 +148,11 @@ struct NodeState {
         held(store_in) {
     note_regions();
   }
-  // Another file counts from now on; whoever has drawn anything from the last one looks again.
+  // Switches to another topology file. Whoever has derived anything from the previous file must refresh it.
   void adopt(const topology::Revision& next) {
     const bool was_to_leave = revision.file.find(self) == nullptr;
     revision = next;
-    if (next.has_left(self)) return;  // the rings and peers of before stay, for what is in work
+    if (next.has_left(self)) return;  // Requests in flight still need the old rings and peers.
     if (was_to_leave && next.file.find(self) != nullptr) leaving = unneeded = false;
     topology = next.with_leaving();
     rings = Rings(next, region);
@@ -162,23 +162,23 @@ struct NodeState {
   }
 
   topology::Revision revision;
-  topology::Topology topology;  // of the file, with the nodes that partitions are about to leave
+  topology::Topology topology;  // the file's topology, plus the nodes that partitions are about to leave
   const NodeNumber self;
   const RegionId region;
-  const topology::Node started_as;  // where it listens, whatever the file says since
+  const topology::Node started_as;  // The node keeps listening on these addresses, even if the file changes.
   const ClearSteps clears;
   Rings rings;
   Configurations configurations;
   EventLog& log;
 
-  Now now;  // of the event that is being handled
+  Now now;  // the time of the event that is being handled
   Instant joined_at{INT64_MIN};
   std::vector<RegionId> present;  // the regions that have nodes, including this one
-  topology::RegionStep step = topology::RegionStep::serving;  // of this region
-  bool has_given_notice = false;  // the region is being removed, and this node's clients have been let go
-  bool unneeded = false;          // the topology file does not have this node, and no partition counts it
+  topology::RegionStep step = topology::RegionStep::serving;  // this region's step
+  bool has_given_notice = false;  // The region is being removed, and this node's clients have been let go.
+  bool unneeded = false;          // The topology file does not list this node, and no partition counts it.
   bool leaving = false;
-  bool full = false;  // has had no room for writes for some seconds
+  bool full = false;  // The node has had no room for writes for some seconds.
 
   Host host;
   Peers peers;
@@ -195,10 +195,10 @@ struct NodeState {
     return step == topology::RegionStep::serving || step == topology::RegionStep::giving_notice;
   }
   Actor actor() const { return {self, own.start, own.random}; }
-  // Makes the sloppy writes that go to stand-ins. If this disk is lost, they leave no gap behind its other
-  // writes.
+  // Returns the actor of the sloppy writes that go to stand-ins. With a separate actor, the loss of this disk
+  // leaves no gaps between the dots of those writes (rule 36).
   Actor hinting_actor() const { return {self, own.start, own.random ^ 2U}; }
-  // What this node tells others of itself.
+  // Returns the configuration that this node reports to its peers.
   Configuration configuration() const {
     Configuration mine = configurations.own();
     mine.common = compatibility.agreed;
@@ -206,7 +206,7 @@ struct NodeState {
     mine.protection = configurations.protection().declared();
     return mine;
   }
-  // Whether the session has seen the region before that region lost all of its disks.
+  // Returns whether the session saw the region before that region lost all of its disks.
   bool predates_disks(const SeenIn& seen) const {
     return (seen.region == region ? own.gap : work.sessions.gap(seen.region)).contains({seen.stamp});
   }
@@ -217,7 +217,7 @@ struct NodeState {
     return std::string(what) + " once every node of all regions runs a version that supports them" +
            (awaited.empty() ? "" : ": start " + name_of(awaited.front()));
   }
-  // Whom to ask for a partition of this region.
+  // Returns the nodes to ask for a partition of this region.
   std::span<const NodeNumber> replicas(PartitionId partition) const {
     return rings.replicas(region, partition);
   }
@@ -244,7 +244,7 @@ struct NodeState {
     has_given_notice = has_given_notice && revision.is_leaving(region);
   }
   static constexpr RegionId kNowhere = topology::kNoRegion;
-  std::vector<RegionId> regions_;  // by node number: asked for every actor of a clock
+  std::vector<RegionId> regions_;  // by node number, since every actor of a version vector is looked up
 };
 
 }  // namespace atolldb::region

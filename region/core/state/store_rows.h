@@ -1,6 +1,6 @@
 #pragma once
-// The rows of the data types over the store: what one update changes is gathered here and committed as one
-// batch together with its log record; until then reads see it.
+// Gives the data types their rows on top of the store. The changes of one update are gathered here, and are
+// written to the store in one batch with the update's log record. Until then, reads see the gathered changes.
 
 #include <algorithm>
 #include <map>
@@ -21,7 +21,7 @@ namespace atolldb::region {
 
 class StoreRows final : public crdt::IndexedRows {
  public:
-  // `damaged`: where the partitions of damaged rows that are met go.
+  // When a damaged row is found, its partition is added to `damaged`.
   StoreRows(storage::Store& store, DeadlineIndex& deadlines, OldBaselines& old_baselines,
             std::set<PartitionId>& damaged)
       : store_(store), deadlines_(deadlines), old_baselines_(old_baselines), damaged_(damaged) {}
@@ -31,11 +31,11 @@ class StoreRows final : public crdt::IndexedRows {
   void erase(BytesView row_key) override;
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) override;
   void walk_back(BytesView from, BytesView to, const Visitor& visit) override;
-  // Does what walk() does, with so many steps. Requires: nothing was changed since the last drain().
+  // Works like walk(), but is limited by `steps`. Requires that nothing has changed since the last drain().
   void walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit,
             storage::Steps& steps);
 
-  // Writes one row with `batch`. Requires: nothing waits for drain().
+  // Adds one row directly to `batch`. Requires that no change waits for drain().
   void write(crdt::PlainRow&& row, storage::Batch& batch);
 
   void note_deadline(BytesView prefix, uint64_t at_ms) override { deadlines_.note(prefix, at_ms); }
@@ -43,7 +43,7 @@ class StoreRows final : public crdt::IndexedRows {
 
   DumpSnapshots& snapshots() { return snapshots_; }
 
-  // Moves what was gathered into the batch.
+  // Moves the gathered changes into `batch`.
   void drain(storage::Batch& batch);
 
  private:

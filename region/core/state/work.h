@@ -1,6 +1,6 @@
 #pragma once
-// What the handling of events brings about in a node, beside what its log takes, and what is under way there.
-// All parts of the protocol add to it, and decide nothing by what others have added.
+// Holds what the handling of events produces in a node, apart from log records, and the work under way. All
+// parts of the protocol add to this state, and no part bases a decision on what other parts have added.
 
 #include <cstdint>
 #include <memory>
@@ -27,36 +27,36 @@ struct KeyBatch;
 struct Work {
   explicit Work(uint64_t seed) : prng(seed) {}
 
-  // In all partitions of the node. Each count has a bound where it grows.
+  // These counts cover all partitions of the node. The code that raises a count also enforces its limit.
   struct Load {
     uint64_t waiting = 0;         // requests that wait at coordinators of this node
-    uint64_t uncommitted = 0;     // updates whose keys are known
+    uint64_t uncommitted = 0;     // uncommitted updates whose keys are known
     size_t arriving_bytes = 0;    // other regions' updates that are not committed here (arrivals.h)
     size_t behind_bytes = 0;      // requests that wait for other regions
-    size_t blocked_bytes = 0;     // requests that wait behind others of their key
+    size_t blocked_bytes = 0;     // requests that wait behind other requests for their key
     size_t open_draft_bytes = 0;  // requests that have run on drafts which are still open
     size_t parked_bytes = 0;      // requests that wait for their coordinator, or behind undecided increments
     uint64_t ids = 0;             // request ids that are kept
-    size_t busy_partitions = 0;   // those that had something under way in the last tick
+    size_t busy_partitions = 0;   // partitions that had work under way in the last tick
   };
-  // Since the process began, for status and metrics.
+  // These counts begin with the process, and serve status and metrics.
   struct Counted {
     uint64_t expired = 0;              // keys that this node has removed, wholly or in part
     uint64_t superseded = 0;           // conditional writes whose condition no longer held
     uint64_t slowed = 0;               // writes that waited for room in the memtables
     uint64_t reads_passed_on = 0;      // reads with R = 1 that found this replica behind its coordinator
-    uint64_t weak_writes_dropped = 0;  // of replicas that left the ring and could not hand them off
+    uint64_t weak_writes_dropped = 0;  // weak writes that a replica could not hand off when it left the ring
     uint64_t conflicts_dropped = 0;    // the oldest records of full conflict journals
-    ConflictCounts conflicts;          // in partitions that this node coordinated then
-    uint64_t leaves_mended = 0;        // leaves of the hash tree that lacked rows
+    ConflictCounts conflicts;          // conflicts in partitions that this node coordinated at the time
+    uint64_t leaves_mended = 0;        // leaves of the hash tree whose missing rows were repaired
     uint64_t differences = 0;          // lasting differences from other replicas (comparisons.h)
-    uint64_t rows_checked = 0;         // by the scrub (scrub.h)
+    uint64_t rows_checked = 0;         // rows that the scrub has checked (scrub.h)
     uint64_t partitions_lost = 0;      // partitions that began again after a damaged row
-    uint64_t bytes_taught = 0;         // of rows, to replicas that were to come
+    uint64_t bytes_taught = 0;         // bytes of rows that were sent to learners
   };
 
-  Outgoing out;     // to other nodes and to clients
-  Effects effects;  // for others in this node
+  Outgoing out;     // messages to other nodes, and replies to clients
+  Effects effects;  // effects on other parts of this node
   Load load;
   Counted counted;
   LargeAnswers answers;
@@ -64,16 +64,16 @@ struct Work {
   Watches watches;
   AwaitedKeys awaited;
   KeptReplies kept_replies;
-  LargeUpdates large_updates;  // that this node holds
+  LargeUpdates large_updates;  // the large updates that this node holds
   std::weak_ptr<const KeyBatch>
       large_draft;  // The one transaction whose draft may grow although it is large.
   SessionStamps sessions;
-  uint32_t weak_start = 0;            // the latest start of this node that has acknowledged a weak write
+  uint32_t weak_start = 0;            // this node's latest incarnation that has acknowledged a weak write
   bool weak_writes_fill_log = false;  // Further writes could push uncommitted weak writes out of the backlog.
   uint64_t hint_bytes = 0;            // HintStore::bytes(), for the headers of frames
   crdt::HybridClock hlc;
   Prng prng;
-  std::optional<std::string> fatal;  // the node must stop
+  std::optional<std::string> fatal;  // If this is set, the node must stop.
   bool starts_again = false;         // see node::Output
 };
 

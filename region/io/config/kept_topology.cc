@@ -63,7 +63,7 @@ Status write_whole(const std::string& data_directory, const std::string& path, B
   return storage::PosixFiles().sync_directory(data_directory);
 }
 
-// Nothing: there is no such file.
+// Returns nothing if the file does not exist.
 Result<std::optional<Bytes>> read_whole(const std::string& path, const char* remedy) {
   if (::access(path.c_str(), F_OK) != 0) return std::optional<Bytes>();
   auto file = storage::PosixFile::open(path, O_RDONLY);
