@@ -49,7 +49,7 @@ void BacklogSyncs::tick() {
     const auto verdict = port_.coordinates(at->first.first) ? at->second.survey.go_on(port_, steps)
                                                             : BacklogSurvey::Verdict::stream;
     if (verdict == BacklogSurvey::Verdict::open) return;
-    // The outbox may be large because of other regions' updates.
+    // The backlog may be large only because of other regions' updates.
     if (verdict == BacklogSurvey::Verdict::sync &&
         at->second.survey.backlog_bytes() > port_.backlog_sync_bytes())
       at->second.phase = Phase::offering;
@@ -63,7 +63,7 @@ bool BacklogSyncs::holds(const Stream& stream) const {
   return at != syncs_.end() && at->second.phase != Phase::failed;
 }
 
-// The other region pulls only so many partitions at a time, so the end of any sync counts as progress.
+// The other region pulls only a few partitions at a time, so the end of any sync counts as progress.
 const crdt::DotSet* BacklogSyncs::take_offer(Instant now, const Stream& stream, Duration delay) {
   const auto at = syncs_.find(stream);
   if (at == syncs_.end()) return nullptr;
@@ -84,7 +84,7 @@ uint64_t BacklogSyncs::completed(RegionId region) const {
   return at == completed_.end() ? 0 : at->second;
 }
 
-// -- the part of Streams
+// -- the methods of Streams that use backlog syncs
 
 void Streams::offer_backlog(const Key& key, Sending& sending) {
   const crdt::DotSet* lacks = syncs_.take_offer(now_.monotonic, key, port_.delay(sending.target));

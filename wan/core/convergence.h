@@ -1,7 +1,7 @@
 #pragma once
 // Measures how long updates need to reach another region: from their commit in this region until that
-// region's acknowledgement arrives. Both moments are read from this process's monotonic clock, so clocks that
-// differ between the regions do not matter. A stream times one update at a time.
+// region's acknowledgement arrives. Both moments are read from this process's monotonic clock, so clock skew
+// between the regions does not matter. A stream times one update at a time.
 
 #include <algorithm>
 #include <array>
@@ -50,7 +50,7 @@ class ConvergenceSample {
     began_ = now;
   }
 
-  // Returns the update's time once the other region has acknowledged the update.
+  // Returns the elapsed time once the other region has acknowledged the update.
   std::optional<Duration> end(Instant now, const crdt::DotSet& acked) {
     if (!dot_ || !acked.contains(*dot_)) return std::nullopt;
     dot_.reset();

@@ -1,5 +1,5 @@
-// The streams' part when regions come and go (rules 27 to 29 of docs/internals/replication.md). A departed
-// region cannot send its updates again, so each remaining region offers those that it has to the others.
+// Adapts the streams when regions come and go (rules 27 to 29 of docs/internals/replication.md). A departed
+// region cannot resend its updates, so each remaining region offers its copies to the other regions.
 
 #include <algorithm>
 
@@ -10,7 +10,7 @@
 namespace atolldb::wan {
 
 namespace {
-constexpr size_t kExtendedMax = 4u << 20;  // extending a frame copies it
+constexpr size_t kExtendedMax = 4u << 20;  // Extending a frame copies the frame.
 }  // namespace
 
 bool Streams::is_present(RegionId region) const { return std::ranges::count(port_.regions(), region) > 0; }
@@ -33,7 +33,7 @@ void Streams::handle_regions(Now now) {
   next_tick_ = std::min(next_tick_, now.monotonic + kTickEvery);
 }
 
-// Returns true if the stream's region is known to have all that departed regions have left here.
+// Returns true if the target is known to have all updates of departed regions that are committed here.
 bool Streams::offer_departed(PartitionId partition, Sending& sending) {
   if (canary(Canary::departed_not_passed_on)) return true;
   const crdt::DotSet departed = crdt::restrict_to(port_.committed(partition), [this](const Actor& actor) {

@@ -1,7 +1,7 @@
 #pragma once
-// What coordinators of one partition in two regions say to each other (docs/internals/formats/peer.md). Types
-// begin at 32: a frame carries these beside the messages of region/core, which hands them over unread. Views
-// borrow from the frame.
+// Defines the messages between a partition's coordinators in two regions (docs/internals/formats/peer.md).
+// Their type numbers begin at 32, because they share frames with the messages of region/core, which passes
+// them on unread. Views borrow from the frame.
 
 #include <utility>
 #include <vector>
@@ -14,7 +14,7 @@
 
 namespace atolldb::wan {
 
-// Persistent on the wire: numbers are never reused.
+// These numbers are part of the wire format, and are never reused.
 enum class MessageType : uint8_t {
   open = 32,
   batch = 33,
@@ -33,81 +33,84 @@ enum class MessageType : uint8_t {
   shipped = 51
 };
 
-struct Open {  // what do you have of my region's? Answered by an Ack.
+struct Open {  // Asks which updates of the sender's region the receiver has. An Ack answers.
   PartitionId partition{};
-  bool reads_changes = false;  // later ones need only name what has changed
+  bool reads_changes = false;  // Later Acks need only name what has changed.
 };
 struct Batch {
   PartitionId partition{};
-  std::vector<BytesView> deltas;  // committed in the sender's region; an actor's in counter order
+  std::vector<BytesView> deltas;  // committed in the sender's region; in counter order for each actor
 };
-// Whether something that came has yet to enter, or to be asked for again.
+// Says whether received updates still wait to enter the partition, or to be requested again.
 enum class Held : uint8_t {
   no,
-  some,  // be patient
-  much   // and send less at a time: there will soon be no room for what waits
+  some,  // The stream's sender should keep waiting.
+  much   // The sender should also slow down, because the room for waiting updates is running out.
 };
 struct Ack {
   PartitionId partition{};
-  NodeNumber coordinator{};  // of the acknowledging region: whom to send to
-  crdt::DotSet committed;    // of the actors of the receiver's region: logged by W replicas over there
-  bool again = false;        // something was dropped, and there is room for it now: send the rest again
+  NodeNumber coordinator{};  // the acknowledging region's coordinator, to which the stream should go
+  crdt::DotSet committed;    // updates of the receiver's region that W replicas of the sender's have logged
+  bool again = false;        // Updates were dropped, and there is room now, so the rest should be resent.
   Held held = Held::no;
-  bool changes = false;  // `committed` names only actors of which something has come since the last one
+  bool changes = false;  // `committed` names only the actors that have changed since the last Ack.
 };
-struct Marker {  // all that entered the sender's partition up to this stamp is in this clock, or was
-                 // acknowledged
+// A watermark. Every update of the sender's region that entered the partition up to `stamp` is in `clock`, or
+// has been acknowledged.
+struct Marker {
   PartitionId partition{};
   crdt::Hlc stamp;
   crdt::DotSet clock;
 };
-struct Exchange {  // what you lack has left my region's outbox: pull the partition from me
+struct Exchange {  // Asks the receiver to pull the partition, as updates that it lacks have left the backlog.
   PartitionId partition{};
   crdt::DotSet lacks;
 };
 
-// Goes ahead of the answer to an Open: the sender's region has so many updates that the receiver's may lack.
+// Precedes the answer to an Open. It counts the updates of the sender's region that the receiver may lack.
 struct Unsent {
   PartitionId partition{};
   uint64_t updates = 0;
 };
 
-struct AskMarker {  // a session waits here for all of your region up to this stamp
+struct AskMarker {  // A session at the sender waits for a watermark of the receiver's region at `stamp`.
   PartitionId partition{};
   crdt::Hlc stamp;
 };
-struct SessionMarker {  // all that entered the sender's partition up to this stamp, whoever issued it, or
-                        // will ever enter with such a stamp, is in this clock
+// A watermark for sessions. `clock` has every update, of any region, that has entered or will ever enter the
+// sender's partition with a timestamp up to `stamp`.
+struct SessionMarker {
   PartitionId partition{};
   crdt::Hlc stamp;
   crdt::DotSet clock;
 };
 
-struct SameMarkers {  // of each of these partitions, the clock of its session marker at `from` is also that
-                      // of one at `to`
+// For each of these partitions, the version vector of the session watermark at `from` is also valid for a
+// watermark at `to`.
+struct SameMarkers {
   crdt::Hlc from, to;
   std::vector<PartitionId> partitions;
 };
 
-struct Inventory {  // these regions have been silent here for long: take what you lack of them
+struct Inventory {  // These regions have long been silent at the sender. The receiver pulls what it lacks.
   PartitionId partition{};
-  crdt::DotSet clock;  // the sender's, of all regions
-  // And the stamps up to which the sender covers their markers.
+  crdt::DotSet clock;  // the sender's version vector, with the updates of all regions
+  // The silent regions, each with the timestamp up to which the sender covers its watermarks.
   std::vector<std::pair<RegionId, crdt::Hlc>> silent;
-  bool answer = false;  // to one that lacked something
+  bool answer = false;  // This message answers an Inventory that lacked something.
 };
-// Answers an Exchange that offers updates of departed regions: the sender's region has committed these.
+// Answers an Exchange that offers updates of departed regions. The sender's region has committed `dots`.
 struct Holds {
   PartitionId partition{};
   crdt::DotSet dots;
 };
-// The receiver's region has acknowledged all that the sender's region wrote in these partitions before a
-// time.
+// The receiver's region has acknowledged every write that the sender's region made in these partitions before
+// `until_ms`.
 struct Shipped {
   uint64_t until_ms = 0;  // by the sender's wall clock
   BytesView partitions;   // a bit for each partition
 };
-struct Unheard {};  // the sender hears nothing of the receiver: its connection carries nothing (reach.h)
+struct Unheard {};  // The sender hears nothing from the receiver, whose connection is dead (reach.h).
 
 // A frame of node `from` for node `to`, which a node of a third region passes on unchanged (detours.h).
 struct Via {
@@ -143,7 +146,7 @@ void encode(const Unheard& message, Bytes& out);
 void encode(const Via& message, Bytes& out);
 void encode(const Probe& message, Bytes& out);
 bool is_unheard(BytesView message);
-bool is_of_detours(BytesView message);  // a Via or a Probe
+bool is_of_detours(BytesView message);  // Returns whether the message is a Via or a Probe.
 
 class MessageHandler {
  public:
@@ -164,7 +167,7 @@ class MessageHandler {
   virtual void on(const Shipped&) {}
 };
 
-// One message. Types that this version does not know are passed over. Errc::corrupt.
+// Dispatches one message, and skips unknown types. Fails with Errc::corrupt if the message is broken.
 Status dispatch(BytesView message, MessageHandler& handler);
 
 }  // namespace atolldb::wan

@@ -160,7 +160,7 @@ Status dispatch(BytesView message, MessageHandler& handler) {
       return deliver<Holds>(reader, elements, handler);
     case MessageType::shipped:
       return deliver<Shipped>(reader, elements, handler);
-    case MessageType::unheard:  // its reader is another one
+    case MessageType::unheard:  // Callers detect this message with is_unheard().
       break;
   }
   return ok();

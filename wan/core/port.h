@@ -1,6 +1,6 @@
 #pragma once
-// What the streams between regions need of the node they run in. region/node implements it over region/core;
-// tests over maps.
+// Defines what the streams between regions need from the node that they run in. region/node implements this
+// interface on top of region/core, and tests implement it with maps.
 
 #include <optional>
 #include <span>
@@ -17,12 +17,12 @@
 
 namespace atolldb::wan {
 
-// What a sync by difference would send of one leaf of the hash tree.
+// Estimates what a sync by difference would send for one leaf of the hash tree.
 struct LeafWeight {
   uint64_t bytes = 0;
   uint64_t changed_rows = 0;
   uint64_t passed = 0;   // The entries of the store that were read, including erased ones.
-  bool is_whole = true;  // False: the leaf has too many rows to be weighed.
+  bool is_whole = true;  // This is false if the leaf has too many rows to be weighed.
 };
 
 // A smaller backlog always travels as a stream.
@@ -34,76 +34,76 @@ class Port {
 
   virtual NodeNumber self() const = 0;
   virtual RegionId region() const = 0;
-  virtual const std::vector<RegionId>& regions() const = 0;  // all that the cluster has now
+  virtual const std::vector<RegionId>& regions() const = 0;  // all present regions of the cluster
   virtual RegionId region_of(NodeNumber node) const = 0;
   virtual std::span<const NodeNumber> replicas(RegionId region, PartitionId partition) const = 0;
   virtual bool up(NodeNumber node) const = 0;
-  // What a message to the node and its reply may spend queued on slow links.
+  // Returns how long a message to the node and its reply may be queued on slow links.
   virtual Duration delay(NodeNumber node) const = 0;
-  // Nodes of other regions from which one frame has been arriving for a while.
+  // Returns the nodes of other regions from which one frame has been arriving for a while.
   virtual std::vector<NodeNumber> slow_senders() const = 0;
-  // Another number each time the node has started.
+  // Returns a number that changes each time the node starts.
   virtual uint32_t process(NodeNumber node) const = 0;
 
-  // Partitions whose active coordinator is this node.
+  // Returns the partitions whose active coordinator is this node.
   virtual std::vector<PartitionId> coordinated() const = 0;
   virtual bool coordinates(PartitionId partition) const = 0;
-  // It coordinates the partition, and hears so many replicas that no other node can have taken over.
+  // Returns whether this node coordinates, and hears so many replicas that no other can have been elected.
   virtual bool leads_surely(PartitionId partition) const { return coordinates(partition); }
   virtual const crdt::DotSet& committed(PartitionId partition) const = 0;
   virtual const crdt::DotSet& clock(PartitionId partition) const = 0;
-  // The clock, and the conditional writes that wait for their verdicts.
+  // Returns the version vector, plus the conditional writes that wait for their verdicts.
   virtual crdt::DotSet entered(PartitionId partition) const { return clock(partition); }
-  // The highest stamp up to which all that entered is committed; nothing while that cannot be said.
+  // Returns the highest timestamp up to which all entered updates are committed, or nothing if unknown.
   virtual std::optional<crdt::Hlc> committed_stamp(PartitionId partition) const = 0;
   virtual const storage::Outbox& outbox(PartitionId partition) const = 0;
-  // Updates that every replica and every other region has acknowledged.
+  // Returns the updates that every replica and every other region has acknowledged.
   virtual const crdt::DotSet& confirmed(PartitionId partition) const = 0;
-  // When the oldest of these unconfirmed updates of this region entered, also if the outbox has lost it.
+  // Returns when the oldest of these unconfirmed own-region updates entered, even if the backlog lost it.
   virtual std::optional<crdt::Hlc> first_stamp(PartitionId partition, const crdt::DotSet& dots) const = 0;
   // Reads the delta of an entry. If its log segment is gone, marks the entry as lost and returns false.
   virtual bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry,
                                  Bytes& delta) = 0;
-  // A delta of another region enters here. False: not now; it will be sent again.
+  // Enters a delta of another region. Returns false if it cannot enter now; it will then be sent again.
   virtual bool enter(PartitionId partition, BytesView delta) = 0;
-  // Whether there is nothing that passes by itself in its way: no room, or a takeover that collects verdicts.
+  // Returns false while a temporary obstacle blocks deltas, such as lack of room or an election's verdicts.
   virtual bool may_enter(PartitionId partition) const = 0;
-  // Without it, deltas that only remove may enter still.
+  // Returns whether the store has room. Deltas that only remove data may enter even without room.
   virtual bool has_room() const = 0;
-  // Above all that this node has issued or heard of.
+  // Returns a timestamp above all timestamps that this node has issued or heard of.
   virtual crdt::Hlc stamp() = 0;
-  // For sessions that go to another region: asks this partition's coordinator here for a marker at a stamp or
-  // above it, and above all that has `entered` if that is wanted. Streams::handle_marked() is told when it is
-  // there. False: never.
+  // Asks the local coordinator for a watermark, for sessions that move to another region. The watermark is at
+  // or above `at_least`. With `entered`, it also covers all updates that have entered.
+  // Streams::handle_marked() is called when the watermark is ready. Returns false if it never will be.
   virtual bool mark(PartitionId partition, crdt::Hlc at_least, bool entered) = 0;
   virtual crdt::Hlc marked(PartitionId partition) const = 0;
-  // For those that come from there: all that had entered the region's partition up to this stamp is committed
-  // here.
+  // Records, for sessions that come from `region`, that all updates which entered that region's partition up
+  // to `stamp` are committed here.
   virtual void cover(PartitionId partition, RegionId region, crdt::Hlc stamp) = 0;
   virtual crdt::Hlc covered(PartitionId partition, RegionId region) const = 0;
-  // A marker of that region has this stamp. It may not be covered yet.
+  // Records that a watermark of `region` has this timestamp. The watermark may not be covered yet.
   virtual void heard_marker(RegionId region, crdt::Hlc stamp) = 0;
-  // Of this region's own dots, what every other region has.
+  // Records which of this region's own dots every other region has.
   virtual void regions_have(PartitionId partition, crdt::DotSet&& dots) = 0;
-  // `lacks`: what the exchange is wanted for; empty: not known.
+  // Requests a sync. `lacks` names the updates that the sync should bring, and is empty if they are unknown.
   virtual void pull(PartitionId partition, NodeNumber from, crdt::DotSet lacks) = 0;
-  virtual bool pulls(PartitionId partition) const = 0;  // from anybody
+  virtual bool pulls(PartitionId partition) const = 0;  // from any node
 
-  // The size above which a backlog may travel as a sync (rule 42), or 0 if none may.
+  // Returns the size above which a backlog may travel as a sync (rule 42), or 0 if none may.
   virtual uint64_t backlog_sync_bytes() const { return 0; }
   virtual Placement placement() const { return {}; }
-  // The number of store entries that one step of background work may pass.
+  // Returns the number of store entries that one step of background work may walk past.
   virtual size_t walked_max() const { return 1; }
-  // `lacks`: the updates that the receiver of the sync lacks.
+  // `lacks` names the updates that the receiver of the sync lacks.
   virtual LeafWeight weigh_leaf(PartitionId /*partition*/, uint32_t /*leaf*/, const crdt::DotSet& /*lacks*/,
                                 size_t /*rows_max*/) {
     return {};
   }
 
-  // The form of dot sets that every node of the cluster reads.
+  // Returns the format of dot sets that every node of the cluster reads.
   virtual crdt::DotForm dot_form() const = 0;
   virtual void send(NodeNumber to, BytesView message) = 0;
-  // To the partition's coordinator inside this region; dropped when none is known.
+  // Passes a message to the partition's coordinator in this region, or drops it if none is known.
   virtual void relay(PartitionId partition, NodeNumber origin, BytesView message) = 0;
 };
 

@@ -1,6 +1,6 @@
-// Markers for sessions that move between regions (rule 18 of docs/internals/replication.md). Nobody pays for
-// them but sessions: while some are answered in a region, its partitions are marked once a second, and one
-// where a session waits for it at once.
+// Sends watermarks for sessions that move between regions (rule 18 of docs/internals/replication.md). Without
+// sessions, these watermarks cost nothing. While a region answers sessions, each of its partitions gets a
+// watermark once a second. A partition for which a session waits gets its watermark at once.
 
 #include <algorithm>
 #include <map>
@@ -17,11 +17,11 @@ namespace atolldb::wan {
 
 void Streams::handle_sessions(Now now) {
   now_ = now;
-  sessions_until_ = now.monotonic + kSessionMarkEvery * 2;  // once more after the last answer
+  sessions_until_ = now.monotonic + kSessionMarkEvery * 2;  // One more round follows the last reply.
 }
 
-// A token names one stamp for all partitions of a region, and so their markers have to reach it, those of
-// partitions at rest as well: nobody could ask for them any more once the region is gone.
+// A token has one timestamp for all partitions of a region, so the watermarks of idle partitions must reach
+// that timestamp, too. Once the region is gone, nobody could ask for those watermarks.
 void Streams::mark_for_sessions() {
   next_session_marks_ = now_.monotonic + kSessionMarkEvery;
   marked_ = port_.stamp();
@@ -46,7 +46,7 @@ void Streams::on(const AskMarker& m) {
 
 void Streams::handle_marked(Now now, const std::set<PartitionId>& partitions) {
   now_ = now;
-  // Partitions at rest go together: to whom, and from which stamp to which their clocks are the same.
+  // Idle partitions share a message. They are grouped by target, old timestamp and new timestamp.
   std::map<std::tuple<NodeNumber, crdt::Hlc, crdt::Hlc>, std::vector<PartitionId>> same;
   for (const PartitionId partition : partitions) {
     const crdt::Hlc stamp = port_.marked(partition);
@@ -54,7 +54,7 @@ void Streams::handle_marked(Now now, const std::set<PartitionId>& partitions) {
     SessionMark& last = session_marks_[partition];
     const crdt::Hlc before = last.stamp;
     bool same_clock = false;
-    if (stamp != before) {  // of one stamp, everybody is told one clock
+    if (stamp != before) {  // All regions get the same version vector for one timestamp.
       same_clock = last.clock == port_.committed(partition);
       if (!same_clock) last.clock = port_.committed(partition);
       last.stamp = stamp;
@@ -109,9 +109,9 @@ void Streams::on(const SameMarkers& m) {
     }
     Receiving& receiving = open_receiving(partition, from_);
     auto& [sender, stamp] = receiving.last_mark;
-    if (sender == from_ && stamp >= m.to) continue;  // it came twice
+    if (sender == from_ && stamp >= m.to) continue;  // The message is a duplicate.
     auto& last = receiving.newest ? receiving.newest : receiving.oldest;
-    // It was lost or told to somebody else, or rows were lost since.
+    // The watermark at `from` was lost or went to another node, or rows were lost since.
     if (sender != from_ || stamp != m.from || (!last && port_.covered(partition, region) < m.from)) {
       send(from_, AskMarker{partition, m.to});
       continue;
@@ -147,9 +147,9 @@ void Streams::handle_wanted(Now now, const std::map<std::pair<PartitionId, Regio
     known_.insert(partition);
     Receiving& receiving = receiving_[key];
     const auto& heard = receiving.newest ? receiving.newest : receiving.oldest;
-    if (heard && stamp <= heard->stamp) continue;  // what it names is on its way
+    if (heard && stamp <= heard->stamp) continue;  // The updates of that watermark are on their way.
     if (stamp <= receiving.asked_stamp && now.monotonic - receiving.asked < kAskEvery) continue;
-    // Whoever last sent something coordinates there, perhaps; any replica passes the question on.
+    // The last sender is probably that region's coordinator. Any other replica passes the question on.
     const auto replicas = port_.replicas(region, partition);
     std::optional<NodeNumber> target;
     if (raw(receiving.sender) != 0 && port_.up(receiving.sender) && receiving.rotation % 2 == 0)

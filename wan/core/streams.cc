@@ -11,8 +11,8 @@ namespace atolldb::wan {
 
 namespace {
 
-// The actors of which there is something else than before: a clock names every start of every node, and most
-// of them are over.
+// Returns the entries of `dots` whose actors have changed since `before`. A version vector names every
+// incarnation of every node, and most of those incarnations have ended.
 crdt::DotSet changed(const crdt::DotSet& dots, const crdt::DotSet& before) {
   if (before.empty()) return dots;
   return crdt::restrict_to(dots, [&](const Actor& actor) {
@@ -34,7 +34,7 @@ Status Streams::handle_message(Now now, NodeNumber from, BytesView message) {
   return dispatch(message, *this);
 }
 
-// True: this node does not coordinate the partition; the message has gone on to the one that does.
+// Returns true if this node does not coordinate the partition, and has relayed the message instead.
 bool Streams::relay_elsewhere(PartitionId partition) {
   if (port_.coordinates(partition)) return false;
   port_.relay(partition, from_, message_);
@@ -79,7 +79,7 @@ void Streams::on(const Ack& m) {
   Sending& sending = open_sending(m.partition, region);
   const uint32_t process = port_.process(m.coordinator);
   const bool another = sending.process != process;
-  if (m.changes && (!sending.open || another)) {  // what it has besides is not known
+  if (m.changes && (!sending.open || another)) {  // The rest of the receiver's version vector is unknown.
     sending.open = false;
     return wake({m.partition, region}, sending);
   }
@@ -87,7 +87,7 @@ void Streams::on(const Ack& m) {
   if (opened) {
     sending.exchange_asked = Instant{INT64_MIN / 2};
     if (sending.mark_due) unmarked_.insert(m.partition);
-    sending.session_marked = {};  // what was sent before may be gone
+    sending.session_marked = {};  // Earlier watermarks may have been lost.
     sending.session_mark_due = marked_ != crdt::Hlc{};
     if (sending.session_mark_due) port_.mark(m.partition, marked_, false);
   }
@@ -98,7 +98,7 @@ void Streams::on(const Ack& m) {
   silent_.note_answer(m.partition, region);
   if (opened)
     silent_.begin_again(m.partition);
-  else if (another)  // it does not know yet that this one reads changes
+  else if (another)  // The new process does not know yet that this node reads Acks with `changes`.
     send(m.coordinator, Open{m.partition, true});
   // This region has lost these updates with its disks. ask_for_exchange() repeats a pull that fails here.
   if (!port_.clock(m.partition).covers(m.committed)) {
@@ -106,8 +106,8 @@ void Streams::on(const Ack& m) {
     if (port_.may_enter(m.partition))
       port_.pull(m.partition, m.coordinator, crdt::minus(m.committed, port_.clock(m.partition)));
   }
-  // What another coordinator does not name any more its region has lost, with its disks; or it has just
-  // begun, and does not know of the last of it yet.
+  // If a new coordinator no longer names some updates, its region has lost them with its disks. Or that
+  // coordinator has just begun, and does not know of the latest updates yet.
   if (canary(Canary::outbox_dropped)) {
     sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), port_.outbox(m.partition).dots());
   } else if ((another || opened) && !m.committed.covers(sending.stream.acked())) {
@@ -126,7 +126,7 @@ void Streams::on(const Ack& m) {
                  of_region(port_.committed(m.partition), port_.region()));
   have_due_.insert(m.partition);
   ask_for_exchange(m.partition, sending);
-  if (!fresh_.contains(m.partition)) pump(m.partition, sending);  // else it leaves with what is fresh
+  if (!fresh_.contains(m.partition)) pump(m.partition, sending);  // Otherwise send_fresh() pumps the stream.
 }
 
 void Streams::update_regions_have(PartitionId partition) {
@@ -141,7 +141,7 @@ void Streams::update_regions_have(PartitionId partition) {
 }
 
 // Repairs what a stream cannot, in both directions. The stream is not at rest until neither side lacks any of
-// this region's updates, because no later message would remind anybody of them.
+// this region's updates, because no later message would reveal that they are missing.
 void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
   if (now_.monotonic - sending.exchange_asked < kExchangeEvery) return;
   sending.exchange_asked = now_.monotonic;
@@ -187,8 +187,8 @@ void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
   }
 }
 
-// What the streams of a partition speak of is this region's own: what others issued, they mark themselves.
-// False: something is not committed yet.
+// Sends a watermark for this region's own updates, since other regions send watermarks for their updates.
+// Returns false if some update is not committed yet.
 bool Streams::mark(PartitionId partition) {
   if (!port_.coordinates(partition)) return true;
   const auto stamp = port_.committed_stamp(partition);
@@ -213,21 +213,21 @@ void Streams::wake(const Key& key, Sending& sending) {
   awake_.push_back(key);
 }
 
-// Nothing is to be sent, asked or waited for. Whether its target is up matters once there is.
+// Returns whether the stream has nothing to send, ask or wait for. Until then its target may be down.
 bool Streams::at_rest(PartitionId partition, RegionId region) const {
   const auto at = sending_.find({partition, region});
   return at != sending_.end() && at->second.open && at->second.complete &&
          at->second.stream.behind(port_.outbox(partition)) == 0;
 }
 
-// True: something is still under way.
+// Returns true if the stream still has work under way.
 bool Streams::tick_sending(PartitionId partition, RegionId region) {
   Sending& sending = open_sending(partition, region);
   const bool down = sending.open && !port_.up(sending.target);
   const Instant judged_at = now_.monotonic - port_.delay(sending.target);
   if (down || (sending.open && sending.stream.stalled(judged_at, port_.outbox(partition), kPatience))) {
     if (down)
-      sending.stream.begin_again();  // that it was away says nothing of how long its answers take
+      sending.stream.begin_again();  // An outage says nothing about how long the target's replies take.
     else
       sending.stream.rewind();
     sending.open = false;
@@ -236,7 +236,7 @@ bool Streams::tick_sending(PartitionId partition, RegionId region) {
   if (!sending.open) {
     silent_.note_silence(partition, region, now_.monotonic);
     open(partition, region, sending);
-    return now_.monotonic - sending.asked < kOpenEvery * 2;  // else nobody is there
+    return now_.monotonic - sending.asked < kOpenEvery * 2;  // Otherwise no replica of that region is up.
   }
   offer_backlog({partition, region}, sending);
   pump(partition, sending);
@@ -267,7 +267,7 @@ void Streams::handle_committed(Now now, const News& news) {
 }
 
 void Streams::send_fresh() {
-  // While there are few, they leave at once; under load there are as many a second as one each kBatchEvery.
+  // A few batches leave at once. Under load, the average rate is one batch for each kBatchEvery.
   next_batch_ = std::max(next_batch_, now_.monotonic - kBatchEvery * kBatchesAtOnce) + kBatchEvery;
   for (const PartitionId partition : std::exchange(fresh_, {})) {
     if (!port_.coordinates(partition)) continue;
@@ -291,14 +291,14 @@ void Streams::handle_peer_up(Now now, NodeNumber peer) {
   for (auto& [key, sending] : sending_) {
     if (port_.region_of(peer) != key.second || !port_.coordinates(key.first)) continue;
     if (sending.open) {
-      const bool told_markers = sending.session_marked != crdt::Hlc{};   // it may have forgotten them
-      const bool same_process = port_.process(peer) == sending.process;  // another one may have lost its disk
+      const bool told_markers = sending.session_marked != crdt::Hlc{};   // The peer may have forgotten them.
+      const bool same_process = port_.process(peer) == sending.process;  // A new process may lack its disk.
       const bool at_rest = !told_markers && sending.stream.behind(port_.outbox(key.first)) == 0;
       if (sending.target != peer || (at_rest && same_process)) continue;
       sending.stream.begin_again();
-      sending.open = false;  // whoever answers coordinates, and takes what comes then
+      sending.open = false;  // The node that answers the Open is the coordinator, and gets the next batches.
     }
-    sending.asked = Instant{INT64_MIN / 2};  // the question may be gone, too
+    sending.asked = Instant{INT64_MIN / 2};  // The last Open may have been lost, too.
     wake(key, sending);
   }
 }
@@ -314,7 +314,7 @@ void Streams::handle_tick(Now now) {
   if (now.monotonic >= next_look_) look();
   std::erase_if(marking_, [this](PartitionId partition) { return mark(partition); });
   enter_backlog(SIZE_MAX);
-  // A few, for they wait for a checkpoint in turn.
+  // Only a few removals enter in each tick, because they wait for a checkpoint in turn.
   if (!port_.has_room())
     backlog_.drain_removes(kRemovesATick,
                            [this](const Key& key, BytesView delta) { return port_.enter(key.first, delta); });
@@ -344,14 +344,14 @@ void Streams::look() {
     if (port_.coordinates(partition)) update_regions_have(partition);
 }
 
-// Finds what no event has told: peers that came or went, partitions that are no longer coordinated here.
+// Finds changes that no event reports: peers that came or went, and partitions no longer coordinated here.
 void Streams::sweep() {
   next_sweep_ = now_.monotonic + kSweepEvery;
   drop_gone();
   tell_of_silent_regions();
   prepare_shipped();
   for (const Key& key : std::exchange(restless_, {})) wake(key, open_sending(key.first, key.second));
-  const auto tell = [this](const Key& key) {  // their senders are to be patient
+  const auto tell = [this](const Key& key) {  // Tells the stream's sender to keep waiting.
     if (const auto at = receiving_.find(key); at != receiving_.end()) ack_soon(key, at->second);
   };
   std::for_each(backlog_.streams().begin(), backlog_.streams().end(), tell);
@@ -367,7 +367,7 @@ void Streams::sweep() {
 }
 
 // The sender cannot see a transfer that has left its kernel and sits in a proxy, and older versions do not
-// look. Without an acknowledgement it would send the same large update again.
+// check for slow transfers. Without an acknowledgement, the sender would resend the same large update.
 void Streams::reassure_slow_senders() {
   const std::vector<NodeNumber> senders = port_.slow_senders();
   if (senders.empty()) return;
@@ -411,7 +411,7 @@ void Streams::acknowledge(PartitionId partition, RegionId region, Receiving& rec
   const crdt::DotSet& committed = port_.committed(partition);
   receiving.ack_due = false;
   receiving.unacked = 0;
-  if (raw(receiving.sender) == 0) return;  // only asked for a marker so far
+  if (raw(receiving.sender) == 0) return;  // This node has only asked for a watermark so far.
   if (committed.covers(receiving.marker_clock)) receiving.covered_stamp = receiving.marker_stamp;
   const bool waits = receiving.dropped || backlog_.holds({partition, region});
   Held held = std::exchange(receiving.arriving, false) ? Held::some : Held::no;
@@ -429,22 +429,22 @@ bool Streams::misses(PartitionId partition, const Receiving& receiving) const {
 
 void Streams::enter_backlog(size_t refusals) {
   backlog_.drain(refusals, [this](const Key& key, BytesView delta) {
-    if (!port_.coordinates(key.first)) return Backlog::Entered::never;  // the sender hears who does
+    if (!port_.coordinates(key.first)) return Backlog::Entered::never;  // The sender resends elsewhere.
     if (port_.enter(key.first, delta)) return Backlog::Entered::yes;
     return port_.may_enter(key.first) ? Backlog::Entered::behind : Backlog::Entered::not_now;
   });
 }
 
-// There is room for what was dropped: who sent it would not know before its patience ends. A few at a time,
-// or all of them together would fill the room at once. At most so many are looked at.
+// Invites senders to resend dropped updates once there is room, so that they need not wait for their timeout.
+// Only a few are invited at a time, or they would fill the room at once. Checks at most `looks` streams.
 void Streams::invite(size_t looks) {
   for (size_t left = std::min(looks, dropped_.size()); left > 0 && invited_ < kInvitedMax; --left) {
     const Key key = dropped_.front();
     dropped_.pop_front();
     const auto at = receiving_.find(key);
     if (at == receiving_.end()) continue;
-    const bool ours = port_.coordinates(key.first);  // else whoever does now hears from the sender
-    // What waits may be for one partition that takes nothing for long: the others need no room for it.
+    const bool ours = port_.coordinates(key.first);  // If not, the sender turns to the new coordinator.
+    // One blocked partition may fill the queue for long. Partitions that accept updates need no room there.
     if (ours && !backlog_.takes_more() && !port_.may_enter(key.first)) {
       dropped_.push_back(key);
       continue;
@@ -465,7 +465,7 @@ void Streams::invite(const Key& key, Receiving& receiving) {
   acknowledge(key.first, key.second, receiving, true);
 }
 
-// An invitation may be lost, and so may what it brings; what comes instead may be newer.
+// Repeats invitations. An invitation or the resent updates may be lost, and newer updates may arrive instead.
 void Streams::invite_again() {
   std::erase_if(missing_, [this](const Key& key) {
     const auto at = receiving_.find(key);
@@ -498,7 +498,7 @@ void Streams::on(const Batch& m) {
   for (const BytesView delta : m.deltas) {
     if (!backlog_.holds(key)) {
       if (port_.enter(m.partition, delta)) continue;
-      if (port_.may_enter(m.partition)) {  // not this one: it lacks another
+      if (port_.may_enter(m.partition)) {  // Only this delta is blocked: it follows a missing update.
         unready.push_back(delta);
         continue;
       }
@@ -510,7 +510,7 @@ void Streams::on(const Batch& m) {
     if (!std::exchange(receiving.dropped, true)) dropped_.push_back(key);
     break;
   }
-  // Where an exchange brought an update before its delta, another one may name it and stand before it.
+  // If a sync brought an update before its delta, a delta that depends on that update may come first.
   for (size_t before = 0; before != unready.size();) {
     before = unready.size();
     std::erase_if(unready, [&](BytesView delta) { return port_.enter(m.partition, delta); });
@@ -532,7 +532,7 @@ void Streams::on(const Marker& m) {
 void Streams::on(const Exchange& m) {
   if (relay_elsewhere(m.partition)) return;
   acknowledge_again(m);
-  // It may be here, and not committed yet: others are down, or a takeover is counting.
+  // The updates may be here but uncommitted, because replicas are down or an election is under way.
   if (!m.lacks.empty() && port_.clock(m.partition).covers(m.lacks)) return confirm_departed(m);
   port_.pull(m.partition, from_, m.lacks);
 }
@@ -551,7 +551,7 @@ Streams::Lag Streams::lag(RegionId region) const {
     ++lag.partitions;
     const auto at = sending_.find({partition, region});
     crdt::DotSet ours = of_region(port_.committed(partition), port_.region());
-    // Before it has said what it has: what every region is known to have. The outbox may have lost the rest.
+    // Until the region answers, only confirmed updates count as delivered. The backlog may lack the rest.
     if (at == sending_.end() || !at->second.open) ours = crdt::minus(ours, port_.confirmed(partition));
     if (at == sending_.end()) {
       lag.dots += ours.size();

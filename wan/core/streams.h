@@ -1,27 +1,27 @@
 #pragma once
-// Delta streams between regions, one for each partition and region pair, from coordinator to coordinator.
+// Streams deltas from coordinator to coordinator, with one stream for each partition and pair of regions.
 //
 //   sender (coordinates p in A)                 receiver (coordinates p in B)
 //   Open(p)                          ------>
-//                                    <------    Ack(p, what W replicas of B have of A's)
-//   Batch(p, committed deltas)         ------>    enter like writes, show once committed
-//                                    <------    Ack(p, ...)           every now and then
-//                                    <------    Ack(p, ..., held)     what came waits here for its turn
-//                                    <------    Ack(p, ..., again)    some was dropped, and there is room now
-//   Marker(p, stamp, clock of A's)   ------>    "up to this stamp I have seen all of A"
-//   SessionMarker(p, stamp, clock)   ------>    "I have all that a session can have been shown there"
-//   SameMarkers(stamps, ps)          ------>    the same of many partitions that are at rest
-//                                    <------    AskMarker(p, stamp)   where a session waits for one
-//   Inventory(p, clock, regions)     ------>    "these are silent, and this is what I have of them"
+//                                    <------    Ack(p, the updates of A that W replicas of B have)
+//   Batch(p, committed deltas)       ------>    they enter like writes, and are visible once committed
+//                                    <------    Ack(p, ...)           sent periodically
+//                                    <------    Ack(p, ..., held)     the deltas wait for their turn
+//                                    <------    Ack(p, ..., again)    deltas were dropped; there is room now
+//   Marker(p, stamp, clock of A)     ------>    B learns up to which timestamp it has all updates of A
+//   SessionMarker(p, stamp, clock)   ------>    B learns whether it has all that a session can have seen in A
+//   SameMarkers(stamps, ps)          ------>    the same for many idle partitions
+//                                    <------    AskMarker(p, stamp)   a session waits for a watermark
+//   Inventory(p, clock, regions)     ------>    B learns which updates of these silent regions A has
 //
-// Acknowledgements are clocks: a new coordinator on either side opens the stream again and goes on from what
-// the other side says it has. A message that reaches the wrong node of a region is passed on inside that
-// region, once. What has left the outbox is repaired by a complete exchange, which the sender asks for.
-// It also asks for one in place of a backlog of overwrites (backlog_syncs.h).
-// Nothing here is durable: it can all be asked again.
+// Acknowledgements are version vectors, so a new coordinator on either side reopens the stream and continues
+// from what the other side reports. A message that reaches the wrong node of a region is relayed inside that
+// region, once. If updates have left the backlog, the sender asks for a complete anti-entropy sync. The
+// sender also asks for a sync in place of a backlog of overwrites (backlog_syncs.h). No state here is
+// durable, because all of it can be requested again.
 //
-// What a region's updates cost grows with the number of regions, and no faster: they are acknowledged and
-// marked by their own region's stream alone, and a stream at rest is not looked at (docs/internals/scale.md).
+// The cost of a region's updates grows only linearly with the number of regions. Only that region's streams
+// carry their acknowledgements and watermarks, and idle streams are skipped (docs/internals/scale.md).
 
 #include <algorithm>
 #include <deque>
@@ -44,46 +44,46 @@ namespace atolldb::wan {
 class Streams final : private MessageHandler {
  public:
   static constexpr Duration kTickEvery = Duration::millis(20);
-  // What was committed leaves at once where so many batches or fewer have left lately, or else with what is
-  // committed until the next one is due: under load a frame for many updates, and one sync over there.
+  // Committed updates leave at once if at most kBatchesAtOnce batches have left recently. Otherwise they wait
+  // for the next batch. Under load, many updates thus share one frame, and one log sync at the receiver.
   static constexpr int kBatchesAtOnce = 8;
   static constexpr Duration kBatchEvery = Duration::micros(625);
-  static constexpr Duration kLookEvery = Duration::millis(100);    // acknowledgements leave this often,
-  static constexpr size_t kAckBytes = 32u << 10;                   // or after so much
-  static constexpr Duration kSweepEvery = Duration::millis(1000);  // what is not at rest, and no event wakes
-  static constexpr uint32_t kSweepsToAll = 32;  // then all streams, whatever is known of them
+  static constexpr Duration kLookEvery = Duration::millis(100);    // Acknowledgements leave this often,
+  static constexpr size_t kAckBytes = 32u << 10;                   // or after this many bytes.
+  static constexpr Duration kSweepEvery = Duration::millis(1000);  // for busy streams that no event wakes
+  static constexpr uint32_t kSweepsToAll = 32;  // After this many sweeps, all streams are checked.
   static constexpr Duration kOpenEvery = Duration::millis(1000);
-  static constexpr Duration kPatience =
-      Duration::seconds(3);  // above every round trip on earth with its queues
+  // This timeout exceeds every round trip on earth, including its queues.
+  static constexpr Duration kPatience = Duration::seconds(3);
   static constexpr Duration kSessionMarkEvery = Duration::millis(1000);
   static constexpr Duration kAskEvery = Duration::millis(300);
   static constexpr Duration kExchangeEvery = Duration::seconds(2);
   static constexpr size_t kBatchBytes = 512u << 10;
-  static constexpr size_t kRefusalsMax = 8;  // from the backlog, whenever something was committed
+  static constexpr size_t kRefusalsMax = 8;  // After a commit, backlog_ is drained up to this many refusals.
   static constexpr size_t kRemovesATick = 2;
-  static constexpr size_t kInvitedMax = 8;  // streams that begin again at a time: each with a small window
-  static constexpr Duration kInviteEvery = Duration::seconds(1);  // while what was dropped is missing
+  static constexpr size_t kInvitedMax = 8;  // streams that restart at one time, each with a small window
+  static constexpr Duration kInviteEvery = Duration::seconds(1);  // while a dropped update is still missing
   static constexpr uint32_t kInvitationsMax = 8;
 
   explicit Streams(Port& port) : port_(port), syncs_(port) {}
 
   Status handle_message(Now now, NodeNumber from, BytesView message);
-  // Partitions, and regions whose updates were committed there: this one's may leave, and the others are
-  // told.
+  // Names partitions, and the regions whose updates were committed there. This region's updates may then be
+  // sent, and other regions get acknowledgements.
   using News = std::set<std::pair<PartitionId, RegionId>>;
   void handle_committed(Now now, const News& news);
-  // Sessions are answered in this region: other regions get markers of every partition, for a session that
-  // has gone there may ask for any of them, and this region may be gone then.
+  // Reports that this region answers sessions. Other regions then get watermarks of every partition, because
+  // a session that moves there may ask for any partition, and this region may be gone by then.
   void handle_sessions(Now now);
-  // Their coordinators here can give the markers that were asked for.
+  // Reports that the local coordinators of these partitions have the requested watermarks ready.
   void handle_marked(Now now, const std::set<PartitionId>& partitions);
-  // Sessions wait here for other regions' markers.
+  // Asks other regions for the watermarks that local sessions wait for.
   void handle_wanted(Now now, const std::map<std::pair<PartitionId, RegionId>, crdt::Hlc>& wanted);
-  // The connection to a node has come up, the link to its region has healed, or it is heard of again. What
-  // was sent before may be gone: streams to its region begin again now, not when patience with an answer has
-  // ended.
+  // Reports that the connection to a node has come up, the link to its region has healed, or the node is
+  // heard again. Earlier messages may have been lost, so the streams to its region restart now instead of
+  // after their timeout.
   void handle_peer_up(Now now, NodeNumber peer);
-  // Port::regions() has changed.
+  // Reports that Port::regions() has changed.
   void handle_regions(Now now);
   void handle_tick(Now now);
   Instant next_deadline() const {
@@ -93,28 +93,28 @@ class Streams final : private MessageHandler {
   }
 
   struct Lag {
-    uint64_t partitions_open = 0;  // streams that the other side has answered, of those that this node sends
+    uint64_t partitions_open = 0;  // this node's outgoing streams that the other region has answered
     uint64_t partitions = 0;
-    uint64_t dots = 0;  // committed here and not acknowledged over there
-    uint64_t behind_ms =
-        0;  // how far the newest marker heard is ahead of the newest one that is covered here
-    // Since the process began: streams that were open when their target went down; those that were sent again
-    // from what is confirmed, for nothing was heard of them; partitions that were offered whole, for deltas
-    // were gone.
+    uint64_t dots = 0;  // updates that are committed here, and that the other region has not acknowledged
+    // How far the newest watermark heard is ahead of the newest watermark that is covered here.
+    uint64_t behind_ms = 0;
+    // These count, since the process began: streams that were open when their target went down; streams that
+    // restarted from the acknowledged updates because no Ack came; and partitions that were offered as a sync
+    // because their deltas had left the backlog.
     uint64_t streams_lost = 0, streams_stalled = 0, exchanges = 0;
-    uint64_t backlog_syncs = 0;    // backlogs that have travelled as their result
+    uint64_t backlog_syncs = 0;    // backlogs that were sent as a sync (rule 42)
     ConvergenceTimes convergence;  // since the process began
   };
   Lag lag(RegionId region) const;
 
-  // Updates that were committed here and are in no other region, as far as is known: lost with this one.
+  // The committed updates that no other region is known to have. They would be lost with this region.
   struct Alone {
     uint64_t dots = 0;
-    std::optional<crdt::Hlc> oldest;  // of those that the outbox still has
+    std::optional<crdt::Hlc> oldest;  // when the oldest of these updates entered
   };
   Alone alone() const;
 
-  // Updates of a departed region wait here to enter the partition.
+  // Returns whether updates of a departed region wait here to enter the partition.
   bool holds_departed(PartitionId partition) const;
   // Adds a Shipped message to a frame that leaves anyway, at most once a sweep for each node.
   void append_shipped(NodeNumber to, Bytes& frame);
@@ -128,16 +128,16 @@ class Streams final : private MessageHandler {
   struct Sending {
     explicit Sending(std::function<bool(const Dot&)> concerns) : stream(std::move(concerns)) {}
     storage::DeltaStream stream;
-    bool awake = false;  // in awake_
+    bool awake = false;  // The stream is in awake_.
     bool open = false;
-    bool complete = false;  // at the last look, all that is committed here was acknowledged over there
-    bool mark_due = true;   // something was committed here that no marker has spoken of
-    bool session_mark_due = false;  // a session was answered here at a stamp that no marker has spoken of
-    crdt::Hlc session_marked;       // of the last session marker that was sent
-    crdt::Hlc asked_for;            // by a session over there; none: nobody waits
+    bool complete = false;  // At the last check, the other region had acknowledged all committed updates.
+    bool mark_due = true;   // An update was committed here that no watermark covers yet.
+    bool session_mark_due = false;  // A session was answered at a timestamp that no watermark covers yet.
+    crdt::Hlc session_marked;       // the timestamp of the last session watermark that was sent
+    crdt::Hlc asked_for;            // the timestamp for which a session in the other region waits, or zero
     NodeNumber asked_by{};
     NodeNumber target{};
-    uint32_t process = 0;  // of the target, when it answered last
+    uint32_t process = 0;  // the target's process at its last answer
     size_t rotation = 0;
     Instant asked{INT64_MIN / 2};
     Instant exchange_asked{INT64_MIN / 2};
@@ -146,24 +146,24 @@ class Streams final : private MessageHandler {
   };
   struct Receiving {
     NodeNumber sender{};
-    bool ack_due = false;   // in acks_
+    bool ack_due = false;   // The stream is in acks_.
     size_t unacked = 0;     // bytes that came since the last acknowledgement
-    bool arriving = false;  // a large frame of the sender is under way, and may hold this stream's updates
-    bool reads_changes = false;  // the sender has said so
-    crdt::DotSet told;           // what it has been told since then
-    bool dropped = false;        // there was no room for something of it in the backlog; in dropped_
-    bool invited = false;        // the sender was told to send that again, and nothing has come since
-    std::optional<Dot> missing;  // the first that was dropped
+    bool arriving = false;  // A large frame of the sender is arriving, and may hold this stream's updates.
+    bool reads_changes = false;  // The sender's Open has said that it reads Acks with `changes`.
+    crdt::DotSet told;           // the dots that were acknowledged since that Open
+    bool dropped = false;        // An update did not fit into backlog_, and the stream is in dropped_.
+    bool invited = false;        // The sender was asked to resend, and nothing has arrived since.
+    std::optional<Dot> missing;  // the first update that was dropped
     uint32_t invitations = 0;
     Instant invited_at;
-    crdt::Hlc marker_stamp;  // the newest marker heard
+    crdt::Hlc marker_stamp;  // the newest watermark heard
     crdt::DotSet marker_clock;
-    crdt::Hlc covered_stamp;  // the newest that this region's committed clock covers
-    // Session markers that it does not cover yet: the oldest, so that it is reached however fast newer ones
-    // come, and the newest.
+    crdt::Hlc covered_stamp;  // the newest watermark that this region's committed updates cover
+    // The oldest and the newest session watermark that are not covered yet. The oldest is kept so that some
+    // watermark gets covered, however fast newer watermarks arrive.
     std::optional<SessionMark> oldest, newest;
-    std::optional<SessionMark> told_elsewhere;   // of a silent region, by another one that covers it
-    std::pair<NodeNumber, crdt::Hlc> last_mark;  // the last of them, covered or not: who sent it, its stamp
+    std::optional<SessionMark> told_elsewhere;   // a silent region's watermark, from a region that covers it
+    std::pair<NodeNumber, crdt::Hlc> last_mark;  // sender and timestamp of the last session watermark
     Instant asked{INT64_MIN / 2};
     crdt::Hlc asked_stamp;
     size_t rotation = 0;
@@ -183,7 +183,7 @@ class Streams final : private MessageHandler {
   void on(const Holds& m) override;
   void on(const Shipped& m) override;
 
-  // Both create the stream if it does not exist. The second one also records `from` as its sender.
+  // Both create the stream if it does not exist. open_receiving() also records `from` as its sender.
   Sending& open_sending(PartitionId partition, RegionId region);
   Receiving& open_receiving(PartitionId partition, NodeNumber from);
   bool relay_elsewhere(PartitionId partition);
@@ -211,7 +211,7 @@ class Streams final : private MessageHandler {
   void hurry();
   bool at_rest(PartitionId partition, RegionId region) const;
   void open(PartitionId partition, RegionId region, Sending& sending);
-  // The streams of a partition to different regions mostly stand at the same place: one message for all.
+  // A partition's streams to different regions are usually at the same position, and share one encoded batch.
   struct Encoded {
     std::vector<uint64_t> sequences;
     Bytes batch;
@@ -248,31 +248,31 @@ class Streams final : private MessageHandler {
   Port& port_;
   BacklogSyncs syncs_;
   Now now_;
-  NodeNumber from_{};  // of the message that is being handled
+  NodeNumber from_{};  // the sender of the message that is being handled
   BytesView message_;
   Instant next_tick_, next_look_, next_batch_, next_sweep_;
   uint32_t sweeps_ = 0;
-  std::set<PartitionId> fresh_;  // updates of this region were committed, and have not left
-  std::vector<Key> awake_;       // something is under way
-  std::vector<Key> acks_;        // acknowledgements are due
-  std::set<Key> restless_;       // looked at with the next sweep
-  std::set<PartitionId> known_;  // of sending_ and receiving_
-  std::set<PartitionId>
-      have_due_;  // acknowledgements came: what all regions have is worked out with the next look
-  std::set<PartitionId> unmarked_;  // streams whose marker is due with the next sweep
-  std::set<PartitionId> marking_;   // and those that wait for all to be committed
-  crdt::Hlc marked_;                // of all coordinators here, for sessions
+  std::set<PartitionId> fresh_;  // partitions with committed updates of this region that are not sent yet
+  std::vector<Key> awake_;       // streams with work under way
+  std::vector<Key> acks_;        // streams whose acknowledgement is due
+  std::set<Key> restless_;       // streams that the next sweep checks
+  std::set<PartitionId> known_;  // the partitions of sending_ and receiving_
+  // These partitions have received Acks. The next look() works out which updates all regions have.
+  std::set<PartitionId> have_due_;
+  std::set<PartitionId> unmarked_;  // partitions whose watermark is due with the next sweep
+  std::set<PartitionId> marking_;   // partitions whose watermark waits until all updates are committed
+  crdt::Hlc marked_;                // the timestamp of the latest round of session watermarks
   Instant sessions_until_{INT64_MIN / 2}, next_session_marks_{INT64_MIN / 2};
-  std::map<PartitionId, SessionMark> session_marks_;  // the last one of each partition
+  std::map<PartitionId, SessionMark> session_marks_;  // the last session watermark of each partition
   Backlog backlog_;
-  std::deque<Key> dropped_;  // they wait until there is room for them, in turn
-  size_t invited_ = 0;       // since the last tick, and not heard of yet
-  std::set<Key> missing_;    // invited, and what was dropped may not be there yet
-  std::set<Key> uncovered_;  // session markers wait for what they name
+  std::deque<Key> dropped_;  // streams that dropped updates, and wait in turn for room
+  size_t invited_ = 0;       // streams that were invited since the last tick, and have sent nothing yet
+  std::set<Key> missing_;    // invited streams whose dropped updates may still be missing
+  std::set<Key> uncovered_;  // streams whose session watermarks are not covered yet
   SilentRegions silent_;
   Shipments shipments_;
   std::map<RegionId, Bytes> shipped_;  // the encoded message for each region, as of the last sweep
-  std::vector<uint32_t> shipped_to_;   // by node number: the sweep whose message the node has got
+  std::vector<uint32_t> shipped_to_;   // by node number: the sweep whose message the node has received
   std::map<Key, Sending> sending_;
   struct Losses {
     uint64_t streams = 0, stalls = 0, exchanges = 0;
