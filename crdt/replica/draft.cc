@@ -4,7 +4,8 @@
 #include <utility>
 
 #include "crdt/deltas/delta_codec.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/expiry.h"
+#include "crdt/replica/key_state.h"
 
 namespace atolldb::crdt {
 
@@ -29,23 +30,10 @@ void Draft::begin() {
   writes_ = 0;
   Rows& rows = *this;
   data_ = std::make_unique<Replica>(replica_.partition_, replica_.placement_, rows, 0);
-  data_->clock_ = replica_.clock_;
+  data_->copy_for_key(replica_, stored_.prefix());
   data_->ahead_ = replica_.ahead_;
-  data_->ahead_unknown_ = replica_.ahead_unknown_;
-  data_->pull_ = replica_.pull_;
-  data_->dated_ = replica_.dated_;
-  data_->keeps_expired_ = replica_.keeps_expired_;
   data_->counts_.lay_over(replica_);
   data_->sort_indexes_.lay_over(replica_.sort_indexes_);
-  data_->set_time(replica_.time());
-  const Bytes& prefix = stored_.prefix();
-  const auto& waiting = replica_.waiting_.rows();
-  for (auto at = waiting.lower_bound(prefix); at != waiting.end() && at->first.starts_with(prefix); ++at)
-    data_->waiting_.wait(at->first, at->second);
-  if (const Sweep* sweep = replica_.sweep_of(prefix)) {
-    data_->sweeps_.emplace(prefix, *sweep);
-    data_->live_names_ = sweep->live ? sweep->live->size() : 0;
-  }
 }
 
 // -- rows
@@ -177,8 +165,8 @@ void Draft::replace(const Delta& delta) {
     insert_sorted(find_part(again, string_row())->live,
                   {.dot = dot_, .hlc = value->hlc, .value = value->value});
   data_->remember(std::move(key));
-  if (delta.parts.front().name.tag != RowTag::header) data_->spare_expired(again);  // as it did for `delta`
-  data_->date(again, value != nullptr ? value->until_ms : kNever, false);
+  if (delta.parts.front().name.tag != RowTag::header) spare_expired(*data_, again);  // as it did for `delta`
+  date(*data_, again, value != nullptr ? value->until_ms : kNever, false);
   apply(again);
 }
 

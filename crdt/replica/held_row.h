@@ -5,6 +5,7 @@
 #include <optional>
 
 #include "crdt/rows/row.h"
+#include "crdt/rows/rows.h"
 
 namespace atolldb::crdt {
 
@@ -24,5 +25,11 @@ struct HeldRow {
 
 // Decodes a stored row. Without `to_write`, only `name`, `row` and `present` are set.
 HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write);
+
+// Returns an empty row if the row is not stored.
+Row stored_row(Rows& rows, BytesView prefix, const RowName& name);
+
+// Tells `rows` what a row is about to become, if the row is an item.
+void note_item(Rows& rows, BytesView prefix, const RowName& name, bool was_stored, const Row& row);
 
 }  // namespace atolldb::crdt

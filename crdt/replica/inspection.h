@@ -10,11 +10,14 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/ids.h"
+#include "crdt/base/key.h"
 #include "crdt/causality/dot_set.h"
 #include "crdt/causality/hlc.h"
 #include "crdt/rows/row.h"
 
 namespace atolldb::crdt {
+
+class Replica;
 
 struct Sibling {
   Dot dot;
@@ -60,5 +63,9 @@ struct Inspection {
   std::vector<std::pair<Dot, uint64_t>> timers;  // the dot and the expiry time of each
   DotSet context;                                // the union of the retained contexts of the key's rows
 };
+
+// Lists at most `items_max` items of each collection.
+Inspection inspect(const Replica& replica, KeyView key, size_t items_max,
+                   const InspectionBudget& budget = {});
 
 }  // namespace atolldb::crdt

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "crdt/encoding/wire.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
 
@@ -48,10 +48,11 @@ void ItemCounts::Count::add(const Row& row) {
 // -- reading
 
 std::optional<uint64_t> ItemCounts::count(const Replica& replica, BytesView prefix, RowTag tag) {
-  if (replica.dated_ && replica.lifetimes(prefix).items_ended_at() != 0) {
+  if (replica.dated() && replica.read_time().lifetimes(replica, prefix).items_ended_at() != 0) {
     const std::shared_ptr<NewLife> life = new_life(replica, prefix, tag);
-    if (life == nullptr || !life->is_exact(replica.lifetimes(prefix))) return std::nullopt;
-    replica.time_.passed = std::max(replica.time_.passed, life->from_ms());
+    if (life == nullptr || !life->is_exact(replica.read_time().lifetimes(replica, prefix)))
+      return std::nullopt;
+    replica.read_time().note_passed(life->from_ms());
     return life->size();
   }
   const Bytes collection = tag_begin(prefix, tag);
@@ -61,10 +62,11 @@ std::optional<uint64_t> ItemCounts::count(const Replica& replica, BytesView pref
 }
 
 std::shared_ptr<NewLife> ItemCounts::new_life(const Replica& replica, BytesView prefix, RowTag tag) {
-  if (!replica.dated_ || replica.sweep_of(prefix) != nullptr) return nullptr;
+  if (!replica.dated() || replica.sweeps().find(prefix) != nullptr) return nullptr;
   const Bytes collection = tag_begin(prefix, tag);
   if (base_ != nullptr) return drafted_life(collection);
-  const uint64_t ended_ms = counts_.contains(collection) ? replica.lifetimes(prefix).items_ended_at() : 0;
+  const uint64_t ended_ms =
+      counts_.contains(collection) ? replica.read_time().lifetimes(replica, prefix).items_ended_at() : 0;
   if (ended_ms == 0) return nullptr;
   if (auto life = lives_.find(collection); life && life->from_ms() >= ended_ms) return life;
 
@@ -75,7 +77,7 @@ std::shared_ptr<NewLife> ItemCounts::new_life(const Replica& replica, BytesView 
   const auto visit = [&](BytesView key, BytesView bytes) {
     return lives_.note_row(collection, name_in(key).id, stored_item(nullptr, key, bytes));
   };
-  if (!is_empty) replica.rows_.walk_live(prefix, collection, tag_end(prefix, tag), std::cref(visit));
+  if (!is_empty) replica.rows().walk_live(prefix, collection, tag_end(prefix, tag), std::cref(visit));
   return lives_.find(collection);
 }
 
@@ -83,7 +85,7 @@ std::shared_ptr<NewLife> ItemCounts::new_life(const Replica& replica, BytesView 
 std::shared_ptr<NewLife> ItemCounts::drafted_life(BytesView collection) {
   std::shared_ptr<NewLife> life = lives_.find(collection);
   if (life != nullptr || counts_.contains(collection)) return life;
-  if (auto stored = base_->counts_.new_life(*base_, prefix_of(collection), tag_of(collection)))
+  if (auto stored = base_->counts().new_life(*base_, prefix_of(collection), tag_of(collection)))
     lives_.put(collection, std::make_shared<NewLife>(std::move(stored)));
   return lives_.find(collection);
 }
@@ -91,13 +93,13 @@ std::shared_ptr<NewLife> ItemCounts::drafted_life(BytesView collection) {
 bool ItemCounts::have_expired(const Replica& replica, BytesView prefix, RowTag tag) {
   const Bytes collection = tag_begin(prefix, tag);
   const auto stored =
-      base_ != nullptr ? base_->counts_.writes_of(*base_, collection) : writes_of(replica, collection);
-  const Lifetimes& of_key = replica.lifetimes(prefix);
+      base_ != nullptr ? base_->counts().writes_of(*base_, collection) : writes_of(replica, collection);
+  const Lifetimes& of_key = replica.read_time().lifetimes(replica, prefix);
   return of_key.have_expired(*stored) && of_key.have_expired(drafted_);
 }
 
 bool ItemCounts::may_outlive(BytesView prefix, RowTag tag, const Timer& timer) const {
-  if (base_ != nullptr) return drafted_.may_outlive(timer) || base_->counts_.may_outlive(prefix, tag, timer);
+  if (base_ != nullptr) return drafted_.may_outlive(timer) || base_->counts().may_outlive(prefix, tag, timer);
   const auto at = counts_.find(tag_begin(prefix, tag));
   if (at == counts_.end() || at->second.stage != Stage::complete) return true;
   return at->second.writes == nullptr || at->second.writes->may_outlive(timer);
@@ -128,7 +130,7 @@ ItemCounts::Count ItemCounts::complete_count(const Replica& replica, BytesView c
     count = {.writes = count.writes};
   }
   if (count.stage == Stage::relative) {
-    const Count stored = base_->counts_.complete_count(*base_, collection);
+    const Count stored = base_->counts().complete_count(*base_, collection);
     count = {Stage::complete, count.items + stored.items,
              std::min(count.first_deadline, stored.first_deadline)};
   } else {
@@ -147,8 +149,8 @@ ItemCounts::Count ItemCounts::complete_count(const Replica& replica, BytesView c
 // All timers of the items are in force, so an item lives if one that was written under an earlier deadline
 // does.
 bool ItemCounts::none_has_expired(const Replica& replica, BytesView collection, const Count& count) {
-  if (!replica.dated_ || count.items == 0) return true;
-  const Lifetimes& of_key = replica.lifetimes(prefix_of(collection));
+  if (!replica.dated() || count.items == 0) return true;
+  const Lifetimes& of_key = replica.read_time().lifetimes(replica, prefix_of(collection));
   if (!of_key.has_passed(count.first_deadline)) return true;
   const Live earliest{.dot = {{}, 1}, .until_ms = count.first_deadline};
   return !of_key.has_passed(of_key.expiry_of(tag_of(collection), {}, earliest).until_ms);
@@ -157,7 +159,7 @@ bool ItemCounts::none_has_expired(const Replica& replica, BytesView collection, 
 // Moves the cursor on by about `rows_max` rows, and returns the work done.
 size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& count, size_t rows_max) {
   const BytesView prefix = prefix_of(collection);
-  const Sweep* sweep = replica.sweep_of(prefix);
+  const Sweep* sweep = replica.sweeps().find(prefix);
   const Bytes from = count.cursor.empty() ? Bytes(collection) : count.cursor + '\0';
   size_t work = 0;
   bool stopped = false;
@@ -179,10 +181,10 @@ size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& 
     for (const RowName& name : *sweep->live) {
       const Bytes key = row_key(prefix, name);
       if (key < from || name.tag != tag_of(collection)) continue;
-      if (replica.rows_.get(key, bytes) && !visit(key, bytes)) break;
+      if (replica.rows().get(key, bytes) && !visit(key, bytes)) break;
     }
   } else {
-    replica.rows_.walk_live(prefix, from, tag_end(prefix, tag_of(collection)), std::cref(visit));
+    replica.rows().walk_live(prefix, from, tag_end(prefix, tag_of(collection)), std::cref(visit));
   }
   if (stopped) return work;
   count.stage = Stage::complete;
@@ -194,7 +196,7 @@ size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& 
 
 void ItemCounts::note_change(const Replica& replica, const Change& change) {
   const BytesView collection = collection_of(change.row_key);
-  if (base_ != nullptr && replica.dated_) {
+  if (base_ != nullptr && replica.dated()) {
     drafted_.add(change.row);
     drafted_life(collection);
   }
@@ -213,9 +215,9 @@ void ItemCounts::note_change(const Replica& replica, const Change& change) {
   if (count.writes) count.writes->add(change.row);
   if (change.first_deadline_before != kNever && change.first_deadline_before <= count.first_deadline)
     count.deadline_may_be_later = true;
-  if (const Sweep* sweep = replica.sweep_of(prefix_of(collection))) {
+  if (const Sweep* sweep = replica.sweeps().find(prefix_of(collection))) {
     Bytes before;
-    if (change.held_live_dot && replica.rows_.get(change.row_key, before))
+    if (change.held_live_dot && replica.rows().get(change.row_key, before))
       count.items -= stored_item(sweep, change.row_key, before).live.empty() ? 0 : 1;
     count.add(without_cleared(sweep, tag_of(collection), change.row));
   } else {
@@ -233,8 +235,8 @@ void ItemCounts::note_clear(BytesView prefix) {
 }
 
 void ItemCounts::restart_leaf(const Replica& replica, uint32_t leaf) {
-  for (auto at = counts_.lower_bound(leaf_begin(replica.placement_, replica.partition_, leaf));
-       at != counts_.end() && replica.placement_.leaf_of(hash_in(at->first)) == leaf; ++at)
+  for (auto at = counts_.lower_bound(replica.digests().begin_of(leaf));
+       at != counts_.end() && replica.digests().leaf_at(at->first) == leaf; ++at)
     restart(at->first);
 }
 
@@ -307,8 +309,8 @@ size_t ItemCounts::survey(const Replica& replica, size_t rows_max) {
     }
     return !survey_from_.has_value();
   };
-  replica.rows_.walk(std::max(*from, partition_begin(replica.partition_)), partition_end(replica.partition_),
-                     std::cref(visit));
+  replica.rows().walk(std::max(*from, partition_begin(replica.partition())),
+                      partition_end(replica.partition()), std::cref(visit));
   return work;
 }
 
@@ -344,7 +346,7 @@ Status ItemCounts::restore(const Replica& replica, BytesView bytes) {
   if (fields % kCountFields != 0) reader.fail("a count has 5 fields");
   for (size_t i = 0; i < fields && reader.ok(); i += kCountFields) {
     const BytesView collection = reader.bin();
-    if (!is_collection_of(replica.partition_, collection)) reader.fail("a count of no collection here");
+    if (!is_collection_of(replica.partition(), collection)) reader.fail("a count of no collection here");
     const Count count{reader.boolean() ? Stage::complete : Stage::counting,
                       static_cast<int64_t>(reader.uint(INT64_MAX)), reader.uint(), reader.boolean()};
     if (count.stage == Stage::complete)

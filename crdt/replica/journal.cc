@@ -1,8 +1,32 @@
 #include "crdt/replica/journal.h"
 
+#include <algorithm>
+
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
+
+namespace {
+// An update that writes this much has the records of its key counted at once.
+constexpr size_t kManyRecords = 32, kManyBytes = 64u << 10, kLargeValue = 1u << 20;
+constexpr size_t kGoneAtOnceMax = 1000;  // An oversized journal of an older version shrinks in steps.
+
+// Chooses one update in 32, whichever other updates its actor makes in between.
+bool counts_now(const Dot& dot) { return dot.counter * 0x9e3779b97f4a7c15u >> 59 == 0; }
+
+struct BoundedRecord {
+  Hlc hlc;  // Only the values of strings have a timestamp.
+  Dot loser;
+  size_t bytes = 0;
+  RowName name;
+};
+// Records without a timestamp are in their true order only if they are from one node.
+bool is_newer(const BoundedRecord& a, const BoundedRecord& b) {
+  if (a.hlc != b.hlc) return a.hlc > b.hlc;
+  return std::pair(a.loser.actor.start, a.loser.counter) > std::pair(b.loser.actor.start, b.loser.counter);
+}
+}  // namespace
 
 Part journal_part(const Dot& dot, const JournalRecord& record) {
   Part part;
@@ -87,6 +111,61 @@ Delta superseded(const Delta& delta) {
     if (type_of(part.name.tag) != Type::none) data_type(part.name.tag).journal_superseded(part, out.parts);
   sort_parts(out.parts);
   return out;
+}
+
+Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::vector<RowName>& records,
+                                const Dot& dot) {
+  if (Status checked = check_key(key); !checked) return checked.error();
+  const KeyRows rows(replica, key);
+  Mutation out;
+  Delta delta = rows.begin_delta(dot);
+  remove_records(rows, records, delta);
+  out.count = static_cast<int64_t>(delta.parts.size());
+  if (out.count == 0) return out;
+  sort_parts(delta.parts);
+  out.delta = std::move(delta);
+  return out;
+}
+
+// A hot key that two regions write to would otherwise keep a record of every second write.
+size_t bound_journal(const Replica& replica, Delta& delta) {
+  size_t records = 0, bytes = 0, written = 0;
+  for (const Part& part : delta.parts) {
+    for (const Live& l : part.live) written += l.value.size();
+    if (part.name.tag == RowTag::journal && !part.live.empty()) ++records, bytes += part.subject.size();
+  }
+  // Large values have to fit a frame of a sync together with their records.
+  const bool much = records >= kManyRecords || bytes >= kManyBytes || written >= kLargeValue;
+  if (!much && (records == 0 || !counts_now(delta.dot()))) return 0;
+  const KeyRows key(replica, delta.key);
+  std::vector<BoundedRecord> stamped, others;
+  const auto visit = [&](BytesView row_key, BytesView row_bytes) {
+    const RowName name = parse_row_key(row_key)->name;
+    const auto by_name = [](const Part& part, const RowName& other) { return part.name < other; };
+    const auto same = std::lower_bound(delta.parts.begin(), delta.parts.end(), name, by_name);
+    const Row row = decode_stored(name, row_bytes);
+    if (row.live.empty() || (same != delta.parts.end() && same->name == name)) return true;
+    const JournalRecord record = stored_record(row);
+    (record.hlc == Hlc{} ? others : stamped).push_back({record.hlc, record.loser, row_bytes.size(), name});
+    ++records, bytes += row_bytes.size();
+    return true;
+  };
+  key.walk_stored(RowTag::journal, std::cref(visit));
+  std::sort(stamped.begin(), stamped.end(), is_newer);
+  std::sort(others.begin(), others.end(), is_newer);
+  size_t gone = 0;
+  while ((records > kJournalRecordsMax || bytes > kJournalBytesMax) && gone < kGoneAtOnceMax &&
+         stamped.size() + others.size() > 0) {
+    std::vector<BoundedRecord>& more = stamped.size() >= others.size() ? stamped : others;
+    const BoundedRecord& oldest = more.back();
+    if (const auto row = key.get(oldest.name)) delta.parts.push_back(key.seen_part(oldest.name, *row));
+    --records, bytes -= oldest.bytes;
+    more.pop_back();
+    ++gone;
+  }
+  if (gone > 0 && delta.contexts.empty()) delta.contexts.push_back(replica.clock());
+  if (gone > 0) sort_parts(delta.parts);
+  return gone;
 }
 
 }  // namespace atolldb::crdt

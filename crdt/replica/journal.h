@@ -6,6 +6,7 @@
 
 #include "crdt/deltas/conflict.h"
 #include "crdt/replica/key_rows.h"
+#include "crdt/replica/mutation.h"
 
 namespace atolldb::crdt {
 
@@ -29,5 +30,14 @@ Conflict lost_conflict(JournalRecord&& record, const std::vector<Live>& live);
 
 // Appends the parts that remove those of the records that exist.
 void remove_records(const KeyRows& key, const std::vector<RowName>& records, Delta& delta);
+
+// This mutator removes the records on every replica that its update reaches.
+Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::vector<RowName>& records,
+                                const Dot& dot);
+
+// Extends a mutator's delta by the removal of the oldest records, if it leaves its key with more than
+// kJournalRecordsMax records or kJournalBytesMax. Returns how many it removes. Records are counted only now
+// and then, so a key may have some dozens more.
+size_t bound_journal(const Replica& replica, Delta& delta);
 
 }  // namespace atolldb::crdt

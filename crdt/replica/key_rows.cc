@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
 
@@ -14,7 +14,7 @@ KeyRows::KeyRows(const Replica& replica, KeyView key)
 
 std::optional<Row> KeyRows::get(const RowName& row_name) const {
   Bytes bytes;
-  if (!replica_.rows_.get(row_key(prefix_, row_name), bytes)) return std::nullopt;
+  if (!replica_.rows().get(row_key(prefix_, row_name), bytes)) return std::nullopt;
   Row row = decode_stored(row_name, bytes);
   strip(row_name, row);
   return row;
@@ -24,13 +24,13 @@ template <bool kBack>
 void KeyRows::walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit) const {
   Bytes begin = tag_begin(prefix_, tag);
   if (!after.empty()) begin.append(after).push_back('\0');
-  Rows& rows = replica_.rows_;
-  const bool dated = replica_.dated_;
+  Rows& rows = replica_.rows();
+  const bool dated = replica_.dated();
   const Bytes end = tag_end(prefix_, tag);
   const auto walk_live = [&](const Rows::Visitor& each) {
     kBack ? rows.walk_live_back(prefix_, begin, end, each) : rows.walk_live(prefix_, begin, end, each);
   };
-  const Sweep* sweep = replica_.sweep_of(prefix_);
+  const Sweep* sweep = replica_.sweeps().find(prefix_);
   if (sweep == nullptr && !dated) return walk_live(visit);
   const bool plain = sweep == nullptr && !lifetimes().of_items();
   const auto visit_counting = [&](BytesView key, BytesView bytes) {
@@ -52,9 +52,9 @@ void KeyRows::walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit
     return;
   }
   if (const uint64_t ended_ms = dated ? lifetimes().items_ended_at() : 0; ended_ms != 0) {
-    const std::shared_ptr<NewLife> life = replica_.counts_.new_life(replica_, prefix_, tag);
+    const std::shared_ptr<NewLife> life = replica_.counts().new_life(replica_, prefix_, tag);
     if (life != nullptr && life->lists_all(lifetimes())) {
-      replica_.time_.passed = std::max(replica_.time_.passed, ended_ms);
+      replica_.read_time().note_passed(ended_ms);
       return kBack ? life->walk_ids_back(std::cref(visit_listed))
                    : life->walk_ids(after, std::cref(visit_listed));
     }
@@ -78,7 +78,7 @@ bool KeyRows::has_items(RowTag tag) const {
 }
 
 uint64_t KeyRows::count_items(RowTag tag) const {
-  if (const std::optional<uint64_t> known = replica_.counts_.count(replica_, prefix_, tag)) return *known;
+  if (const std::optional<uint64_t> known = replica_.counts().count(replica_, prefix_, tag)) return *known;
   uint64_t count = 0;
   const auto visit = [&](BytesView, BytesView bytes) {
     if (holds_live(bytes)) ++count;
@@ -90,13 +90,13 @@ uint64_t KeyRows::count_items(RowTag tag) const {
 
 // The count is kept apart from the index, so comparing the two reveals rows or nodes that were lost.
 std::optional<KeyRows::SortIndex> KeyRows::sort_index(RowTag tag) const {
-  SortTree tree = SortIndexes::tree_of(replica_.rows_, prefix_, tag);
+  SortTree tree = SortIndexes::tree_of(replica_.rows(), prefix_, tag);
   if (canary(Canary::index_shows_removed)) return SortIndex{tree, tree.size().value_or(0)};
-  if (replica_.sweep_of(prefix_) != nullptr) return std::nullopt;
-  const std::optional<uint64_t> count = replica_.counts_.count(replica_, prefix_, tag);
+  if (replica_.sweeps().find(prefix_) != nullptr) return std::nullopt;
+  const std::optional<uint64_t> count = replica_.counts().count(replica_, prefix_, tag);
   if (!count) return std::nullopt;
-  if (replica_.dated_ && lifetimes().items_ended_at() != 0) {
-    const std::shared_ptr<NewLife> life = replica_.counts_.new_life(replica_, prefix_, tag);
+  if (replica_.dated() && lifetimes().items_ended_at() != 0) {
+    const std::shared_ptr<NewLife> life = replica_.counts().new_life(replica_, prefix_, tag);
     return SortIndex{life->order(), *count, life};
   }
   if (tree.size() == count) return SortIndex{std::move(tree), *count};
@@ -114,30 +114,30 @@ Status check_position(Type type, BytesView after) {
 
 // -- Rows as they are stored
 
-Row KeyRows::stored(const RowName& row_name) const { return replica_.stored(prefix_, row_name); }
+Row KeyRows::stored(const RowName& row_name) const { return stored_row(replica_.rows(), prefix_, row_name); }
 
 void KeyRows::walk_stored(RowTag tag, const Rows::Visitor& visit) const {
   const Bytes begin = tag_begin(prefix_, tag), end = tag_end(prefix_, tag);
   if (is_item(tag))
-    replica_.rows_.walk_live(prefix_, begin, end, visit);
+    replica_.rows().walk_live(prefix_, begin, end, visit);
   else
-    replica_.rows_.walk(begin, end, visit);
+    replica_.rows().walk(begin, end, visit);
 }
 
 bool KeyRows::strip(const RowName& row_name, Row& row) const {
-  return replica_.strip(prefix_, row_name, row);
+  return replica_.read_time().strip(replica_, prefix_, row_name, row);
 }
 
 bool KeyRows::has_items_at_any_time(RowTag tag) const {
-  const Replica::AnyTime any(replica_);
+  const ReadTime::Rewound any(replica_.read_time());
   return has_items(tag);
 }
 
-const Lifetimes& KeyRows::lifetimes() const { return replica_.lifetimes(prefix_); }
+const Lifetimes& KeyRows::lifetimes() const { return replica_.read_time().lifetimes(replica_, prefix_); }
 
 // -- Building deltas
 
-const DotSet& KeyRows::clock() const { return replica_.clock_; }
+const DotSet& KeyRows::clock() const { return replica_.clock(); }
 
 Delta KeyRows::begin_delta(const Dot& dot) const {
   Delta delta;

@@ -22,6 +22,7 @@ class KeyRows {
   // Both arguments outlive the object. Requires: check_key() accepts the key, which is of this partition.
   KeyRows(const Replica& replica, KeyView key);
 
+  const Replica& replica() const { return replica_; }
   KeyView name() const { return name_; }
   // The common prefix of this key's row keys.
   const Bytes& prefix() const { return prefix_; }

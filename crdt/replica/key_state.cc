@@ -6,20 +6,30 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/data_type.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
 
 namespace {
+
 constexpr size_t kItemsSearchedForTtl = 16;
+
+// Visits the rows of the range that retain a context.
+void walk_waiting(Rows& rows, const WaitingRows& waiting, const Bytes& begin, const Bytes& end,
+                  const Rows::Visitor& visit) {
+  Bytes bytes;
+  for (auto row = waiting.rows().lower_bound(begin); row != waiting.rows().end() && row->first < end; ++row)
+    if (rows.get(row->first, bytes) && !visit(row->first, bytes)) return;
+}
+
 }  // namespace
 
 // The walk ends at the first item. A key may have any number of journal rows, so a second walk steps over
 // them.
 KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRows(replica, key) {
   ensure(!replica.is_half_merged(key), "a key is read when it is whole");
-  const bool sweeping = replica.sweep_of(prefix_) != nullptr;
-  const bool stored_may_differ = sweeping || replica.dated_;
+  const bool sweeping = replica.sweeps().find(prefix_) != nullptr;
+  const bool stored_may_differ = sweeping || replica.dated();
   bool at_journal = false;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const std::optional<RowKeyParts> parts = parse_row_key(row_key);
@@ -45,16 +55,16 @@ KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRo
       totals_.push_back(std::move(held));
     return true;
   };
-  replica.rows_.walk(prefix_, key_end(prefix_), std::cref(visit));
+  replica.rows().walk(prefix_, key_end(prefix_), std::cref(visit));
   if (at_journal && !sweeping)
-    replica.rows_.walk(tag_end(prefix_, RowTag::journal), key_end(prefix_), std::cref(visit));
-  if (replica.dated_) apply_time();
+    replica.rows().walk(tag_end(prefix_, RowTag::journal), key_end(prefix_), std::cref(visit));
+  if (replica.dated()) apply_time();
   has_item_rows_ = has_item_rows_ || sweeping;
   if (has_item_rows_ && first_collection_ == nullptr) find_first_collection();
 }
 
 void KeyState::apply_time() {
-  replica_.enter_key(prefix_, string_.row);
+  replica_.read_time().enter_key(replica_, prefix_, string_.row);
   const auto strip_held = [&](HeldRow& held) {
     const size_t before = held.row.live.size();
     if (strip(held.name, held.row)) altered_ = true;
@@ -76,7 +86,7 @@ void KeyState::find_first_collection() {
 
 // A collection expires with its last item.
 uint64_t KeyState::deadline() const {
-  if (!replica_.dated_) return kNever;
+  if (!replica_.dated()) return kNever;
   if (has_value()) return value_type().deadline(*this);
   if (first_collection_ == nullptr) return kNever;
   const CollectionType& items = collection_type(first_collection_->tag);
@@ -150,7 +160,8 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
   };
   std::array<Clearing, kCollections.size()> all{};
   std::ranges::transform(kCollections, all.begin(), [&](const Collection& collection) {
-    return Clearing{&collection, &collection_type(collection.tag), hides(collection) || replica_.any_ahead()};
+    return Clearing{&collection, &collection_type(collection.tag),
+                    hides(collection) || replica_.ahead_.any(clock())};
   });
   const auto clear_row = [&](const Clearing& clearing, BytesView row_key, BytesView bytes) {
     if (!clearing.in_full && clearing.type->is_plain(bytes)) return true;
@@ -165,7 +176,7 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
     return true;
   };
 
-  Rows& rows = replica_.rows_;
+  Rows& rows = replica_.rows();
   const std::optional<Rows::SinceClear> since = rows.since_clear(prefix_, dot.actor);
   const bool follows_clear = since && clock().contains(since->clear);
   if (follows_clear) delta.after.insert(since->clear);
@@ -179,14 +190,14 @@ void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const
         if (const Bytes key = row_key(prefix_, item); rows.get(key, bytes)) visit(key, bytes);
       }
     } else if (const auto* named =
-                   clearing.in_full ? nullptr : replica_.named_.find(tag_begin(prefix_, tag))) {
+                   clearing.in_full ? nullptr : replica_.named_items().find(tag_begin(prefix_, tag))) {
       Bytes bytes;
       for (const RowId& id : *named)
         if (const Bytes key = row_key(prefix_, {tag, id}); rows.get(key, bytes)) visit(key, bytes);
     } else if (clearing.in_full || clearing.collection->has_values) {
       rows.walk(tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit));
     } else {
-      replica_.walk_waiting(tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit));
+      walk_waiting(rows, replica_.waiting_, tag_begin(prefix_, tag), tag_end(prefix_, tag), std::cref(visit));
     }
   }
 }

@@ -179,16 +179,9 @@ KeySnapshot::KeySnapshot(const Replica& replica, KeyView key)
       index_(index_place(prefix_)),
       data_(replica.partition_, replica.placement_, *this) {
   ensure(!replica.is_half_merged(key), "a snapshot is taken of a whole key");
-  data_.clock_ = replica.clock_;
-  data_.pull_ = replica.pull_;
+  data_.copy_for_key(replica, prefix_);
   data_.retired_ = replica.retired_;
-  data_.dated_ = replica.dated_;
-  data_.set_time(replica.time());
   ensure(data_.counts_.restore(data_, replica.counts_.encode()).has_value(), "counts can be copied");
-  const auto& waiting = replica.waiting_.rows();
-  for (auto at = waiting.lower_bound(prefix_); at != waiting.end() && at->first.starts_with(prefix_); ++at)
-    data_.waiting_.wait(at->first, at->second);
-  if (const Sweep* sweep = replica.sweep_of(prefix_)) data_.sweeps_.emplace(prefix_, *sweep);
 }
 
 void KeySnapshot::preserve(BytesView row_key) {

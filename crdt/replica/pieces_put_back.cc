@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/deltas/context_codec.h"
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/replica/piece_type.h"
 #include "crdt/replica/pieces.h"
 #include "crdt/rows/list_ids.h"
@@ -189,9 +190,9 @@ class PutBackUpdate {
     else if (!key_.string().live.empty())
       until_ms = find(find_part(delta, string_row())->live, dot_)->until_ms;
     if (!replica_.dated() && until_ms_ == kNever && until_ms.value_or(kNever) == kNever) return;
-    replica_.date(delta, until_ms, type_ == Type::string && !begins);
+    date(replica_, delta, until_ms, type_ == Type::string && !begins);
     // Without a timer, each later write would have to look at all items to find the collection's expiry time.
-    if (begins && type_ != Type::string && until_ms_ != kNever) replica_.add_timer(delta, until_ms_, hlc_);
+    if (begins && type_ != Type::string && until_ms_ != kNever) add_timer(replica_, delta, until_ms_, hlc_);
   }
 
   Replica& replica_;

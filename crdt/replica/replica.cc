@@ -1,55 +1,19 @@
 #include "crdt/replica/replica.h"
 
-#include <cstring>
+#include <algorithm>
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/key_state.h"
 
 namespace atolldb::crdt {
 
 namespace {
 
-// Version, clock, leaves, waiting rows; of 2 the exchange that is received; of 3, which is written where
-// there is something to say, the clears that are under way and what is ahead of the clock.
+// The state holds its version, the version vector, the leaves and the waiting rows. Version 2 adds the
+// running pull. Version 3 adds the sweeps and the dots that are ahead, and is written only if there are any.
 constexpr uint64_t kStateVersionOldest = 1, kStateVersionPlain = 2, kStateVersion = 3;
 constexpr size_t kStateFields[] = {0, 4, 5, 7};
-constexpr size_t kSweepFields = 4;  // prefix, what is cleared, cursor, once more
-constexpr size_t kDigestBytes = 16;
-
-// A checkpoint writes 65,536 digests in one event, so each is appended in one piece, as a MessagePack bin.
-void write_digest(Writer& writer, const Digest& digest) {
-  const uint64_t halves[] = {__builtin_bswap64(digest.high), __builtin_bswap64(digest.low)};
-  char packed[2 + kDigestBytes] = {'\xc4', kDigestBytes};
-  std::memcpy(packed + 2, halves, kDigestBytes);
-  writer.raw({packed, sizeof packed});
-}
-
-Digest read_digest(Reader& reader) {
-  const BytesView packed = reader.bin();
-  Digest out;
-  if (packed.size() != kDigestBytes) {
-    reader.fail("a digest has 16 bytes");
-    return out;
-  }
-  for (size_t i = 0; i < 8; ++i) {
-    out.high = out.high << 8 | static_cast<uint8_t>(packed[i]);
-    out.low = out.low << 8 | static_cast<uint8_t>(packed[8 + i]);
-  }
-  return out;
-}
-
-void read_leaves(Reader& reader, std::vector<Digest>& leaves) {
-  const size_t fields = reader.array();
-  if (fields % 2 != 0) reader.fail("a leaf has two fields");
-  for (size_t i = 0, next = 0; i < fields && reader.ok(); i += 2) {
-    const uint64_t leaf = reader.uint(kTreeLeaves - 1);
-    if (leaf < next) reader.fail("leaves out of order");
-    leaves[leaf] = read_digest(reader);
-    if (leaves[leaf] == Digest{}) reader.fail("an empty leaf is left out");
-    next = leaf + 1;
-  }
-}
 
 void read_waiting(Reader& reader, PartitionId partition, WaitingRows& waiting) {
   const size_t fields = reader.array();
@@ -71,35 +35,24 @@ Replica::Replica(PartitionId partition, const Placement& placement, Rows& rows, 
     : partition_(partition),
       placement_(placement),
       rows_(rows),
-      leaves_(kTreeLeaves),
-      idle_(kTreeLeaves),
-      cleared_at_once_max_(cleared_at_once_max) {}
+      cleared_at_once_max_(cleared_at_once_max),
+      digests_(partition, placement) {}
 
 Replica::Replica(Replica&&) noexcept = default;
 Replica::~Replica() = default;
 
-Digest Replica::digest() const { return root_; }
-Digest Replica::leaf(uint32_t leaf) const { return leaves_.at(leaf); }
-
 Bytes Replica::encode_state() const {
   Bytes out;
   Writer writer(out);
-  const DotSet ahead = minus(ahead_, clock_);
+  const DotSet ahead = ahead_.dots(clock_);
   const bool plain = ahead.empty() && (sweeps_.empty() || canary(Canary::sweep_not_kept));
   const uint64_t version = plain ? kStateVersionPlain : kStateVersion;
   writer.array(kStateFields[version]);
   writer.uint(version);
   write(writer, clock_);
-  size_t used = 0;
-  for (const Digest& leaf : leaves_) used += leaf == Digest{} ? 0 : 1;
-  constexpr size_t kLeafBytesMax = 4 + kDigestBytes, kRestBytesUsual = 16;
-  out.reserve(out.size() + used * kLeafBytesMax + kRestBytesUsual);
-  writer.array(2 * used);
-  for (uint32_t i = 0; i < kTreeLeaves; ++i) {
-    if (leaves_[i] == Digest{}) continue;
-    writer.uint(i);
-    write_digest(writer, leaves_[i]);
-  }
+  constexpr size_t kLeafBytesMax = 20, kRestBytesUsual = 16;
+  out.reserve(out.size() + digests_.used_leaves() * kLeafBytesMax + kRestBytesUsual);
+  digests_.write(writer);
   writer.array(2 * waiting_.rows().size());
   for (const auto& [key, dot] : waiting_.rows()) {
     writer.bin(key);
@@ -111,44 +64,9 @@ Bytes Replica::encode_state() const {
     writer.bin(pull_->cursor);
   }
   if (plain) return out;
-  writer.array(kSweepFields * sweeps_.size());
-  for (const auto& [prefix, sweep] : sweeps_) {
-    writer.bin(prefix);
-    write(writer, sweep.cleared);
-    writer.bin(sweep.cursor);
-    writer.uint(sweep.again ? 1 : 0);
-  }
+  sweeps_.write(writer);
   write(writer, ahead);
   return out;
-}
-
-Sweeps Replica::read_sweeps(Reader& reader) const {
-  Sweeps out;
-  const size_t fields = reader.array();
-  if (fields % kSweepFields != 0) reader.fail("a clear that is under way has 4 fields");
-  for (size_t i = 0; i < fields && reader.ok(); i += kSweepFields) {
-    Bytes prefix(reader.bin());
-    const Bytes header = row_key(prefix, header_row());
-    const auto parts = parse_row_key(header);
-    if (!parts || parts->prefix != prefix || parts->place.partition != partition_)
-      reader.fail("a clear of another partition");
-    if (!out.empty() && prefix <= out.rbegin()->first) reader.fail("clears out of order");
-    Sweep sweep;
-    sweep.cleared = read_dot_set(reader);
-    sweep.cursor = reader.bin();
-    if (!sweep.cursor.empty() && !sweep.cursor.starts_with(prefix)) reader.fail("a clear of another key");
-    sweep.again = reader.uint(1) == 1;
-    if (reader.ok()) out.emplace(std::move(prefix), std::move(sweep));
-  }
-  return out;
-}
-
-std::optional<Replica::Pull> Replica::read_pull(Reader& reader) {
-  const size_t fields = reader.array();
-  if (fields == 0) return std::nullopt;
-  if (fields != 2) reader.fail("an exchange that runs has 2 fields");
-  DotSet clock = read_dot_set(reader);
-  return Pull{std::move(clock), Bytes(reader.bin())};
 }
 
 Status Replica::restore(BytesView state) {
@@ -160,30 +78,29 @@ Status Replica::restore(BytesView state) {
   if (reader.ok() && fields != kStateFields[version])
     reader.fail("a replica's state has 4, 5 or 7 fields, of version 1, 2 or 3");
   DotSet clock = read_dot_set(reader);
-  std::vector<Digest> leaves(kTreeLeaves);
-  read_leaves(reader, leaves);
+  LeafDigests digests(partition_, placement_);
+  digests.read(reader);
   WaitingRows waiting;
   read_waiting(reader, partition_, waiting);
   std::optional<Pull> pull;
-  if (version > kStateVersionOldest) pull = read_pull(reader);
+  if (const size_t pull_fields = version > kStateVersionOldest ? reader.array() : 0; pull_fields != 0) {
+    if (pull_fields != 2) reader.fail("an exchange that runs has 2 fields");
+    pull = Pull{read_dot_set(reader), Bytes(reader.bin())};
+  }
   Sweeps sweeps;
   DotSet ahead;
   if (version == kStateVersion) {
-    sweeps = read_sweeps(reader);
+    sweeps = Sweeps::read(reader, partition_);
     ahead = read_dot_set(reader);
   }
   if (!reader.done()) return reader.error("replica state");
   reset();
   clock_ = std::move(clock);
-  leaves_ = std::move(leaves);
-  for (const Digest& leaf : leaves_) root_ += leaf;
+  digests_ = std::move(digests);
   waiting_ = std::move(waiting);
   pull_ = std::move(pull);
   sweeps_ = std::move(sweeps);
-  ahead_ = std::move(ahead);
-  if (!ahead_.empty()) ahead_leaves_.set();
-  ahead_unknown_ = pull_ && version != kStateVersion;
-  idle_known_ = false;
+  ahead_ = AheadDots(std::move(ahead), pull_ && version != kStateVersion);
   return ok();
 }
 
@@ -196,27 +113,31 @@ Status Replica::restore_counts(BytesView bytes) {
 
 void Replica::reset() {
   clock_.clear();
-  leaves_.assign(kTreeLeaves, Digest{});
-  root_ = {};
-  idle_.assign(kTreeLeaves, 0);
-  idle_known_ = true;
+  digests_ = LeafDigests(partition_, placement_);
   waiting_.clear();
   retired_.clear();
   stable_floors_.clear();
-  scans_.clear();
-  check_ = {};
+  scans_.end_all();
   pull_.reset();
   remembered_.reset();
-  time_.prefix.clear();
+  time_.forget_key();
   counts_ = {};
   named_ = {};
   sort_indexes_ = {};
   steps_.reset();
-  sweeps_.clear();
-  live_names_ = 0;
-  ahead_.clear();
-  ahead_leaves_.reset();
-  ahead_unknown_ = false;
+  sweeps_ = {};
+  ahead_ = {};
+}
+
+// Gives a new replica the state that it needs to read one key of `base`.
+void Replica::copy_for_key(const Replica& base, const Bytes& prefix) {
+  clock_ = base.clock_;
+  pull_ = base.pull_;
+  sweeps_ = base.sweeps_.of_key(prefix);
+  time_.lay_over(base.time_);
+  const auto& waiting = base.waiting_.rows();
+  for (auto at = waiting.lower_bound(prefix); at != waiting.end() && at->first.starts_with(prefix); ++at)
+    waiting_.wait(at->first, at->second);
 }
 
 Replica::At Replica::locate(KeyView key) const {
@@ -224,18 +145,81 @@ Replica::At Replica::locate(KeyView key) const {
   return {key, key_prefix(place, key), placement_.leaf_of(place.hash)};
 }
 
-// A row that is not stored is empty.
-Row Replica::stored(BytesView prefix, const RowName& name) const {
-  Bytes bytes;
-  return rows_.get(row_key(prefix, name), bytes) ? decode_stored(name, bytes) : Row{};
+// -- Keys, whatever their type
+
+Type Replica::type(KeyView key) const {
+  if (!check_key(key)) return Type::none;
+  if (dated()) return KeyState(*this, key, KeyState::to_read).type();
+  const KeyRows rows(*this, key);
+  if (sweeps_.find(rows.prefix()) != nullptr) return KeyState(*this, key, KeyState::to_read).type();
+  Type out = Type::none;
+  bool undecided = false;  // there are more rows than were looked at
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    const RowTag tag = name_in(row_key).tag;
+    if (holds_live(bytes)) out = type_of(tag);
+    undecided = out == Type::none && (is_item(tag) || tag == RowTag::journal);
+    return out == Type::none && !undecided;
+  };
+  rows_.walk(rows.prefix(), key_end(rows.prefix()), std::cref(visit));
+  if (!undecided) return out;
+  for (const Collection& collection : kCollections)
+    if (rows.has_items(collection.tag)) return collection.type;
+  return Type::none;
 }
 
-// Visits the rows of the range that retain a context.
-void Replica::walk_waiting(const Bytes& begin, const Bytes& end, const Rows::Visitor& visit) const {
-  Bytes bytes;
-  const auto& waiting = waiting_.rows();
-  for (auto row = waiting.lower_bound(begin); row != waiting.end() && row->first < end; ++row)
-    if (rows_.get(row->first, bytes) && !visit(row->first, bytes)) return;
+// This serves a walk over all keys (SCAN, DBSIZE). One row decides the type of most keys. There may be many
+// more expired keys than live ones, so an expired key costs little more than the step past it.
+std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes) {
+  const RowTag tag = row.name.tag;
+  if (tag == RowTag::header) return Type::none;
+  if (tag == RowTag::journal) return std::nullopt;  // there may be any number of them
+  const bool timed = tag != RowTag::string && time_.has_cached_timers(row.prefix);
+  if (is_item(tag) && (timed || sweeps_.find(row.prefix) != nullptr)) return std::nullopt;
+  if (!timed && !is_dated(bytes)) return holds_live(bytes) ? type_of(tag) : Type::none;
+  if (const uint64_t until_ms = timed ? 0 : latest_deadline(bytes); until_ms != 0) {
+    if (until_ms > time()) return type_of(tag);
+    note_passed(until_ms);
+    return Type::none;
+  }
+  Row decoded = decode_stored(row.name, bytes);
+  if (tag == RowTag::string) time_.enter_key(*this, row.prefix, decoded);
+  time_.strip(*this, row.prefix, row.name, decoded);
+  return decoded.live.empty() ? Type::none : type_of(tag);
+}
+
+void Replica::remember(KeyState&& key) {
+  if (key.altered()) return remembered_.reset();
+  remembered_ = std::make_unique<Remembered>();
+  remembered_->prefix = std::move(key.prefix_);
+  remembered_->item_rows = key.has_item_rows();
+  remembered_->rows.reserve(4 + key.totals_.size());
+  for (HeldRow* held : {&key.header_, &key.string_})
+    if (held->present) remembered_->rows.push_back(std::move(*held));
+  std::move(key.totals_.begin(), key.totals_.end(), std::back_inserter(remembered_->rows));
+}
+
+Result<Mutation> Replica::del(KeyView key, const Dot& dot, Hlc) {
+  if (Status checked = check_key(key); !checked) return checked.error();
+  KeyState state(*this, key, KeyState::to_write);
+  if (state.type() == Type::none) return Mutation{};
+  Mutation out{state.remove_all(dot), 1, {}};
+  remember(std::move(state));
+  return out;
+}
+
+Result<Mutation> Replica::clear(KeyView key, const Dot& dot, Hlc) {
+  if (Status checked = check_key(key); !checked) return checked.error();
+  KeyState state(*this, key, KeyState::to_write);
+  if (state.has_value()) return wrong_type();
+  if (state.type() == Type::none) return Mutation{};
+  Delta delta = state.begin_delta(dot);
+  delta.contexts.push_back(clock_);
+  state.clear_items(dot, delta);
+  sort_parts(delta.parts);
+  uint64_t items = 0;
+  for (const Collection& collection : kCollections) items += state.count_items(collection.tag);
+  remember(std::move(state));
+  return Mutation{std::move(delta), static_cast<int64_t>(items), {}};
 }
 
 }  // namespace atolldb::crdt

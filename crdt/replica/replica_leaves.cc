@@ -1,18 +1,26 @@
-// Compares rows with the digests that are kept of them. A leaf of the hash tree is a range of rows. Where a
-// leaf differs, another replica sends its rows, and the digest says which are right
-// (docs/internals/storage.md, Missing rows).
+// Finds and repairs the rows that a disk has lost (docs/internals/storage.md, Missing rows). If the rows of a
+// leaf differ from its digest, another replica sends its rows, and the digest decides which are right.
 #include <algorithm>
 
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/replica.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
 
+namespace {
+
+// Updates what is derived from the rows of a leaf, after they have changed without store().
+void derive_again(Rows& rows, LeafDigests& digests, uint32_t leaf) {
+  digests.count_idle(rows, leaf);
+  SortIndexes::rebuild(rows, digests.begin_of(leaf), digests.end_of(leaf));
+}
+
+}  // namespace
+
 void Replica::account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
                       const std::optional<Digest>& after) {
-  if (before) leaves_[leaf] -= *before, root_ -= *before;
-  if (after) leaves_[leaf] += *after, root_ += *after;
-  tell_checks(leaf, row_key, before, after);
+  digests_.account(leaf, row_key, before, after);
+  scans_.note_change(leaf, row_key, before, after);
 }
 
 void Replica::apply_row(const KeyPlace& key, BytesView row_key, const std::optional<Digest>& before,
@@ -20,66 +28,14 @@ void Replica::apply_row(const KeyPlace& key, BytesView row_key, const std::optio
   account(placement_.leaf_of(key.hash), row_key, before, after);
   clock_.insert(dot);
   remembered_.reset();
-  time_.prefix.clear();
+  time_.forget_key();
 }
 
-void Replica::tell_checks(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
-                          const std::optional<Digest>& after) {
-  check_.change(leaf, row_key, before, after);
-  for (auto& [number, scan] : scans_) {
-    scan.check.change(leaf, row_key, before, after);
-    scan.before.change(leaf, row_key, before, after);
-  }
-}
-
-Replica::Checked Replica::check(size_t rows_max, size_t bytes_max) {
-  Checked out;
-  size_t bytes_seen = 0;
-  bool all = true;
-  Bytes last = check_.at();
-  if (!idle_known_ && last.empty()) idle_.assign(kTreeLeaves, 0);
-  const auto show = [&](BytesView key, BytesView bytes) {
-    if (out.rows == rows_max || bytes_seen >= bytes_max) return all = false;
-    ++out.rows;
-    bytes_seen += bytes.size();
-    const std::optional<RowKeyParts> row = parse_row_key(key);
-    ensure(row.has_value(), "the store holds row keys");
-    const uint32_t leaf = placement_.leaf_of(row->place.hash);
-    check_.show(leaf, digest_of_row(key, row->name.tag, bytes), leaves_);
-    if (row_type(row->name.tag).may_hold_old_baselines(bytes))
-      if (const uint64_t old = old_baselines(decode_stored(row->name, bytes)); old != 0) {
-        rows_.note_old_baselines(key, old);
-        if (!idle_known_) idle_[leaf] += idle_sum(key, old);
-      }
-    last = key;
-    return true;
-  };
-  rows_.walk(last.empty() ? partition_begin(partition_) : Bytes(last) + '\0', partition_end(partition_),
-             std::cref(show));
-  check_.reach(std::move(last));
-  if (all) check_.end(leaves_);
-  out.differing = check_.take_differing();
+LeafDigests::Checked Replica::check(size_t rows_max, size_t bytes_max) {
+  LeafDigests::Checked out = digests_.check(rows_, rows_max, bytes_max);
   for (const uint32_t leaf : out.differing) counts_.restart_leaf(*this, leaf);
   if (!out.differing.empty()) named_.restart_all();
-  out.all = all;
-  if (!all) return out;
-  check_ = {};
-  idle_known_ = true;
   return out;
-}
-
-Bytes Replica::leaf_end(uint32_t leaf) const {
-  return leaf + 1 < kTreeLeaves ? leaf_begin(placement_, partition_, leaf + 1) : partition_end(partition_);
-}
-
-void Replica::walk_leaf(uint32_t leaf, const std::function<bool(BytesView, BytesView)>& visit) const {
-  rows_.walk(leaf_begin(placement_, partition_, leaf), leaf_end(leaf), visit);
-}
-
-// Rows of the leaf have changed without store().
-void Replica::derive_again(uint32_t leaf) {
-  count_idle(leaf);
-  SortIndexes::rebuild(rows_, leaf_begin(placement_, partition_, leaf), leaf_end(leaf));
 }
 
 std::optional<Replica::LeafRows> Replica::leaf_rows(uint32_t leaf, size_t bytes_max) const {
@@ -94,17 +50,18 @@ std::optional<Replica::LeafRows> Replica::leaf_rows(uint32_t leaf, size_t bytes_
     out.rows.emplace_back(key, bytes);
     return bytes_seen <= bytes_max;
   };
-  walk_leaf(leaf, std::cref(take));
+  digests_.walk_leaf(rows_, leaf, std::cref(take));
   if (bytes_seen > bytes_max) return std::nullopt;
-  out.whole = sum == leaves_[leaf] && sweeps_.empty() && !any_ahead() && !pull_;
+  out.whole = sum == digests_.leaf(leaf) && sweeps_.empty() && !ahead_.any(clock_) && !pull_;
   return out;
 }
 
-// Its own rows and those that only the other one has are mostly what the digest speaks of; or these, and the
-// other one's in place of older ones; or the other one's alone, where something that was removed is back.
-// Where writes went over missing rows the digest itself is wrong: then equal clocks have equal rows (G3).
-bool Replica::mend(uint32_t leaf, const DotSet& clock, bool whole,
-                   const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted) {
+// Tries three candidates against the digest: the own rows plus the missing ones; the same with the other
+// replica's rows in place of older ones; and the other replica's rows alone, in case a removed row is back.
+// If writes have gone over missing rows, the digest itself is wrong. Equal version vectors then imply equal
+// rows (G3).
+bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
+                          const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted) {
   struct Theirs {
     Bytes key;
     Row row;
@@ -123,10 +80,10 @@ bool Replica::mend(uint32_t leaf, const DotSet& clock, bool whole,
     own.emplace(key, digest);
     return true;
   };
-  walk_leaf(leaf, std::cref(note));
-  const bool equal = whole && clock == clock_ && !any_ahead() && !pull_;
-  if (outvoted ? !equal : sum == leaves_[leaf]) return !outvoted;
-  // It may have what was removed here since, and that would stay.
+  digests_.walk_leaf(rows_, leaf, std::cref(note));
+  const bool equal = whole && clock == clock_ && !ahead_.any(clock_) && !pull_;
+  if (outvoted ? !equal : sum == digests_.leaf(leaf)) return !outvoted;
+  // The other replica may hold values that were removed here since, and they would stay.
   if (!sweeps_.empty() || !clock.covers(clock_)) return false;
 
   std::vector<Theirs> theirs;
@@ -153,50 +110,52 @@ bool Replica::mend(uint32_t leaf, const DotSet& clock, bool whole,
     if (one.digest) with_theirs += *one.digest;
     theirs.push_back(std::move(one));
   }
-  const bool enough = !outvoted && with_missing == leaves_[leaf];
-  const bool with_own = enough || (!outvoted && with_theirs == leaves_[leaf]);
-  if (!with_own && theirs_alone != leaves_[leaf] && !equal) return false;
+  const bool enough = !outvoted && with_missing == digests_.leaf(leaf);
+  const bool with_own = enough || (!outvoted && with_theirs == digests_.leaf(leaf));
+  if (!with_own && theirs_alone != digests_.leaf(leaf) && !equal) return false;
 
   remembered_.reset();
-  time_.prefix.clear();
+  time_.forget_key();
+  const auto tell_checks = [&](BytesView key, const std::optional<Digest>& before,
+                               const std::optional<Digest>& after) {
+    digests_.note_repaired(leaf, key, before, after);
+    scans_.note_change(leaf, key, before, after);
+  };
   const DotSet unseen = minus(clock, retained());
   for (Theirs& one : theirs) {
     if (enough && !one.missing) continue;
-    // As a merge would: what the other one had seen, and does not hold, is void here when it comes.
+    // As in a merge, a dot that the other replica has seen and does not hold is void when it arrives here.
     if (one.name.tag != RowTag::header && row_type(one.name.tag).format.keeps_context)
       one.row.context.join(unseen);
     one.row.context.subtract(retained());
     for (const Live& l : one.row.live) one.row.context.erase(l.dot);
     if (one.row.empty()) continue;
-    if (!one.row.context.empty())
-      waiting_.wait(one.key,
-                    {one.row.context.entries().back().actor, one.row.context.entries().back().last()});
-    tell_checks(leaf, one.key, one.own, one.digest);
+    if (!one.row.context.empty()) waiting_.wait_for_last(one.key, one.row.context);
+    tell_checks(one.key, one.own, one.digest);
     if (const uint64_t first = one.row.first_deadline(); first != kNever) {
       rows_.note_deadline(parse_row_key(one.key)->prefix, first);
-      dated_ = true;
+      time_.note_dated();
     }
-    note_item(parse_row_key(one.key)->prefix, one.name, !one.missing, one.row);
+    note_item(rows_, parse_row_key(one.key)->prefix, one.name, !one.missing, one.row);
     rows_.put(one.key, encode(one.row, one.name), false);
   }
   if (with_own) {
-    derive_again(leaf);
+    derive_again(rows_, digests_, leaf);
     return true;
   }
   for (const auto& [key, digest] : own) {
     if (!digest) continue;
-    tell_checks(leaf, key, digest, std::nullopt);
-    note_item(parse_row_key(key)->prefix, parse_row_key(key)->name, true, {});
+    tell_checks(key, digest, std::nullopt);
+    note_item(rows_, parse_row_key(key)->prefix, parse_row_key(key)->name, true, {});
     rows_.erase(key);
   }
-  root_ -= leaves_[leaf];
-  root_ += leaves_[leaf] = theirs_alone;
-  derive_again(leaf);
+  digests_.set_leaf(leaf, theirs_alone);
+  derive_again(rows_, digests_, leaf);
   return true;
 }
 
-// A dot that the clock has and the row does not was either superseded or lost. It counts as superseded only
-// if the row holds a write that the other replica has not seen yet.
+// A dot that the version vector has and the row does not was either superseded or lost. It counts as
+// superseded only if the row holds a write that the other replica has not seen yet.
 bool Replica::may_lack(const DotSet& clock, const std::vector<std::pair<BytesView, BytesView>>& rows) const {
   const auto dots_of = [](const Row& row) {
     DotSet dots;
@@ -222,10 +181,9 @@ void Replica::recount(uint32_t leaf) {
     if (const auto digest = digest_of_row(key, parse_row_key(key)->name.tag, bytes)) sum += *digest;
     return true;
   };
-  walk_leaf(leaf, std::cref(add));
-  root_ -= leaves_[leaf];
-  root_ += leaves_[leaf] = sum;
-  derive_again(leaf);
+  digests_.walk_leaf(rows_, leaf, std::cref(add));
+  digests_.set_leaf(leaf, sum);
+  derive_again(rows_, digests_, leaf);
 }
 
 }  // namespace atolldb::crdt

@@ -1,10 +1,10 @@
-// Merging a delta (rules 1, 2, 4 and 10 of docs/internals/data-model.md): fill on the way in, strip on the
-// way out.
+// Merges deltas (rules 1, 2, 4 and 10 of docs/internals/data-model.md). A row is read, merged with its part,
+// and stored without the contexts that the version vector covers.
 #include <algorithm>
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/replica.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
@@ -16,8 +16,8 @@ bool adds_nothing(const Part& part) {
          part.baselines.empty() && part.timers.empty();
 }
 
-// Whether a row that is not there is still not there behind it. `rests`: what the clock does not cover of the
-// delta's contexts.
+// Whether an absent row is still absent after the part is merged. `rests` are the parts of the delta's
+// contexts that the version vector does not cover.
 bool leaves_nothing(const Part& part, const std::vector<DotSet>& rests) {
   return part.live.empty() && !part.baseline && part.baselines.empty() && part.timers.empty() &&
          part.extra.empty() && (part.context == Part::kNoContext || rests[part.context].empty());
@@ -27,7 +27,7 @@ struct Seen {
   const DotSet* context = nullptr;
   const DotSet& extra;
   bool contains(const Dot& dot) const { return by_clock(dot) || extra.contains(dot); }
-  // A total needs no context: baselines say what was seen of it. Only a whole clock speaks of one (rule 4).
+  // Baselines say what was seen of a total. Only a whole version vector can void one (rule 4).
   bool contains(const Live& l) const { return l.is_total() ? by_clock(l.dot) : contains(l.dot); }
   bool by_clock(const Dot& dot) const { return context != nullptr && context->contains(dot); }
 };
@@ -42,38 +42,86 @@ bool stands_in(const Part& part, const Live& l) {
   return named != nullptr && (named->standing || find_like(part.live, l) != nullptr);
 }
 
-}  // namespace
-
-// What contexts in rows are stripped of: while scans run, only what the clock from before the first of them
-// covers (rule 10).
-const DotSet& Replica::retained() const {
-  return scans_.empty() || canary(Canary::scan_strips_all) ? clock_ : scans_.begin()->second.clock;
-}
-
-// Whether a running exchange's clock counts for this row: its place is behind the cursor (rule 11). Header,
-// string, total and journal rows have their key's prefix as their place, elements and fields their row key.
-bool Replica::has_arrived(const At& at, const RowName& name) const {
-  if (!pull_) return false;
+// Whether a pull has passed the row's place, so that the sender's version vector applies to the row (rule
+// 11).
+bool has_arrived(BytesView prefix, const RowName& name, BytesView cursor) {
   if (canary(Canary::clock_before_range)) return true;
-  if (is_item(name.tag)) return row_key(at.prefix, name) <= pull_->cursor;
-  return at.prefix <= pull_->cursor;
+  return is_item(name.tag) ? row_key(prefix, name) <= cursor : prefix <= cursor;
 }
 
-HeldRow Replica::hold(const At& at, const RowName& name) const {
-  HeldRow held;
-  held.name = name;
-  held.row_key = row_key(at.prefix, name);
-  Bytes bytes;
-  if (!rows_.get(held.row_key, bytes)) return held;
-  held.present = true;
-  held.row = decode_stored(name, bytes);
-  held.digest = digest_of_row(held.row_key, name.tag, bytes);
-  held.context_before = held.row.context;
-  if (is_dated(bytes)) held.first_deadline = held.row.first_deadline();
-  held.old_baselines = old_baselines(held.row);
-  held.changed = strip_cleared(at.prefix, name, held.row);
-  return held;
+enum class ItemsHeld : uint8_t { all, live, none };
+
+// Reads the rows before the items, and the items that a clear changes. If there are more than `items_max`, it
+// reads no items, and the clear continues in steps. If an item has no live dot, it reads only the live items.
+ItemsHeld walk_to_clear(const Replica& replica, BytesView prefix, size_t items_max,
+                        std::vector<HeldRow>& out) {
+  Rows& rows = replica.rows();
+  size_t items = 0, before = 0;
+  bool at_journal = false;  // The walk steps over the journal.
+  bool at_idle = false;
+  const auto visit = [&](BytesView key, BytesView bytes) {
+    const std::optional<RowKeyParts> row = parse_row_key(key);
+    ensure(row.has_value(), "the store holds row keys");
+    at_journal = row->name.tag == RowTag::journal;
+    at_idle = is_item(row->name.tag) && !holds_live(bytes);
+    if (at_journal || at_idle) return false;
+    if (!is_item(row->name.tag))
+      ++before;
+    else if (++items > items_max)
+      return false;
+    out.push_back(held_row(*row, key, bytes, true));
+    return true;
+  };
+  if (replica.sweeps().find(prefix) != nullptr) {
+    rows.walk(prefix, items_begin(prefix), std::cref(visit));
+    return ItemsHeld::none;
+  }
+  const Bytes end = key_end(prefix);
+  rows.walk(prefix, end, std::cref(visit));
+  if (at_journal) rows.walk(tag_end(prefix, RowTag::journal), end, std::cref(visit));
+  const ItemsHeld held = at_idle ? ItemsHeld::live : ItemsHeld::all;
+  if (held == ItemsHeld::live) {
+    out.resize(before);
+    items = 0;
+    const auto visit_live = [&](BytesView key, BytesView bytes) {
+      return !holds_live(bytes) || visit(key, bytes);
+    };
+    for (const Collection& one : kCollections)
+      rows.walk_live(prefix, tag_begin(prefix, one.tag), tag_end(prefix, one.tag), std::cref(visit_live));
+  }
+  if (items <= items_max) return held;
+  out.resize(before);
+  return ItemsHeld::none;
 }
+
+// Merges timers by the rules for live dots.
+void merge_timers(HeldRow& held, const Part& part, const Seen& seen,
+                  const std::function<bool(const Dot&)>& is_gone) {
+  std::vector<Timer>& timers = held.row.timers;
+  const auto stands = [&](const Dot& dot) {
+    return find(part.live, dot) != nullptr || find(part.timers, dot) != nullptr;
+  };
+  if (std::erase_if(timers,
+                    [&](const Timer& timer) { return seen.contains(timer.dot) && !stands(timer.dot); }) > 0)
+    held.changed = true;
+  held.left_timers = !timers.empty() && part.timers.empty();
+  for (const Timer& timer : part.timers) {
+    if (find(timers, timer.dot) != nullptr || is_gone(timer.dot)) continue;
+    insert_sorted(timers, timer);
+    held.changed = true;
+  }
+}
+
+// Enters the key into the index of expiry times, unless it has an entry that comes first.
+void index_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
+  if (canary(Canary::deadline_not_indexed)) return;
+  const uint64_t first = held.row.first_deadline();
+  if (first < held.first_deadline) rows.note_deadline(prefix, first);
+  const bool has_many_lives = held.row.timers.size() > 2 * kExpiredLivesKept;
+  if ((held.left_timers && held.row.live.empty()) || has_many_lives) rows.note_deadline(prefix, 1);
+}
+
+}  // namespace
 
 HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write) {
   HeldRow held;
@@ -89,52 +137,45 @@ HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, b
   return held;
 }
 
-// Holds the rows before the items, and the items that a clear changes. If those are too many, it holds none
-// of them, and the clear goes on in steps. Where it meets a row without a live dot, it holds the live ones
-// alone.
-Replica::ItemsHeld Replica::walk_to_clear(const At& at, std::vector<HeldRow>& out) {
-  size_t items = 0, before = 0;
-  bool at_journal = false;  // its rows are stepped over
-  bool at_idle = false;
-  const auto visit = [&](BytesView key, BytesView bytes) {
-    const std::optional<RowKeyParts> row = parse_row_key(key);
-    ensure(row.has_value(), "the store holds row keys");
-    at_journal = row->name.tag == RowTag::journal;
-    at_idle = is_item(row->name.tag) && !holds_live(bytes);
-    if (at_journal || at_idle) return false;
-    if (!is_item(row->name.tag))
-      ++before;
-    else if (++items > cleared_at_once_max_)
-      return false;
-    out.push_back(held_row(*row, key, bytes, true));
-    return true;
-  };
-  if (sweep_of(at.prefix) != nullptr) {
-    rows_.walk(at.prefix, items_begin(at.prefix), std::cref(visit));
-    return ItemsHeld::none;
-  }
-  const Bytes end = key_end(at.prefix);
-  rows_.walk(at.prefix, end, std::cref(visit));
-  if (at_journal) rows_.walk(tag_end(at.prefix, RowTag::journal), end, std::cref(visit));
-  const ItemsHeld held = at_idle ? ItemsHeld::live : ItemsHeld::all;
-  if (held == ItemsHeld::live) {
-    out.resize(before);
-    items = 0;
-    const auto visit_live = [&](BytesView key, BytesView bytes) {
-      return !holds_live(bytes) || visit(key, bytes);
-    };
-    for (const Collection& one : kCollections)
-      rows_.walk_live(at.prefix, tag_begin(at.prefix, one.tag), tag_end(at.prefix, one.tag),
-                      std::cref(visit_live));
-  }
-  if (items <= cleared_at_once_max_) return held;
-  out.resize(before);
-  return ItemsHeld::none;
+Row stored_row(Rows& rows, BytesView prefix, const RowName& name) {
+  Bytes bytes;
+  return rows.get(row_key(prefix, name), bytes) ? decode_stored(name, bytes) : Row{};
 }
 
-// The rows that these parts may change, in order. A clear may change every element and field, and then they
-// and the rows before them are walked; of a write of this replica its mutator has just read the rows before
-// the items. Rows that are not there and stay so are left out.
+void note_item(Rows& rows, BytesView prefix, const RowName& name, bool was_stored, const Row& row) {
+  if (!is_item(name.tag)) return;
+  using State = Rows::ItemState;
+  rows.note_item(prefix, name, was_stored,
+                 row.empty()        ? State::erased
+                 : row.live.empty() ? State::idle
+                                    : State::live);
+}
+
+// Returns the dots that rows need not keep in their contexts. While scans run, this is the version vector
+// from before the oldest scan (rule 10).
+const DotSet& Replica::retained() const {
+  return scans_.empty() || canary(Canary::scan_strips_all) ? clock_ : scans_.oldest_clock();
+}
+
+HeldRow Replica::hold(const At& at, const RowName& name) const {
+  HeldRow held;
+  held.name = name;
+  held.row_key = row_key(at.prefix, name);
+  Bytes bytes;
+  if (!rows_.get(held.row_key, bytes)) return held;
+  held.present = true;
+  held.row = decode_stored(name, bytes);
+  held.digest = digest_of_row(held.row_key, name.tag, bytes);
+  held.context_before = held.row.context;
+  if (is_dated(bytes)) held.first_deadline = held.row.first_deadline();
+  held.old_baselines = old_baselines(held.row);
+  held.changed = sweeps_.strip(at.prefix, name, held.row);
+  return held;
+}
+
+// Returns the rows that these parts may change, in order, without the absent rows that stay absent. A clear
+// may change every item. For a write of this replica, the mutator has already read the rows before the items.
+// The parts are `whole` unless they come from a sync, in which a header says nothing about totals.
 std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& parts,
                                         const std::vector<DotSet>& contexts, const std::vector<DotSet>& rests,
                                         bool whole) {
@@ -147,10 +188,13 @@ std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& p
     knows_items = !remembered_->item_rows;
   } else if (clears) {
     knows_strings = true;
-    const ItemsHeld held = walk_to_clear(at, out);
+    const ItemsHeld held = walk_to_clear(*this, at.prefix, cleared_at_once_max_, out);
     knows_items = held == ItemsHeld::all;
     if (held == ItemsHeld::none) {
-      begin_sweep(at, parts.front(), contexts, whole);
+      DotSet seen = parts.front().extra;
+      if (parts.front().context != Part::kNoContext) seen.join(contexts[parts.front().context]);
+      sweeps_.begin(at.prefix, seen, whole && !ahead_.any(clock_) && seen.covers(clock_));
+      counts_.note_clear(at.prefix);
       clears = false;
     }
   }
@@ -176,23 +220,6 @@ std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& p
   return out;
 }
 
-// Merges timers by the rules for live dots.
-void Replica::merge_timers(HeldRow& held, const Part& part, const Test& has_seen, const Test& is_gone) {
-  std::vector<Timer>& timers = held.row.timers;
-  const auto stands = [&](const Dot& dot) {
-    return find(part.live, dot) != nullptr || find(part.timers, dot) != nullptr;
-  };
-  if (std::erase_if(timers, [&](const Timer& timer) { return has_seen(timer.dot) && !stands(timer.dot); }) >
-      0)
-    held.changed = true;
-  held.left_timers = !timers.empty() && part.timers.empty();
-  for (const Timer& timer : part.timers) {
-    if (find(timers, timer.dot) != nullptr || is_gone(timer.dot)) continue;
-    insert_sorted(timers, timer);
-    held.changed = true;
-  }
-}
-
 void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::vector<DotSet>& contexts,
                     const std::vector<DotSet>& rests, const DotSet* excluded) const {
   Row& row = held.row;
@@ -206,19 +233,17 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
     };
     if (std::erase_if(row.live, voided) > 0) held.changed = true;
   }
-  // A dot that the clock has and no row holds was removed, unless its rows are being merged in steps.
+  // A dot that the version vector has and no row holds was removed, unless its rows are being merged in
+  // steps.
   const auto gone = [&](const Live& l) {
     return (clock_.contains(l.dot) && !in_step_ && !canary(Canary::removed_returns)) ||
            (!l.is_total() &&
             ((canary(Canary::remove_by_name) ? !row.context.empty() : row.context.contains(l.dot)) ||
              (excluded != nullptr && excluded->contains(l.dot)))) ||
-           (pull_ && pull_->clock.contains(l.dot) && has_arrived(at, part.name));
+           (pull_ && pull_->clock.contains(l.dot) && has_arrived(at.prefix, part.name, pull_->cursor));
   };
-  if (!row.timers.empty() || !part.timers.empty()) {
-    const auto is_gone = [&](const Dot& dot) { return gone({.dot = dot}); };
-    merge_timers(
-        held, part, [&](const Dot& dot) { return seen.contains(dot); }, is_gone);
-  }
+  if (!row.timers.empty() || !part.timers.empty())
+    merge_timers(held, part, seen, [&](const Dot& dot) { return gone({.dot = dot}); });
   for (const Live& l : part.live) {
     if (l.standing || find_like(row.live, l) != nullptr || gone(l)) continue;
     if (canary(Canary::sibling_dropped) && part.name.tag == RowTag::string) row.live.clear();
@@ -239,7 +264,8 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
   row.context.join(context);
 }
 
-// One key's parts, header first. `joins`: the dots that the clock takes up with them; none in a repair.
+// Merges the parts of one key, of which the header is the first. `joins` are the dots that the version vector
+// takes with them, or null in a sync.
 void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
                         const DotSet* joins) {
   const At at = locate(key);
@@ -257,7 +283,7 @@ void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const 
       merge(at, *held, part, contexts, rests, excludes ? &header->row.context : nullptr);
     if (part.name.tag != RowTag::header || adds_nothing(part)) continue;
     const Seen seen = seen_of(part, contexts);
-    for (HeldRow& row : rows) {  // the items of a cleared collection go; a field's totals by its own part
+    for (HeldRow& row : rows) {  // A clear removes the items, but totals need a part of their own.
       if (!is_item(row.name.tag)) continue;
       std::erase_if(row.row.live, [&](const Live& l) {
         if (l.is_total() || !seen.contains(l.dot)) return false;
@@ -272,7 +298,7 @@ void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const 
   if (joins != nullptr)
     clock_.join(*joins);
   else
-    note_ahead(at.leaf, parts);
+    ahead_.add(clock_, at.leaf, parts);
   for (HeldRow& row : rows) store(at, row);
 }
 
@@ -282,9 +308,9 @@ void Replica::store(const At& at, HeldRow& held) {
   if (!retired_.empty() && !row.context.empty())
     row.context = restrict_to(row.context, [this](const Actor& actor) { return !is_retired(actor.node); });
   if (!held.changed && row.context == held.context_before) return;
-  time_.prefix.clear();
+  time_.forget_key();
   if (!row.context.empty())
-    waiting_.wait(held.row_key, {row.context.entries().back().actor, row.context.entries().back().last()});
+    waiting_.wait_for_last(held.row_key, row.context);
   else if (!waiting_.empty())
     waiting_.remove(held.row_key);
   if (held.name.tag == RowTag::string) counts_.note_timers(at.prefix, row);
@@ -293,8 +319,8 @@ void Replica::store(const At& at, HeldRow& held) {
   if (is_item_with_value(held.name.tag) && !(held.present && canary(Canary::changed_field_not_named)))
     named_.note_change(held.row_key, row, held.present);
   if (is_sorted_item(held.name.tag)) sort_indexes_.note_change(rows_, held.row_key, row, held.present);
-  account_idle(at.leaf, held.row_key, held.old_baselines, old_baselines(row));
-  note_item(at.prefix, held.name, held.present, row);
+  digests_.account_idle(at.leaf, held.row_key, held.old_baselines, old_baselines(row));
+  note_item(rows_, at.prefix, held.name, held.present, row);
   if (row.empty()) {
     if (held.changed && !canary(Canary::digest_left))
       account(at.leaf, held.row_key, held.digest, std::nullopt);
@@ -305,20 +331,15 @@ void Replica::store(const At& at, HeldRow& held) {
   Bytes bytes = encode(row, held.name, &layout);
   if (held.changed)
     account(at.leaf, held.row_key, held.digest, digest_of_row(held.row_key, held.name.tag, bytes, layout));
-  if (is_dated(bytes)) note_deadline(at, held);
+  if (is_dated(bytes)) {
+    time_.note_dated();
+    index_deadline(rows_, at.prefix, held);
+  }
   if (const uint64_t old = old_baselines(row); old != 0 && old != held.old_baselines)
     rows_.note_old_baselines(held.row_key, old);
-  if (!sweeps_.empty() && !row.live.empty() && is_item(held.name.tag)) note_live(at, held.name);
+  if (!sweeps_.empty() && !row.live.empty() && is_item(held.name.tag))
+    sweeps_.note_live(at.prefix, held.name);
   rows_.put(held.row_key, std::move(bytes), !held.present);
-}
-
-void Replica::note_item(BytesView prefix, const RowName& name, bool was_stored, const Row& row) {
-  if (!is_item(name.tag)) return;
-  using State = Rows::ItemState;
-  rows_.note_item(prefix, name, was_stored,
-                  row.empty()        ? State::erased
-                  : row.live.empty() ? State::idle
-                                     : State::live);
 }
 
 void Replica::drop_baselines(BytesView row_key, uint64_t which) {
@@ -334,7 +355,7 @@ void Replica::drop_baselines(BytesView row_key, uint64_t which) {
 }
 
 // Strips the rows that waited for one of these dots.
-void Replica::settle(const DotSet& covered) {
+void Replica::strip_covered(const DotSet& covered) {
   if (!waiting_.empty()) strip_rows(waiting_.take(covered));
 }
 
@@ -349,7 +370,7 @@ void Replica::strip_rows(const std::vector<Bytes>& row_keys) {
     if (!held.present) continue;
     store(at, held);
     if (held.row.context == held.context_before && !held.row.context.empty())
-      waiting_.wait(key, {held.row.context.entries().back().actor, held.row.context.entries().back().last()});
+      waiting_.wait_for_last(key, held.row.context);
   }
 }
 
@@ -373,16 +394,12 @@ void Replica::strip_retired(size_t rows_max) {
   }
 }
 
-void Replica::apply_fold(const Delta& delta) {
-  const DotSet dots = join(delta.fold->floors, delta.dots);
-  clock_.join(dots);
-  if (scans_.empty()) settle(dots);
-}
-
 bool Replica::apply(const Delta& delta) {
   if (clock_.covers(delta.dots)) return false;
   if (delta.fold) {
-    apply_fold(delta);
+    const DotSet dots = join(delta.fold->floors, delta.dots);
+    clock_.join(dots);
+    if (scans_.empty()) strip_covered(dots);
     return true;
   }
   ensure(delta.omitted == 0 && !is_half_merged(delta.key), "an update is applied whole, and to whole keys");
@@ -390,7 +407,7 @@ bool Replica::apply(const Delta& delta) {
   if (rows_.indexes_any() && !delta.parts.empty() && delta.parts.front().name.tag == RowTag::header &&
       delta.dots.size() == 1)
     rows_.note_clear(locate(delta.key).prefix, delta);
-  if (scans_.empty()) settle(delta.dots);
+  if (scans_.empty()) strip_covered(delta.dots);
   return true;
 }
 

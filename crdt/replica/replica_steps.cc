@@ -1,17 +1,19 @@
-// Merging a large update in steps (docs/internals/data-model.md, Merges in steps). The clock takes the update
-// at once, together with all rows but the items. The items follow from the encoded update, a bounded number
-// in each step.
+// The work that a replica does in bounded steps: merging a large update, sweeping cleared rows, and counting.
+//
+// When an update is merged in steps (docs/internals/data-model.md, Merges in steps), the version vector takes
+// it at once, together with all rows but the items. The items follow from the encoded update.
 //
 // The result equals that of one merge, because nothing else changes the key meanwhile, and because no row of
-// the key keeps a context that could name the update: the clock would strip that name too early.
+// the key keeps a context that could name the update: the version vector would strip that name too early.
 #include <algorithm>
 
-#include "crdt/replica/replica_impl.h"
+#include "crdt/base/canary.h"
+#include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
 
 bool Replica::has_only_covered_rows(KeyView key) const {
-  if (!scans_.empty() || pull_ || any_ahead()) return false;
+  if (!scans_.empty() || pull_ || ahead_.any(clock_)) return false;
   const Bytes prefix = locate(key).prefix;
   const auto waiting = waiting_.rows().lower_bound(prefix);
   return waiting == waiting_.rows().end() || !waiting->first.starts_with(prefix);
@@ -41,6 +43,43 @@ void Replica::take_step(size_t rows_max, const Merged& merged) {
   in_step_ = false;
   merged(delta);
   if (!steps->rest.empty()) steps_ = std::move(steps);
+}
+
+// Treats each row as if it were merged with the clear now.
+void Replica::sweep(size_t rows_max) {
+  if (sweeps_.empty()) return;
+  remembered_.reset();
+  const Bytes& prefix = sweeps_.all().begin()->first;
+  const Sweep& sweep = sweeps_.all().begin()->second;
+  At at{{}, prefix, 0};
+  std::vector<HeldRow> cleared;
+  size_t looked_at = 0;
+  Bytes last;
+  const auto visit = [&](BytesView key, BytesView bytes) {
+    if (looked_at == rows_max) return false;
+    ++looked_at;
+    last = key;
+    const std::optional<RowKeyParts> parts = parse_row_key(key);
+    ensure(parts.has_value(), "the store holds row keys");
+    at.leaf = placement_.leaf_of(parts->place.hash);
+    HeldRow held = held_row(*parts, key, bytes, true);
+    held.changed = sweep.strip(held.name, held.row);
+    if (held.changed) cleared.push_back(std::move(held));
+    return true;
+  };
+  for (const Collection& collection : kCollections) {
+    const Bytes begin = tag_begin(prefix, collection.tag), end = tag_end(prefix, collection.tag);
+    const Bytes from = sweep.cursor < begin ? begin : sweep.cursor + '\0';
+    if (from < end && looked_at < rows_max) rows_.walk(from, end, std::cref(visit));
+  }
+  for (HeldRow& held : cleared) store(at, held);
+  sweeps_.advance(std::move(last));
+  if (looked_at < rows_max || canary(Canary::sweep_ends_early)) sweeps_.end_pass();
+}
+
+size_t Replica::count_on(size_t rows_max, const std::function<bool()>& met_damage) {
+  if (!counts_.has_work()) return named_.step(rows_, rows_max, met_damage);
+  return counts_.step(*this, rows_max, met_damage);
 }
 
 }  // namespace atolldb::crdt

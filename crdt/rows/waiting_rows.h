@@ -18,6 +18,10 @@ class WaitingRows {
  public:
   bool empty() const { return rows_.empty(); }
   void wait(const Bytes& row_key, const Dot& dot);
+  // Makes the row wait under the last dot of its context, which is not empty.
+  void wait_for_last(const Bytes& row_key, const DotSet& context) {
+    wait(row_key, {context.entries().back().actor, context.entries().back().last()});
+  }
   void remove(const Bytes& row_key);
   // The rows that wait under one of these dots; they wait no more.
   std::vector<Bytes> take(const DotSet& dots);

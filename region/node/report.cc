@@ -6,6 +6,7 @@
 #include "crdt/base/base64.h"
 #include "crdt/base/utf8.h"
 #include "crdt/encoding/digest.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
@@ -392,7 +393,7 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   out["replica"] = partition != nullptr && partition->is_member();
   if (!out["replica"].get<bool>()) return out.dump();
   if (partition->data().dated()) partition->tell_time();
-  const crdt::Inspection found = partition->data().inspect(key, limits.items, limits.budget);
+  const crdt::Inspection found = crdt::inspect(partition->data(), key, limits.items, limits.budget);
   out["type"] = crdt::name_of(found.type);
   if (found.type == crdt::Type::string) {
     if (auto shown = crdt::strings::read(partition->data(), key))
@@ -434,7 +435,7 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   for (const auto& [dot, until_ms] : found.timers)
     out["timers"].push_back(
         {{"dot", to_string(dot)}, {"expires_ms", until_ms == crdt::kNever ? json() : json(until_ms)}});
-  const crdt::Replica::Life life = partition->data().life(key);
+  const crdt::Life life = crdt::life_of(partition->data(), key);
   out["expires_ms"] = life.until_ms == crdt::kNever ? json() : json(life.until_ms);
   const region::ConflictIndex& index = partition->conflicts();
   out["conflicts"] = index.whole() ? json(index.places_of(key).size()) : json();

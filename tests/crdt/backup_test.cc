@@ -2,6 +2,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/replica/expiry.h"
 #include "crdt/replica/pieces.h"
 #include "tests/crdt/site.h"
 
@@ -152,7 +153,7 @@ TEST_CASE("put-back: each sibling of a string keeps its expiry time, and expired
   piece.items.front().values = {{"gone", 9}, {"leased", 8, kLaterMs}, {"lasting", 7}};
   put_back(site, piece, Put::again);
   put_back(site, piece, Put::written);
-  CHECK(site.replica.life("k").until_ms == kLaterMs);
+  CHECK(crdt::life_of(site.replica, "k").until_ms == kLaterMs);
   CHECK(only_piece(site).items.front().values == std::vector<PieceValue>{{"leased", 8}, {"lasting", 7}});
   site.replica.set_time(kLaterMs);
   CHECK(site.get("k") == "lasting");
@@ -169,8 +170,8 @@ TEST_CASE("put-back: a new collection gets the piece's expiry time, and an exist
   follower.take(put_back(fresh, piece_with("a"), Put::written));
   follower.take(put_back(fresh, piece_with("b"), Put::written));
   put_back(fresh, piece_with("a"), Put::equal);
-  CHECK(follower.replica.life("k").until_ms == kLaterMs);
-  CHECK(follower.replica.inspect("k", 0).timers.size() == 1);
+  CHECK(crdt::life_of(follower.replica, "k").until_ms == kLaterMs);
+  CHECK(crdt::inspect(follower.replica, "k", 0).timers.size() == 1);
   follower.replica.set_time(kLaterMs);
   CHECK(pieces_of(follower).empty());
 

@@ -1,4 +1,6 @@
 // Values that a plain read does not show: which there are, and that the places of all are found.
+#include "crdt/replica/conflicts.h"
+
 #include <algorithm>
 #include <catch2/catch.hpp>
 
@@ -15,15 +17,17 @@ struct Apart {
   Site a{1}, b{2};
   Apart() { b.counter = 100; }  // its values are the newer ones
   void meet(const Mutation& theirs) { REQUIRE(a.take(theirs)); }
-  std::vector<Conflict> open(BytesView key) const { return a.replica.conflicts(key, string_row()); }
-  std::vector<Conflict> lost(BytesView key) const { return a.replica.conflicts(key, journal_place()); }
+  std::vector<Conflict> open(BytesView key) const { return crdt::conflicts_at(a.replica, key, string_row()); }
+  std::vector<Conflict> lost(BytesView key) const {
+    return crdt::conflicts_at(a.replica, key, journal_place());
+  }
 };
 
 std::vector<std::pair<Key, RowName>> places(const Replica& replica, size_t rows_a_step) {
   std::vector<std::pair<Key, RowName>> out;
   Bytes from;
   do {
-    Replica::ConflictPlaces some = replica.find_conflicts(from, {}, rows_a_step);
+    ConflictPlaces some = crdt::find_conflicts(replica, from, {}, rows_a_step);
     out.insert(out.end(), some.places.begin(), some.places.end());
     from = some.next;
   } while (!from.empty());
@@ -41,8 +45,8 @@ TEST_CASE("conflicts: nothing concurrent has happened, there are none", "[crdt]"
   at.a.hset("m", {{"f", "v"}});
   at.a.del("s");
   for (const char* key : {"k", "n", "s", "m", "absent"}) {
-    CHECK_FALSE(at.a.replica.in_conflict(key, string_row()));
-    CHECK_FALSE(at.a.replica.in_conflict(key, journal_place()));
+    CHECK_FALSE(crdt::in_conflict(at.a.replica, key, string_row()));
+    CHECK_FALSE(crdt::in_conflict(at.a.replica, key, journal_place()));
     CHECK(at.open(key).empty());
   }
   CHECK(places(at.a.replica, 1000).empty());
@@ -92,7 +96,7 @@ TEST_CASE("conflicts: a set and a map met a string, both stand behind it", "[crd
   REQUIRE(open.size() == 2);
   CHECK(open[0].what == Hidden::set);
   CHECK(open[1].what == Hidden::map);
-  CHECK(at.a.replica.in_conflict("k", string_row()));
+  CHECK(crdt::in_conflict(at.a.replica, "k", string_row()));
 }
 
 TEST_CASE("conflicts: a field of a map was set at once, it has a place of its own", "[crdt]") {
@@ -100,8 +104,8 @@ TEST_CASE("conflicts: a field of a map was set at once, it has a place of its ow
   at.a.hset("m", {{"f", "ours"}, {"g", "1"}});
   at.meet(at.b.hset("m", {{"f", "theirs"}}));
   CHECK(at.open("m").empty());
-  CHECK_FALSE(at.a.replica.in_conflict("m", field_row("g")));
-  const auto open = at.a.replica.conflicts("m", field_row("f"));
+  CHECK_FALSE(crdt::in_conflict(at.a.replica, "m", field_row("g")));
+  const auto open = crdt::conflicts_at(at.a.replica, "m", field_row("f"));
   REQUIRE(open.size() == 1);
   CHECK(open[0].field == "f");
   CHECK(open[0].value == "ours");
@@ -129,5 +133,5 @@ TEST_CASE("conflicts: they lie among many keys, every place is found in steps of
     std::sort(found.begin(), found.end());
     CHECK(found == expected);
   }
-  for (const auto& [key, place] : expected) CHECK(at.a.replica.in_conflict(key, place));
+  for (const auto& [key, place] : expected) CHECK(crdt::in_conflict(at.a.replica, key, place));
 }

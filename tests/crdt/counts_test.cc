@@ -5,6 +5,7 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/replica/draft.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
 #include "tests/crdt/site.h"
@@ -28,7 +29,7 @@ void count_in_background(Replica& replica, size_t steps = SIZE_MAX) {
 }
 
 void restart(Replica& replica, bool with_counts) {
-  const Bytes state = replica.encode_state(), counts = replica.encode_counts();
+  const Bytes state = replica.encode_state(), counts = replica.counts().encode();
   REQUIRE(replica.restore(state));
   REQUIRE(replica.restore_counts(with_counts ? counts : Bytes()));
 }
@@ -59,8 +60,8 @@ std::optional<Delta> any_write(Replica& replica, Prng& random, const Dot& dot, b
   const uint64_t kind = random.below(20);
   const bool gives_deadline = kind < 3;
   Result<Mutation> made =
-      gives_deadline
-          ? replica.set_deadline("k", kind == 0 ? kNever : replica.time() + 1 + random.below(60), dot, hlc)
+      gives_deadline ? crdt::set_deadline(
+                           replica, "k", kind == 0 ? kNever : replica.time() + 1 + random.below(60), dot, hlc)
       : kind == 3 ? replica.del("k", dot, hlc)
       : kind < 8  ? (of_map ? maps::remove(replica, "k", views_of(items), dot, hlc)
                             : sets::remove(replica, "k", views_of(items), dot, hlc))
@@ -68,7 +69,7 @@ std::optional<Delta> any_write(Replica& replica, Prng& random, const Dot& dot, b
       : kind < 12 ? maps::add(replica, "k", items[0], 1, dot, hlc)
                   : maps::set(replica, "k", fields, dot, hlc);
   if (!made || !made->delta) return std::nullopt;
-  if (!gives_deadline) replica.date(*made->delta, std::nullopt, false);
+  if (!gives_deadline) crdt::date(replica, *made->delta, std::nullopt, false);
   return std::move(made->delta);
 }
 
@@ -108,7 +109,7 @@ struct CountedHistory {
     const Dot dot{site.actor, site.counter + 1};
     const uint64_t kind = random.below(20);
     if (kind < 8) write(site, any_write(site.replica, random, dot, of_map));
-    if (kind == 8) write(site, site.replica.remove_expired("k", dot).delta);
+    if (kind == 8) write(site, crdt::remove_expired(site.replica, "k", dot).delta);
     if (kind >= 9 && kind < 12) merge_some(site);
     if (kind == 12) exchange(sites[(number + 1) % sites.size()], site, 2'000);
     if (kind == 13) restart(site.replica, random.chance(3, 4));
@@ -193,7 +194,8 @@ TEST_CASE("counts: rows are lost and repaired, the count follows them", "[counts
   REQUIRE(leaves.size() == 1);
   rows_to_count(site, 299);
   const auto intact = other.replica.leaf_rows(leaves[0], SIZE_MAX).value_or(Replica::LeafRows());
-  REQUIRE(site.replica.mend(leaves[0], intact.clock, intact.whole, {intact.rows.begin(), intact.rows.end()}));
+  REQUIRE(site.replica.repair_leaf(leaves[0], intact.clock, intact.whole,
+                                   {intact.rows.begin(), intact.rows.end()}));
   rows_to_count(site, 300);
 }
 
@@ -211,7 +213,7 @@ TEST_CASE("counts: their stored bytes are cut short, they are refused", "[counts
   Site site(1);
   site.sadd("k", views_of(numbers(0, 300)));
   count_in_background(site.replica);
-  const Bytes counts = site.replica.encode_counts();
+  const Bytes counts = site.replica.counts().encode();
   for (size_t size = 1; size < counts.size(); ++size)
     CHECK_FALSE(site.replica.restore_counts(BytesView(counts).substr(0, size)));
   rows_to_count(site, 300);
@@ -227,7 +229,7 @@ TEST_CASE("counts: more collections are large than a replica keeps counts for, i
     site.sadd(key, views_of(members));
     REQUIRE(*sets::count(site.replica, key) == members.size());
   }
-  CHECK(site.replica.encode_counts().size() < 1'000);
+  CHECK(site.replica.counts().encode().size() < 1'000);
   CHECK(rows_to_count(site, 300) < kFewRows);
 }
 

@@ -4,6 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
+#include "crdt/replica/conflicts.h"
 #include "crdt/replica/pieces.h"
 #include "tests/crdt/site.h"
 
@@ -83,13 +84,13 @@ TEST_CASE("decimal increments: behind text and then overwritten, restored once (
   Site one(1), other(2);
   add_decimal(one, "1.25");
   one.take(other.set("k", "text"));
-  CHECK(one.replica.conflicts("k", string_row()).at(0).value == "1.25");
+  CHECK(crdt::conflicts_at(one.replica, "k", string_row()).at(0).value == "1.25");
   one.set("k", "0.5");
-  const Conflict lost = one.replica.conflicts("k", journal_place()).at(0);
+  const Conflict lost = crdt::conflicts_at(one.replica, "k", journal_place()).at(0);
   const Dot dot = one.dot();
-  one.run(one.replica.write_back("k", lost, {}, dot, one.hlc()));
+  one.run(crdt::write_back(one.replica, "k", lost, {}, dot, one.hlc()));
   CHECK(one.get("k") == "1.75");
-  CHECK(one.replica.conflicts("k", journal_place()).empty());
+  CHECK(crdt::conflicts_at(one.replica, "k", journal_place()).empty());
 }
 
 TEST_CASE("decimal increments: a backup goes beneath later increments, and none counts twice", "[crdt]") {

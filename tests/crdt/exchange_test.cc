@@ -209,7 +209,7 @@ TEST_CASE("exchange: a large set, in chunks near their size with its key's unit 
   a.replica.end_scan(scan.number);
   REQUIRE(chunks > 20);
   REQUIRE(b.replica.digest() == a.replica.digest());
-  REQUIRE(b.replica.inspect("s", 0).element_count == 2000);
+  REQUIRE(crdt::inspect(b.replica, "s", 0).element_count == 2000);
 }
 
 TEST_CASE("exchange: chunks out of order, again, or without an exchange, refused and nothing changed",

@@ -7,6 +7,7 @@
 #include "crdt/base/prng.h"
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/packed_dots.h"
+#include "crdt/replica/conflicts.h"
 #include "crdt/replica/pieces.h"
 #include "tests/crdt/site.h"
 
@@ -121,7 +122,7 @@ struct Restarting {
     site.replica.note_stable_floors(floors);
   }
   size_t totals() {
-    const Inspection found = site.replica.inspect("k", 1);
+    const Inspection found = crdt::inspect(site.replica, "k", 1);
     return in_field ? found.fields.at(0).totals.size() : found.totals.size();
   }
   Piece dump() { return dump_key(site.replica, "k", {}).value().pieces.at(0); }
@@ -309,7 +310,8 @@ TEST_CASE("folded totals: hidden behind text and then overwritten, the journal h
       (s.in_field ? other.hset("k", {{"f", "text"}}) : other.set("k", "text")).update()));
   s.site.del("k");
   std::multiset<Bytes> lost;
-  for (const Conflict& conflict : s.site.replica.conflicts("k", journal_place())) lost.insert(conflict.value);
+  for (const Conflict& conflict : crdt::conflicts_at(s.site.replica, "k", journal_place()))
+    lost.insert(conflict.value);
   CHECK(lost == std::multiset<Bytes>{"5", "120", "3"});
 }
 

@@ -117,7 +117,7 @@ std::vector<Sample> golden_samples() {
 
   // Deadlines, and timers about a string and about a map.
   Site i(9), j(10);
-  i.replica.keep_expired_if([] { return false; });  // These samples are from before format 8.
+  i.replica.read_time().keep_expired_if([] { return false; });  // These samples are from before format 8.
   const Dot of_string = i.dot(), of_map = i.dot();
   const Mutation dated =
       keep("set-with-deadline", i.dated(strings::set(i.replica, "k", "v", of_string, i.hlc()), 5'000));

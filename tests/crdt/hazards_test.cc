@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <catch2/catch.hpp>
 
+#include "crdt/replica/journal.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
 #include "tests/crdt/records_of.h"
@@ -143,14 +144,15 @@ TEST_CASE("string and set at one key: both kept, one shown, the hidden one journ
   const Mutation over = b.set("k", "more");
   in_every_order({add, set, over}, [](Site& site) {
     REQUIRE(site.get("k") == "more");
-    REQUIRE(site.replica.inspect("k", 10).element_count == 0);
+    REQUIRE(crdt::inspect(site.replica, "k", 10).element_count == 0);
     std::vector<Bytes> journal = site.journal("k");
     std::sort(journal.begin(), journal.end());
     REQUIRE(journal == std::vector<Bytes>{"x", "y"});
   });
   const Dot dot = b.dot();
-  REQUIRE(b.run(b.replica.expire("k", records_of(b.replica, "k", add.delta->dot()), dot, b.hlc())).count ==
-          2);
+  REQUIRE(
+      b.run(crdt::expire_records(b.replica, "k", records_of(b.replica, "k", add.delta->dot()), dot)).count ==
+      2);
   REQUIRE(b.journal("k").empty());
 }
 

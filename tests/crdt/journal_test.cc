@@ -1,4 +1,6 @@
 // The bounds of what one key can gather: its conflict journal, and values that nobody resolves.
+#include "crdt/replica/journal.h"
+
 #include <catch2/catch.hpp>
 
 #include "crdt/types/strings/strings.h"
@@ -19,7 +21,7 @@ void conflict(Site& here, Site& there, const Bytes& loser, const Bytes& winner) 
   const Dot dot = here.dot();
   Result<Mutation> over = strings::set(here.replica, "k", "over both", dot, here.hlc());
   REQUIRE(over);
-  here.replica.bound_journal(*over->delta);
+  crdt::bound_journal(here.replica, *over->delta);
   REQUIRE(here.replica.apply(*over->delta));
   there.take(*over);
 }

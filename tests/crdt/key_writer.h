@@ -3,6 +3,7 @@
 
 #include <catch2/catch.hpp>
 
+#include "crdt/replica/expiry.h"
 #include "tests/crdt/site.h"
 
 namespace atolldb::crdt {
@@ -25,21 +26,22 @@ struct KeyWriter {
   }
   Delta write(Result<Mutation> made, std::optional<uint64_t> until_ms = {}) {
     REQUIRE(made);
-    replica.date(made->update(), until_ms, false);
+    crdt::date(replica, made->update(), until_ms, false);
     return commit(made->update());
   }
   Delta add(const Amount& amount) { return write(counters::add(replica, "k", amount, next(), stamp())); }
   Delta insert(const Bytes& member) { return write(sets::add(replica, "k", {member}, next(), stamp())); }
   Delta set_if_absent(BytesView value, uint64_t until_ms) {
     Result<Mutation> made = strings::set(replica, "k", value, next(), stamp());
-    replica.spare_expired(made->update());
+    crdt::spare_expired(replica, made->update());
     return write(std::move(made), until_ms);
   }
   Delta expire(uint64_t until_ms) {
-    return commit(replica.set_deadline("k", until_ms, next(), stamp())->update());
+    return commit(crdt::set_deadline(replica, "k", until_ms, next(), stamp())->update());
   }
   void remove_expired() {
-    while (const std::optional<Delta> removal = replica.remove_expired("k", next()).delta) commit(*removal);
+    while (const std::optional<Delta> removal = crdt::remove_expired(replica, "k", next()).delta)
+      commit(*removal);
   }
   Bytes value() { return strings::read(replica, "k")->value; }
   uint64_t members() { return *sets::count(replica, "k"); }

@@ -14,7 +14,7 @@ namespace {
 std::vector<uint32_t> differing(Site& site) {
   std::vector<uint32_t> out;
   for (;;) {
-    const Replica::Checked checked = site.replica.check(5, 200);
+    const LeafDigests::Checked checked = site.replica.check(5, 200);
     out.insert(out.end(), checked.differing.begin(), checked.differing.end());
     if (checked.all) return out;
   }
@@ -167,7 +167,7 @@ struct Twins {
     const auto theirs = from.replica.leaf_rows(leaf, SIZE_MAX);
     REQUIRE(theirs);
     std::vector<std::pair<BytesView, BytesView>> rows(theirs->rows.begin(), theirs->rows.end());
-    return site.replica.mend(leaf, theirs->clock, theirs->whole, rows);
+    return site.replica.repair_leaf(leaf, theirs->clock, theirs->whole, rows);
   }
 
   Prng dice;
@@ -215,7 +215,7 @@ TEST_CASE("rows and digests: another replica's rows that are not right, refused 
   const Bytes before = twins.one.everything();
   const auto refused = [&](const std::vector<std::pair<Bytes, Bytes>>& rows, bool whole = false) {
     const std::vector<std::pair<BytesView, BytesView>> views(rows.begin(), rows.end());
-    CHECK_FALSE(twins.one.replica.mend(leaf, DotSet(), whole, views));
+    CHECK_FALSE(twins.one.replica.repair_leaf(leaf, DotSet(), whole, views));
     CHECK(twins.one.everything() == before);
   };
   refused({}, true);

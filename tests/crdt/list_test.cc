@@ -6,6 +6,7 @@
 #include <set>
 
 #include "crdt/base/prng.h"
+#include "crdt/replica/conflicts.h"
 #include "crdt/replica/draft.h"
 #include "crdt/replica/pieces.h"
 #include "crdt/rows/list_ids.h"
@@ -60,8 +61,8 @@ struct ListSite : Site {
 
   std::vector<Conflict> conflicts() const {
     std::vector<Conflict> all;
-    for (const auto& [key, place] : replica.find_conflicts({}, {}, 1000).places)
-      for (Conflict& conflict : replica.conflicts(key, place)) all.push_back(std::move(conflict));
+    for (const auto& [key, place] : crdt::find_conflicts(replica, {}, {}, 1000).places)
+      for (Conflict& conflict : crdt::conflicts_at(replica, key, place)) all.push_back(std::move(conflict));
     return all;
   }
 
@@ -130,7 +131,7 @@ class ListOracle {
 
   static Writes writes_at(ListSite& site) {
     Writes out;
-    for (const auto& [value, dots] : site.replica.inspect("k", 10'000).elements)
+    for (const auto& [value, dots] : crdt::inspect(site.replica, "k", 10'000).elements)
       for (const Dot& dot : dots) out.emplace(name_of_item(value), dot);
     return out;
   }
@@ -308,7 +309,7 @@ TEST_CASE("lists: two sites set one item, the hidden value is a conflict until s
     const Conflict lost = both.us.conflicts().front();
     CHECK((lost.lost && lost.value == "early"));
     const lists::Writing by = both.us.next();
-    both.us.done(both.us.replica.write_back("k", lost, {}, by.dot, by.hlc));
+    both.us.done(crdt::write_back(both.us.replica, "k", lost, {}, by.dot, by.hlc));
     CHECK(both.meet() == Items{"early", "c"});
     CHECK(both.eu.conflicts().empty());
   }

@@ -3,7 +3,9 @@
 // formats.
 #include <catch2/catch.hpp>
 
+#include "crdt/replica/conflicts.h"
 #include "crdt/replica/draft.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/types/lists/lists.h"
 #include "tests/crdt/key_writer.h"
 
@@ -29,7 +31,7 @@ TEST_CASE("lives: a large set expires and is written, requests pass none of the 
 
   eu.remove_expired();
   CHECK(eu.members() == 2);
-  CHECK(eu.replica.life("k").until_ms == kExtendedEnd);
+  CHECK(crdt::life_of(eu.replica, "k").until_ms == kExtendedEnd);
   CHECK(eu.rows.rows.size() == 3);
 }
 
@@ -45,7 +47,7 @@ TEST_CASE("lives: a large set has a member that its TTL had not seen, the member
   eu.replica.set_time(kFirstEnd);
   eu.remove_expired();
   CHECK(eu.members() == (is_deleted ? 1 : 0));
-  const std::vector<Conflict> lost = eu.replica.conflicts("k", journal_place());
+  const std::vector<Conflict> lost = crdt::conflicts_at(eu.replica, "k", journal_place());
   REQUIRE(lost.size() == (is_deleted ? 0 : 1));
   if (!is_deleted) CHECK(lost.front().value == "unseen");
 }
@@ -61,7 +63,7 @@ TEST_CASE("lives: a TTL ends more unseen members than one removal takes, none co
   eu.replica.set_time(kFirstEnd);
   eu.remove_expired();
   CHECK(eu.members() == 0);
-  CHECK(eu.replica.conflicts("k", journal_place()).size() == members.size());
+  CHECK(crdt::conflicts_at(eu.replica, "k", journal_place()).size() == members.size());
 }
 
 TEST_CASE("lives: a new life of a list is trimmed to nothing, the extended life stays", "[crdt][G4]") {
@@ -93,9 +95,9 @@ TEST_CASE("lives: a counter goes through several lives, an extension of the firs
     us.add(amount);
     CHECK(us.value() == (is_decimal ? "0.5" : "1"));
     us.expire((life + 1) * kFirstEnd);
-    if (const auto surplus = us.replica.remove_surplus_lives("k", us.next(), {})) us.commit(*surplus);
+    if (const auto surplus = crdt::remove_surplus_lives(us.replica, "k", us.next(), {})) us.commit(*surplus);
   }
-  CHECK(us.replica.inspect("k", 0).timers.size() <= 2 * kExpiredLivesKept);
+  CHECK(crdt::inspect(us.replica, "k", 0).timers.size() <= 2 * kExpiredLivesKept);
   us.replica.apply(extension);
   CHECK(us.value() == (is_decimal ? "10" : "20"));
 }
@@ -104,7 +106,7 @@ TEST_CASE("lives: a region that is not heard extends a later life, the members o
           "[crdt][G4]") {
   KeyWriter eu(1), us(2);
   const uint64_t extended = GENERATE(3U, 10U, 20U);
-  const Replica::Unheard unheard{3 * kFirstEnd + 1, 20 * kFirstEnd + 1};
+  const Unheard unheard{3 * kFirstEnd + 1, 20 * kFirstEnd + 1};
   std::optional<Delta> extension;
   for (uint64_t life = 0; life < 60; ++life) {
     us.replica.set_time(life * kFirstEnd);
@@ -115,9 +117,10 @@ TEST_CASE("lives: a region that is not heard extends a later life, the members o
       eu.replica.apply(timer);
     }
     if (life == extended) extension = eu.expire(kExtendedEnd);
-    if (const auto surplus = us.replica.remove_surplus_lives("k", us.next(), {unheard})) us.commit(*surplus);
+    if (const auto surplus = crdt::remove_surplus_lives(us.replica, "k", us.next(), {unheard}))
+      us.commit(*surplus);
   }
-  CHECK(us.replica.inspect("k", 0).timers.size() <= 2 * kExpiredLivesKept);
+  CHECK(crdt::inspect(us.replica, "k", 0).timers.size() <= 2 * kExpiredLivesKept);
   CHECK(us.members() == 1);
   us.replica.apply(extension.value());
   CHECK(*sets::contains(us.replica, "k", std::to_string(extended)));
@@ -154,7 +157,7 @@ TEST_CASE("lives: the field that anchors a passed TTL is set and deleted, the fi
   if (uses_draft) {
     Draft draft(eu.replica, "k", eu.next(), DotSharing::within_rows, [](BytesView, bool) { return true; });
     Result<Mutation> made = maps::remove(draft.data(), "k", {"anchor"}, draft.next_dot(), eu.stamp());
-    draft.data().date(made->update(), {}, false);
+    crdt::date(draft.data(), made->update(), {}, false);
     draft.apply(made->update());
     eu.commit(draft.update().value().delta);
   } else {
@@ -174,7 +177,7 @@ TEST_CASE("lives: one update increments and sets the anchor of a large expired h
   eu.write(maps::set(eu.replica, "k", {{"new", "v"}}, eu.next(), eu.stamp()));
   Draft draft(eu.replica, "k", eu.next(), DotSharing::within_rows, [](BytesView, bool) { return true; });
   const auto apply = [&draft](Result<Mutation> made) {
-    draft.data().date(made->update(), {}, false);
+    crdt::date(draft.data(), made->update(), {}, false);
     draft.apply(made->update());
   };
   for (int i = 0; i < 100; ++i) {
@@ -197,7 +200,7 @@ TEST_CASE("lives: the next life expires before the removal, a concurrent member 
   eu.expire(2 * kFirstEnd);
   eu.replica.set_time(2 * kFirstEnd);
   eu.remove_expired();
-  CHECK(eu.replica.conflicts("k", journal_place()).size() == 1);
+  CHECK(crdt::conflicts_at(eu.replica, "k", journal_place()).size() == 1);
 }
 
 TEST_CASE("lives: SET NX follows an expired value, they conflict only if its TTL was extended",
@@ -207,9 +210,9 @@ TEST_CASE("lives: SET NX follows an expired value, they conflict only if its TTL
   const Delta extension = eu.expire(kExtendedEnd);
   us.replica.set_time(kFirstEnd);
   us.set_if_absent("us's lock", kExtendedEnd);
-  CHECK_FALSE(us.replica.in_conflict("k", string_row()));
+  CHECK_FALSE(crdt::in_conflict(us.replica, "k", string_row()));
   us.replica.apply(extension);
-  CHECK(us.replica.in_conflict("k", string_row()));
+  CHECK(crdt::in_conflict(us.replica, "k", string_row()));
   CHECK(strings::siblings(us.replica, "k")->values == std::vector<Bytes>{"us's lock", "eu's lock"});
 }
 
@@ -221,9 +224,9 @@ TEST_CASE("lives: a script begins a new life and sets its TTL, the old life stay
   us.replica.set_time(kFirstEnd);
   Draft draft(us.replica, "k", us.next(), DotSharing::within_rows, [](BytesView, bool) { return true; });
   Result<Mutation> added = sets::add(draft.data(), "k", {"new"}, draft.next_dot(), us.stamp());
-  draft.data().date(added->update(), std::nullopt, false);
+  crdt::date(draft.data(), added->update(), std::nullopt, false);
   draft.apply(added->update());
-  draft.apply(draft.data().set_deadline("k", 2 * kFirstEnd, draft.next_dot(), us.stamp())->update());
+  draft.apply(crdt::set_deadline(draft.data(), "k", 2 * kFirstEnd, draft.next_dot(), us.stamp())->update());
   us.commit(draft.update(us.next()).value().delta);
   CHECK(us.members() == 1);
   us.replica.set_time(2 * kFirstEnd);
@@ -237,7 +240,7 @@ TEST_CASE("lives: a transaction with provisional dots sets a TTL, the next life 
   const Dot provisional{eu.actor, uint64_t{1} << 32};
   Draft draft(eu.replica, "k", provisional, DotSharing::within_rows, [](BytesView, bool) { return true; });
   draft.apply(counters::add(draft.data(), "k", 1, draft.next_dot(), eu.stamp())->update());
-  draft.apply(draft.data().set_deadline("k", kFirstEnd, draft.next_dot(), eu.stamp())->update());
+  draft.apply(crdt::set_deadline(draft.data(), "k", kFirstEnd, draft.next_dot(), eu.stamp())->update());
   eu.commit(draft.update(eu.next()).value().delta);
   eu.replica.set_time(kFirstEnd);
   eu.add(1);
@@ -253,11 +256,11 @@ TEST_CASE("lives: one update sets and increments an expired field, its total goe
   eu.replica.set_time(kFirstEnd);
   Draft draft(eu.replica, "k", eu.next(), DotSharing::within_rows, [](BytesView, bool) { return true; });
   Result<Mutation> set = maps::set(draft.data(), "k", {{"f", "9"}}, draft.next_dot(), eu.stamp());
-  draft.data().spare_expired(set->update());
-  draft.data().date(set->update(), std::nullopt, false);
+  crdt::spare_expired(draft.data(), set->update());
+  crdt::date(draft.data(), set->update(), std::nullopt, false);
   draft.apply(set->update());
   Result<Mutation> added = maps::add(draft.data(), "k", "f", 5, draft.next_dot(), eu.stamp());
-  draft.data().date(added->update(), std::nullopt, false);
+  crdt::date(draft.data(), added->update(), std::nullopt, false);
   draft.apply(added->update());
   eu.commit(draft.update(eu.next()).value().delta);
   CHECK(*maps::get(eu.replica, "k", "f") == "14");
@@ -270,7 +273,7 @@ TEST_CASE("lives: older nodes remain, updates have the old format and an expired
   const bool is_set = GENERATE(false, true);
   KeyWriter eu(1);
   bool all_are_upgraded = false;
-  eu.replica.keep_expired_if([&] { return all_are_upgraded; });
+  eu.replica.read_time().keep_expired_if([&] { return all_are_upgraded; });
   const auto is_old = [](const Delta& delta) {
     return std::ranges::all_of(delta.parts, [](const Part& part) {
       return std::ranges::none_of(part.timers, [](const Timer& timer) { return timer.scope.has_value(); }) &&
@@ -282,7 +285,7 @@ TEST_CASE("lives: older nodes remain, updates have the old format and an expired
     all_are_upgraded = life >= 2;
     eu.replica.set_time(life * kFirstEnd);
     CHECK(is_old(is_set ? eu.insert(std::to_string(life)) : eu.add(1)) == !all_are_upgraded);
-    CHECK(eu.replica.life("k").until_ms == kNever);
+    CHECK(crdt::life_of(eu.replica, "k").until_ms == kNever);
     CHECK(is_old(eu.expire((life + 1) * kFirstEnd)) == !all_are_upgraded);
     CHECK((is_set ? eu.members() == 1 : eu.value() == "1"));
   }

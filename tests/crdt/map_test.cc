@@ -4,6 +4,7 @@
 #include <catch2/catch.hpp>
 
 #include "crdt/base/prng.h"
+#include "crdt/replica/conflicts.h"
 #include "crdt/rows/row.h"
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/maps/maps.h"
@@ -111,7 +112,7 @@ TEST_CASE("map: hidden siblings of a field overwritten, in the journal with the 
   const Mutation mine = a.hset("m", {{"f", "a"}}), theirs = b.hset("m", {{"f", "b"}});
   a.take(theirs);
   a.hset("m", {{"f", "c"}});
-  const Inspection all = a.replica.inspect("m", 10);
+  const Inspection all = crdt::inspect(a.replica, "m", 10);
   REQUIRE(all.fields.size() == 1);
   REQUIRE(all.fields[0].siblings.size() == 1);
   REQUIRE(all.journal.size() == 1);
@@ -122,10 +123,10 @@ TEST_CASE("map: hidden siblings of a field overwritten, in the journal with the 
 TEST_CASE("map: inspected behind a set with a budget, each collection is read only in part", "[crdt]") {
   Site a(1), b(2);
   a.hset("k", {{"f", "1"}, {"g", "2"}, {"h", "3"}});
-  CHECK_FALSE(a.replica.inspect("k", 1, {.rows = 3}).is_partial);
-  CHECK(a.replica.inspect("k", 1, {.bytes = 1}).field_count == 1);
+  CHECK_FALSE(crdt::inspect(a.replica, "k", 1, {.rows = 3}).is_partial);
+  CHECK(crdt::inspect(a.replica, "k", 1, {.bytes = 1}).field_count == 1);
   a.take(b.sadd("k", {"x", "y", "z"}));
-  const Inspection part = a.replica.inspect("k", 1, {.rows = 2});
+  const Inspection part = crdt::inspect(a.replica, "k", 1, {.rows = 2});
   CHECK(part.is_partial);
   CHECK(part.element_count == 2);
   CHECK(part.field_count == 2);
@@ -204,7 +205,7 @@ TEST_CASE("types: given to one key at the same time, all kept in the order strin
   c.set("k", "y");
   REQUIRE(strings::read(c.replica, "k")->hidden == 0);
   REQUIRE(c.journal("k") == std::vector<Bytes>{"e", "v"});
-  const Inspection all = c.replica.inspect("k", 10);
+  const Inspection all = crdt::inspect(c.replica, "k", 10);
   REQUIRE(all.elements.empty());
   REQUIRE(all.fields.empty());
 }
@@ -279,7 +280,7 @@ struct FieldAndKey : Site {
   }
   std::vector<Bytes> lost(BytesView key) {
     std::vector<Bytes> out;
-    for (const Conflict& one : replica.conflicts(key, journal_place())) out.push_back(one.value);
+    for (const Conflict& one : crdt::conflicts_at(replica, key, journal_place())) out.push_back(one.value);
     std::ranges::sort(out);
     return out;
   }

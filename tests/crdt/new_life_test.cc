@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 
 #include "crdt/replica/draft.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/types/lists/lists.h"
 #include "crdt/types/zsets/zsets.h"
 #include "tests/crdt/key_writer.h"
@@ -109,7 +110,7 @@ TEST_CASE("new life: a draft writes the collection, only the draft sees its writ
     write_life(fresh, is_list, choice);
     Result<Mutation> made = life_write(draft.data(), is_list, choice, draft.next_dot(), renewed.stamp());
     if (!made->delta) continue;
-    draft.data().date(made->update(), std::nullopt, false);
+    crdt::date(draft.data(), made->update(), std::nullopt, false);
     draft.apply(made->update());
     REQUIRE(life_shown(draft.data(), is_list, 3) == life_shown(fresh.replica, is_list, 3));
     REQUIRE(rows < 150);

@@ -104,7 +104,7 @@ struct Ways {
       REQUIRE(site->replica.clock() == longer.replica.clock());
       REQUIRE(site->replica.digest() == longer.replica.digest());
       for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf)
-        REQUIRE(site->replica.leaf(leaf) == longer.replica.leaf(leaf));
+        REQUIRE(site->replica.digests().leaf(leaf) == longer.replica.digests().leaf(leaf));
     }
   }
 };

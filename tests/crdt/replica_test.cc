@@ -108,5 +108,5 @@ TEST_CASE("Replica: commands for another type, refused and nothing changed (G10)
           "Operation against a key holding the wrong kind of value");
   a.set("s", "now a string");
   REQUIRE(a.get("s") == "now a string");
-  REQUIRE(a.replica.inspect("s", 10).element_count == 0);
+  REQUIRE(crdt::inspect(a.replica, "s", 10).element_count == 0);
 }

@@ -4,6 +4,7 @@
 #include <cstdlib>
 
 #include "crdt/base/prng.h"
+#include "crdt/replica/conflicts.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
@@ -26,8 +27,8 @@ struct Region {
     for (const Mutation& one : ours) REQUIRE(b.take(one));
   }
   std::vector<Conflict> of(BytesView key) const {
-    std::vector<Conflict> out = a.replica.conflicts(key, string_row());
-    for (const Conflict& lost : a.replica.conflicts(key, journal_place())) out.push_back(lost);
+    std::vector<Conflict> out = crdt::conflicts_at(a.replica, key, string_row());
+    for (const Conflict& lost : crdt::conflicts_at(a.replica, key, journal_place())) out.push_back(lost);
     return out;
   }
   Conflict only(BytesView key) const {
@@ -37,7 +38,7 @@ struct Region {
   }
   Mutation write_back(BytesView key, const Conflict& conflict, const Dot& shown = {}) {
     const Dot dot = a.dot();
-    return a.run(a.replica.write_back(key, conflict, shown, dot, a.hlc()));
+    return a.run(crdt::write_back(a.replica, key, conflict, shown, dot, a.hlc()));
   }
 };
 
@@ -103,11 +104,11 @@ TEST_CASE("restore: a field, a member", "[crdt]") {
   at.a.hset("m", {{"f", "ours"}});
   REQUIRE(at.a.take(at.b.hset("m", {{"f", "theirs"}})));
   at.a.counter = 200;
-  const std::vector<Conflict> open = at.a.replica.conflicts("m", field_row("f"));
+  const std::vector<Conflict> open = crdt::conflicts_at(at.a.replica, "m", field_row("f"));
   REQUIRE(open.size() == 1);
   at.write_back("m", open.front());
   CHECK(at.a.fields("m") == std::map<Bytes, Bytes>{{"f", "ours"}});
-  CHECK(at.a.replica.conflicts("m", field_row("f")).empty());
+  CHECK(crdt::conflicts_at(at.a.replica, "m", field_row("f")).empty());
   CHECK(at.of("m").empty());
 
   at.a.sadd("s", {"x", "y"});
@@ -150,7 +151,7 @@ TEST_CASE("restore: the text before a field's increments goes, and they count as
   const Mutation five = at.a.hadd("m", "f", 5), text = at.b.hset("m", {{"f", "text"}});
   at.swap({five}, {text});
   at.a.counter = 200;
-  const std::vector<Conflict> open = at.a.replica.conflicts("m", field_row("f"));
+  const std::vector<Conflict> open = crdt::conflicts_at(at.a.replica, "m", field_row("f"));
   REQUIRE(open.size() == 1);
   const Mutation back = at.write_back("m", open.front());
   CHECK(at.a.fields("m").at("f") == "5");
@@ -175,9 +176,9 @@ TEST_CASE("restore: a sum that was lost counts once, however often its records c
   CHECK(at.of("n").empty());
 
   REQUIRE(at.a.take(over_b));
-  REQUIRE(at.a.replica.conflicts("n", journal_place()).size() == 1);
-  at.write_back("n", at.a.replica.conflicts("n", journal_place()).front());
-  CHECK(at.a.replica.conflicts("n", journal_place()).empty());
+  REQUIRE(crdt::conflicts_at(at.a.replica, "n", journal_place()).size() == 1);
+  at.write_back("n", crdt::conflicts_at(at.a.replica, "n", journal_place()).front());
+  CHECK(crdt::conflicts_at(at.a.replica, "n", journal_place()).empty());
   const Bytes shown = at.a.get("n");
   CHECK((shown == "5" || shown == "6"));  // 0 or 1 stands, with 5 on top
   for (const Mutation* one : {&over_b, &back, &over_a, &text, &five})
@@ -198,7 +199,7 @@ TEST_CASE("restore: of a sum that has grown since, only the rest comes back", "[
   REQUIRE(at.a.take(text));
   REQUIRE(at.a.take(over));
   at.a.counter = 200;
-  const auto journal = [&] { return at.a.replica.conflicts("n", journal_place()); };
+  const auto journal = [&] { return crdt::conflicts_at(at.a.replica, "n", journal_place()); };
   REQUIRE(journal().size() == 1);
   at.write_back("n", journal().front());
   CHECK(at.a.get("n") == "8");  // 1, the 2 that nobody overwrote yet, and 5
@@ -268,13 +269,13 @@ TEST_CASE("restore: sums are overwritten and brought back at random, each increm
         if (!dice.chance(skipped_percent, 100) && to.replica.ready(*one.delta)) to.take(one);
     };
     const auto lost_sum = [&]() -> std::optional<Conflict> {
-      for (const Conflict& one : a.replica.conflicts("n", journal_place()))
+      for (const Conflict& one : crdt::conflicts_at(a.replica, "n", journal_place()))
         if (one.what == Hidden::added) return one;
       return std::nullopt;
     };
     const auto write_back = [&](const Conflict& conflict) {
       const Dot dot = a.dot();
-      Result<Mutation> back = a.replica.write_back("n", conflict, {}, dot, a.hlc());
+      Result<Mutation> back = crdt::write_back(a.replica, "n", conflict, {}, dot, a.hlc());
       if (!back) return false;
       sent.push_back(a.run(std::move(back)));
       return true;
@@ -290,7 +291,7 @@ TEST_CASE("restore: sums are overwritten and brought back at random, each increm
         sent.push_back(sites[at].set("n", "text " + std::to_string(step)));
       } else if (strings::read(a.replica, "n")->type != Type::none && !parse(a.get("n"))) {
         a.counter += dice.below(50);
-        const std::vector<Conflict> open = a.replica.conflicts("n", string_row());
+        const std::vector<Conflict> open = crdt::conflicts_at(a.replica, "n", string_row());
         const auto sum = std::ranges::find(open, Hidden::added, &Conflict::what);
         if (sum != open.end() && dice.chance(1, 2))
           write_back(*sum);

@@ -4,6 +4,7 @@
 #include <catch2/catch.hpp>
 #include <vector>
 
+#include "crdt/replica/expiry.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/maps/maps.h"
@@ -72,12 +73,12 @@ struct Site {
   // With a deadline for what it writes.
   Mutation dated(Result<Mutation> found, uint64_t until_ms) {
     REQUIRE(found);
-    replica.date(*found->delta, until_ms, false);
+    crdt::date(replica, *found->delta, until_ms, false);
     return run(std::move(found));
   }
   Mutation expire(BytesView k, uint64_t until_ms) {
     const Dot d = dot();
-    return run(replica.set_deadline(k, until_ms, d, hlc()));
+    return run(crdt::set_deadline(replica, k, until_ms, d, hlc()));
   }
   bool take(const Mutation& from) { return replica.apply(*from.delta); }
 
@@ -89,18 +90,18 @@ struct Site {
   Bytes get(BytesView k) { return strings::read(replica, k)->value; }
   std::vector<Bytes> siblings(BytesView k) {
     std::vector<Bytes> out;
-    for (const Sibling& s : replica.inspect(k, 0).siblings) out.push_back(s.value);
+    for (const Sibling& s : crdt::inspect(replica, k, 0).siblings) out.push_back(s.value);
     return out;
   }
   std::vector<Bytes> journal(BytesView k) {
     std::vector<Bytes> out;
-    for (const Sibling& s : replica.inspect(k, 0).journal) out.push_back(s.value);
+    for (const Sibling& s : crdt::inspect(replica, k, 0).journal) out.push_back(s.value);
     return out;
   }
   // What a client that reads siblings names.
   NamedContext named(BytesView k) {
     NamedContext out;
-    const Inspection all = replica.inspect(k, 0);
+    const Inspection all = crdt::inspect(replica, k, 0);
     for (const Sibling& s : all.siblings) out.dots.push_back({s.dot, std::nullopt, 0});
     for (const RunningTotal& t : all.totals)
       if (!t.sum.empty()) out.dots.push_back({t.dot, t.started, std::stoll(t.sum)});

@@ -5,6 +5,7 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/replica/draft.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
 #include "tests/crdt/site.h"
@@ -62,7 +63,7 @@ TEST_CASE("sparse keys: a lock is counted and deleted again and again, each roun
     REQUIRE(site.replica.type("lock") == Type::none);
     site.hadd("lock", holder, 1);
     site.expire("lock", 30'000);
-    REQUIRE(site.replica.life("lock").present);
+    REQUIRE(crdt::life_of(site.replica, "lock").present);
     REQUIRE(*maps::count(site.replica, "lock") == 1);
     REQUIRE(site.fields("lock") == std::map<Bytes, Bytes>{{holder, "1"}});
     return by_del ? site.del("lock") : site.hdel("lock", {holder});

@@ -41,7 +41,7 @@ void require_members(Site& site, BytesView key, const std::vector<Bytes>& expect
   REQUIRE(*sets::count(site.replica, key) == expected.size());
   REQUIRE(site.replica.type(key) == (expected.empty() ? Type::none : Type::set));
   REQUIRE(strings::read(site.replica, key)->type == site.replica.type(key));
-  REQUIRE(site.replica.inspect(key, 100).element_count == expected.size());
+  REQUIRE(crdt::inspect(site.replica, key, 100).element_count == expected.size());
   for (const Bytes& element : expected) REQUIRE(*sets::contains(site.replica, key, element));
   REQUIRE_FALSE(*sets::contains(site.replica, key, "element0"));
 }

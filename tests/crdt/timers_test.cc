@@ -1,6 +1,7 @@
 // A write supersedes the TTL that it has seen, whatever else is under way (tests/model/EXPIRY.md, rule 6).
 #include <catch2/catch.hpp>
 
+#include "crdt/replica/expiry.h"
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
@@ -19,7 +20,7 @@ struct TimedSite : Site {
 
   Mutation complete(Result<Mutation> found, std::optional<uint64_t> until_ms, bool with_context = false) {
     REQUIRE(found);
-    replica.date(*found->delta, until_ms, with_context);
+    crdt::date(replica, *found->delta, until_ms, with_context);
     return run(std::move(found));
   }
   Mutation overwrite(BytesView value) {
@@ -45,7 +46,7 @@ TEST_CASE("timers: SET while an update of another key is under way, later increm
   eu.take(us.increment());
   eu.take(us.expire("k", kOldDeadline));
   eu.overwrite("100");
-  CHECK(eu.replica.inspect("k", 0).timers.empty());
+  CHECK(crdt::inspect(eu.replica, "k", 0).timers.empty());
   eu.take(other);
   eu.increment();
   CHECK(eu.after_deadline() == "101");
@@ -74,7 +75,7 @@ TEST_CASE("timers: a set is replaced while its clock has a gap, the new members 
   eu.take(us.insert("old"));
   eu.take(us.expire("k", kOldDeadline));
   eu.complete(sets::replace(eu.replica, "k", {"new"}, eu.dot(), eu.hlc()), kNever);
-  CHECK(eu.replica.life("k").until_ms == kNever);
+  CHECK(crdt::life_of(eu.replica, "k").until_ms == kNever);
 }
 
 TEST_CASE("timers: EXPIRE of a counter meets a concurrent SET, increments last as TTL says", "[crdt][G4]") {
@@ -83,7 +84,7 @@ TEST_CASE("timers: EXPIRE of a counter meets a concurrent SET, increments last a
   const Mutation expire = us.expire("k", kOldDeadline);
   eu.overwrite("100");
   eu.take(expire);
-  REQUIRE(eu.replica.life("k").until_ms == kNever);
+  REQUIRE(crdt::life_of(eu.replica, "k").until_ms == kNever);
   eu.increment();
   CHECK(eu.after_deadline() == "101");
 }
@@ -96,7 +97,7 @@ TEST_CASE("timers: a counter with a TTL is set with a context, later increments 
   const NamedContext seen = eu.named("k");
   if (!names_all) eu.increment();
   eu.complete(strings::set_with_context(eu.replica, "k", "100", seen, eu.dot(), eu.hlc()), kNever, true);
-  CHECK(eu.replica.inspect("k", 0).timers.empty() == names_all);
+  CHECK(crdt::inspect(eu.replica, "k", 0).timers.empty() == names_all);
   eu.increment();
   CHECK(eu.after_deadline() == (names_all ? "101" : "102"));
 }
@@ -121,18 +122,18 @@ TEST_CASE("timers: updates that a key waits for are lost, nothing is left once t
   if (is_counter) eu.take(us.increment());
   eu.take(us.expire("k", kOldDeadline));
   const auto remove_expired = [&eu] {
-    auto found = eu.replica.remove_expired("k", {eu.actor, eu.counter + 1});
+    auto found = crdt::remove_expired(eu.replica, "k", {eu.actor, eu.counter + 1});
     if (found.delta) ++eu.counter, eu.replica.apply(*found.delta);
     return found.next_ms;
   };
   eu.replica.set_time(kOldDeadline + 1);
   CHECK(remove_expired() != kNever);
-  REQUIRE(eu.replica.inspect("k", 0).timers.size() == 1);
+  REQUIRE(crdt::inspect(eu.replica, "k", 0).timers.size() == 1);
 
   eu.replica.retire({ap.actor.node}, eu.replica.clock());
   while (eu.replica.waits_for_retired()) eu.replica.strip_retired(1);
   CHECK(remove_expired() == kNever);
-  CHECK(eu.replica.inspect("k", 0).timers.empty());
+  CHECK(crdt::inspect(eu.replica, "k", 0).timers.empty());
   CHECK(eu.replica.is_quiet());
 }
 

@@ -4,6 +4,7 @@
 #include <sstream>
 #include <stdexcept>
 
+#include "crdt/replica/journal.h"
 #include "crdt/rows/row.h"
 #include "crdt/rows/units_codec.h"
 #include "crdt/types/counters/counters.h"
@@ -231,7 +232,7 @@ bool World::write(Site& site, const Action& action) {
       case OpKind::hadd:
         return maps::add(site.replica, op.key, op.element, op.amount, dot, hlc);
       case OpKind::expire:
-        return site.replica.expire(op.key, records_of(site.replica, op.key, op.loser), dot, hlc);
+        return crdt::expire_records(site.replica, op.key, records_of(site.replica, op.key, op.loser), dot);
       case OpKind::set_context:
         named = contexts_[action.named].shown;
         return strings::set_with_context(site.replica, op.key, op.value, contexts_[action.named].named, dot,
@@ -263,7 +264,7 @@ void World::deliver(Site& site, const Action& action) {
 
 void World::remember_context(Site& site, const std::string& key) {
   Context context;
-  const Inspection all = site.replica.inspect(key, 100);
+  const Inspection all = crdt::inspect(site.replica, key, 100);
   for (const Sibling& s : all.siblings) context.named.dots.push_back({s.dot, std::nullopt, 0});
   for (const RunningTotal& t : all.totals)
     if (!t.sum.empty()) context.named.dots.push_back({t.dot, t.started, std::stoll(t.sum)});
@@ -459,7 +460,7 @@ std::string World::view(const Site& site) const {
     const Result<strings::Shown> shown = strings::read(const_cast<Site&>(site).replica, key);
     if (!shown) fail("a read failed: " + shown.error().message);
     out << key << ": " << static_cast<int>(shown->type) << " " << shown->value;
-    const Inspection all = const_cast<Site&>(site).replica.inspect(key, 100);
+    const Inspection all = crdt::inspect(site.replica, key, 100);
     Dots bases, totals;
     for (const Sibling& s : all.siblings) bases.insert(s.dot);
     for (const RunningTotal& t : all.totals)
@@ -532,7 +533,7 @@ void World::check(size_t at) const {
     if (row.empty()) fail("a row with nothing in it was kept");
     if (const auto digest = digest_of_row(key, parts.name.tag, bytes)) root += *digest;
   }
-  for (uint32_t i = 0; i < kTreeLeaves; ++i) leaf += site.replica.leaf(i);
+  for (uint32_t i = 0; i < kTreeLeaves; ++i) leaf += site.replica.digests().leaf(i);
   if (!(root == site.replica.digest()) || !(leaf == root)) fail("the digest does not follow its rows");
   for (const auto& other : sites_) {
     if (other.get() == &site || other->replica.pulling() || site.replica.pulling() ||

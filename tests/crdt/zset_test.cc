@@ -3,7 +3,9 @@
 #include <catch2/catch.hpp>
 #include <set>
 
+#include "crdt/replica/conflicts.h"
 #include "crdt/replica/draft.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/replica/pieces.h"
 #include "crdt/types/zsets/zsets.h"
 #include "tests/crdt/site.h"
@@ -115,7 +117,7 @@ class SortedHistory {
   Result<Mutation> mutate(Replica& replica, const Write& w, const Dot& dot) {
     const Hlc hlc = w.stamp.first;
     if (expires_ && random_.chance(1, 5))
-      return replica.set_deadline("k", now_ms_ + 1 + random_.below(60), dot, hlc);
+      return crdt::set_deadline(replica, "k", now_ms_ + 1 + random_.below(60), dot, hlc);
     Result<Mutation> out =
         w.kind == Write::set      ? zsets::set(replica, "k", {{w.member, w.number}}, {}, false, dot, hlc)
         : w.kind == Write::add    ? zsets::add(replica, "k", {w.member, w.number}, {}, dot, hlc)
@@ -123,7 +125,7 @@ class SortedHistory {
         : w.kind == Write::remove ? zsets::remove(replica, "k", {w.member}, dot, hlc)
                                   : zsets::replace(replica, "k", {{w.member, w.number}}, dot, hlc);
     REQUIRE(out);
-    if (out->delta && replica.dated()) replica.date(*out->delta, std::nullopt, false);
+    if (out->delta && replica.dated()) crdt::date(replica, *out->delta, std::nullopt, false);
     return out;
   }
 
@@ -231,12 +233,12 @@ TEST_CASE("sorted sets: very many incremented members expire, removed in portion
   }
   site.expire("k", 5000);
   site.replica.set_time(6000);
-  const Replica::Expired first = site.replica.remove_expired("k", site.dot());
+  const Expired first = crdt::remove_expired(site.replica, "k", site.dot());
   CHECK(first.delta.value().parts.size() == 10'000);
   CHECK(first.next_ms < 8000);
   site.replica.apply(first.delta.value());
   CHECK(site.replica.type("k") == Type::none);
-  site.replica.apply(site.replica.remove_expired("k", site.dot()).delta.value());
+  site.replica.apply(crdt::remove_expired(site.replica, "k", site.dot()).delta.value());
   site.replica.set_time(0);
   CHECK(site.replica.type("k") == Type::none);
   require_index_of_stored_rows(site);
@@ -292,7 +294,8 @@ TEST_CASE("sorted sets: a member's row is lost and overwritten, the repair of it
   one.take(zadd(other, {{"m5", 77}}));
   const uint32_t leaf = one.replica.check(SIZE_MAX, SIZE_MAX).differing.at(0);
   const Replica::LeafRows theirs = other.replica.leaf_rows(leaf, SIZE_MAX).value();
-  REQUIRE(one.replica.mend(leaf, theirs.clock, theirs.whole, {theirs.rows.begin(), theirs.rows.end()}));
+  REQUIRE(
+      one.replica.repair_leaf(leaf, theirs.clock, theirs.whole, {theirs.rows.begin(), theirs.rows.end()}));
   require_index_of_stored_rows(one);
   CHECK(by_index(one.replica) == by_index(other.replica));
 }
@@ -310,7 +313,7 @@ TEST_CASE("sorted sets: dumped and put back, with siblings and sums; text is no 
     fresh.run(put_back(fresh.replica, {piece, PutBackMode::missing, 1}, dot, fresh.hlc()));
   }
   CHECK(by_index(fresh.replica) == ScoredMembers{{"b", 0.3}, {"a", 2}});
-  CHECK(fresh.replica.conflicts("k", field_row("a", RowTag::scored)).at(0).value == "1");
+  CHECK(crdt::conflicts_at(fresh.replica, "k", field_row("a", RowTag::scored)).at(0).value == "1");
 
   piece.items.front().values.front().value = "nan";
   CHECK(put_back(fresh.replica, {piece, PutBackMode::replace, 1}, fresh.dot(), fresh.hlc()).error().code ==

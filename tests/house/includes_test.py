@@ -40,8 +40,8 @@ LAYERS = {
 # The sub-folders of a layer, lowest first. A sub-folder may include itself and the sub-folders before it. The files
 # that lie directly in the layer wire the parts together, and may include all of its sub-folders.
 SUB_FOLDERS = {
-    "crdt": ["base", "causality", "encoding", "rows", "deltas", "replica", "types/registers", "types/strings",
-             "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists", "types"],
+    "crdt": ["base", "causality", "encoding", "rows", "deltas", "sync", "replica", "types/registers",
+             "types/strings", "types/counters", "types/sets", "types/maps", "types/zsets", "types/lists", "types"],
     "storage": ["interface", "files", "log", "tables"],
     "region/core": ["formats", "cluster", "state", "replica", "operations", "coordinator", "election", "routing",
                     "repair", "folding", "healing"],

@@ -10,6 +10,8 @@
 #include <vector>
 
 #include "crdt/encoding/codec.h"
+#include "crdt/replica/conflicts.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/maps/maps.h"
@@ -62,7 +64,7 @@ Result<Mutation> mutate(Replicas& all, Replica& replica, const std::string& kind
   if (kind == "hset") return maps::set(replica, key, {{arg, more}}, dot, hlc);
   if (kind == "hdel") return maps::remove(replica, key, {arg}, dot, hlc);
   if (kind == "hadd") return maps::add(replica, key, arg, std::stoll(more), dot, hlc);
-  if (kind == "expire") return replica.set_deadline(key, deadline_of(until), dot, hlc);
+  if (kind == "expire") return crdt::set_deadline(replica, key, deadline_of(until), dot, hlc);
   return {Errc::invalid, "no such write: " + kind};
 }
 
@@ -81,7 +83,7 @@ std::string write(Replicas& all, std::istream& line) {
   delta.key = Key(key);
   delta.dots.insert(dot);
   if (kind == "remove") {
-    Replica::Expired expired = at.replica.remove_expired(delta.key, dot);
+    Expired expired = crdt::remove_expired(at.replica, delta.key, dot);
     if (expired.delta) delta = std::move(*expired.delta);
   } else {
     const Hlc hlc{Hlc::from_wall(now).value + counter};
@@ -89,10 +91,10 @@ std::string write(Replicas& all, std::istream& line) {
     if (!done && done.error().code != Errc::wrong_type) return "error " + done.error().message;
     if (!done || !done->delta) return "nothing";
     delta = std::move(*done->delta);
-    if (is_conditional) at.replica.spare_expired(delta);
+    if (is_conditional) crdt::spare_expired(at.replica, delta);
     if (kind != "expire")
-      at.replica.date(delta, until == kKeep ? std::nullopt : std::optional(deadline_of(until)),
-                      kind == "set_ctx");
+      crdt::date(at.replica, delta, until == kKeep ? std::nullopt : std::optional(deadline_of(until)),
+                 kind == "set_ctx");
   }
   Result<Delta> read = decode_delta(encode(delta));
   if (!read) return "error " + read.error().message;
@@ -169,8 +171,8 @@ std::string read(Replicas& all, std::istream& line) {
     value = joined(std::move(words));
   }
   if (replica.type(name) != shown->type) return "error the type alone is another one";
-  const Replica::Life life = replica.life(name);
-  const size_t records = replica.conflicts(name, journal_place()).size();
+  const Life life = crdt::life_of(replica, name);
+  const size_t records = crdt::conflicts_at(replica, name, journal_place()).size();
   return type + " " + value + " " + (life.present ? text_of(life.until_ms) : "absent") + " " +
          std::to_string(siblings) + " " + std::to_string(records);
 }

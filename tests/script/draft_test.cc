@@ -5,6 +5,7 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/deltas/context_codec.h"
+#include "crdt/replica/conflicts.h"
 #include "crdt/types/maps/maps.h"
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
@@ -122,7 +123,7 @@ struct Writer : Site {
     }
     return out;
   }
-  std::vector<crdt::Conflict> lost() { return replica.conflicts("k", crdt::journal_place()); }
+  std::vector<crdt::Conflict> lost() { return crdt::conflicts_at(replica, "k", crdt::journal_place()); }
 
   std::vector<crdt::Delta> merged;
 };
@@ -193,7 +194,7 @@ void compare_with_twin(uint64_t seed) {
   INFO("seed " << seed << ":" << story);
   // A delete of what the draft has just made is no update. So timers stay for values that are under way, and
   // so does what has expired, which another region may have prolonged.
-  const bool timed = !one.replica.inspect("k", 0).timers.empty() || one.shown() == Writer(4).shown();
+  const bool timed = !crdt::inspect(one.replica, "k", 0).timers.empty() || one.shown() == Writer(4).shown();
   const std::vector<Bytes> of_draft = one.write_as_one(writes);
   REQUIRE(of_draft == answers);
   for (const uint64_t now_ms : {kNowMs, kNowMs + 150, kNowMs + 250})
@@ -252,7 +253,7 @@ TEST_CASE("draft: a value and its sum are overwritten unseen, the journal has bo
   REQUIRE(lost.size() == 2);
   CHECK(lost[0].value == "100");
   CHECK(lost[1].value == "3");
-  eu.run(eu.replica.write_back("k", lost[1], {}, eu.dot(), eu.hlc()));
+  eu.run(crdt::write_back(eu.replica, "k", lost[1], {}, eu.dot(), eu.hlc()));
   CHECK(eu.get("k") == "8");
   CHECK(eu.lost().size() == 1);
 }
@@ -262,8 +263,8 @@ TEST_CASE("draft: a value behind a text is restored, the record of its sum stays
   eu.write_as_one({set_to("100"), add_to(3)});
   us.write(set_to("text"), crdt::Hlc::from_wall(kNowMs + 1));
   meet(eu, us);
-  const crdt::Conflict value = eu.replica.conflicts("k", crdt::string_row()).front();
-  sent(*eu.run(eu.replica.write_back("k", value, {}, eu.dot(), eu.hlc())).delta);
+  const crdt::Conflict value = crdt::conflicts_at(eu.replica, "k", crdt::string_row()).front();
+  sent(*eu.run(crdt::write_back(eu.replica, "k", value, {}, eu.dot(), eu.hlc())).delta);
   CHECK(eu.get("k") == "100");
   REQUIRE(eu.lost().size() == 1);
   CHECK(eu.lost().front().what == crdt::Hidden::added);
@@ -308,10 +309,10 @@ TEST_CASE("draft: a field's value and sum lose to a text, each can be restored",
   const auto restore = [&](std::vector<crdt::Conflict> conflicts, crdt::Hidden what) {
     REQUIRE(conflicts.size() == 2);
     const crdt::Conflict& one = conflicts[conflicts[0].what == what ? 0 : 1];
-    sent(eu.run(eu.replica.write_back("k", one, {}, eu.dot(), eu.hlc())).delta.value());
+    sent(eu.run(crdt::write_back(eu.replica, "k", one, {}, eu.dot(), eu.hlc())).delta.value());
   };
   SECTION("while they are siblings") {
-    restore(eu.replica.conflicts("k", crdt::field_row("f")), crdt::Hidden::added);
+    restore(crdt::conflicts_at(eu.replica, "k", crdt::field_row("f")), crdt::Hidden::added);
     CHECK(eu.fields("k").at("f") == "3");
     CHECK(eu.lost().at(0).value == "100");
   }

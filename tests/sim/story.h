@@ -111,7 +111,7 @@ class Story {
     e.partition_of = [](const Bytes&) { return PartitionId{0}; };
     e.had = {facts_.had(0, PartitionId{0})};
     for (const Operation& o : history_) {
-      const crdt::Inspection found = sites_[0].replica.inspect(o.key, 1000);
+      const crdt::Inspection found = crdt::inspect(sites_[0].replica, o.key, 1000);
       HeldKey held;
       for (const auto& s : found.siblings) held.siblings.push_back({s.dot, s.value});
       for (const auto& s : found.journal) held.journal.push_back({s.dot, s.value});

@@ -54,7 +54,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
     out.total = {head.dot.counter, total.started, total.sum + amount};
     return true;
   };
-  replica.walk_stored(prefix, key_end(prefix), std::cref(visit));
+  replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
   if (!plain || !fits_64_bits(all)) return std::nullopt;
   sum = static_cast<int64_t>(all);
   return out;
@@ -77,7 +77,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
   PlainAdd out{.head = *head, .place = replica.placement().place(head->key), .total = *total};
   if (out.place.partition != replica.partition()) return std::nullopt;
   out.row_key = row_key(key_prefix(out.place, head->key), total_row(head->dot.actor));
-  if (Bytes row; replica.get_stored(out.row_key, row)) {
+  if (Bytes row; replica.rows().get(out.row_key, row)) {
     const std::optional<TotalRow> held = read_total_row(row);
     if (!held || !held->live || held->has_baseline) return std::nullopt;
     out.before = digest_of_plain(out.row_key, row);

@@ -192,7 +192,7 @@ Result<Mutation> write_back_sum(Replica& replica, const WriteBack& request, cons
 
   const Decimal missing = history.missing();
   if (missing.is_zero()) {  // the record has come again, so the mark stays
-    Result<Mutation> out = replica.expire(request.key, history.records, request.dot, request.hlc);
+    Result<Mutation> out = expire_records(replica, request.key, history.records, request.dot);
     if (out) out->count = 0;
     return out;
   }

@@ -32,7 +32,7 @@ std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key) {
     if (plain) out.before = digest_of_plain(row_key, row);
     return plain;
   };
-  replica.walk_stored(out.prefix, key_end(out.prefix), std::cref(visit));
+  replica.rows().walk(out.prefix, key_end(out.prefix), std::cref(visit));
   return plain ? std::optional(std::move(out)) : std::nullopt;
 }
 
@@ -80,7 +80,7 @@ std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& 
     return std::nullopt;
   const KeyPlace key = replica.placement().place(delta.key);
   if (key.partition != replica.partition()) return std::nullopt;
-  if (!before && replica.leaf(replica.placement().leaf_of(key.hash)) != Digest())
+  if (!before && replica.digests().leaf(replica.placement().leaf_of(key.hash)) != Digest())
     return plain_place(replica, delta.key);
   return PlainPlace{key, key_prefix(key, delta.key), before};
 }

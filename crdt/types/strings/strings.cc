@@ -30,7 +30,7 @@ std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
     if (total && total->live) sum = sum.value_or(0) + total->contribution;
     return plain = total.has_value();
   };
-  replica.walk_stored(prefix, key_end(prefix), std::cref(visit));
+  replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
   if (!plain || (sum && !fits_64_bits(*sum))) return std::nullopt;
   if (sum) {
     out.type = Type::string;

@@ -6,6 +6,8 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "crdt/encoding/codec.h"
+#include "crdt/replica/expiry.h"
+#include "crdt/replica/journal.h"
 #include "region/core/coordinator/coordinator.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/mutate_expiry.h"
@@ -275,7 +277,7 @@ Result<Bytes> Coordinator::encode_bounded(crdt::Delta& delta, bool of_draft) {
             "version that supports them"};
   if (Status fits = check_value_share(node_, partition_.data(), delta); !fits) return fits.error();
   if (const auto* before = partition_.prune_journalled(delta.key)) delta.after.join(*before);
-  work_.counted.conflicts_dropped += partition_.data().bound_journal(delta);
+  work_.counted.conflicts_dropped += crdt::bound_journal(partition_.data(), delta);
   if (!of_draft && delta.rows() > kPartsMax)
     return {Errc::too_large, "the update changes " + std::to_string(delta.rows()) +
                                  " rows, which is too much at once: send it in smaller parts"};
@@ -412,7 +414,7 @@ uint64_t Coordinator::remove_expired(KeyView key, uint64_t covered_ms) {
   const Actor actor = node_.actor();
   const Dot dot{actor, partition_.last_of(actor) + 1};
   partition_.data().set_time(covered_ms);
-  crdt::Replica::Expired found = partition_.data().remove_expired(key, dot);
+  crdt::Expired found = crdt::remove_expired(partition_.data(), key, dot);
   partition_.data().set_time(stamp.wall_ms());
   if (!found.delta) found.delta = partition_.remove_surplus_lives(key, dot);
   if (!found.delta) return found.next_ms;

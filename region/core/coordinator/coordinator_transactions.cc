@@ -5,6 +5,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "crdt/replica/expiry.h"
 #include "region/core/coordinator/coordinator.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/transaction_draft.h"
@@ -50,9 +51,9 @@ uint64_t seed_of(const Request& transaction, Prng& random) {
 // members, fields or increments can expire before the time that TTL reports.
 uint64_t first_expiry(crdt::Replica& data, KeyView key, const Dot& next) {
   if (!data.dated()) return crdt::kNever;
-  const crdt::Replica::Life life = data.life(key);
+  const crdt::Life life = crdt::life_of(data, key);
   // The removal is only computed, and never merged.
-  return life.present ? std::min(life.until_ms, data.remove_expired(key, next).next_ms) : crdt::kNever;
+  return life.present ? std::min(life.until_ms, crdt::remove_expired(data, key, next).next_ms) : crdt::kNever;
 }
 }  // namespace
 
@@ -70,7 +71,7 @@ struct BegunTransaction {
 // -- watches
 
 uint64_t Coordinator::expiry_of(KeyView key) {
-  return partition_.data().dated() ? partition_.data().life(key).until_ms : crdt::kNever;
+  return partition_.data().dated() ? crdt::life_of(partition_.data(), key).until_ms : crdt::kNever;
 }
 
 // The version says nothing of what other coordinators have done, nor of rows that an exchange has brought. So

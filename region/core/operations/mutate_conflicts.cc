@@ -6,6 +6,8 @@
 
 #include "crdt/deltas/context_codec.h"
 #include "crdt/encoding/codec.h"
+#include "crdt/replica/conflicts.h"
+#include "crdt/replica/journal.h"
 #include "crdt/types/fields.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
@@ -25,7 +27,7 @@ std::vector<crdt::Conflict> find(const NodeState& node, Partition& partition, Ke
   std::vector<crdt::Conflict> out;
   const uint64_t hash = node.topology.placement.place(key).hash;
   for (const crdt::RowName& place : partition.conflicts().places_of(key))
-    for (crdt::Conflict& conflict : partition.data().conflicts(key, place))
+    for (crdt::Conflict& conflict : crdt::conflicts_at(partition.data(), key, place))
       if (std::ranges::count(ids, BytesView(conflict_id(hash, key, conflict))) > 0)
         out.push_back(std::move(conflict));
   return out;
@@ -128,17 +130,17 @@ Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partit
   if (request.amount != 0 && !conflict.lost &&
       LaterValues(partition, request.key, conflict.field, conflict.row).any())
     shown = conflict.dot;  // That is never the winning value, so the journal gets the winning value.
-  return partition.data().write_back(request.key, conflict, shown, dot, stamp);
+  return crdt::write_back(partition.data(), request.key, conflict, shown, dot, stamp);
 }
 
 Result<crdt::Mutation> drop_conflicts(const NodeState& node, Partition& partition, const Request& request,
-                                      const Dot& dot, crdt::Hlc stamp) {
+                                      const Dot& dot, crdt::Hlc) {
   std::vector<crdt::RowName> records;
   for (const crdt::Conflict& one :
        find(node, partition, request.key, {request.args.begin(), request.args.end()}))
     if (one.lost) records.push_back(crdt::record_row(one));
   if (records.empty()) return none(partition);
-  return partition.data().expire(request.key, records, dot, stamp);
+  return crdt::expire_records(partition.data(), request.key, records, dot);
 }
 
 }  // namespace atolldb::region

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -52,7 +53,7 @@ void remove_only_unexpired(const crdt::Replica& data, crdt::Delta& delta) {
     if (!std::ranges::binary_search(delta.parts, name, {}, &crdt::Part::name))
       removals.push_back(
           crdt::data_type(name.tag).remove_row(key, name, row, delta.dot(), journalled_already));
-  data.spare_expired(delta);
+  crdt::spare_expired(data, delta);
   std::ranges::move(removals, std::back_inserter(delta.parts));
   crdt::sort_parts(delta.parts);
 }
@@ -69,12 +70,12 @@ Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request
     if (shown->type != crdt::Type::string) return {Errc::wrong_type, kWrongType};
     value = std::move(shown->value);
   }
-  const crdt::Replica::Life life = data.life(request.key);
+  const crdt::Life life = crdt::life_of(data, request.key);
   const bool persists = !request.expiry.gives_deadline();
   const uint64_t until_ms = persists ? crdt::kNever : deadline_of(request.expiry, stamp);
   Result<crdt::Mutation> out = crdt::Mutation{};
   if (life.present && holds(request.amount, life.until_ms, until_ms))
-    out = until_ms > stamp.wall_ms() ? data.set_deadline(request.key, until_ms, dot, stamp)
+    out = until_ms > stamp.wall_ms() ? crdt::set_deadline(data, request.key, until_ms, dot, stamp)
                                      : data.del(request.key, dot, stamp);
   if (!out || !value) return out;
   out->found = true;
@@ -100,9 +101,9 @@ void give_deadline(crdt::Replica& data, const Request& request, crdt::Hlc stamp,
     until_ms = crdt::kNever;
   const bool reads_first =
       has_trait(request.op, op_table::kReadsFirst) && !crdt::only_removes(*mutation.delta);
-  if (reads_first || request.condition == Condition::absent) data.spare_expired(*mutation.delta);
+  if (reads_first || request.condition == Condition::absent) crdt::spare_expired(data, *mutation.delta);
   if (stores_beside_expired(data, request)) remove_only_unexpired(data, *mutation.delta);
-  data.date(*mutation.delta, until_ms, request.op == Op::set_context && request.args.size() == 1);
+  crdt::date(data, *mutation.delta, until_ms, request.op == Op::set_context && request.args.size() == 1);
 }
 
 }  // namespace atolldb::region

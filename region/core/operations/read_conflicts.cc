@@ -6,6 +6,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/utf8.h"
 #include "crdt/deltas/context_codec.h"
+#include "crdt/replica/conflicts.h"
 #include "crdt/types/fields.h"
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
@@ -35,7 +36,7 @@ struct AtPlace {
 };
 
 AtPlace conflicts_at(crdt::Replica& data, const Key& key, const crdt::RowName& place) {
-  AtPlace out{data.conflicts(key, place), {}};
+  AtPlace out{crdt::conflicts_at(data, key, place), {}};
   if (out.conflicts.empty() || out.conflicts.front().lost) return out;
   if (out.conflicts.back().what >= crdt::Hidden::zset) out.shown_type = data.type(key);
   const std::optional<Bytes>& field = out.conflicts.front().field;

@@ -3,6 +3,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/ensure.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/rows/row_key.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
@@ -182,7 +183,7 @@ Response read_type(crdt::Replica& data, const Request& request) {
   const crdt::Type type = data.type(request.key);
   response.found = type != crdt::Type::none;
   if (response.found) response.value = name_of(type);
-  const uint64_t until_ms = response.found ? data.life(request.key).until_ms : crdt::kNever;
+  const uint64_t until_ms = response.found ? crdt::life_of(data, request.key).until_ms : crdt::kNever;
   if (until_ms == crdt::kNever) return response;
   response.number = static_cast<int64_t>(until_ms - data.time());
   response.values.push_back(std::to_string(until_ms));

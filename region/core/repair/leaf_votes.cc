@@ -50,7 +50,8 @@ bool is_comparable(const NodeState& node, const Partition& partition) {
 
 crdt::LeafSums leaf_digests(const Partition& partition) {
   crdt::LeafSums digests(kTreeLeaves);
-  for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf) digests[leaf] = partition.data().leaf(leaf).low;
+  for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf)
+    digests[leaf] = partition.data().digests().leaf(leaf).low;
   return digests;
 }
 
@@ -175,7 +176,7 @@ void LeafVotes::on_leaf(NodeNumber from, const Leaf& m, Partition& partition) {
 
 void LeafVotes::copy(const Leaf& m, NodeNumber from, Partition& partition) {
   if (!node_.store.has_room()) return;
-  const bool copied = partition.data().mend(m.leaf, m.clock, m.whole, m.rows, true);
+  const bool copied = partition.data().repair_leaf(m.leaf, m.clock, m.whole, m.rows, true);
   held_.damaged.erase(partition.id);
   storage::Batch batch;
   held_.rows.drain(batch);

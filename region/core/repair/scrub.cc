@@ -43,7 +43,7 @@ void Scrub::tick() {
     if (!at_) return;
   }
   const auto at = partitions_.find(*at_);
-  const crdt::Replica::Checked checked = at->second->data().check(kRowsAStep, kBytesAStep);
+  const crdt::LeafDigests::Checked checked = at->second->data().check(kRowsAStep, kBytesAStep);
   held_.damaged.erase(*at_);  // such rows are missing in their leaf, and nobody has asked for them
   work_.counted.rows_checked += checked.rows;
   note_missing(node_, held_, *at_, checked.differing);
@@ -78,14 +78,15 @@ void Scrub::ask() {
 }
 
 Scrub::Search& Scrub::find_or_begin_search(const LeafName& leaf, const Partition& partition) {
-  return searches_.try_emplace(leaf, Search{node_.now.monotonic, partition.data().leaf(leaf.second)})
+  return searches_
+      .try_emplace(leaf, Search{node_.now.monotonic, partition.data().digests().leaf(leaf.second)})
       .first->second;
 }
 
 bool Scrub::is_exhausted(const Search& search, const LeafName& leaf, const Partition& partition) const {
   const std::vector<NodeNumber> holders = other_holders(node_, leaf.first);
   if (holders.empty())
-    return search.digest != partition.data().leaf(leaf.second) ||
+    return search.digest != partition.data().digests().leaf(leaf.second) ||
            node_.now.monotonic - search.began >= kReportAlone;
   return std::ranges::all_of(holders, [&](NodeNumber holder) { return search.in_vain.contains(holder); });
 }
@@ -129,7 +130,7 @@ void Scrub::on_leaf(NodeNumber from, const Leaf& m, Partition& partition) {
   const LeafName leaf{m.partition, m.leaf};
   if (!held_.missing.contains(leaf) || held_.damaged.contains(m.partition) || !node_.store.has_room()) return;
   if (partition.data().is_half_merged()) return;  // The leaf is asked for again.
-  const bool mended = partition.data().mend(m.leaf, m.clock, m.whole, m.rows);
+  const bool mended = partition.data().repair_leaf(m.leaf, m.clock, m.whole, m.rows);
   const bool in_vain = !mended && !partition.data().may_lack(m.clock, m.rows);
   held_.damaged.erase(m.partition);
   if (mended) {

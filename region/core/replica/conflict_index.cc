@@ -6,6 +6,7 @@
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/deltas/context_codec.h"
+#include "crdt/replica/conflicts.h"
 #include "crdt/types/fields.h"
 #include "crdt/types/strings/strings.h"
 
@@ -81,8 +82,9 @@ Bytes ConflictIndex::count_of_reads() const {
 
 Bytes ConflictIndex::value_of(KeyView key, const crdt::RowName& place) const {
   if (place.tag == crdt::RowTag::journal) return {};
-  const std::vector<crdt::Conflict> open =
-      place.tag == crdt::RowTag::string ? std::vector<crdt::Conflict>() : data_.conflicts(key, place);
+  const std::vector<crdt::Conflict> open = place.tag == crdt::RowTag::string
+                                               ? std::vector<crdt::Conflict>()
+                                               : crdt::conflicts_at(data_, key, place);
   const std::optional<Bytes> field = open.empty() ? std::nullopt : open.front().field;
   const auto all =
       field ? crdt::fields::siblings(data_, key, *field, place.tag) : crdt::strings::siblings(data_, key);
@@ -113,7 +115,7 @@ bool ConflictIndex::set(const KeyPlace& at, KeyView key, const crdt::RowName& pl
 
 bool ConflictIndex::look_at(const KeyPlace& at, KeyView key, const crdt::RowName& place,
                             storage::Batch& batch) {
-  const bool in_conflict = data_.in_conflict(key, place);
+  const bool in_conflict = crdt::in_conflict(data_, key, place);
   if (!in_conflict && !listed_.may_have(at.hash)) return false;
   listed_.add(at.hash);
   return set(at, key, place, in_conflict, batch);
@@ -195,7 +197,7 @@ size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, co
   uint32_t end = first;
   while (end < kTreeLeaves && unread_[end]) ++end;
   if (cursor_.empty()) cursor_ = begin_of(first);
-  crdt::Replica::ConflictPlaces found = data_.find_conflicts(cursor_, begin_of(end), rows_max);
+  crdt::ConflictPlaces found = crdt::find_conflicts(data_, cursor_, begin_of(end), rows_max);
   for (const auto& [key, place] : found.places) {
     const KeyPlace at = placement_.place(key);
     listed_.add(at.hash);
@@ -211,7 +213,7 @@ size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, co
 size_t ConflictIndex::drop_outdated(size_t entries_max, storage::Batch& batch) {
   Page some = page(cursor_, entries_max);
   for (const Entry& entry : some.entries)
-    if (!data_.in_conflict(entry.key, entry.place))
+    if (!crdt::in_conflict(data_, entry.key, entry.place))
       set(placement_.place(entry.key), entry.key, entry.place, false, batch);
   cursor_ = std::move(some.next);
   if (cursor_.empty()) step_ = Step::none;

@@ -12,7 +12,7 @@
 // whether anybody has read a conflict, so other replicas keep the values with which the conflict opened.
 //
 // Meta keys: 'c' partition | hash 8 | database and tag 1 | id 16 | key, where tag and id are those of a place
-// (crdt::Replica::in_conflict), and the database has the upper 4 bits. The value is empty, or the count of
+// (crdt::in_conflict), and the database has the upper 4 bits. The value is empty, or the count of
 // reads (16 bytes) and an encoded context. 'c' partition holds the start of the process that last kept the
 // index whole, and a version.
 

@@ -5,6 +5,8 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "crdt/causality/restrict.h"
+#include "crdt/replica/conflicts.h"
+#include "crdt/replica/expiry.h"
 #include "crdt/rows/row_key.h"
 #include "region/core/replica/predecessors.h"
 
@@ -35,7 +37,7 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
       settling_(work.load.unsettled),
       request_ids_(journal.store, id_in, work.load.ids),
       staging_(journal.store, id_in) {
-  data_.keep_expired_if([&node] { return node.may_write(kFormsSafeExpiry); });
+  data_.read_time().keep_expired_if([&node] { return node.may_write(kFormsSafeExpiry); });
 }
 
 const Members& Partition::members() const {
@@ -168,7 +170,7 @@ void Partition::index_merged(const crdt::Delta& delta, bool fresh, storage::Batc
   const auto region_of = [this](NodeNumber node) { return node_.region_of(node); };
   for (const crdt::RowName& place : places)
     if (place.tag != crdt::RowTag::journal)
-      for (const crdt::Conflict& open : data_.conflicts(delta.key, place))
+      for (const crdt::Conflict& open : crdt::conflicts_at(data_, delta.key, place))
         work_.counted.conflicts.add(open, region_of);
   for (const crdt::Conflict& lost : crdt::written_down(delta)) work_.counted.conflicts.add(lost, region_of);
 }
@@ -298,7 +300,7 @@ size_t Partition::index_conflicts(size_t rows_max) {
   storage::Batch batch;
   const auto count = [this](KeyView key, const crdt::RowName& place) {
     if (coordinator_ == nullptr) return;
-    for (const crdt::Conflict& found : data_.conflicts(key, place))
+    for (const crdt::Conflict& found : crdt::conflicts_at(data_, key, place))
       work_.counted.conflicts.add(found, [this](NodeNumber node) { return node_.region_of(node); });
   };
   const size_t looked_at = conflicts_.build(node_.own.start, rows_max, batch, count);
@@ -338,7 +340,7 @@ bool Partition::commit_rows() {
 
 uint64_t Partition::look_at_expired(KeyView key, uint64_t now_ms) {
   tell_time();
-  const crdt::Replica::Expired found = data_.remove_expired(key, {{}, 1});
+  const crdt::Expired found = crdt::remove_expired(data_, key, {{}, 1});
   // The time is rounded, so that several entries of one key become one.
   return found.delta ? (now_ms / kLookAgainMs + 2) * kLookAgainMs : found.next_ms;
 }
@@ -352,11 +354,11 @@ std::optional<crdt::Delta> Partition::remove_surplus_lives(KeyView key, const Do
     shortest = std::min(shortest, down);
   }
   const uint64_t now_ms = data_.time();
-  std::vector<crdt::Replica::Unheard> regions;
+  std::vector<crdt::Unheard> regions;
   regions.reserve(down_for.size());
   for (const auto& [region, down] : down_for)
     regions.push_back({covered_of(region).wall_ms(), now_ms - static_cast<uint64_t>(down.ns / 1'000'000)});
-  return data_.remove_surplus_lives(key, dot, regions);
+  return crdt::remove_surplus_lives(data_, key, dot, regions);
 }
 
 void Partition::erase_all(storage::Batch& batch) {

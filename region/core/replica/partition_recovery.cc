@@ -192,8 +192,8 @@ Bytes Partition::encode_state() const {
   state.entered = entered_epoch();
   state.learns_in = learns_in_;
   state.ages = ages_.groups();
-  state.idle_sums = data_.encode_idle_sums();
-  if (!held_.damaged.contains(id)) state.counts = data_.encode_counts();
+  state.idle_sums = data_.digests().encode_idle_sums();
+  if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   state.had = staging_.difference().had;
   if (!state.had.empty()) state.equal = crdt::to_bytes(staging_.difference().equal);
   for (const auto& [dot, p] : pending())
@@ -220,7 +220,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   State state;
   if (!crdt::decode_typed(reader, elements, state) || !reader.done()) return reader.error("partition state");
   if (auto restored = data_.restore(state.data); !restored) return restored;
-  if (auto restored = data_.restore_idle_sums(state.idle_sums); !restored) return restored;
+  if (auto restored = data_.digests().restore_idle_sums(state.idle_sums); !restored) return restored;
   if (auto restored = data_.restore_counts(state.counts); !restored) return restored;
   settling_.restore(std::move(state.settled));
   confirmed_ = std::move(state.confirmed);
@@ -242,7 +242,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   learns_in_ = state.learns_in;
   ages_.restore(std::move(state.ages));
   conflicts_.restore(start);
-  if (held_.deadlines.reload(id)) data_.note_dated();
+  if (held_.deadlines.reload(id)) data_.read_time().note_dated();
   dirty_ = false;
   return ok();
 }

@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <string>
 
+#include "crdt/replica/conflicts.h"
+
 namespace atolldb::region {
 
 namespace {
@@ -21,7 +23,7 @@ size_t value_share(const NodeState& node) {
 Status check_value_share(const NodeState& node, const crdt::Replica& data, const crdt::Delta& delta) {
   const size_t share = value_share(node);
   if (share == crdt::kSiblingsBytesMax) return ok();  // the data types enforce this bound
-  const size_t held = data.largest_register(delta);
+  const size_t held = crdt::largest_register(data, delta);
   if (held <= share) return ok();
   const std::string bytes = std::to_string(held), limit = std::to_string(share),
                     regions = std::to_string(writing_regions(node));

@@ -1,6 +1,8 @@
+#include "crdt/replica/inspection.h"
+
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/journal.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/replica.h"
 
 namespace atolldb::crdt {
 
@@ -15,10 +17,10 @@ void inspect_record(const Row& row, Inspection& out) {
 
 }  // namespace
 
-Inspection Replica::inspect(KeyView key, size_t items_max, const InspectionBudget& budget) {
+Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const InspectionBudget& budget) {
   Inspection out;
   if (!check_key(key)) return out;
-  const At at = locate(key);
+  const Bytes prefix = key_prefix(replica.place_of(key), key);
   size_t item_rows = 0, item_bytes = 0;
   bool stopped_in_set = false;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
@@ -33,7 +35,7 @@ Inspection Replica::inspect(KeyView key, size_t items_max, const InspectionBudge
       item_bytes += bytes.size();
     }
     Row row = decode_stored(name, bytes);
-    strip_cleared(at.prefix, name, row);
+    replica.sweeps().strip(prefix, name, row);
     out.context.join(row.context);
     for (const Timer& timer : row.timers) out.timers.emplace_back(timer.dot, timer.until_ms);
     if (row.live.empty()) return true;
@@ -44,12 +46,12 @@ Inspection Replica::inspect(KeyView key, size_t items_max, const InspectionBudge
       data_type(name.tag).inspect(std::move(row), items_max, out);
     return true;
   };
-  rows_.walk(at.prefix, key_end(at.prefix), std::cref(visit));
+  replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
   if (stopped_in_set) {  // The journal and the fields of a map are stored behind the elements.
     item_rows = item_bytes = 0;
-    rows_.walk(tag_end(at.prefix, RowTag::element), key_end(at.prefix), std::cref(visit));
+    replica.rows().walk(tag_end(prefix, RowTag::element), key_end(prefix), std::cref(visit));
   }
-  if (out.is_partial && out.type == Type::none) out.type = type(key);
+  if (out.is_partial && out.type == Type::none) out.type = replica.type(key);
   return out;
 }
 

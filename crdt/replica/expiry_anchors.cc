@@ -6,7 +6,7 @@
 #include <tuple>
 
 #include "crdt/base/canary.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/expiry_rules.h"
 
 namespace atolldb::crdt {
 
@@ -66,16 +66,37 @@ class AnchorChoice {
   std::optional<Age> oldest_;
 };
 
+// Searches the rows that the update does not write. A large collection may have dependents beyond the items
+// that are searched.
+bool may_have_dependents(const KeyState& key, const Timer& timer, const Delta& delta) {
+  bool found = false;
+  size_t left = 0;
+  const auto visit = [&](BytesView row_key, BytesView bytes) {
+    const RowName name = name_in(row_key);
+    if (!holds_live(bytes) || writes_row(delta, name)) return true;
+    Row row = decode_stored(name, bytes);
+    key.replica().sweeps().strip(key.prefix(), name, row);
+    found = std::ranges::any_of(row.live, [&](const Live& l) { return depends_on_anchor(timer, l); });
+    return !found && --left > 0;
+  };
+  return std::ranges::any_of(kCollections, [&](const Collection& one) {
+    if (!key.replica().counts().may_outlive(key.prefix(), one.tag, timer)) return false;
+    left = kItemsSearchedForDependents;
+    key.walk_stored(one.tag, std::cref(visit));
+    return found || left == 0;
+  });
+}
+
 }  // namespace
 
-bool Replica::holds_anchor(BytesView prefix, const TimerScope& scope) const {
+bool holds_anchor(const Replica& replica, BytesView prefix, const TimerScope& scope) {
   if (scope.anchor.counter == 0) return false;
-  Row row = stored(prefix, scope.anchor_row);
-  strip_cleared(prefix, scope.anchor_row, row);
+  Row row = stored_row(replica.rows(), prefix, scope.anchor_row);
+  replica.sweeps().strip(prefix, scope.anchor_row, row);
   return find_anchor(row, scope) != nullptr;
 }
 
-void Replica::choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
+void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
   AnchorChoice choice(own);
   for (const HeldRow& total : key.totals())
     for (const Live& l : total.row.live) choice.consider(total.name, total.row, l);
@@ -92,36 +113,15 @@ void Replica::choose_anchor(const KeyState& key, const Actor& own, TimerScope& s
   choice.give_to(scope);
 }
 
-// Searches the rows that the update does not write. A large collection may have dependents beyond the items
-// that are searched.
-bool Replica::may_have_dependents(const KeyState& key, const Timer& timer, const Delta& delta) const {
-  bool found = false;
-  size_t left = 0;
-  const auto visit = [&](BytesView row_key, BytesView bytes) {
-    const RowName name = name_in(row_key);
-    if (!holds_live(bytes) || writes_row(delta, name)) return true;
-    Row row = decode_stored(name, bytes);
-    strip_cleared(key.prefix(), name, row);
-    found = std::ranges::any_of(row.live, [&](const Live& l) { return depends_on_anchor(timer, l); });
-    return !found && --left > 0;
-  };
-  return std::ranges::any_of(kCollections, [&](const Collection& one) {
-    if (!counts_.may_outlive(key.prefix(), one.tag, timer)) return false;
-    left = kItemsSearchedForDependents;
-    key.walk_stored(one.tag, std::cref(visit));
-    return found || left == 0;
-  });
-}
-
 // An anchor that has expired stays beside the value that the update writes. A write of any other anchor
 // releases the dependents. Giving the timer again would instead act as a concurrent EXPIRE in other regions.
-void Replica::keep_anchors(const KeyState& key, const Row& string, Delta& delta) const {
+void keep_anchors(const KeyState& key, const Row& string, Delta& delta) {
   if (canary(Canary::anchor_not_kept)) return;
   for (const Timer& timer : string.timers) {
-    if (!timer.of_items || !timer.scope || timer.until_ms > time_.now_ms) continue;
+    if (!timer.of_items || !timer.scope || timer.until_ms > key.replica().time()) continue;
     Part* part = find_part(delta, timer.scope->anchor_row);
     if (part == nullptr || (part->context == Part::kNoContext && part->extra.empty())) continue;
-    if (holds_anchor(key.prefix(), *timer.scope) && anchor_has_expired(key, *timer.scope) &&
+    if (holds_anchor(key.replica(), key.prefix(), *timer.scope) && anchor_has_expired(key, *timer.scope) &&
         may_have_dependents(key, timer, delta))
       leave_expired_item(key, *part);
   }

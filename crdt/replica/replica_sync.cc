@@ -1,27 +1,28 @@
-// Complete exchange of a partition (rules 9 to 11), and repair of single units.
+// The sync of a partition (rules 9 to 11 and 16 of docs/internals/data-model.md).
 //
-// The exchange walks the partition in *places*: a key's header, string, total and journal rows are one unit,
-// whose place is the key's prefix; an element or a field is a unit, whose place is its row key. A prefix
-// sorts before all that it begins, so that a key's unit comes before its elements. A chunk covers the places
-// in (cursor, next], on both sides: a row that only the receiver has in there is spoken for by what the
-// sender has seen. Both bring their key's unit along, so a chunk that begins inside a key repeats the unit.
+// A sync walks the partition in *units*. A key's header, string, total and journal rows are one unit, whose
+// *place* is the key's prefix. Each item is a unit, whose place is its row key, so a key's unit comes before
+// its items. A chunk covers the places in (cursor, next] on both sides: a row in that range that only the
+// receiver has is merged with what the sender has seen. A chunk that begins inside a key repeats the key's
+// unit. A sync by difference skips the leaves that are equal on both sides.
 #include <algorithm>
+#include <utility>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/replica.h"
 #include "crdt/rows/units_codec.h"
 
 namespace atolldb::crdt {
 
 namespace {
 
-constexpr size_t kRowOverhead = 24;    // of a row in a chunk besides its bytes: tag, id, lengths
-constexpr size_t kRowBytesSmall = 64;  // a smaller row is sent whatever its receiver has
+constexpr size_t kRowOverhead = 24;    // the tag, id and lengths of a row in a chunk
+constexpr size_t kRowBytesSmall = 64;  // A smaller row is sent whatever its receiver has.
 
-// The prefix that a place lies in; empty when it is none.
-BytesView prefix_of(BytesView place) {
+// Returns the prefix of the key in which a place lies, or nothing if the place is malformed.
+BytesView key_prefix_in(BytesView place) {
   constexpr size_t kBeforeKey = 12;
   if (place.size() < kBeforeKey) return {};
   const size_t key_size = key_size_of(read_big_endian(place.substr(10, 2)));
@@ -37,16 +38,16 @@ Bytes behind(BytesView place) { return Bytes(place) + '\0'; }
 // Collects what a chunk carries while rows are walked in order.
 class ChunkBuilder {
  public:
-  // `had`: what the receiver has seen.
+  // `had` is the receiver's version vector.
   ChunkBuilder(size_t bytes_max, const DotSet& had) : bytes_max_(bytes_max), had_(had) {}
 
-  // False: the chunk is full, and this row is the first of the next one.
+  // Returns false if the chunk is full. The row is then the first of the next chunk.
   bool add(const RowKeyParts& row, BytesView bytes) {
     if (!enter(row)) return false;
     append(row.name, bytes);
     return true;
   }
-  // The same of a row in which nothing is left since a clear.
+  // Like add(), for a row that a clear has emptied.
   bool skip(const RowKeyParts& row) {
     if (!enter(row)) return false;
     last_item_ = row.name;
@@ -71,7 +72,7 @@ class ChunkBuilder {
   // rows.
   bool stopped_before_journal() const { return stopped_at_ && *stopped_at_ < RowTag::journal; }
   const Bytes& prefix() const { return prefix_; }
-  // Where the chunk ends, when it is not the last.
+  // Returns where the chunk ends, unless it is the last.
   Bytes next() const { return stopped_at_ ? row_key(prefix_, *last_item_) : key_end(prefix_); }
   const std::vector<EncodedKey>& keys() const { return keys_; }
 
@@ -87,8 +88,8 @@ class ChunkBuilder {
     return true;
   }
   bool full() const { return size_ >= bytes_max_; }
-  // The row's live dots, if its receiver has seen them all and the row says nothing else: what they say is
-  // there, or was removed.
+  // Returns the row's live dots if the receiver has seen them all, and the row holds nothing else. The
+  // receiver then has their values, or has removed them.
   std::vector<Dot> dots_if_seen(const RowName& name, BytesView bytes) const {
     std::vector<Dot> out;
     if (had_.empty() || bytes.size() <= kRowBytesSmall || name.tag == RowTag::header) return out;
@@ -113,7 +114,7 @@ class ChunkBuilder {
 Part part_of(NamedRow&& item) {
   Part part;
   part.name = item.name;
-  // A header says what its own context excludes, and nothing of what its sender's clock covers.
+  // A header excludes only the dots of its own context, not those of its sender's version vector.
   if (part.name.tag != RowTag::header) part.context = 0;
   part.extra = std::move(item.row.context);
   part.live = std::move(item.row.live);
@@ -131,8 +132,8 @@ Part absent_part(const RowName& name) {
   return part;
 }
 
-// What a unit does not bring is spoken for too: the rows that the receiver holds, and where there is anything
-// of a key's unit on either side, its string row.
+// Adds an empty part for each row that the receiver holds and the sender has not sent. The string row gets a
+// part if either side has any row of the key's unit.
 void add_absent(std::vector<RowName> held, std::vector<Part>& parts) {
   if (canary(Canary::absent_not_spoken_for)) return;
   const auto in_unit = [](const RowName& name) { return !is_item(name.tag); };
@@ -154,7 +155,7 @@ void add_absent(std::vector<RowName> held, std::vector<Part>& parts) {
   std::inplace_merge(parts.begin(), parts.begin() + sent, parts.end(), by_name);
 }
 
-// In row order: journal records come between elements and fields.
+// Returns the parts in row order, in which journal records come between elements and fields.
 std::vector<Part> parts_of(KeyUnits&& units) {
   std::vector<Part> parts;
   parts.reserve(units.rows.size() + units.elements.size());
@@ -165,152 +166,67 @@ std::vector<Part> parts_of(KeyUnits&& units) {
   return parts;
 }
 
-}  // namespace
+// A range of row keys, which lies in the leaves from `first` up to `end`.
+struct Span {
+  uint32_t first = 0, end = 0;
+  Bytes from, to;
+};
 
-uint64_t hash_in(BytesView place) {
-  uint64_t hash = 0;
-  for (size_t i = 2; i < 10; ++i) hash = hash << 8 | (i < place.size() ? static_cast<uint8_t>(place[i]) : 0u);
-  return hash;
-}
-
-Replica::Scan Replica::begin_scan(const Difference& difference) {
-  scans_.emplace(++last_scan_, Scanned{clock_, difference, {}, {}});
-  return {last_scan_, clock_};
-}
-
-// A chunk may be asked for again. One from longer ago is behind its receiver, and the check goes on after it
-// with the next leaf.
-LeafCheck& Replica::check_of(uint64_t scan, BytesView cursor) {
-  Scanned& scanned = scans_.at(scan);
-  if (cursor == scanned.before.at())
-    scanned.check = scanned.before;
-  else if (cursor != scanned.check.at())
-    scanned.check = LeafCheck(cursor, placement_.leaf_of(hash_in(cursor)));
-  scanned.before = scanned.check;
-  return scanned.check;
-}
-
-Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max) {
-  ensure(scans_.contains(number), "a scan is begun before it is read");
-  LeafCheck& check = check_of(number, cursor);
-  const Difference& difference = scans_.at(number).difference;
-  ChunkBuilder chunk(bytes_max, difference.had);
-  const auto add = [&](const RowKeyParts& row, BytesView bytes) {
-    if (sweeps_.empty() || sweep_of(row.prefix) == nullptr) return chunk.add(row, bytes);
-    Row counting = decode_stored(row.name, bytes);
-    if (!strip_cleared(row.prefix, row.name, counting)) return chunk.add(row, bytes);
-    return counting.empty() ? chunk.skip(row) : chunk.add(row, encode(counting, row.name));
-  };
-  const auto append = [&](BytesView key, BytesView bytes) {
-    chunk.append(parse_row_key(key)->name, bytes);
-    return true;
-  };
-  if (inside_key(cursor)) {  // the key's unit comes along again
-    const std::optional<RowKeyParts> at = parse_row_key(cursor);
-    chunk.begin_key(at->prefix, at->key);
-    rows_.walk(at->prefix, items_begin(at->prefix), std::cref(append));
-    if (at->name.tag > RowTag::journal)  // its journal rows are behind the cursor
-      rows_.walk(tag_begin(at->prefix, RowTag::journal), tag_end(at->prefix, RowTag::journal),
-                 std::cref(append));
+// Returns the parts of a range that lie outside the equal leaves.
+std::vector<Span> spans_to_sync(const LeafDigests& digests, BytesView from, BytesView to,
+                                const Leaves& equal) {
+  std::vector<Span> out;
+  const uint32_t begin = digests.leaf_at(from);
+  for (uint32_t leaf = begin; leaf < kTreeLeaves;) {
+    if (equal[leaf]) {
+      ++leaf;
+      continue;
+    }
+    Span span{leaf, leaf + 1, leaf == begin ? Bytes(from) : digests.begin_of(leaf), Bytes(to)};
+    while (span.end < kTreeLeaves && !equal[span.end]) ++span.end;
+    if (span.from >= to) break;
+    if (span.end < kTreeLeaves) span.to = std::min(span.to, digests.begin_of(span.end));
+    leaf = span.end;
+    out.push_back(std::move(span));
   }
-  bool all = true;
-  Bytes last;
-  const auto add_or_stop = [&](BytesView key, BytesView bytes) {
-    const std::optional<RowKeyParts> row = parse_row_key(key);
-    ensure(row.has_value(), "the store holds row keys");
-    if (!add(*row, bytes)) return all = false;
-    last = key;
-    const uint32_t leaf = placement_.leaf_of(row->place.hash);
-    check.show(leaf, digest_of_row(key, row->name.tag, bytes), leaves_);
-    return true;
-  };
-  const Bytes begin = cursor.empty() ? partition_begin(partition_) : behind(cursor);
-  for (const Span& span : spoken_of(begin, partition_end(partition_), difference.equal)) {
-    check.leave_out(span.first);
-    rows_.walk(span.from, span.to, std::cref(add_or_stop));
-    if (!all) break;
-    check.pass(span.end, leaves_);
-  }
-  if (chunk.stopped_before_journal())
-    rows_.walk(tag_begin(chunk.prefix(), RowTag::journal), tag_end(chunk.prefix(), RowTag::journal),
-               std::cref(append));
-  Bytes next = all ? Bytes() : chunk.next();
-  const auto take_back = [&](BytesView key, BytesView bytes) {
-    check.take_back(digest_of_row(key, parse_row_key(key)->name.tag, bytes));
-    return true;
-  };
-  if (!all && next < last)  // it ends with an element, and the journal's rows behind that come again
-    rows_.walk(behind(next), behind(last), std::cref(take_back));
-  check.reach(all ? partition_end(partition_) : Bytes(next));
-  if (all) check.leave_out(kTreeLeaves);
-  return {encode_units(clock_, chunk.keys()), std::move(next), check.take_differing()};
+  return out;
 }
 
-void Replica::end_scan(uint64_t number) {
-  scans_.erase(number);
-  settle(retained());
-}
-
-void Replica::begin_pull(const DotSet& sender_clock, const Difference& difference) {
-  pull_ = Pull{sender_clock, {}, difference};
-  if (canary(Canary::clock_before_rows)) clock_.join(sender_clock);
-}
-void Replica::abandon_pull() { pull_.reset(); }
-bool Replica::pulling() const { return pull_.has_value(); }
-BytesView Replica::pull_cursor() const { return pull_ ? BytesView(pull_->cursor) : BytesView(); }
-
-// The row keys that this replica holds at places in (cursor, next]; of a key that the range begins or ends
-// inside, all rows but the items outside. Some may come twice.
-std::vector<Bytes> Replica::own_rows(BytesView cursor, BytesView next) {
+// Returns the keys of the replica's rows at places in (cursor, next]. If the range begins or ends inside a
+// key, that key's unit is included. Some rows may be listed twice.
+std::vector<Bytes> own_rows(const Replica& replica, const Leaves& equal, BytesView cursor, BytesView next) {
+  Rows& rows = replica.rows();
   std::vector<Bytes> out;
   const auto take = [&](BytesView key, BytesView) {
     out.emplace_back(key);
     return true;
   };
   const auto take_journal = [&](BytesView prefix) {
-    rows_.walk(tag_begin(prefix, RowTag::journal), tag_end(prefix, RowTag::journal), std::cref(take));
+    rows.walk(tag_begin(prefix, RowTag::journal), tag_end(prefix, RowTag::journal), std::cref(take));
   };
   // A key's other items are not walked: it may have millions, and as many chunks end inside it.
   if (inside_key(cursor)) {
     const BytesView prefix = parse_row_key(cursor)->prefix;
-    rows_.walk(prefix, items_begin(prefix), std::cref(take));
+    rows.walk(prefix, items_begin(prefix), std::cref(take));
     take_journal(prefix);
   }
   const bool ends_inside = inside_key(next);
-  const Bytes from = cursor.empty() ? partition_begin(partition_) : behind(cursor);
-  const Bytes to = next.empty() ? partition_end(partition_) : ends_inside ? behind(next) : Bytes(next);
-  for (const Span& span : spoken_of(from, to, pull_->difference.equal))
-    rows_.walk(span.from, span.to, std::cref(take));
+  const Bytes from = cursor.empty() ? partition_begin(replica.partition()) : behind(cursor);
+  const Bytes to = next.empty()  ? partition_end(replica.partition())
+                   : ends_inside ? behind(next)
+                                 : Bytes(next);
+  for (const Span& span : spans_to_sync(replica.digests(), from, to, equal))
+    rows.walk(span.from, span.to, std::cref(take));
   if (ends_inside) take_journal(parse_row_key(next)->prefix);
   return out;
 }
 
-Result<bool> Replica::receive(BytesView cursor, const Chunk& chunk) {
-  if (!pull_) return {Errc::invalid, "a chunk came while no exchange runs"};
-  if (cursor != pull_->cursor) return {Errc::invalid, "a chunk came out of order"};
-  if (!chunk.next.empty() && (chunk.next <= Bytes(cursor) || prefix_of(chunk.next).empty()))
-    return {Errc::corrupt, "a chunk ends before it begins"};
-  Result<Units> units = decode_units(chunk.units);
-  if (!units) return units.error();
-  if (Status checked = check_units(*units, cursor, chunk.next); !checked) return checked.error();
-
-  merge_range(std::move(*units), own_rows(cursor, chunk.next));
-  drop_late(cursor, chunk.next);
-  pull_->cursor = chunk.next;
-  if (!chunk.next.empty() && !canary(Canary::exchange_ends_early)) return false;
-  const DotSet sender = std::move(pull_->clock);
-  pull_.reset();
-  clock_.join(sender);
-  if (scans_.empty()) settle(sender);
-  return true;
-}
-
-// Places in order, in this partition, and in the range.
-Status Replica::check_units(const Units& units, BytesView cursor, BytesView next) const {
+// Checks that the places are in order, in the replica's partition, and in the range.
+Status check_units(const Replica& replica, const Units& units, BytesView cursor, BytesView next) {
   Bytes previous;
   for (const KeyUnits& key : units.keys) {
-    const KeyPlace place = placement_.place(key.key);
-    if (place.partition != partition_) return {Errc::corrupt, "units: a key of another partition"};
+    const KeyPlace place = replica.placement().place(key.key);
+    if (place.partition != replica.partition()) return {Errc::corrupt, "units: a key of another partition"};
     const Bytes prefix = key_prefix(place, key.key);
     if (prefix <= previous) return {Errc::corrupt, "units: keys out of order"};
     if (!next.empty() && prefix > next) return {Errc::corrupt, "units: a key behind the chunk's end"};
@@ -324,6 +240,132 @@ Status Replica::check_units(const Units& units, BytesView cursor, BytesView next
     previous = prefix;
   }
   return ok();
+}
+
+// Returns the leaves whose rows do not match the version vector, because of a sweep or of dots that are
+// ahead.
+Leaves incomparable_leaves(const Replica& replica, const AheadDots& ahead) {
+  Leaves out = ahead.leaves(replica.clock());
+  for (const auto& [prefix, sweep] : replica.sweeps().all()) out.set(replica.digests().leaf_at(prefix));
+  return out;
+}
+
+}  // namespace
+
+// -- The sender
+
+Leaves Replica::equal_leaves(const LeafSums& sums) const {
+  Leaves out;
+  if (sums.size() != kTreeLeaves || !digests_.knows_idle_sums() || ahead_.is_unknown() || pull_) return out;
+  for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf) out[leaf] = sums[leaf] == digests_.sum_of(leaf);
+  out &= ~incomparable_leaves(*this, ahead_);
+  for (const auto& [key, dot] : waiting_.rows()) out.reset(digests_.leaf_at(key));
+  return out;
+}
+
+Replica::Scan Replica::begin_scan(const Difference& difference) {
+  return {scans_.begin(clock_, difference), clock_};
+}
+
+Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max) {
+  Scans::Running& running = scans_.resume(number, cursor, digests_);
+  LeafCheck& check = running.check;
+  const Difference& difference = running.difference;
+  ChunkBuilder chunk(bytes_max, difference.had);
+  const auto add = [&](const RowKeyParts& row, BytesView bytes) {
+    if (sweeps_.find(row.prefix) == nullptr) return chunk.add(row, bytes);
+    Row counting = decode_stored(row.name, bytes);
+    if (!sweeps_.strip(row.prefix, row.name, counting)) return chunk.add(row, bytes);
+    return counting.empty() ? chunk.skip(row) : chunk.add(row, encode(counting, row.name));
+  };
+  const auto append = [&](BytesView key, BytesView bytes) {
+    chunk.append(parse_row_key(key)->name, bytes);
+    return true;
+  };
+  if (inside_key(cursor)) {  // The chunk repeats the key's unit.
+    const std::optional<RowKeyParts> at = parse_row_key(cursor);
+    chunk.begin_key(at->prefix, at->key);
+    rows_.walk(at->prefix, items_begin(at->prefix), std::cref(append));
+    if (at->name.tag > RowTag::journal)  // The walk below does not meet the key's journal rows.
+      rows_.walk(tag_begin(at->prefix, RowTag::journal), tag_end(at->prefix, RowTag::journal),
+                 std::cref(append));
+  }
+  bool all = true;
+  Bytes last;
+  const auto add_or_stop = [&](BytesView key, BytesView bytes) {
+    const std::optional<RowKeyParts> row = parse_row_key(key);
+    ensure(row.has_value(), "the store holds row keys");
+    if (!add(*row, bytes)) return all = false;
+    last = key;
+    const uint32_t leaf = placement_.leaf_of(row->place.hash);
+    check.show(leaf, digest_of_row(key, row->name.tag, bytes), digests_.leaves());
+    return true;
+  };
+  const Bytes begin = cursor.empty() ? partition_begin(partition_) : behind(cursor);
+  for (const Span& span : spans_to_sync(digests_, begin, partition_end(partition_), difference.equal)) {
+    check.leave_out(span.first);
+    rows_.walk(span.from, span.to, std::cref(add_or_stop));
+    if (!all) break;
+    check.pass(span.end, digests_.leaves());
+  }
+  if (chunk.stopped_before_journal())
+    rows_.walk(tag_begin(chunk.prefix(), RowTag::journal), tag_end(chunk.prefix(), RowTag::journal),
+               std::cref(append));
+  Bytes next = all ? Bytes() : chunk.next();
+  const auto take_back = [&](BytesView key, BytesView bytes) {
+    check.take_back(digest_of_row(key, parse_row_key(key)->name.tag, bytes));
+    return true;
+  };
+  if (!all && next < last)  // The chunk ends with an element, and the journal rows behind it come again.
+    rows_.walk(behind(next), behind(last), std::cref(take_back));
+  check.reach(all ? partition_end(partition_) : Bytes(next));
+  if (all) check.leave_out(kTreeLeaves);
+  return {encode_units(clock_, chunk.keys()), std::move(next), check.take_differing()};
+}
+
+void Replica::end_scan(uint64_t number) {
+  scans_.end(number);
+  strip_covered(retained());
+}
+
+// -- The receiver
+
+LeafSums Replica::sums() const {
+  LeafSums out;
+  if (ahead_.is_unknown() || pull_ || steps_) return out;
+  const Leaves incomparable = incomparable_leaves(*this, ahead_);
+  for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf)
+    out.push_back(incomparable[leaf] ? ~digests_.sum_of(leaf) : digests_.sum_of(leaf));
+  return out;
+}
+
+void Replica::begin_pull(const DotSet& sender_clock, const Difference& difference) {
+  pull_ = Pull{sender_clock, {}, difference};
+  if (canary(Canary::clock_before_rows)) clock_.join(sender_clock);
+}
+
+void Replica::go_on_by(const Difference& difference) {
+  if (pull_) pull_->difference = difference;
+}
+
+Result<bool> Replica::receive(BytesView cursor, const Chunk& chunk) {
+  if (!pull_) return {Errc::invalid, "a chunk came while no exchange runs"};
+  if (cursor != pull_->cursor) return {Errc::invalid, "a chunk came out of order"};
+  if (!chunk.next.empty() && (chunk.next <= Bytes(cursor) || key_prefix_in(chunk.next).empty()))
+    return {Errc::corrupt, "a chunk ends before it begins"};
+  Result<Units> units = decode_units(chunk.units);
+  if (!units) return units.error();
+  if (Status checked = check_units(*this, *units, cursor, chunk.next); !checked) return checked.error();
+
+  merge_range(std::move(*units), own_rows(*this, pull_->difference.equal, cursor, chunk.next));
+  drop_late(cursor, chunk.next);
+  pull_->cursor = chunk.next;
+  if (!chunk.next.empty() && !canary(Canary::exchange_ends_early)) return false;
+  const DotSet sender = std::move(pull_->clock);
+  pull_.reset();
+  clock_.join(sender);
+  if (scans_.empty()) strip_covered(sender);
+  return true;
 }
 
 // Merges units and own rows side by side, key by key.
@@ -355,12 +397,45 @@ void Replica::merge_range(Units&& units, const std::vector<Bytes>& own) {
   while (row != own.end()) merge_absent();
 }
 
-// A unit that is named speaks for all rows of it, whichever of them its sender had; items that are not in
-// `units` are not spoken for, and no clock is joined.
+// Brings the equal leaves that a chunk has passed over to the sender's state. Such a leaf holds at the sender
+// what it held here when the sums were taken. If a dot has arrived here since, and is in the sender's version
+// vector, then the sender has removed it.
+void Replica::drop_late(BytesView cursor, BytesView next) {
+  const Difference& difference = pull_->difference;
+  if (difference.equal.none() || canary(Canary::late_dots_stay)) return;
+  const DotSet late = minus(pull_->clock, difference.had);
+  if (late.empty()) return;
+  const auto is_late = [&](const auto& one) { return late.contains(one.dot); };
+  std::vector<HeldRow> changed;
+  const auto look = [&](BytesView key, BytesView bytes) {
+    HeldRow held = held_row(*parse_row_key(key), key, bytes, true);
+    const size_t gone = std::erase_if(held.row.live, is_late) + std::erase_if(held.row.timers, is_late);
+    if (gone == 0) return true;
+    held.changed = true;
+    if (held.row.live.empty()) held.row.subject.clear();
+    changed.push_back(std::move(held));
+    return true;
+  };
+  const uint32_t end = next.empty() ? kTreeLeaves : digests_.leaf_at(next);
+  for (uint32_t leaf = cursor.empty() ? 0 : digests_.leaf_at(cursor); leaf < end; ++leaf) {
+    if (!difference.equal[leaf] ||
+        (!difference.sums.empty() && difference.sums[leaf] == digests_.sum_of(leaf)))
+      continue;
+    digests_.walk_leaf(rows_, leaf, std::cref(look));
+    for (HeldRow& held : std::exchange(changed, {})) {
+      remembered_.reset();
+      const RowKeyParts parts = *parse_row_key(held.row_key);
+      store({parts.key, Bytes(parts.prefix), leaf}, held);
+    }
+  }
+}
+
+// A key's unit applies to all rows of that unit, even to those that its sender lacks. Items that were not
+// sent stay as they are.
 Status Replica::repair(BytesView bytes) {
   Result<Units> units = decode_units(bytes);
   if (!units) return units.error();
-  if (Status checked = check_units(*units, {}, {}); !checked) return checked;
+  if (Status checked = check_units(*this, *units, {}, {}); !checked) return checked;
   const std::vector<DotSet> contexts{units->clock};
   for (KeyUnits& key : units->keys) {
     const Key name = key.key;

@@ -1,11 +1,11 @@
-// Lists and restores the conflicts of a key. They have three kinds of places: behind the key's value, behind
-// the value of an item, and in the journal. This file handles the conflicts between types, and leaves the
-// conflicts within a type to that type.
+// This file handles the conflicts between types, and leaves the conflicts within a type to that type.
+#include "crdt/replica/conflicts.h"
+
 #include <algorithm>
 
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/journal.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/key_state.h"
 
 namespace atolldb::crdt {
 
@@ -80,10 +80,10 @@ Result<Mutation> uncover(const KeyState& key, const Collection& hidden, const Wr
 
 }  // namespace
 
-std::vector<Conflict> Replica::conflicts(KeyView key, const RowName& place) const {
-  if (place.tag == RowTag::string) return conflicts_of_key(KeyState(*this, key, KeyState::to_read));
+std::vector<Conflict> conflicts_at(const Replica& replica, KeyView key, const RowName& place) {
+  if (place.tag == RowTag::string) return conflicts_of_key(KeyState(replica, key, KeyState::to_read));
   std::vector<Conflict> out;
-  const KeyRows rows(*this, key);
+  const KeyRows rows(replica, key);
   if (is_item(place.tag)) {
     const std::optional<Row> item = rows.get(place);
     return item && !item->live.empty() ? collection_type(place.tag).list_conflicts(*item) : out;
@@ -93,7 +93,7 @@ std::vector<Conflict> Replica::conflicts(KeyView key, const RowName& place) cons
     return true;
   });
   if (out.empty()) return out;
-  const KeyState state(*this, key, KeyState::to_read);
+  const KeyState state(replica, key, KeyState::to_read);
   for (Conflict& lost : out) data_type(lost.row).describe_shown(state, lost);
   return out;
 }
@@ -101,17 +101,17 @@ std::vector<Conflict> Replica::conflicts(KeyView key, const RowName& place) cons
 // Expired values count, too, because their expiry time may still be extended. Values that had expired before
 // the key's value was written do not count. An extension of their TTL changes the string row, so the key is
 // examined again then.
-bool Replica::in_conflict(KeyView key, const RowName& place) const {
-  const AnyTime any(*this);
+bool in_conflict(const Replica& replica, KeyView key, const RowName& place) {
+  const ReadTime::Rewound any(replica.read_time());
   if (place.tag == RowTag::string) {
-    const KeyState state(*this, key, KeyState::to_find_conflicts);
+    const KeyState state(replica, key, KeyState::to_find_conflicts);
     if (!hides_anything(state)) return false;
     const uint64_t renewed_ms = renewal_of(state);
     if (renewed_ms == 0) return true;
-    const AnyTime then(*this, renewed_ms);
-    return hides_anything(KeyState(*this, key, KeyState::to_find_conflicts));
+    const ReadTime::Rewound then(replica.read_time(), renewed_ms);
+    return hides_anything(KeyState(replica, key, KeyState::to_find_conflicts));
   }
-  const KeyRows rows(*this, key);
+  const KeyRows rows(replica, key);
   if (is_item(place.tag)) {
     const std::optional<Row> item = rows.get(place);
     return item && !item->live.empty() && collection_type(place.tag).in_conflict(*item);
@@ -122,16 +122,16 @@ bool Replica::in_conflict(KeyView key, const RowName& place) const {
   return found;
 }
 
-Result<Mutation> Replica::write_back(KeyView key, const Conflict& conflict, const Dot& shown, const Dot& dot,
-                                     Hlc hlc) {
+Result<Mutation> write_back(Replica& replica, KeyView key, const Conflict& conflict, const Dot& shown,
+                            const Dot& dot, Hlc hlc) {
   if (Status checked = check_key(key); !checked) return checked.error();
   const WriteBack request{key, conflict, shown, dot, hlc};
   if (const Collection* hidden = find_collection(&Collection::hidden, conflict.what))
-    return uncover(KeyState(*this, key, KeyState::to_read), *hidden, request);
-  return data_type(conflict.row).write_back(*this, request);
+    return uncover(KeyState(replica, key, KeyState::to_read), *hidden, request);
+  return data_type(conflict.row).write_back(replica, request);
 }
 
-size_t Replica::largest_register(const Delta& delta) const {
+size_t largest_register(const Replica& replica, const Delta& delta) {
   const auto is_standing = [](const Live& l) { return l.standing; };
   const auto is_value = [](const Live& l) { return !l.standing && !l.is_total(); };
   size_t largest = 0;
@@ -140,7 +140,7 @@ size_t Replica::largest_register(const Delta& delta) const {
     if (value == part.live.end()) continue;
     size_t bytes = value->value.size();
     if (std::ranges::any_of(part.live, is_standing))
-      if (const auto row = KeyRows(*this, delta.key).get(part.name))
+      if (const auto row = KeyRows(replica, delta.key).get(part.name))
         for (const Live& l : row->live) bytes += find(part.live, l.dot) != nullptr ? l.value.size() : 0;
     largest = std::max(largest, bytes);
   }
@@ -149,17 +149,17 @@ size_t Replica::largest_register(const Delta& delta) const {
 
 // Looks at the beginning of each key, and at every item behind the key's journal. All items with values lie
 // there.
-Replica::ConflictPlaces Replica::find_conflicts(BytesView from, BytesView to, size_t rows_max) const {
+ConflictPlaces find_conflicts(const Replica& replica, BytesView from, BytesView to, size_t rows_max) {
   static_assert(std::ranges::none_of(
       kCollections, [](const Collection& one) { return one.has_values && one.tag < RowTag::journal; }));
   ConflictPlaces out;
-  const Bytes end = to.empty() ? partition_end(partition_) : Bytes(to);
-  out.next = from.empty() ? partition_begin(partition_) : Bytes(from);
+  const Bytes end = to.empty() ? partition_end(replica.partition()) : Bytes(to);
+  out.next = from.empty() ? partition_begin(replica.partition()) : Bytes(from);
   while (out.looked_at < rows_max) {
     Key key;
     Bytes prefix;
     RowTag tag{};
-    rows_.walk(out.next, end, [&](BytesView row_key, BytesView) {
+    replica.rows().walk(out.next, end, [&](BytesView row_key, BytesView) {
       const std::optional<RowKeyParts> parts = parse_row_key(row_key);
       ensure(parts.has_value(), "the store holds row keys");
       key = Key(parts->key);
@@ -175,7 +175,7 @@ Replica::ConflictPlaces Replica::find_conflicts(BytesView from, BytesView to, si
     if (const Bytes behind_journal = tag_end(prefix, RowTag::journal);
         tag != kLastRowTag && out.next < behind_journal) {
       for (const RowName& place : {string_row(), journal_place()})
-        if (in_conflict(key, place)) out.places.emplace_back(key, place);
+        if (in_conflict(replica, key, place)) out.places.emplace_back(key, place);
       out.next = behind_journal;
       out.looked_at += kRowsOfAKey;
       continue;
@@ -190,11 +190,11 @@ Replica::ConflictPlaces Replica::find_conflicts(BytesView from, BytesView to, si
       if (items.is_plain(bytes)) return true;
       const RowName name = name_in(row_key);
       Row row = decode_stored(name, bytes);
-      strip_cleared(prefix, name, row);
+      replica.sweeps().strip(prefix, name, row);
       if (!row.live.empty() && items.in_conflict(row)) out.places.emplace_back(key, name);
       return true;
     };
-    rows_.walk(out.next, behind, std::cref(visit));
+    replica.rows().walk(out.next, behind, std::cref(visit));
     out.next = rest.empty() ? behind : rest;
   }
   return out;

@@ -5,7 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/data_type.h"
-#include "crdt/replica/replica_impl.h"
+#include "crdt/replica/expiry_rules.h"
 
 namespace atolldb::crdt {
 
@@ -70,13 +70,11 @@ std::vector<uint64_t> ends_of_lives(const Lifetimes& of_key) {
   return ends;
 }
 
-}  // namespace
-
 // One removal of the values of a key that have expired after `from_ms` and by `to_ms`.
-class Replica::Removal {
+class Removal {
  public:
-  Removal(const Replica& replica, const KeyState& key, const Dot& dot, uint64_t from_ms, uint64_t to_ms)
-      : replica_(replica),
+  Removal(const KeyState& key, const Dot& dot, uint64_t from_ms, uint64_t to_ms)
+      : replica_(key.replica()),
         key_(key),
         string_(key.stored(string_row())),
         from_ms_(from_ms),
@@ -88,8 +86,8 @@ class Replica::Removal {
     Row string = string_;
     std::erase_if(string.timers,
                   [this](const Timer& timer) { return timer.names.empty() && is_due(timer.until_ms); });
-    remaining_.emplace(string, replica_.time_.now_ms, [this](const TimerScope& scope) {
-      return replica_.holds_anchor(key_.prefix(), scope);
+    remaining_.emplace(string, replica_.time(), [this](const TimerScope& scope) {
+      return holds_anchor(replica_, key_.prefix(), scope);
     });
   }
 
@@ -111,14 +109,14 @@ class Replica::Removal {
   void take_expired_records() { take_rows(RowTag::journal, SIZE_MAX); }
 
   Expired finish() {
-    if (is_full()) next_ms_ = std::min(next_ms_, replica_.time_.now_ms + kPortionPauseMs);
+    if (is_full()) next_ms_ = std::min(next_ms_, replica_.time() + kPortionPauseMs);
     const Part* part = find_part(delta_, string_row());
     for (const Timer& timer : string_.timers) {
       const bool is_seen = part != nullptr && (part->context == 0 || part->extra.contains(timer.dot));
       if (is_seen && find(part->live, timer.dot) == nullptr)
         removes_any_ = true;
       else
-        next_ms_ = std::min(next_ms_, next_look(key_, timer, replica_.time_.now_ms));
+        next_ms_ = std::min(next_ms_, next_look(key_, timer, replica_.time()));
     }
     if (!removes_any_) return {std::nullopt, next_ms_};
     if (delta_.contexts.empty()) delta_.contexts.push_back(key_.clock());
@@ -137,7 +135,7 @@ class Replica::Removal {
     if (key_.lifetimes().items_ended_at() == 0) return true;
     return !has_several_lives(key_.lifetimes()) &&
            std::ranges::all_of(kCollections, [&](const Collection& one) {
-             return replica_.counts_.have_expired(replica_, key_.prefix(), one.tag);
+             return replica_.counts().have_expired(replica_, key_.prefix(), one.tag);
            });
   }
 
@@ -153,7 +151,7 @@ class Replica::Removal {
       if (!has_timers && !is_dated(bytes)) return true;
       const RowName name = name_in(row_key);
       Row row = decode_stored(name, bytes);
-      replica_.strip_cleared(key_.prefix(), name, row);
+      replica_.sweeps().strip(key_.prefix(), name, row);
       if (is_anchor(name))
         anchors_.emplace_back(name, std::move(row));
       else
@@ -179,7 +177,7 @@ class Replica::Removal {
           remaining_->has_passed(remaining_->expiry_of(name.tag, row, l).until_ms))
         continue;
       l.is_total() ? part.raise_baseline(l.dot.actor, {l.dot.counter, l.sum}) : part.extra.insert(l.dot);
-      if (expiry.is_concurrent) record_bytes_ += replica_.record_expiry(name, row, l, delta_);
+      if (expiry.is_concurrent) record_bytes_ += record_expiry(key_, name, row, l, delta_);
     }
     if (part.extra.empty() && !part.baseline && part.baselines.empty()) return;
     removes_any_ = true;
@@ -192,7 +190,7 @@ class Replica::Removal {
                      return key_.has_item_rows() && key_.has_items_at_any_time(one.tag);
                    });
     Delta whole = key_.remove_all(delta_.dot());
-    replica_.keep_timers(string_, {}, false, whole);
+    keep_timers(key_, string_, {}, false, whole);
     for (Part& part : delta_.parts)
       if (part.name.tag == RowTag::journal) whole.parts.push_back(std::move(part));
     delta_ = std::move(whole);
@@ -203,7 +201,7 @@ class Replica::Removal {
     if (find_part(delta_, string_row()) == nullptr) delta_.parts.push_back({.name = string_row()});
     DotSet& removed = find_part(delta_, string_row())->extra;
     const auto is_void = [&](const Dot& dot) {
-      return string_.find(dot) != nullptr ? removed.contains(dot) : !replica_.is_awaited(string_, dot);
+      return string_.find(dot) != nullptr ? removed.contains(dot) : !is_awaited(key_, string_, dot);
     };
     for (const Timer& timer : string_.timers) {
       const bool goes = timer.names.empty()
@@ -227,18 +225,22 @@ class Replica::Removal {
   bool removes_any_ = false;
 };
 
-Replica::Expired Replica::remove_expired(KeyView name, const Dot& dot) {
-  const KeyState key(*this, name, KeyState::to_read);
+}  // namespace
+
+Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot) {
+  const KeyState key(replica, name, KeyState::to_read);
   for (const Collection& one : kCollections) {
     if (!one.has_values || !key.has_item_rows() || key.type() != Type::none) continue;
-    if (named_.find(tag_begin(key.prefix(), one.tag)) != nullptr) continue;  // Few of its items hold totals.
+    if (replica.named_items().find(tag_begin(key.prefix(), one.tag)) != nullptr)
+      continue;  // Few of its items hold totals.
     if (key.lifetimes().items_ended_at() != 0 &&
-        (has_several_lives(key.lifetimes()) || !counts_.have_expired(*this, key.prefix(), one.tag)))
+        (has_several_lives(key.lifetimes()) ||
+         !replica.counts().have_expired(replica, key.prefix(), one.tag)))
       continue;  // Some items may need journal records.
     if (std::optional<Delta> portion = remove_portion_of_totals(key, one.tag, dot))
-      return {std::move(portion), time_.now_ms + kNextPortionMs};
+      return {std::move(portion), replica.time() + kNextPortionMs};
   }
-  Removal removal(*this, key, dot, 0, time_.now_ms);
+  Removal removal(key, dot, 0, replica.time());
   removal.take_values(kItemsOfRemoval);
   removal.take_expired_records();
   return removal.finish();
@@ -247,9 +249,9 @@ Replica::Expired Replica::remove_expired(KeyView name, const Dot& dot) {
 // Another region can have extended only a life that was current during its unheard period. The lives at both
 // ends of each period stay, and those between the ends lose only their timers. The first life stays, too, and
 // so do the latest lives. One call removes the longest run of other lives.
-std::optional<Delta> Replica::remove_surplus_lives(KeyView name, const Dot& dot,
-                                                   const std::vector<Unheard>& regions) {
-  const KeyState key(*this, name, KeyState::to_read);
+std::optional<Delta> remove_surplus_lives(const Replica& replica, KeyView name, const Dot& dot,
+                                          const std::vector<Unheard>& regions) {
+  const KeyState key(replica, name, KeyState::to_read);
   const std::vector<uint64_t> ends = ends_of_lives(key.lifetimes());
   if (ends.size() < 2 * kExpiredLivesKept) return std::nullopt;
   size_t first = 1, count = 0;  // the longest run
@@ -266,7 +268,7 @@ std::optional<Delta> Replica::remove_surplus_lives(KeyView name, const Dot& dot,
   const auto overlaps = [&](const Unheard& period) {
     return period.from_ms < to_ms && from_ms <= period.until_ms;
   };
-  Removal removal(*this, key, dot, from_ms, to_ms);
+  Removal removal(key, dot, from_ms, to_ms);
   if (std::ranges::any_of(regions, overlaps) && !canary(Canary::heard_life_removed)) removal.spare_values();
   removal.take_values(kItemsOfRemoval);
   return removal.finish().delta;
@@ -274,9 +276,9 @@ std::optional<Delta> Replica::remove_surplus_lives(KeyView name, const Dot& dot,
 
 // Nodes of version 0.4 and older cannot keep the lives of a key apart. While such nodes remain, a write
 // therefore removes what has expired, as theirs do.
-void Replica::remove_expired_with(const KeyState& key, Delta& delta) const {
+void remove_expired_with(const KeyState& key, Delta& delta) {
   if (!key.altered() && !key.has_item_rows()) return;
-  Removal removal(*this, key, delta.dot(), 0, time_.now_ms);
+  Removal removal(key, delta.dot(), 0, key.replica().time());
   removal.take_values(kItemsOfWrite);
   if (const std::optional<Delta> removed = removal.finish().delta) delta = coalesce(*removed, delta);
 }

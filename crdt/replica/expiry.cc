@@ -1,13 +1,15 @@
 // How writes treat keys that expire (rules 4 and 5 of tests/model/EXPIRY.md, whose executable form is
 // tests/model/expiry_region.py). Mutators run on rows without timers and expired values. This file completes
 // their updates, so that they leave expired values in place: the writer may not know that another coordinator
-// has extended the TTL. Only replica_removal.cc removes expired values.
+// has extended the TTL. Only expiry_removal.cc removes expired values.
+#include "crdt/replica/expiry.h"
+
 #include <algorithm>
 
 #include "crdt/base/canary.h"
 #include "crdt/replica/data_type.h"
+#include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/journal.h"
-#include "crdt/replica/replica_impl.h"
 #include "crdt/rows/totals.h"
 
 namespace atolldb::crdt {
@@ -81,85 +83,9 @@ bool has_passed_timers(const KeyRows& key) {
   return std::ranges::any_of(of_key.timers(), [&](const Timer& timer) { return !of_key.is_in_force(timer); });
 }
 
-}  // namespace
-
-// -- Reading
-
-// Caches the timers of a key, from its stored string row.
-void Replica::enter_key(BytesView prefix, const Row& string) const {
-  time_.of_key = Lifetimes(string, time_.now_ms,
-                           [this](const TimerScope& scope) { return holds_anchor(time_.prefix, scope); });
-  time_.prefix = prefix;
-}
-
-Lifetimes& Replica::lifetimes(BytesView prefix) const {
-  if (BytesView(time_.prefix) != prefix) enter_key(prefix, stored(prefix, string_row()));
-  return time_.of_key;
-}
-
-// A row as it counts now. True: it is not as it was stored.
-bool Replica::strip(BytesView prefix, const RowName& name, Row& row) const {
-  const bool cleared = strip_cleared(prefix, name, row);
-  if (!dated_) return cleared;
-  Lifetimes& of_key = lifetimes(prefix);
-  const bool expired = of_key.strip(name, row, clock_);
-  time_.passed = std::max(time_.passed, of_key.passed());
-  return cleared || expired;
-}
-
-Replica::Life Replica::life(KeyView name) {
-  if (!check_key(name)) return {};
-  const KeyState key(*this, name, KeyState::to_read);
-  return {key.type() != Type::none, key.deadline()};
-}
-
-// -- Writing
-
-// Whether a sibling that a timer names may still arrive, and has not been overwritten here.
-bool Replica::is_awaited(const Row& string, const Dot& named) const {
-  return !clock_.contains(named) && !string.context.contains(named) && string.find(named) == nullptr &&
-         !is_retired(named.actor.node);
-}
-
-// Leaves timers standing while something that they are about may be under way: one with names until all of
-// them are void, one without while its row keeps a context. A timer without names would also apply to later
-// writes, so it does not outlast a write that `ends` the key's life (G5).
-void Replica::keep_timers(const Row& string, const std::vector<Dot>& replaced, bool ends,
-                          Delta& delta) const {
-  Part* part = string.timers.empty() ? nullptr : find_part(delta, string_row());
-  if (part == nullptr) return;
-  const auto is_void = [&](const Dot& dot) {
-    return !is_awaited(string, dot) && find(part->live, dot) == nullptr;
-  };
-  std::vector<Dot> stand;
-  for (const Timer& timer : string.timers) {
-    const bool waits = timer.names.empty()
-                           ? find(part->live, timer.dot) != nullptr || (!string.context.empty() && !ends)
-                           : !std::ranges::all_of(timer.names, is_void);
-    if (waits && !std::ranges::binary_search(replaced, timer.dot)) stand.push_back(timer.dot);
-  }
-  for (const Timer& timer : string.timers)
-    std::erase_if(part->live, [&](const Live& l) { return l.dot == timer.dot; });
-  for (const Dot& dot : stand) let_stand(*part, dot);
-}
-
-bool Replica::keeps_expired() const {
-  return (!keeps_expired_ || keeps_expired_()) && !canary(Canary::write_removes_expired);
-}
-
-// Journals a value that a concurrent timer has ended. Returns the size of the record.
-size_t Replica::record_expiry(const RowName& name, const Row& stored, const Live& l, Delta& delta) const {
-  if (l.until_ms <= time_.now_ms || canary(Canary::expiry_not_journalled)) return 0;
-  JournalRecord record = data_type(name.tag).record(stored, l);
-  record.until_ms = std::min(l.until_ms, time_.now_ms + kExpiryRecordMs);
-  if (find_part(delta, name_of(record)) != nullptr) return 0;
-  delta.parts.push_back(journal_part(delta.dot(), record));
-  return delta.parts.back().subject.size();
-}
-
 // An actor has one total in a register. The first increment of a new life therefore continues the expired
 // total, and notes the sum up to which that total has expired.
-void Replica::continue_total(const KeyState& key, RowName name, Delta& delta) const {
+void continue_total(const KeyState& key, RowName name, Delta& delta) {
   Part& part = *find_part(delta, name);
   Live& total = *std::ranges::find_if(part.live, &Live::is_total);
   const bool restarts = total.started == total.dot.counter;
@@ -172,10 +98,10 @@ void Replica::continue_total(const KeyState& key, RowName name, Delta& delta) co
   if (!restarts) return leave_expired_sum(key, stored, actor, part);
 
   const Lifetimes::Expiry expiry = key.lifetimes().expiry_of(name.tag, stored, *old);
-  if (expiry.until_ms > time_.now_ms) return;
+  if (expiry.until_ms > key.replica().time()) return;
   const std::optional<Int128> sum = add_sums(old->sum, total.sum);
   if (expiry.is_concurrent || !sum) {
-    record_expiry(name, stored, *old, delta);
+    record_expiry(key, name, stored, *old, delta);
     return;
   }
   leave_expired_sum(key, stored, actor, part);
@@ -195,11 +121,11 @@ void Replica::continue_total(const KeyState& key, RowName name, Delta& delta) co
 }
 
 // Completes a write that is no delete, so that it removes nothing that has expired.
-void Replica::renew(const KeyState& key, const Row& string, bool begins, Delta& delta) const {
+void renew(const KeyState& key, const Row& string, bool begins, Delta& delta) {
   const auto is_in_force = [&](const Timer& timer) { return key.lifetimes().is_in_force(timer); };
   if (begins && find_part(delta, string_row()) == nullptr &&
       std::ranges::any_of(string.timers, is_in_force)) {
-    if (delta.contexts.empty()) delta.contexts.push_back(clock_);
+    if (delta.contexts.empty()) delta.contexts.push_back(key.clock());
     delta.parts.push_back(key.seen_part(string_row(), key.string()));
   }
   const bool is_renewed = key.expired() || has_passed_timers(key);
@@ -211,15 +137,73 @@ void Replica::renew(const KeyState& key, const Row& string, bool begins, Delta& 
       leave_expired_sum(key, key.stored(part.name), actor_of(part.name), part);
     for (Live& l : part.live) {
       if (l.is_total()) incremented.push_back(part.name);
-      if (is_renewed && !l.standing) l.renewed_ms = time_.now_ms;
+      if (is_renewed && !l.standing) l.renewed_ms = key.replica().time();
     }
   }
   for (const RowName& name : incremented) continue_total(key, name, delta);
   if (!std::ranges::is_sorted(delta.parts, {}, &Part::name)) sort_parts(delta.parts);
 }
 
-// Makes the part of an item keep the item's expired values.
-void Replica::leave_expired_item(const KeyState& key, Part& part) {
+// `replaced` are the timers that the new timer takes over from.
+TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& replaced, const Actor& own) {
+  TimerScope scope;
+  if (!key.has_value()) scope.seen = key.clock();
+  const auto renews = [](const Timer* timer) { return timer->scope && timer->scope->renews; };
+  scope.renews = replaced.empty() ? has_passed_timers(key) : std::ranges::all_of(replaced, renews);
+  for (const HeldRow& total : key.totals()) {
+    if (total.row.live.empty()) continue;
+    scope.seen.insert(actor_of(total.name), 1, total.row.live.front().dot.counter);
+    // The new timer must reach a total that only a sibling has kept alive.
+    if (scope.renews && key.lifetimes().timers_have_ended(RowTag::total, key.stored(total.name).live.front()))
+      scope.renews = false;
+  }
+  if (key.string().live.empty()) choose_anchor(key, own, scope);
+  return scope;
+}
+
+}  // namespace
+
+Life life_of(const Replica& replica, KeyView name) {
+  if (!check_key(name)) return {};
+  const KeyState key(replica, name, KeyState::to_read);
+  return {key.type() != Type::none, key.deadline()};
+}
+
+bool is_awaited(const KeyRows& key, const Row& string, const Dot& named) {
+  return !key.clock().contains(named) && !string.context.contains(named) && string.find(named) == nullptr &&
+         !key.replica().is_retired(named.actor.node);
+}
+
+void keep_timers(const KeyRows& key, const Row& string, const std::vector<Dot>& replaced, bool ends,
+                 Delta& delta) {
+  Part* part = string.timers.empty() ? nullptr : find_part(delta, string_row());
+  if (part == nullptr) return;
+  const auto is_void = [&](const Dot& dot) {
+    return !is_awaited(key, string, dot) && find(part->live, dot) == nullptr;
+  };
+  std::vector<Dot> stand;
+  for (const Timer& timer : string.timers) {
+    const bool waits = timer.names.empty()
+                           ? find(part->live, timer.dot) != nullptr || (!string.context.empty() && !ends)
+                           : !std::ranges::all_of(timer.names, is_void);
+    if (waits && !std::ranges::binary_search(replaced, timer.dot)) stand.push_back(timer.dot);
+  }
+  for (const Timer& timer : string.timers)
+    std::erase_if(part->live, [&](const Live& l) { return l.dot == timer.dot; });
+  for (const Dot& dot : stand) let_stand(*part, dot);
+}
+
+size_t record_expiry(const KeyRows& key, const RowName& name, const Row& stored, const Live& l,
+                     Delta& delta) {
+  if (l.until_ms <= key.replica().time() || canary(Canary::expiry_not_journalled)) return 0;
+  JournalRecord record = data_type(name.tag).record(stored, l);
+  record.until_ms = std::min(l.until_ms, key.replica().time() + kExpiryRecordMs);
+  if (find_part(delta, name_of(record)) != nullptr) return 0;
+  delta.parts.push_back(journal_part(delta.dot(), record));
+  return delta.parts.back().subject.size();
+}
+
+void leave_expired_item(const KeyState& key, Part& part) {
   if (part.context == Part::kNoContext) return;
   const Row stored = key.stored(part.name);
   const auto has_expired = [&](const Live& l) {
@@ -243,9 +227,9 @@ void Replica::leave_expired_item(const KeyState& key, Part& part) {
   if (!part.live.empty() && part.subject.empty()) part.subject = stored.subject;
 }
 
-void Replica::spare_expired(Delta& delta) const {
-  if (!dated_ || !keeps_expired()) return;
-  const KeyState key(*this, delta.key, KeyState::to_read);
+void spare_expired(const Replica& replica, Delta& delta) {
+  if (!replica.dated() || !replica.read_time().keeps_expired()) return;
+  const KeyState key(replica, delta.key, KeyState::to_read);
   const bool items_have_ended = key.lifetimes().items_ended_at() != 0;
   if (deletes_key(delta)) {
     if (std::ranges::any_of(kCollections, [&](const Collection& one) { return key.holds(one); })) return;
@@ -259,8 +243,8 @@ void Replica::spare_expired(Delta& delta) const {
     if (items_have_ended && is_item_with_value(part.name.tag)) leave_expired_item(key, part);
 }
 
-void Replica::date(Delta& delta, std::optional<uint64_t> until_ms, bool with_context) {
-  const KeyState key(*this, delta.key, KeyState::to_read);
+void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms, bool with_context) {
+  const KeyState key(replica, delta.key, KeyState::to_read);
   const uint64_t until = until_ms ? *until_ms : key.deadline();
   bool adds = false;  // other than a string's value
   bool increments = false;
@@ -273,11 +257,11 @@ void Replica::date(Delta& delta, std::optional<uint64_t> until_ms, bool with_con
       increments = increments || (l.is_total() && !is_item(part.name.tag));
     }
   }
-  if (!dated_) return;
+  if (!replica.dated()) return;
   const Row string = key.stored(string_row());
   const bool overwrites = find_part(delta, string_row()) != nullptr;
   const bool begins = adds && key.type() == Type::none;
-  const bool renews = !deletes_key(delta) && keeps_expired();
+  const bool renews = !deletes_key(delta) && replica.read_time().keeps_expired();
   if (with_context) leave_timers_of_rest(key, delta);
   // A new life ends the timers that would reach it: those without a scope, and the timer of a string that is
   // still under way, which would take a new counter along.
@@ -291,15 +275,15 @@ void Replica::date(Delta& delta, std::optional<uint64_t> until_ms, bool with_con
   } else if (!deletes_key(delta)) {
     remove_expired_with(key, delta);
   }
-  keep_timers(string, replaced, overwrites && !timers_outlive_writes(), delta);
+  keep_timers(key, string, replaced, overwrites && !timers_outlive_writes(), delta);
   if (renews) keep_anchors(key, string, delta);
 }
 
-void Replica::add_timer(Delta& delta, uint64_t until_ms, Hlc hlc) const {
+void add_timer(const Replica& replica, Delta& delta, uint64_t until_ms, Hlc hlc) {
   Timer timer{.dot = delta.dot(), .since = hlc, .until_ms = until_ms, .of_items = true};
-  if (keeps_expired()) {
-    TimerScope& scope = timer.scope.emplace(TimerScope{.seen = join(clock_, delta.dots)});
-    scope.renews = has_passed_timers(KeyRows(*this, delta.key));
+  if (replica.read_time().keeps_expired()) {
+    TimerScope& scope = timer.scope.emplace(TimerScope{.seen = join(replica.clock(), delta.dots)});
+    scope.renews = has_passed_timers(KeyRows(replica, delta.key));
     const auto first = std::ranges::find_if(
         delta.parts, [](const Part& part) { return is_item(part.name.tag) && !part.live.empty(); });
     if (first != delta.parts.end()) {
@@ -313,29 +297,12 @@ void Replica::add_timer(Delta& delta, uint64_t until_ms, Hlc hlc) const {
   string->timers.push_back(std::move(timer));
 }
 
-// `replaced` are the timers that the new timer takes over from.
-TimerScope Replica::scope_of_timer(const KeyState& key, const std::vector<const Timer*>& replaced,
-                                   const Actor& own) const {
-  TimerScope scope;
-  if (!key.has_value()) scope.seen = clock_;
-  const auto renews = [](const Timer* timer) { return timer->scope && timer->scope->renews; };
-  scope.renews = replaced.empty() ? has_passed_timers(key) : std::ranges::all_of(replaced, renews);
-  for (const HeldRow& total : key.totals()) {
-    if (total.row.live.empty()) continue;
-    scope.seen.insert(actor_of(total.name), 1, total.row.live.front().dot.counter);
-    // The new timer must reach a total that only a sibling has kept alive.
-    if (scope.renews && key.lifetimes().timers_have_ended(RowTag::total, key.stored(total.name).live.front()))
-      scope.renews = false;
-  }
-  if (key.string().live.empty()) choose_anchor(key, own, scope);
-  return scope;
-}
-
-// One part of the string row. What a read shows stays, and the new timer takes over from those in force that
-// are about the same: their beginning, and the names of siblings that are under way.
-Result<Mutation> Replica::set_deadline(KeyView name, uint64_t until_ms, const Dot& dot, Hlc hlc) {
+// The update is one part of the string row, and keeps what a read shows. The new timer replaces the timers in
+// force that are about the same values. It inherits their beginning, and their names of siblings in flight.
+Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t until_ms, const Dot& dot,
+                              Hlc hlc) {
   if (Status checked = check_key(name); !checked) return checked.error();
-  const KeyState key(*this, name, KeyState::to_read);
+  const KeyState key(replica, name, KeyState::to_read);
   const Type type = key.type();
   if (type == Type::none || (until_ms == kNever && key.deadline() == kNever)) return Mutation{};
   const Row string = key.stored(string_row());
@@ -354,7 +321,7 @@ Result<Mutation> Replica::set_deadline(KeyView name, uint64_t until_ms, const Do
   std::vector<Dot> replaced;
   std::vector<const Timer*> predecessors;
   for (const Timer& before : string.timers) {
-    const auto is_seen = [&](const Dot& named) { return !is_awaited(string, named); };
+    const auto is_seen = [&](const Dot& named) { return !is_awaited(key, string, named); };
     if (!key.lifetimes().is_in_force(before) || before.of_items != timer.of_items ||
         (siblings.empty() && !std::ranges::all_of(before.names, is_seen)))
       continue;
@@ -364,12 +331,12 @@ Result<Mutation> Replica::set_deadline(KeyView name, uint64_t until_ms, const Do
     timer.since = std::min(timer.since, before.since);
     if (siblings.empty()) continue;
     std::ranges::copy_if(before.names, std::back_inserter(timer.names), [&](const Dot& named) {
-      return !clock_.contains(named) && !is_retired(named.actor.node);
+      return !key.clock().contains(named) && !key.replica().is_retired(named.actor.node);
     });
   }
   std::ranges::sort(timer.names);
   timer.names.erase(std::unique(timer.names.begin(), timer.names.end()), timer.names.end());
-  const bool keeps = keeps_expired();
+  const bool keeps = replica.read_time().keeps_expired();
   if (keeps) timer.scope = scope_of_timer(key, predecessors, dot.actor);
   if (keeps && siblings.empty()) leave_expired(key, string, part);
   part.timers.push_back(std::move(timer));
@@ -377,22 +344,12 @@ Result<Mutation> Replica::set_deadline(KeyView name, uint64_t until_ms, const Do
   Mutation out;
   out.count = 1;
   Delta delta = key.begin_delta(dot);
-  delta.contexts.push_back(clock_);
+  delta.contexts.push_back(key.clock());
   delta.parts.push_back(std::move(part));
-  if (siblings.empty()) keep_timers(string, replaced, false, delta);
+  if (siblings.empty()) keep_timers(key, string, replaced, false, delta);
   if (!keeps) remove_expired_with(key, delta);
   out.delta = std::move(delta);
   return out;
-}
-
-// Enters the key into the index by deadline, unless it has an entry that comes first.
-void Replica::note_deadline(const At& at, const HeldRow& held) {
-  dated_ = true;
-  if (canary(Canary::deadline_not_indexed)) return;
-  const uint64_t first = held.row.first_deadline();
-  if (first < held.first_deadline) rows_.note_deadline(at.prefix, first);
-  const bool has_many_lives = held.row.timers.size() > 2 * kExpiredLivesKept;
-  if ((held.left_timers && held.row.live.empty()) || has_many_lives) rows_.note_deadline(at.prefix, 1);
 }
 
 }  // namespace atolldb::crdt

@@ -1,0 +1,75 @@
+#pragma once
+// The time at which a replica is read and written: both find only what has not expired by then (lifetimes.h).
+//
+// Invariants:
+// - Unless dated() holds, no row of the partition has an expiry time, and readers skip all of this.
+// - The timers of the key that was read last are cached for the present time. Whoever changes a row calls
+//   forget_key().
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "crdt/rows/lifetimes.h"
+
+namespace atolldb::crdt {
+
+class Replica;
+
+class ReadTime {
+ public:
+  // While such an object exists, the time is `at_ms`. Nothing has expired at the time 0.
+  class Rewound {
+   public:
+    explicit Rewound(ReadTime& time, uint64_t at_ms = 0) : time_(time), now_ms_(time.now_ms_) { set(at_ms); }
+    ~Rewound() { set(now_ms_); }
+    Rewound(const Rewound&) = delete;
+    Rewound& operator=(const Rewound&) = delete;
+
+   private:
+    void set(uint64_t now_ms) {
+      time_.now_ms_ = now_ms;
+      time_.forget_key();
+    }
+    ReadTime& time_;
+    const uint64_t now_ms_;
+  };
+
+  void set(uint64_t now_ms) {
+    if (now_ms != now_ms_) forget_key();
+    now_ms_ = now_ms;
+    passed_ = 0;
+  }
+  uint64_t now_ms() const { return now_ms_; }
+  // Returns the latest expiry time that has made a difference since set(), or 0.
+  uint64_t passed() const { return passed_; }
+  void note_passed(uint64_t until_ms) { passed_ = std::max(passed_, until_ms); }
+  bool dated() const { return dated_; }
+  // A restored replica has to be told this again.
+  void note_dated() { dated_ = true; }
+  // While `allowed` returns false, writes use the format of version 0.4, and remove expired values.
+  void keep_expired_if(std::function<bool()> allowed) { keeps_expired_ = std::move(allowed); }
+  bool keeps_expired() const;
+  // Gives a draft the time and the settings of its replica.
+  void lay_over(const ReadTime& base);
+
+  // Returns the timers of the key with this prefix. `replica` is the owner of this object.
+  Lifetimes& lifetimes(const Replica& replica, BytesView prefix);
+  // Fills the cache from a string row that the caller has read already.
+  void enter_key(const Replica& replica, BytesView prefix, const Row& string);
+  bool has_cached_timers(BytesView prefix) const {
+    return BytesView(prefix_) == prefix && !of_key_.timers().empty();
+  }
+  void forget_key() { prefix_.clear(); }
+  // Removes what has expired or was cleared from a stored row. Returns whether the row has changed.
+  bool strip(const Replica& replica, BytesView prefix, const RowName& name, Row& row);
+
+ private:
+  uint64_t now_ms_ = 0, passed_ = 0;
+  bool dated_ = false;
+  std::function<bool()> keeps_expired_;  // If this is empty, writes always keep expired values.
+  Bytes prefix_;                         // the key whose timers are cached, or empty
+  Lifetimes of_key_;
+};
+
+}  // namespace atolldb::crdt

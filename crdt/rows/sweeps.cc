@@ -1,0 +1,106 @@
+#include "crdt/rows/sweeps.h"
+
+#include <utility>
+
+#include "crdt/base/canary.h"
+#include "crdt/encoding/codec.h"
+
+namespace atolldb::crdt {
+
+namespace {
+constexpr size_t kLiveNamesMax = 4096;  // for all sweeps of a replica together
+constexpr size_t kSweepFields = 4;      // prefix, cleared, cursor, again
+}  // namespace
+
+bool Sweep::strip(const RowName& name, Row& row) const {
+  if (!is_item(name.tag)) return false;
+  const auto gone = [this](const Live& l) { return !l.is_total() && cleared.contains(l.dot); };
+  if (std::erase_if(row.live, gone) == 0) return false;
+  if (row.live.empty()) row.subject.clear();
+  return true;
+}
+
+const Sweep* Sweeps::find(BytesView prefix) const {
+  if (sweeps_.empty()) return nullptr;
+  const auto at = sweeps_.find(prefix);
+  return at == sweeps_.end() ? nullptr : &at->second;
+}
+
+bool Sweeps::strip(BytesView prefix, const RowName& name, Row& row) const {
+  if (sweeps_.empty() || canary(Canary::cleared_row_shown)) return false;
+  const Sweep* sweep = find(prefix);
+  return sweep != nullptr && sweep->strip(name, row);
+}
+
+void Sweeps::begin(const Bytes& prefix, const DotSet& seen, bool takes_all) {
+  const auto [it, fresh] = sweeps_.try_emplace(prefix);
+  Sweep& sweep = it->second;
+  sweep.again = !fresh && !sweep.cursor.empty();
+  if (takes_all) {  // Only the rows that are written from now on can hold dots that count.
+    forget_live(sweep);
+    sweep.live.emplace();
+  }
+  sweep.cleared.join(seen);
+}
+
+void Sweeps::forget_live(Sweep& sweep) {
+  if (sweep.live) live_names_ -= sweep.live->size();
+  sweep.live.reset();
+}
+
+void Sweeps::note_live(BytesView prefix, const RowName& name) {
+  const auto it = sweeps_.find(prefix);
+  if (it == sweeps_.end() || !it->second.live) return;
+  live_names_ += it->second.live->insert(name).second ? 1 : 0;
+  if (live_names_ > kLiveNamesMax) forget_live(it->second);
+}
+
+void Sweeps::end_pass() {
+  Sweep& sweep = sweeps_.begin()->second;
+  sweep.cursor.clear();
+  if (std::exchange(sweep.again, false)) return;
+  forget_live(sweep);
+  sweeps_.erase(sweeps_.begin());
+}
+
+Sweeps Sweeps::of_key(const Bytes& prefix) const {
+  Sweeps out;
+  if (const Sweep* sweep = find(prefix)) {
+    out.sweeps_.emplace(prefix, *sweep);
+    out.live_names_ = sweep->live ? sweep->live->size() : 0;
+  }
+  return out;
+}
+
+void Sweeps::write(Writer& writer) const {
+  writer.array(kSweepFields * sweeps_.size());
+  for (const auto& [prefix, sweep] : sweeps_) {
+    writer.bin(prefix);
+    crdt::write(writer, sweep.cleared);
+    writer.bin(sweep.cursor);
+    writer.uint(sweep.again ? 1 : 0);
+  }
+}
+
+Sweeps Sweeps::read(Reader& reader, PartitionId partition) {
+  Sweeps out;
+  const size_t fields = reader.array();
+  if (fields % kSweepFields != 0) reader.fail("a clear that is under way has 4 fields");
+  for (size_t i = 0; i < fields && reader.ok(); i += kSweepFields) {
+    Bytes prefix(reader.bin());
+    const Bytes header = row_key(prefix, header_row());
+    const auto parts = parse_row_key(header);
+    if (!parts || parts->prefix != prefix || parts->place.partition != partition)
+      reader.fail("a clear of another partition");
+    if (!out.sweeps_.empty() && prefix <= out.sweeps_.rbegin()->first) reader.fail("clears out of order");
+    Sweep sweep;
+    sweep.cleared = read_dot_set(reader);
+    sweep.cursor = reader.bin();
+    if (!sweep.cursor.empty() && !sweep.cursor.starts_with(prefix)) reader.fail("a clear of another key");
+    sweep.again = reader.uint(1) == 1;
+    if (reader.ok()) out.sweeps_.emplace(std::move(prefix), std::move(sweep));
+  }
+  return out;
+}
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,53 @@
+#pragma once
+// The dots that syncs and repairs have put into rows ahead of the replica's version vector. While there are
+// any, a clear must look at every row, and digests cannot be compared.
+//
+// Invariant: unless is_unknown(), each such dot is in this set, and its leaf is marked. The set may also hold
+// dots that the version vector has covered since.
+
+#include <utility>
+#include <vector>
+
+#include "crdt/deltas/difference.h"
+#include "crdt/deltas/part.h"
+
+namespace atolldb::crdt {
+
+class AheadDots {
+ public:
+  AheadDots() = default;
+  // Restores the dots from a checkpoint, which does not name their leaves. A checkpoint of an older version
+  // does not name the dots either, which makes them `unknown`.
+  AheadDots(DotSet&& dots, bool unknown) : dots_(std::move(dots)), unknown_(unknown) {
+    if (!dots_.empty()) leaves_.set();
+  }
+
+  bool is_unknown() const { return unknown_; }
+  // `clock` is the replica's version vector in all of these.
+  bool any(const DotSet& clock) const { return unknown_ || !clock.covers(dots_); }
+  DotSet dots(const DotSet& clock) const { return minus(dots_, clock); }
+  Leaves leaves(const DotSet& clock) const { return any(clock) ? leaves_ : Leaves(); }
+
+  // Records the dots of parts that were merged without advancing the version vector.
+  void add(const DotSet& clock, uint32_t leaf, const std::vector<Part>& parts) {
+    dots_.subtract(clock);
+    if (dots_.empty()) leaves_.reset();
+    const auto note = [&](const Dot& dot) {
+      if (clock.contains(dot)) return;
+      dots_.insert(dot);
+      leaves_.set(leaf);
+    };
+    for (const Part& part : parts) {
+      for (const Live& l : part.live)
+        if (!l.standing) note(l.dot);
+      for (const Timer& timer : part.timers) note(timer.dot);
+    }
+  }
+
+ private:
+  DotSet dots_;
+  bool unknown_ = false;
+  Leaves leaves_;
+};
+
+}  // namespace atolldb::crdt

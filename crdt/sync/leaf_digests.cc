@@ -1,0 +1,165 @@
+#include "crdt/sync/leaf_digests.h"
+
+#include <xxhash.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "crdt/rows/row_type.h"
+
+namespace atolldb::crdt {
+
+namespace {
+
+constexpr size_t kDigestBytes = 16;
+
+// A checkpoint writes 65,536 digests in one event, so each is appended in one piece, as a MessagePack bin.
+void write_digest(Writer& writer, const Digest& digest) {
+  const uint64_t halves[] = {__builtin_bswap64(digest.high), __builtin_bswap64(digest.low)};
+  char packed[2 + kDigestBytes] = {'\xc4', kDigestBytes};
+  std::memcpy(packed + 2, halves, kDigestBytes);
+  writer.raw({packed, sizeof packed});
+}
+
+Digest read_digest(Reader& reader) {
+  const BytesView packed = reader.bin();
+  Digest out;
+  if (packed.size() != kDigestBytes) {
+    reader.fail("a digest has 16 bytes");
+    return out;
+  }
+  for (size_t i = 0; i < 8; ++i) {
+    out.high = out.high << 8 | static_cast<uint8_t>(packed[i]);
+    out.low = out.low << 8 | static_cast<uint8_t>(packed[8 + i]);
+  }
+  return out;
+}
+
+// Returns what a row with these old_baselines() adds to the idle sum of its leaf.
+uint64_t idle_sum(BytesView row_key, uint64_t which) {
+  return which == 0 ? 0 : XXH3_64bits_withSeed(row_key.data(), row_key.size(), which);
+}
+
+}  // namespace
+
+uint32_t LeafDigests::leaf_at(BytesView position) const {
+  uint64_t hash = 0;
+  for (size_t i = 2; i < 10; ++i)
+    hash = hash << 8 | (i < position.size() ? static_cast<uint8_t>(position[i]) : 0u);
+  return placement_.leaf_of(hash);
+}
+
+Bytes LeafDigests::begin_of(uint32_t leaf) const {
+  return leaf < kTreeLeaves ? leaf_begin(placement_, partition_, leaf) : partition_end(partition_);
+}
+
+void LeafDigests::set_leaf(uint32_t leaf, const Digest& digest) {
+  root_ -= leaves_[leaf];
+  root_ += leaves_[leaf] = digest;
+}
+
+void LeafDigests::account_idle(uint32_t leaf, BytesView row_key, uint64_t before, uint64_t after) {
+  if (before == after || (!idle_known_ && row_key > scrub_.at())) return;
+  idle_[leaf] += idle_sum(row_key, after) - idle_sum(row_key, before);
+}
+
+void LeafDigests::count_idle(Rows& rows, uint32_t leaf) {
+  idle_[leaf] = 0;
+  const auto add = [&](BytesView key, BytesView bytes) {
+    const uint64_t old = old_baselines(decode_stored(parse_row_key(key)->name, bytes));
+    account_idle(leaf, key, 0, old);
+    return true;
+  };
+  walk_leaf(rows, leaf, std::cref(add));
+}
+
+LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t bytes_max) {
+  Checked out;
+  size_t bytes_seen = 0;
+  bool all = true;
+  Bytes last = scrub_.at();
+  if (!idle_known_ && last.empty()) idle_.assign(kTreeLeaves, 0);
+  const auto show = [&](BytesView key, BytesView bytes) {
+    if (out.rows == rows_max || bytes_seen >= bytes_max) return all = false;
+    ++out.rows;
+    bytes_seen += bytes.size();
+    const std::optional<RowKeyParts> row = parse_row_key(key);
+    ensure(row.has_value(), "the store holds row keys");
+    const uint32_t leaf = placement_.leaf_of(row->place.hash);
+    scrub_.show(leaf, digest_of_row(key, row->name.tag, bytes), leaves_);
+    if (row_type(row->name.tag).may_hold_old_baselines(bytes))
+      if (const uint64_t old = old_baselines(decode_stored(row->name, bytes)); old != 0) {
+        rows.note_old_baselines(key, old);
+        if (!idle_known_) idle_[leaf] += idle_sum(key, old);
+      }
+    last = key;
+    return true;
+  };
+  rows.walk(last.empty() ? partition_begin(partition_) : last + '\0', partition_end(partition_),
+            std::cref(show));
+  scrub_.reach(std::move(last));
+  if (all) scrub_.end(leaves_);
+  out.differing = scrub_.take_differing();
+  out.all = all;
+  if (!all) return out;
+  scrub_ = {};
+  idle_known_ = true;
+  return out;
+}
+
+size_t LeafDigests::used_leaves() const {
+  return kTreeLeaves - static_cast<size_t>(std::ranges::count(leaves_, Digest{}));
+}
+
+void LeafDigests::write(Writer& writer) const {
+  writer.array(2 * used_leaves());
+  for (uint32_t i = 0; i < kTreeLeaves; ++i) {
+    if (leaves_[i] == Digest{}) continue;
+    writer.uint(i);
+    write_digest(writer, leaves_[i]);
+  }
+}
+
+void LeafDigests::read(Reader& reader) {
+  const size_t fields = reader.array();
+  if (fields % 2 != 0) reader.fail("a leaf has two fields");
+  for (size_t i = 0, next = 0; i < fields && reader.ok(); i += 2) {
+    const uint64_t leaf = reader.uint(kTreeLeaves - 1);
+    if (leaf < next) reader.fail("leaves out of order");
+    leaves_[leaf] = read_digest(reader);
+    if (leaves_[leaf] == Digest{}) reader.fail("an empty leaf is left out");
+    next = leaf + 1;
+  }
+  for (const Digest& leaf : leaves_) root_ += leaf;
+  idle_known_ = false;
+}
+
+Bytes LeafDigests::encode_idle_sums() const {
+  Bytes out;
+  if (!idle_known_) return out;
+  Writer writer(out);
+  writer.array(2 * static_cast<size_t>(std::ranges::count_if(idle_, [](uint64_t sum) { return sum != 0; })));
+  for (uint32_t leaf = 0; leaf < kTreeLeaves; ++leaf) {
+    if (idle_[leaf] == 0) continue;
+    writer.uint(leaf);
+    writer.uint(idle_[leaf]);
+  }
+  return out;
+}
+
+Status LeafDigests::restore_idle_sums(BytesView bytes) {
+  if (bytes.empty()) return ok();
+  Reader reader(bytes);
+  LeafSums sums(kTreeLeaves);
+  const size_t fields = reader.array();
+  for (size_t i = 0; i < fields && reader.ok(); i += 2) {
+    const uint64_t leaf = reader.uint(kTreeLeaves - 1);
+    sums[leaf] = reader.uint();
+  }
+  if (!reader.done()) return reader.error("sums of idle baselines");
+  idle_ = std::move(sums);
+  idle_known_ = true;
+  return ok();
+}
+
+}  // namespace atolldb::crdt

@@ -1,0 +1,91 @@
+#pragma once
+// The Merkle tree of one replica, and the scrub that compares the tree with the stored rows. A leaf is a
+// range of rows (docs/internals/storage.md, Missing rows).
+//
+// Invariants:
+// - A leaf's digest is the sum of the digests of the rows that were written there. It differs from the sum
+//   over the stored rows only if the disk has lost rows. The root is the sum of all leaves.
+// - Digests leave out *idle* baselines, which bear on no total. Each leaf has a separate sum over those.
+// - A checkpoint of an older version lacks the idle sums. The scrub then counts them, and until it ends they
+//   cover only the rows that it has passed.
+
+#include <optional>
+#include <vector>
+
+#include "crdt/base/placement.h"
+#include "crdt/base/result.h"
+#include "crdt/deltas/difference.h"
+#include "crdt/encoding/leaf_check.h"
+#include "crdt/encoding/wire.h"
+#include "crdt/rows/rows.h"
+
+namespace atolldb::crdt {
+
+class LeafDigests {
+ public:
+  LeafDigests(PartitionId partition, const Placement& placement)
+      : partition_(partition), placement_(placement), leaves_(kTreeLeaves), idle_(kTreeLeaves) {}
+
+  const Digest& root() const { return root_; }
+  const Digest& leaf(uint32_t leaf) const { return leaves_.at(leaf); }
+  const std::vector<Digest>& leaves() const { return leaves_; }
+  // Returns the number by which a sync compares the leaf. It includes the idle baselines.
+  uint64_t sum_of(uint32_t leaf) const { return leaves_[leaf].low + idle_[leaf]; }
+  bool knows_idle_sums() const { return idle_known_; }
+
+  // Returns the leaf of a row key or of any other position. A peer may name any position.
+  uint32_t leaf_at(BytesView position) const;
+  // These return the bounds of the leaf's row keys. The leaf kTreeLeaves begins at the partition's end.
+  Bytes begin_of(uint32_t leaf) const;
+  Bytes end_of(uint32_t leaf) const { return begin_of(leaf + 1); }
+  void walk_leaf(Rows& rows, uint32_t leaf, const Rows::Visitor& visit) const {
+    rows.walk(begin_of(leaf), end_of(leaf), visit);
+  }
+
+  // Records that a row's digest changes from `before` to `after`.
+  void account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
+               const std::optional<Digest>& after) {
+    if (before) leaves_[leaf] -= *before, root_ -= *before;
+    if (after) leaves_[leaf] += *after, root_ += *after;
+    scrub_.change(leaf, row_key, before, after);
+  }
+  // Tells only the scrub of such a change, which a repair makes to fit the rows to the leaf's digest.
+  void note_repaired(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
+                     const std::optional<Digest>& after) {
+    scrub_.change(leaf, row_key, before, after);
+  }
+  void set_leaf(uint32_t leaf, const Digest& digest);
+  // Records that the old_baselines() of a row change from `before` to `after`.
+  void account_idle(uint32_t leaf, BytesView row_key, uint64_t before, uint64_t after);
+  // Computes the leaf's idle sum again from its rows.
+  void count_idle(Rows& rows, uint32_t leaf);
+
+  struct Checked {
+    std::vector<uint32_t> differing;  // leaves whose rows are missing, or older than what was written
+    size_t rows = 0;
+    bool all = false;  // The step has reached the last row, and the next step begins with the first.
+  };
+  // Takes one step of the scrub, which ends at whichever limit it reaches first.
+  Checked check(Rows& rows, size_t rows_max, size_t bytes_max);
+
+  // -- Checkpoints. The idle sums are stored apart, because older versions do not know them.
+  // Returns the number of leaves that write() writes, which are those that are not empty.
+  size_t used_leaves() const;
+  void write(Writer& writer) const;
+  // Requires: this object is new. The idle sums are unknown afterwards.
+  void read(Reader& reader);
+  // Empty bytes mean that the idle sums are unknown.
+  Bytes encode_idle_sums() const;
+  Status restore_idle_sums(BytesView bytes);
+
+ private:
+  PartitionId partition_;
+  Placement placement_;
+  std::vector<Digest> leaves_;
+  Digest root_;
+  LeafSums idle_;
+  bool idle_known_ = true;
+  LeafCheck scrub_;
+};
+
+}  // namespace atolldb::crdt

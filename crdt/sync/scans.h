@@ -1,0 +1,60 @@
+#pragma once
+// The scans with which a replica sends its rows to other replicas in a sync. Scans may overlap.
+//
+// Invariants:
+// - Scans are numbered in the order in which they began, so every scan's version vector covers the oldest's.
+// - While a scan runs, rows retain the contexts that the oldest version vector does not cover (rule 10 of
+//   docs/internals/data-model.md).
+// - A scan compares the rows that it sends with the digests, so it must be told of every change of a row.
+
+#include <map>
+
+#include "crdt/sync/leaf_digests.h"
+
+namespace atolldb::crdt {
+
+class Scans {
+ public:
+  struct Running {
+    DotSet clock;  // the version vector from before the scan began
+    Difference difference;
+    LeafCheck check, before;  // `before` is the check as it was before the latest chunk
+  };
+
+  bool empty() const { return running_.empty(); }
+  const DotSet& oldest_clock() const { return running_.begin()->second.clock; }
+
+  // Returns the number of the new scan.
+  uint64_t begin(const DotSet& clock, const Difference& difference) {
+    running_.emplace(++last_number_, Running{clock, difference, {}, {}});
+    return last_number_;
+  }
+  // Returns the scan with its check at `cursor`. The receiver may ask for the latest chunk again. It has no
+  // use for an older chunk, after which the check continues with the next leaf.
+  Running& resume(uint64_t number, BytesView cursor, const LeafDigests& digests) {
+    ensure(running_.contains(number), "a scan is begun before it is read");
+    Running& scan = running_.at(number);
+    if (cursor == scan.before.at())
+      scan.check = scan.before;
+    else if (cursor != scan.check.at())
+      scan.check = LeafCheck(cursor, digests.leaf_at(cursor));
+    scan.before = scan.check;
+    return scan;
+  }
+  void end(uint64_t number) { running_.erase(number); }
+  void end_all() { running_.clear(); }
+
+  void note_change(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
+                   const std::optional<Digest>& after) {
+    for (auto& [number, scan] : running_) {
+      scan.check.change(leaf, row_key, before, after);
+      scan.before.change(leaf, row_key, before, after);
+    }
+  }
+
+ private:
+  uint64_t last_number_ = 0;
+  std::map<uint64_t, Running> running_;
+};
+
+}  // namespace atolldb::crdt
