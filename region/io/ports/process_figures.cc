@@ -6,7 +6,7 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "region/io/ports/resp_peer.h"
+#include "region/io/ports/resp_server.h"
 
 namespace atolldb::region {
 namespace {
@@ -47,17 +47,11 @@ std::vector<resp::ClientState> RespServer::clients() const {
 }
 
 resp::NodeFigures RespServer::figures() const {
-  resp::NodeFigures out;
+  resp::NodeFigures out = counted_;
   out.uptime_seconds = static_cast<uint64_t>((now_ - started_).as_millis() / 1000);
-  out.clients = count_;
+  out.clients = peers_.open_count();
   out.clients_max = limits_.connections_max;
-  out.connections = connections_;
-  out.refused_connections = refused_;
-  out.commands = commands_;
-  out.commands_a_second = commands_a_second_;
   out.idle_seconds_max = static_cast<uint64_t>(limits_.idle_max.as_millis() / 1000);
-  out.input_bytes = input_total_;
-  out.output_bytes = output_total_;
   add_process_figures(out);
   return out;
 }

@@ -9,7 +9,7 @@
 
 #include "region/io/log/log_line.h"
 #include "region/io/net/client_socket.h"
-#include "region/io/ports/resp_peer.h"
+#include "region/io/ports/resp_server.h"
 
 namespace atolldb::region {
 
@@ -23,7 +23,7 @@ constexpr Duration kSlowedAfterEndMax = Duration::seconds(2);
 std::string seconds_of(Duration duration) { return std::to_string(duration.as_millis() / 1000); }
 }  // namespace
 
-// Whoever has said all may wait for the answers, as `printf ... | nc` does.
+// A client that has sent everything may wait for the replies, as `printf ... | nc` does.
 void RespServer::end_reading(Peer& peer, ssize_t result) {
   if (result != 0 || peer.left || peer.is_deaf) return close(peer);
   peer.has_ended = true;
@@ -44,22 +44,25 @@ void RespServer::drop_output(Peer& peer) {
   if (peer.connection.finished() || (peer.is_open() && (peer.has_ended || !watch(peer)))) close(peer);
 }
 
-// Closed with input that was not read, the connection would be reset, and answers that the client has not
-// read yet be lost: it is told that this was all, and what it still sends is thrown away.
+// Closing a socket with unread input resets the connection, and the client would lose its unread replies.
+// This function therefore closes only the sending side, and discards further input.
 void RespServer::leave(Peer& peer) {
   if (peer.left) return;
   peer.left = now_;
-  if (peer.tls) say_end(peer);
+  if (peer.tls) {  // The socket has room for these few bytes, because all other output has left.
+    peer.tls->end();
+    const Bytes& last = peer.tls->output();
+    static_cast<void>(::send(peer.fd, last.data(), last.size(), MSG_DONTWAIT | MSG_NOSIGNAL));
+  }
   if (peer.has_ended || ::shutdown(peer.fd, SHUT_WR) != 0) close(peer);
 }
 
-// Answers what is in work and then why nothing more will be; what the client still sends is thrown away.
+// Sends the replies of the commands in flight, and then the reason as an error. Further input is discarded.
 void RespServer::end(Peer& peer, const std::string& why) {
-  if (const auto held_back = ended_log_.allow(now_))
-    log_.write(LogLevel::warn, "client connection ended node=" + node_.name + " door=resp client=" +
-                                   peer.connection.session().endpoint.peer + log_field("reason", why) +
-                                   " unread_bytes=" + std::to_string(peer.output_bytes) +
-                                   " held_back=" + std::to_string(*held_back));
+  log_.write(log_.ended, now_, "client connection ended", [&] {
+    return " client=" + peer.connection.session().endpoint.peer + log_field("reason", why) +
+           " unread_bytes=" + std::to_string(peer.output_bytes);
+  });
   peer.wrote = now_;
   peer.connection.end("ERR " + why);
   took(peer);
@@ -68,9 +71,7 @@ void RespServer::end(Peer& peer, const std::string& why) {
 // Closes the socket. The peer stays, without one, until its connection has finished.
 void RespServer::close(Peer& peer) {
   if (peer.is_open()) {
-    ::close(std::exchange(peer.fd, -1));
-    --count_;
-    ++closed_count_;
+    peers_.close_socket(peer);
     peer.watched = 0;
     peer.has_ended = peer.is_deaf = true;
     peer.waiting_to_write = false;
@@ -79,18 +80,15 @@ void RespServer::close(Peer& peer) {
   }
   note_slowed(peer);
   if (!peer.connection.finished()) return queue(peer);
-  input_bytes_ -= peer.input_bytes;
+  input_.count(peer, 0);
   output_bytes_ -= peer.output_bytes;
   node_.room->set_unread(output_bytes_);
-  --closed_count_;
-  const uint32_t number = peer.name.number;
-  peers_[number].reset();
-  free_.push_back(number);
+  peers_.remove(peer.name.number);
 }
 
 void RespServer::look_after(Peer& peer) {
   if (peer.tls && now_ - peer.heard > kTlsRestsAfter) peer.tls->rest();
-  if (!is_welcome(peer)) {  // without a word, as Redis does: libraries would misread it
+  if (!is_welcome(peer)) {  // Redis sends no error either, because libraries would misread it.
     peer.connection.stop();
     return took(peer);
   }
@@ -120,7 +118,7 @@ void RespServer::look_after(Peer& peer) {
             " s: commands behind them were not carried out; read while you write, or send fewer at once");
   } else if (!peer.connection.has_output() && peer.connection.is_half_sent()) {
     if (now_ - peer.heard <= limits_.half_sent_max) return;
-    if (peer.paused && peer.readable_bytes() > 0) return;  // not its fault
+    if (peer.paused && peer.readable_bytes() > 0) return;  // The server is the one that is not reading.
     end(peer, "the rest of a command did not come for " + seconds_of(limits_.half_sent_max) + " s");
   } else if (!peer.connection.has_output() && peer.connection.idle() &&
              now_ - peer.heard > limits_.idle_max) {

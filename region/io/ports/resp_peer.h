@@ -1,31 +1,41 @@
 #pragma once
-// One connection of the port for Redis clients; only the files of RespServer include this.
+// The connections of the port for Redis clients. Only RespServer and its parts use them.
 
 #include <poll.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
 #include <array>
+#include <map>
 #include <memory>
 #include <optional>
 #include <utility>
 #include <vector>
 
-#include "region/io/ports/resp_server.h"
 #include "region/io/security/tls_stream.h"
+#include "region/resp/connection.h"
 
 namespace atolldb::region {
 
-// In the set of descriptors; no connection has these names.
-inline constexpr uint64_t kListener = UINT64_MAX, kHandshakes = UINT64_MAX - 1;
+struct RespPeer {
+  // Later connections use the same number again, with another generation. Each fits into three bytes.
+  struct Name {
+    uint32_t number, generation;
+    bool operator==(const Name&) const = default;
+    uint64_t packed() const { return uint64_t{generation} << 32 | number; }
+    static Name unpack(uint64_t both) {
+      return {static_cast<uint32_t>(both), static_cast<uint32_t>(both >> 32)};
+    }
+  };
+  // The connections that wait for their user's limits, by the time at which they may continue.
+  using Slowed = std::multimap<Instant, Name>;
 
-struct RespServer::Peer {
-  Peer(int f, const Name& n, resp::Connection&& c) : fd(f), name(n), connection(std::move(c)) {}
-  ~Peer() {
+  RespPeer(int f, const Name& n, resp::Connection&& c) : fd(f), name(n), connection(std::move(c)) {}
+  ~RespPeer() {
     if (is_open()) ::close(fd);
   }
-  Peer(const Peer&) = delete;
-  Peer& operator=(const Peer&) = delete;
+  RespPeer(const RespPeer&) = delete;
+  RespPeer& operator=(const RespPeer&) = delete;
 
   bool is_open() const { return fd >= 0; }
   size_t readable_bytes() const {
@@ -38,30 +48,79 @@ struct RespServer::Peer {
     return has_ended || (paused && ::poll(&state, 1, 0) > 0);
   }
 
-  int fd;  // -1: the socket is closed, and the connection finishes its work
-  // What comes next begins here: most of what comes at once, and little where a connection idles.
+  int fd;  // It is -1 while the connection finishes its work after the socket was closed.
+  // Each read begins in this buffer. It holds most requests, and costs an idle connection little.
   static constexpr size_t kFirstBytes = 2048;
   std::array<char, kFirstBytes> first;
   const Name name;
   resp::Connection connection;
-  std::vector<resp::Connection::Asked> asked;  // from `handed` on: not handed over yet
-  size_t handed = 0, handed_now = 0;           // those of this round
-  std::vector<Bytes> writing;                  // taken from the connection, in order
-  size_t written = 0;                          // of the first one
-  size_t unwritten = 0;                        // bytes
+  std::vector<resp::Connection::Asked> asked;  // The engine has the first `handed` of these requests.
+  size_t handed = 0, handed_now = 0;           // `handed_now` counts those of the present round.
+  std::vector<Bytes> writing;                  // the output that was taken from `connection`, in order
+  size_t written = 0;                          // the bytes of its first buffer that were sent
+  size_t unwritten = 0;                        // the bytes of all its buffers that remain
   size_t input_bytes = 0, output_bytes = 0;    // as counted in the server's sums
   uint64_t commands = 0;
   Instant heard, wrote;
-  uint32_t watched = 0;            // events
-  std::unique_ptr<TlsStream> tls;  // none: unencrypted
+  uint32_t watched = 0;            // the events for which epoll watches the socket
+  std::unique_ptr<TlsStream> tls;  // null if the connection is unencrypted
   ClientCertificate certificate;   // set if it has authenticated the connection
   Who certified;                   // the user of that certificate
-  bool begun = false;              // its first byte has come
-  bool has_ended = false;          // the client sends no more
-  bool is_deaf = false;            // writing has failed, and replies are dropped
-  std::optional<Instant> left;     // all that there will be is written
+  bool begun = false;              // The first byte has arrived.
+  bool has_ended = false;          // The client sends no more.
+  bool is_deaf = false;            // Writing has failed, and replies are dropped.
+  std::optional<Instant> left;     // when the last output was sent
   bool waiting_to_write = false, queued = false, paused = false, ready = false;
   std::optional<Slowed::iterator> slowed;  // its entry in RespServer::slowed_
+};
+
+// The table of connections, by number. A connection stays here after its socket is closed, until its work is
+// finished. Invariant: each place is counted as open or as closed, or else it is null and listed as free.
+class RespPeers {
+ public:
+  // Iteration includes the null places.
+  auto begin() const { return places_.begin(); }
+  auto end() const { return places_.end(); }
+  size_t open_count() const { return open_; }
+  size_t closed_count() const { return places_.size() - free_.size() - open_; }
+
+  // These return null if the connection has gone.
+  RespPeer* at(uint32_t number) const { return number < places_.size() ? places_[number].get() : nullptr; }
+  RespPeer* find(const RespPeer::Name& name) const {
+    RespPeer* peer = at(name.number);
+    return peer != nullptr && peer->name.generation == name.generation ? peer : nullptr;
+  }
+
+  // `connect` returns the protocol state for the name that the new connection gets.
+  template <typename Connect>
+  RespPeer& add(int fd, const Connect& connect) {
+    if (free_.empty()) {
+      free_.push_back(static_cast<uint32_t>(places_.size()));
+      places_.emplace_back();
+    }
+    generation_ = (generation_ + 1) & kGenerationMax;
+    const RespPeer::Name name{free_.back(), generation_};
+    free_.pop_back();
+    ++open_;
+    return *(places_[name.number] = std::make_unique<RespPeer>(fd, name, connect(name)));
+  }
+  void close_socket(RespPeer& peer) {
+    ::close(std::exchange(peer.fd, -1));
+    --open_;
+  }
+  // Requires: the connection's socket is closed.
+  void remove(uint32_t number) {
+    places_[number].reset();
+    free_.push_back(number);
+  }
+
+ private:
+  static constexpr uint32_t kGenerationMax = (1u << 24) - 1;
+
+  std::vector<std::unique_ptr<RespPeer>> places_;
+  std::vector<uint32_t> free_;
+  uint32_t generation_ = 0;
+  size_t open_ = 0;
 };
 
 }  // namespace atolldb::region

@@ -7,17 +7,12 @@
 
 #include <algorithm>
 #include <array>
-#include <bit>
 #include <cerrno>
-#include <cstring>
 #include <ctime>
-#include <span>
 #include <utility>
 
-#include "region/io/log/log_line.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
-#include "region/io/ports/resp_peer.h"
 
 namespace atolldb::region {
 namespace {
@@ -25,28 +20,7 @@ namespace {
 constexpr size_t kScratchBytes = 64u << 10;
 constexpr int kReadsATurn = 4;  // of one connection
 constexpr int kEventsATurn = 512, kAcceptedATurn = 64;
-constexpr size_t kRequestsATurn = 32;  // of one connection
-constexpr size_t kAskedKept = 64;      // requests that a connection keeps memory for
-constexpr Duration kFavoured = Duration::millis(200), kFavourAgain = Duration::millis(5);
 constexpr Duration kTick = Duration::seconds(1);
-constexpr uint32_t kNumberMax = (1u << 24) - 1;  // three bytes of a name
-
-// The numbers in a request's name, behind the letter of the port.
-struct NameField {
-  size_t at, bytes;
-};
-constexpr NameField kConnectionField{1, 3}, kGenerationField{4, 3}, kSlotField{7, 4}, kPartField{11, 4};
-static_assert(std::endian::native == std::endian::little, "a field holds the first bytes of its number");
-
-void put_number(std::span<char> name, NameField field, uint32_t number) {
-  std::memcpy(name.data() + field.at, &number, field.bytes);
-}
-
-uint32_t take_number(BytesView name, NameField field) {
-  uint32_t number = 0;
-  std::memcpy(&number, name.data() + field.at, field.bytes);
-  return number;
-}
 
 }  // namespace
 
@@ -65,7 +39,9 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
       node_(std::move(node)),
       random_(seed),
       limits_(limits),
-      log_(log),
+      log_{log, node_.name},
+      turns_(limits.connection.output_bytes_max),
+      input_(node_, limits.input_bytes_all_max, limits.input_bytes_small),
       now_(system_now().monotonic),
       next_tick_(now_ + kTick),
       started_(now_),
@@ -81,11 +57,9 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
   node_.note_refused = [this](const resp::Session& session, const char* command) {
     note_refused(session, command);
   };
-  node_.note_split = [this, limit = wan::LogLimit()](const char* command) mutable {
-    if (const auto held_back = limit.allow(now_))
-      log_.write(LogLevel::warn, "transaction is not atomic on one key node=" + node_.name +
-                                     " door=resp command=" + command +
-                                     " held_back=" + std::to_string(*held_back));
+  node_.note_split = [this](const char* command) {
+    log_.write(log_.split_transaction, now_, "transaction is not atomic on one key",
+               [&] { return std::string(" command=") + command; });
   };
   node_.sign_in = [this](const resp::Session& session, BytesView user, BytesView password) {
     return sign_in(session, user, password);
@@ -100,7 +74,8 @@ void RespServer::watch_listener() {
   epoll_event event{};
   event.events = EPOLLIN;
   event.data.u64 = kListener;
-  accepting_ = epoll_ctl(epoll_, EPOLL_CTL_ADD, listener_.fd(), &event) == 0;  // or tick() tries again
+  accepting_ =
+      epoll_ctl(epoll_, EPOLL_CTL_ADD, listener_.fd(), &event) == 0;  // Otherwise tick() tries again.
 }
 
 void RespServer::accept() {
@@ -111,7 +86,7 @@ void RespServer::accept() {
       welcome(fd, from, nullptr);
     } else if (errno != EINTR && errno != ECONNABORTED) {
       if (errno == EAGAIN) return;
-      // No descriptor is left, say, and the listener would be readable all the time: tick() tries again.
+      // If descriptors have run out, the listener stays readable all the time. tick() watches it again.
       accepting_ = false;
       epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd(), nullptr);
       return;
@@ -119,9 +94,10 @@ void RespServer::accept() {
   }
 }
 
-RespServer::Peer* RespServer::welcome(int fd, const std::string& from, std::unique_ptr<TlsStream> stream) {
+// Returns null if the connection was refused.
+RespPeer* RespServer::welcome(int fd, const std::string& from, std::unique_ptr<TlsStream> stream) {
   if (draining_ || !make_room()) {
-    ++refused_;
+    ++counted_.refused_connections;
     const BytesView why =
         draining_ ? "-UNAVAILABLE this node is stopping\r\n" : "-ERR max number of clients reached\r\n";
     if (stream) stream->write(why);
@@ -129,26 +105,16 @@ RespServer::Peer* RespServer::welcome(int fd, const std::string& from, std::uniq
     static_cast<void>(::send(fd, told.data(), told.size(), MSG_DONTWAIT | MSG_NOSIGNAL));
     let_answers_arrive({fd}, Duration{});
     ::close(fd);
-    if (const auto held_back = refused_log_.allow(now_))
-      log_.write(LogLevel::warn, "client refused node=" + node_.name + " door=resp connections=" +
-                                     std::to_string(count_) + " held_back=" + std::to_string(*held_back));
+    log_.write(log_.refused, now_, "client refused",
+               [&] { return " connections=" + std::to_string(peers_.open_count()); });
     return nullptr;
   }
   set_client_socket_options(fd);
-  if (free_.empty()) {
-    free_.push_back(static_cast<uint32_t>(peers_.size()));
-    peers_.emplace_back();
-  }
-  const uint32_t number = free_.back();
-  free_.pop_back();
-  generation_ = (generation_ + 1) & kNumberMax;
-  ++count_;
-  const Name name{number, generation_};
-  peers_[number] = std::make_unique<Peer>(
-      fd, name,
-      resp::Connection(++connections_, {from, local_address(fd), fd, stream != nullptr, name.packed()}, node_,
-                       random_, limits_.connection));
-  Peer& peer = *peers_[number];
+  Peer& peer = peers_.add(fd, [&](const Name& name) {
+    return resp::Connection(++counted_.connections,
+                            {from, local_address(fd), fd, stream != nullptr, name.packed()}, node_, random_,
+                            limits_.connection);
+  });
   peer.heard = peer.wrote = now_;
   peer.begun = stream != nullptr;
   peer.tls = std::move(stream);
@@ -159,9 +125,8 @@ RespServer::Peer* RespServer::welcome(int fd, const std::string& from, std::uniq
   return &peer;
 }
 
-// The set tells of a socket for as long as there is something: what is not wanted is not watched, or the loop
-// would never rest. False: the system watches no more sockets for this user, and nobody would hear of this
-// one.
+// epoll reports an event for as long as it lasts, so the loop would never rest if it watched unwanted events.
+// Returns false if the system's limit of watched sockets is reached.
 bool RespServer::watch(Peer& peer) {
   const bool reads = !peer.paused && !peer.has_ended;
   const uint32_t events = (reads ? uint32_t{EPOLLIN} : 0) | (peer.waiting_to_write ? uint32_t{EPOLLOUT} : 0);
@@ -197,7 +162,7 @@ void RespServer::receive(Instant now) {
       continue;
     }
     const Name name = Name::unpack(event.data.u64);
-    Peer* peer = find(name);
+    Peer* peer = peers_.find(name);
     if (peer == nullptr) continue;
     if (peer->waiting_to_write && (event.events & ~uint32_t{EPOLLIN}) != 0) {
       peer->waiting_to_write = false;
@@ -211,14 +176,14 @@ void RespServer::receive(Instant now) {
   }
   batch_.run(operations_);
   for (size_t i = 0; i < operated_.size(); ++i)
-    if (Peer* peer = find(operated_[i])) take(*peer, operations_[i].result);
+    if (Peer* peer = peers_.find(operated_[i])) take(*peer, operations_[i].result);
 }
 
 void RespServer::queue(Peer& peer) {
   if (!std::exchange(peer.queued, true)) to_write_.push_back(peer.name.number);
 }
 
-// What came to the connection's own place, or minus an errno. Where that is full, there may be more.
+// `result` is the number of bytes in `peer.first`, or minus an errno. If that buffer is full, this reads on.
 void RespServer::take(Peer& peer, ssize_t result) {
   if (result > 0 && !std::exchange(peer.begun, true) &&
       !begins_plain(peer, BytesView{peer.first.data(), static_cast<size_t>(result)}))
@@ -233,18 +198,17 @@ void RespServer::take(Peer& peer, ssize_t result) {
       if (result < 0) result = -errno;
       size += static_cast<size_t>(std::max<ssize_t>(result, 0));
       if (size > 0) take(peer, BytesView{scratch_.get(), size});
-      if (size < kScratchBytes || reads == kReadsATurn || !may_read(peer)) break;
+      if (size < kScratchBytes || reads == kReadsATurn || !input_.may_read(peer, now_)) break;
     }
   }
   if (result <= 0 && result != -EAGAIN && result != -EINTR) return end_reading(peer, result);
-  if (may_read(peer)) return;
-  peer.paused = true;
-  paused_.push_back(peer.name);
+  if (input_.may_read(peer, now_)) return;
+  input_.pause(peer);
   if (!watch(peer)) close(peer);
 }
 
 void RespServer::take(Peer& peer, BytesView bytes) {
-  input_total_ += bytes.size();
+  counted_.input_bytes += bytes.size();
   peer.heard = now_;
   if (peer.tls)
     take_encrypted(peer, bytes);
@@ -253,26 +217,14 @@ void RespServer::take(Peer& peer, BytesView bytes) {
   took(peer);
 }
 
-bool RespServer::may_read(const Peer& peer) const {
-  if (peer.connection.closing()) return true;  // and throws it away
-  if (!peer.connection.takes_input()) return false;
-  if (peer.input_bytes <= limits_.input_bytes_small || input_bytes_ <= limits_.input_bytes_all_max / 2)
-    return true;
-  // The other half of the room is for commands that begin, and so free their input, once their end has come.
-  if (is_in_debt(peer)) return false;
-  return favoured_ == peer.name ||
-         (peer.connection.is_half_sent() && input_bytes_ <= limits_.input_bytes_all_max);
-}
-
-// What the connection has made of what it was given.
+// Updates the sums and queues after the connection has changed.
 void RespServer::took(Peer& peer) {
   if (peer.connection.is_waiting()) peer.connection.end_abandoned_wait(peer.asked);
-  if (!peer.asked.empty() && !std::exchange(peer.ready, true)) ready_.push_back(peer.name);
+  turns_.note_requests(peer);
   if (peer.slowed || peer.connection.slowed_until()) note_slowed(peer);
-  commands_ += peer.connection.commands() - peer.commands;
+  counted_.commands += peer.connection.commands() - peer.commands;
   peer.commands = peer.connection.commands();
-  input_bytes_ += peer.connection.input_bytes() - peer.input_bytes;
-  peer.input_bytes = peer.connection.input_bytes();
+  input_.count(peer, peer.connection.input_bytes());
   const size_t output_bytes = peer.unwritten + peer.connection.output_bytes();
   output_bytes_ += output_bytes - std::exchange(peer.output_bytes, output_bytes);
   node_.room->set_unread(output_bytes_);
@@ -280,108 +232,43 @@ void RespServer::took(Peer& peer) {
   if (to_write && !peer.waiting_to_write && !peer.left) queue(peer);
 }
 
-bool RespServer::take_request(ClientServer::Accepted& request) {
-  for (; passed_ < ready_.size(); ++passed_)
-    if (Peer* peer = find(ready_[passed_]); peer != nullptr && hand_over(*peer, request)) return true;
-  return false;
-}
-
-// Nothing: it has gone.
-RespServer::Peer* RespServer::find(const Name& name) const {
-  Peer* peer = peers_[name.number].get();
-  return peer != nullptr && peer->name.generation == name.generation ? peer : nullptr;
-}
-
-bool RespServer::is_full(const Peer& peer) const {
-  return peer.unwritten + peer.connection.output_bytes() >= limits_.connection.output_bytes_max;
-}
-
-// The next of `asked` that may be handed over, or its end. Where much is answered already, only what the
-// first command in work still asks, for which the others wait.
-std::vector<resp::Connection::Asked>::iterator RespServer::next_of(Peer& peer) const {
-  const auto begin = peer.asked.begin() + static_cast<ptrdiff_t>(peer.handed);
-  if (!is_full(peer)) return begin;
-  return std::ranges::find(begin, peer.asked.end(), peer.connection.first_slot(),
-                           &resp::Connection::Asked::slot);
-}
-
-// A part of what was asked: the answers to it may be large, and are seen before more is handed over.
-bool RespServer::hand_over(Peer& peer, ClientServer::Accepted& request) {
-  if (peer.handed_now == kRequestsATurn) return false;
-  const auto next = next_of(peer);
-  if (next == peer.asked.end()) return false;
-  const auto begin = peer.asked.begin() + static_cast<ptrdiff_t>(peer.handed);
-  if (next != begin) std::rotate(begin, next, next + 1);
-  std::array<char, kNameBytes> name{kDoor};
-  put_number(name, kConnectionField, peer.name.number);
-  put_number(name, kGenerationField, peer.name.generation);
-  put_number(name, kSlotField, begin->slot);
-  put_number(name, kPartField, begin->number);
-  request.client.route.assign(name.data(), name.size());
-  request.request = std::move(begin->request);
-  request.who = begin->who;
-  ++peer.handed;
-  ++peer.handed_now;
-  return true;
-}
-
-// Those who have had their turn stand behind the others, if they have more to ask and may.
-void RespServer::begin_round() {
-  size_t passed = std::exchange(passed_, 0);
-  if (passed < ready_.size())  // whose turn ended early
-    if (const Peer* peer = find(ready_[passed]); peer != nullptr && peer->handed_now > 0) ++passed;
-  for (size_t i = 0; i < passed; ++i) {
-    const Name name = ready_[i];
-    Peer* peer = find(name);
-    if (peer == nullptr) continue;
-    peer->handed_now = 0;
-    auto& asked = peer->asked;
-    if (peer->handed == asked.size()) {
-      asked.clear();
-      if (asked.capacity() > kAskedKept) asked.shrink_to_fit();
-      peer->handed = 0;
-    } else if (peer->handed > std::max(kAskedKept, asked.size() / 2)) {
-      asked.erase(asked.begin(), asked.begin() + static_cast<ptrdiff_t>(std::exchange(peer->handed, 0)));
-    }
-    peer->ready = next_of(*peer) != asked.end();  // or an answer or write() makes it ready again
-    if (peer->ready) ready_.push_back(name);
-  }
-  ready_.erase(ready_.begin(), ready_.begin() + static_cast<ptrdiff_t>(passed));
-}
-
 void RespServer::reply(const node::ClientId& to, Response&& response) {
-  if (to.route.size() != kNameBytes) return;
-  const uint32_t number = take_number(to.route, kConnectionField);
-  Peer* peer = number < peers_.size() ? find({number, take_number(to.route, kGenerationField)}) : nullptr;
-  if (peer == nullptr) return;  // it has gone
-  peer->connection.answer(take_number(to.route, kSlotField), take_number(to.route, kPartField),
-                          std::move(response), peer->asked);
+  if (to.route.size() != RespTurns::kRouteBytes) return;
+  const RespTurns::Route route = RespTurns::decode(to.route);
+  Peer* peer = peers_.find(route.name);
+  if (peer == nullptr) return;
+  peer->connection.answer(route.slot, route.part, std::move(response), peer->asked);
   took(*peer);
 }
 
 void RespServer::flush(Instant now) {
   set_now(now);
-  while (!to_write_.empty()) write();  // room for answers lets commands begin
-  begin_round();
-  if (!paused_.empty()) resume_reading();
+  while (!to_write_.empty()) write();  // Room for replies lets more commands begin.
+  turns_.begin_round(peers_);
+  input_.resume(peers_, now_, [this](Peer& peer) {
+    if (!watch(peer)) close(peer);
+  });
 }
 
-// What is one piece, as most is, leaves together with that of the others.
+// Most connections have a single buffer to send, and all of those leave in one batch.
 void RespServer::write() {
   operations_.clear();
   operated_.clear();
   writing_.clear();
   writing_.swap(to_write_);
   for (const uint32_t number : writing_) {
-    Peer* peer = peers_[number].get();
+    Peer* peer = peers_.at(number);
     if (peer == nullptr || !std::exchange(peer->queued, false)) continue;
     if (peer->is_deaf) {
       drop_output(*peer);
       continue;
     }
     for (Bytes& buffer : peer->connection.take_output()) {
-      if (peer->tls) buffer = encrypted(*peer, buffer);
-      if (buffer.empty()) continue;  // nobody could read it
+      if (peer->tls) {
+        peer->tls->write(buffer);
+        buffer = std::exchange(peer->tls->output(), {});
+      }
+      if (buffer.empty()) continue;  // The TLS stream has failed.
       peer->unwritten += buffer.size();
       peer->writing.push_back(std::move(buffer));
     }
@@ -396,7 +283,7 @@ void RespServer::write() {
   }
   batch_.run(operations_);
   for (size_t i = 0; i < operated_.size(); ++i) {
-    Peer& peer = *peers_[operated_[i].number];
+    Peer& peer = *peers_.at(operated_[i].number);
     wrote(peer, operations_[i].result);
     go_on(peer, operations_[i].result);
   }
@@ -420,12 +307,12 @@ void RespServer::write(Peer& peer) {
   go_on(peer, result);
 }
 
-// So many bytes; what is below 0 is none.
+// `result` is the number of bytes that were sent, or minus an errno.
 void RespServer::wrote(Peer& peer, ssize_t result) {
   if (result <= 0) return;
   size_t left = static_cast<size_t>(result), done = 0;
   peer.unwritten -= left;
-  output_total_ += left;
+  counted_.output_bytes += left;
   peer.wrote = now_;
   for (left += peer.written; done < peer.writing.size() && left >= peer.writing[done].size(); ++done)
     left -= peer.writing[done].size();
@@ -433,7 +320,7 @@ void RespServer::wrote(Peer& peer, ssize_t result) {
   peer.writing.erase(peer.writing.begin(), peer.writing.begin() + static_cast<ptrdiff_t>(done));
 }
 
-// Behind a write that ended so.
+// Continues after a write that has ended with `result`.
 void RespServer::go_on(Peer& peer, ssize_t result) {
   if (result < 0 && result != -EAGAIN && result != -EINTR) return drop_output(peer);
   peer.connection.set_unwritten(peer.unwritten, output_bytes_ > limits_.output_bytes_all_max, peer.asked);
@@ -443,48 +330,14 @@ void RespServer::go_on(Peer& peer, ssize_t result) {
   if (!peer.waiting_to_write && peer.connection.finished()) leave(peer);
 }
 
-// While there is too much input, one connection of those that wait for room goes on, or none would ever come
-// to its command's end: whoever has most to be read, for a moment.
-void RespServer::favour() {
-  const auto waits = [&](const Name& name) {
-    const Peer* peer = find(name);
-    return peer != nullptr && peer->connection.takes_input() &&
-           peer->input_bytes > limits_.input_bytes_small && !is_in_debt(*peer);
-  };
-  if (input_bytes_ <= limits_.input_bytes_all_max) return favoured_.reset();
-  if (now_ - favoured_since_ < (favoured_ && waits(*favoured_) ? kFavoured : kFavourAgain)) return;
-  favoured_.reset();
-  favoured_since_ = now_;
-  size_t most = 0;
-  for (const Name& name : paused_) {
-    const size_t there = waits(name) ? find(name)->readable_bytes() : 0;
-    if (there <= most) continue;
-    most = there;
-    favoured_ = name;
-  }
-}
-
-void RespServer::resume_reading() {
-  favour();
-  std::erase_if(paused_, [this](const Name& name) {
-    Peer* peer = find(name);
-    if (peer == nullptr) return true;
-    if (!may_read(*peer)) return false;
-    peer->paused = false;
-    if (!watch(*peer)) close(*peer);
-    return true;
-  });
-}
-
 void RespServer::tick(Instant now) {
   now_ = now;
   if (!slowed_.empty()) resume_slowed(now);
   if (now < next_tick_) return;
   next_tick_ = now + kTick;
-  commands_a_second_ = commands_ - std::exchange(commands_before_, commands_);
+  counted_.commands_a_second = counted_.commands - std::exchange(commands_before_, counted_.commands);
   if (!accepting_) watch_listener();
-  for (size_t i = 0; i < peers_.size(); ++i) {
-    Peer* peer = peers_[i].get();
+  for (const auto& peer : peers_) {
     if (peer == nullptr) continue;
     peer->connection.tick(now, peer->asked);
     took(*peer);

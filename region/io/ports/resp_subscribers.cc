@@ -6,7 +6,7 @@
 #include <utility>
 
 #include "region/io/log/log_line.h"
-#include "region/io/ports/resp_peer.h"
+#include "region/io/ports/resp_server.h"
 #include "region/resp/dispatch/channels.h"
 
 namespace atolldb::region {
@@ -28,8 +28,7 @@ void RespServer::deliver(const pubsub::Message& message) {
   for (const auto& [pattern, handles] : matches) {
     Bytes rendered;
     for (const uint64_t handle : handles) {
-      const Name name = Name::unpack(handle);
-      Peer* peer = find(name);
+      Peer* peer = peers_.find(Name::unpack(handle));
       if (peer == nullptr || peer->is_deaf) continue;
       if (copied_bytes >= kCopiedByUnreadBytes * limits_.message_bytes_all_max) {
         ++node_.subscriptions->counted.disconnected;
@@ -38,21 +37,19 @@ void RespServer::deliver(const pubsub::Message& message) {
       }
       if (rendered.empty()) rendered = resp::render_message(message, pattern ? &*pattern : nullptr);
       copied_bytes += rendered.size();
-      push(name, rendered);
+      push(*peer, rendered);
     }
   }
 }
 
-void RespServer::push(const Name& name, BytesView message) {
-  Peer* peer = find(name);
-  if (peer == nullptr || peer->is_deaf) return;
-  if (peer->unwritten == 0) peer->wrote = now_;  // The time in which the client has to read begins now.
-  if (!peer->connection.push(message)) {
+void RespServer::push(Peer& peer, BytesView message) {
+  if (peer.unwritten == 0) peer.wrote = now_;  // The time in which the client has to read begins now.
+  if (!peer.connection.push(message)) {
     ++node_.subscriptions->counted.disconnected;
-    return disconnect_subscriber(*peer, "it has too many unread messages");
+    return disconnect_subscriber(peer, "it has too many unread messages");
   }
   ++node_.subscriptions->counted.delivered;
-  took(*peer);
+  took(peer);
   pushed_bytes_ += message.size();
   if (pushed_bytes_ >= limits_.message_bytes_all_max / 8) bound_unread_messages();
 }
@@ -72,7 +69,7 @@ void RespServer::bound_unread_messages() {
   std::ranges::sort(unread, std::greater<>());
   for (auto next = unread.begin(); total > limits_.message_bytes_all_max; total -= next++->first) {
     ++node_.subscriptions->counted.disconnected;
-    disconnect_subscriber(*find(Name::unpack(next->second)),
+    disconnect_subscriber(*peers_.find(Name::unpack(next->second)),
                           "unread messages fill this node's memory for them");
   }
   write();  // frees their output
@@ -91,11 +88,10 @@ void RespServer::dismiss_subscribers(const char* why) {
 
 // The client is not told why, since the reason would stand behind all that it has not read.
 void RespServer::disconnect_subscriber(Peer& peer, const char* why) {
-  if (const auto held_back = subscriber_log_.allow(now_))
-    log_.write(LogLevel::warn, "subscriber disconnected node=" + node_.name + " door=resp client=" +
-                                   peer.connection.session().endpoint.peer + log_field("reason", why) +
-                                   " unread_bytes=" + std::to_string(peer.connection.unread_message_bytes()) +
-                                   " held_back=" + std::to_string(*held_back));
+  log_.write(log_.subscriber, now_, "subscriber disconnected", [&] {
+    return " client=" + peer.connection.session().endpoint.peer + log_field("reason", why) +
+           " unread_bytes=" + std::to_string(peer.connection.unread_message_bytes());
+  });
   peer.connection.stop();
   close(peer);
 }

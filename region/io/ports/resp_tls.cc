@@ -1,5 +1,5 @@
-// Encrypted connections of Redis clients: they come to the port that takes the others, and are told by their
-// first byte.
+// The encrypted connections of Redis clients. They use the same port as unencrypted connections, and are
+// recognized by their first byte.
 
 #include <fcntl.h>
 #include <sys/epoll.h>
@@ -9,7 +9,7 @@
 #include <ctime>
 
 #include "region/io/net/client_socket.h"
-#include "region/io/ports/resp_peer.h"
+#include "region/io/ports/resp_server.h"
 
 namespace atolldb::region {
 
@@ -19,7 +19,7 @@ constexpr BytesView kFarAway =
 }  // namespace
 
 void RespServer::encrypt(TlsFiles& files) {
-  handshakes_ = std::make_unique<Handshakes>(files, TlsDoor::resp, node_.name, log_);
+  handshakes_ = std::make_unique<Handshakes>(files, TlsDoor::resp, node_.name, log_.events);
   handshakes_->ask_for_certificates(node_.access->knows_certificates());
   epoll_event event{};
   event.events = EPOLLIN;
@@ -27,11 +27,11 @@ void RespServer::encrypt(TlsFiles& files) {
   ensure(epoll_ctl(epoll_, EPOLL_CTL_ADD, handshakes_->fd(), &event) == 0, "a descriptor can be watched");
 }
 
-// False: the connection is not one of unencrypted commands, or may not be, and has gone from here.
+// Returns false if the connection was closed, because it begins a TLS handshake or may not be unencrypted.
 bool RespServer::begins_plain(Peer& peer, BytesView first) {
   const resp::Endpoint& endpoint = peer.connection.session().endpoint;
   if (handshakes_ && first.front() == kHandshakeByte) {
-    // The set of descriptors would go on telling of a copy.
+    // epoll would go on reporting the events of the duplicated descriptor.
     epoll_ctl(epoll_, EPOLL_CTL_DEL, peer.fd, nullptr);
     const int fd = ::fcntl(peer.fd, F_DUPFD_CLOEXEC, 0);
     if (fd >= 0) handshakes_->begin(fd, endpoint.peer, first);
@@ -61,7 +61,7 @@ void RespServer::take_agreed() {
   }
 }
 
-// Nothing tells of plain text that lies in the stream: all of it is taken.
+// No event reports the plain text that remains in the TLS stream, so this function takes all of it.
 void RespServer::take_encrypted(Peer& peer, BytesView bytes) {
   peer.tls->receive(bytes);
   std::array<char, TlsStream::kReadMax> plain;
@@ -75,18 +75,6 @@ void RespServer::take_encrypted(Peer& peer, BytesView bytes) {
     queue(peer);
   }
   if (peer.tls->has_ended() || peer.tls->has_failed()) peer.connection.end_input();
-}
-
-Bytes RespServer::encrypted(Peer& peer, BytesView plain) {
-  peer.tls->write(plain);
-  return std::exchange(peer.tls->output(), {});
-}
-
-// There is room for these few bytes: all else has left.
-void RespServer::say_end(Peer& peer) {
-  peer.tls->end();
-  const Bytes& last = peer.tls->output();
-  static_cast<void>(::send(peer.fd, last.data(), last.size(), MSG_DONTWAIT | MSG_NOSIGNAL));
 }
 
 }  // namespace atolldb::region

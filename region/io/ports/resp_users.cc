@@ -1,10 +1,10 @@
-// What the door for Redis clients asks of the file of users.
+// How the port for Redis clients applies the users file: authentication, rate limits and admission.
 
 #include <ctime>
 
 #include "region/io/log/log_line.h"
 #include "region/io/net/client_socket.h"
-#include "region/io/ports/resp_peer.h"
+#include "region/io/ports/resp_server.h"
 #include "region/io/security/access_rules.h"
 
 namespace atolldb::region {
@@ -18,12 +18,6 @@ void RespServer::set_access(std::shared_ptr<const Access> access) {
   if (handshakes_) handshakes_->ask_for_certificates(node_.access->knows_certificates());
   resume_slowed(Instant::never());  // Their limits may have been raised.
   dismiss_forbidden_subscribers();
-}
-
-// Whether the connection's next command would have to wait for its user's limits.
-bool RespServer::is_in_debt(const Peer& peer) const {
-  const auto& allowance = node_.access->allowance_of(peer.connection.session().who);
-  return allowance && allowance->is_in_debt(now_);
 }
 
 // The waiting commands of a client that is gone are dropped. Such connections would otherwise pile up, and
@@ -42,7 +36,7 @@ void RespServer::resume_slowed(Instant until) {
   for (; !slowed_.empty() && slowed_.begin()->first <= until; slowed_.erase(slowed_.begin()))
     due.push_back(slowed_.begin()->second);
   for (const Name& name : due) {
-    Peer* peer = find(name);
+    Peer* peer = peers_.find(name);
     if (peer == nullptr) continue;
     peer->slowed.reset();
     peer->heard = now_;  // The wait was not the client's silence.
@@ -55,9 +49,9 @@ void RespServer::resume_slowed(Instant until) {
 // left, then of the oldest one that has not authenticated, then of the oldest handshake.
 bool RespServer::make_room() {
   const auto is_at_limit = [this] {
-    return count_ + (handshakes_ ? handshakes_->count() : 0) >= limits_.connections_max;
+    return peers_.open_count() + (handshakes_ ? handshakes_->count() : 0) >= limits_.connections_max;
   };
-  if (closed_count_ >= limits_.connections_max) return false;
+  if (peers_.closed_count() >= limits_.connections_max) return false;
   if (!is_at_limit()) return true;
   Peer* oldest = nullptr;
   for (const auto& peer : peers_) {
@@ -73,12 +67,11 @@ bool RespServer::make_room() {
   return handshakes_ && handshakes_->end_oldest();
 }
 
-// As the file of users allows it.
 bool RespServer::may_come(const resp::Endpoint& endpoint) const {
   return endpoint.encrypted || node_.access->takes_far_plain() || is_local(endpoint.peer, endpoint.local);
 }
 
-// Of a connection that is open already. Empty: it may stay.
+// Returns why an open connection must end, or an empty string if it may stay.
 std::string RespServer::why_unwelcome(const Peer& peer) const {
   const resp::Session& session = peer.connection.session();
   if (peer.begun && !may_come(session.endpoint))
@@ -91,47 +84,36 @@ std::string RespServer::why_unwelcome(const Peer& peer) const {
   return now_ - session.since > kSignIn ? "the client did not authenticate within 10 s" : "";
 }
 
-// Asked once a second, for the log has to say who goes and who still needs the user `default`.
+// This runs once a second. It logs the clients that are dismissed, and those that still need the user
+// `default`, because an operator has to find them before removing that user.
 bool RespServer::is_welcome(const Peer& peer) {
   const resp::Session& session = peer.connection.session();
   if (node_.access->is_open() || session.closing) return true;
   const std::string why = why_unwelcome(peer);
-  if (why.empty()) {
-    note_unknown(session);
-    return true;
+  if (!why.empty()) {
+    log_.write(log_.ended, now_, "client dismissed",
+               [&] { return " client=" + session.endpoint.peer + log_field("reason", why); });
+  } else if (session.is_default && session.who == Who{}) {
+    const auto client = [&] { return " client=" + session.endpoint.peer; };
+    log_.write(log_.anonymous, now_, "a client does not sign in", client, LogLevel::info);
   }
-  if (const auto held_back = ended_log_.allow(now_))
-    log_.write(LogLevel::warn, "client dismissed node=" + node_.name +
-                                   " door=resp client=" + session.endpoint.peer + log_field("reason", why) +
-                                   " held_back=" + std::to_string(*held_back));
-  return false;
-}
-
-// Before the user `default` can go, somebody has to find those who still need it.
-void RespServer::note_unknown(const resp::Session& session) {
-  if (!session.is_default || session.who != Who{}) return;
-  if (const auto held_back = unknown_log_.allow(now_))
-    log_.write(LogLevel::info, "a client does not sign in node=" + node_.name + " door=resp client=" +
-                                   session.endpoint.peer + " held_back=" + std::to_string(*held_back));
+  return why.empty();
 }
 
 void RespServer::note_refused(const resp::Session& session, const char* command) {
-  const auto held_back = forbidden_log_.allow(now_);
-  if (!held_back) return;
-  const User* user = node_.access->user_of(session.who);
-  log_.write(LogLevel::warn, "command refused node=" + node_.name + " door=resp" +
-                                 log_field("user", user != nullptr ? user->name : "") +
-                                 " command=" + command + " client=" + session.endpoint.peer +
-                                 " held_back=" + std::to_string(*held_back));
+  log_.write(log_.forbidden, now_, "command refused", [&] {
+    const User* user = node_.access->user_of(session.who);
+    return log_field("user", user != nullptr ? user->name : "") + " command=" + command +
+           " client=" + session.endpoint.peer;
+  });
 }
 
-// Neither the name nor the password: people type one where the other belongs.
+// The log names neither the user nor the password, because people type one where the other belongs.
 std::optional<Who> RespServer::sign_in(const resp::Session& session, BytesView user, BytesView password) {
   const auto who = node_.access->sign_in(user, password_secret(password));
   if (who) return who;
-  if (const auto held_back = wrong_log_.allow(now_))
-    log_.write(LogLevel::warn, "wrong name or password node=" + node_.name + " door=resp client=" +
-                                   session.endpoint.peer + " held_back=" + std::to_string(*held_back));
+  log_.write(log_.wrong_password, now_, "wrong name or password",
+             [&] { return " client=" + session.endpoint.peer; });
   return std::nullopt;
 }
 

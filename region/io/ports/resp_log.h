@@ -1,0 +1,29 @@
+#pragma once
+// The log lines of the port for Redis clients. Clients cause them, so each cause has a rate limit of its own.
+// A line reports how many lines of its cause were held back before it.
+
+#include <string>
+
+#include "crdt/base/log.h"
+#include "region/io/log/log_line.h"
+#include "wan/io/log_limit.h"
+
+namespace atolldb::region {
+
+struct RespLog {
+  // `fields` returns the line's own fields. It is called only if `cause` allows the line.
+  template <typename Fields>
+  void write(wan::LogLimit& cause, Instant now, const char* event, const Fields& fields,
+             LogLevel level = LogLevel::warn) {
+    if (const auto held_back = cause.allow(now))
+      events.write(level, event + (" node=" + node) + " door=resp" + fields() +
+                              " held_back=" + std::to_string(*held_back));
+  }
+
+  EventLog& events;
+  const std::string node;
+  wan::LogLimit refused{}, ended{}, wrong_password{}, forbidden{}, subscriber{}, split_transaction{};
+  wan::LogLimit anonymous{Duration::seconds(60)};
+};
+
+}  // namespace atolldb::region

@@ -1,0 +1,136 @@
+#include "region/io/ports/resp_shares.h"
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cstring>
+#include <span>
+
+namespace atolldb::region {
+namespace {
+
+constexpr size_t kRequestsATurn = 32;  // of one connection in one round
+constexpr size_t kAskedKept = 64;      // A connection keeps memory for so many requests.
+constexpr Duration kFavoured = Duration::millis(200), kFavourAgain = Duration::millis(5);
+
+// The positions of the numbers in a route.
+struct NameField {
+  size_t at, bytes;
+};
+constexpr NameField kConnectionField{1, 3}, kGenerationField{4, 3}, kSlotField{7, 4}, kPartField{11, 4};
+static_assert(std::endian::native == std::endian::little, "a field holds the first bytes of its number");
+
+void put_number(std::span<char> name, NameField field, uint32_t number) {
+  std::memcpy(name.data() + field.at, &number, field.bytes);
+}
+
+uint32_t take_number(BytesView name, NameField field) {
+  uint32_t number = 0;
+  std::memcpy(&number, name.data() + field.at, field.bytes);
+  return number;
+}
+
+}  // namespace
+
+RespTurns::Route RespTurns::decode(BytesView route) {
+  return {{take_number(route, kConnectionField), take_number(route, kGenerationField)},
+          take_number(route, kSlotField),
+          take_number(route, kPartField)};
+}
+
+bool RespTurns::take(const RespPeers& peers, ClientServer::Accepted& request) {
+  for (; passed_ < ready_.size(); ++passed_)
+    if (RespPeer* peer = peers.find(ready_[passed_]); peer != nullptr && hand_over(*peer, request))
+      return true;
+  return false;
+}
+
+// Returns the next request that may be handed over, or the end of `asked`. If the output is full, only the
+// first command in flight may continue, because the replies of the others wait for it.
+std::vector<resp::Connection::Asked>::iterator RespTurns::next_of(RespPeer& peer) const {
+  const auto begin = peer.asked.begin() + static_cast<ptrdiff_t>(peer.handed);
+  if (peer.unwritten + peer.connection.output_bytes() < output_bytes_max_) return begin;
+  return std::ranges::find(begin, peer.asked.end(), peer.connection.first_slot(),
+                           &resp::Connection::Asked::slot);
+}
+
+// Replies may be large, so a connection sees those of one round before it hands over more.
+bool RespTurns::hand_over(RespPeer& peer, ClientServer::Accepted& request) const {
+  if (peer.handed_now == kRequestsATurn) return false;
+  const auto next = next_of(peer);
+  if (next == peer.asked.end()) return false;
+  const auto begin = peer.asked.begin() + static_cast<ptrdiff_t>(peer.handed);
+  if (next != begin) std::rotate(begin, next, next + 1);
+  std::array<char, kRouteBytes> name{kPort};
+  put_number(name, kConnectionField, peer.name.number);
+  put_number(name, kGenerationField, peer.name.generation);
+  put_number(name, kSlotField, begin->slot);
+  put_number(name, kPartField, begin->number);
+  request.client.route.assign(name.data(), name.size());
+  request.request = std::move(begin->request);
+  request.who = begin->who;
+  ++peer.handed;
+  ++peer.handed_now;
+  return true;
+}
+
+// The connections that have had their turn move to the back of the queue, if they may hand over more.
+void RespTurns::begin_round(const RespPeers& peers) {
+  size_t passed = std::exchange(passed_, 0);
+  if (passed < ready_.size())  // The round may have ended during a turn.
+    if (const RespPeer* peer = peers.find(ready_[passed]); peer != nullptr && peer->handed_now > 0) ++passed;
+  for (size_t i = 0; i < passed; ++i) {
+    const RespPeer::Name name = ready_[i];
+    RespPeer* peer = peers.find(name);
+    if (peer == nullptr) continue;
+    peer->handed_now = 0;
+    auto& asked = peer->asked;
+    if (peer->handed == asked.size()) {
+      asked.clear();
+      if (asked.capacity() > kAskedKept) asked.shrink_to_fit();
+      peer->handed = 0;
+    } else if (peer->handed > std::max(kAskedKept, asked.size() / 2)) {
+      asked.erase(asked.begin(), asked.begin() + static_cast<ptrdiff_t>(std::exchange(peer->handed, 0)));
+    }
+    peer->ready = next_of(*peer) != asked.end();  // Otherwise a reply or a write makes it ready again.
+    if (peer->ready) ready_.push_back(name);
+  }
+  ready_.erase(ready_.begin(), ready_.begin() + static_cast<ptrdiff_t>(passed));
+}
+
+// Whether the connection's next command would have to wait for its user's limits.
+bool RespInputBudget::is_in_debt(const RespPeer& peer, Instant now) const {
+  const auto& allowance = node_.access->allowance_of(peer.connection.session().who);
+  return allowance && allowance->is_in_debt(now);
+}
+
+bool RespInputBudget::may_read(const RespPeer& peer, Instant now) const {
+  if (peer.connection.closing()) return true;  // Its input is discarded.
+  if (!peer.connection.takes_input()) return false;
+  if (peer.input_bytes <= bytes_small_ || bytes_ <= bytes_max_ / 2) return true;
+  // The other half of the room is for commands that begin, and so free their input, once their end has come.
+  if (is_in_debt(peer, now)) return false;
+  return favoured_ == peer.name || (peer.connection.is_half_sent() && bytes_ <= bytes_max_);
+}
+
+// Favours, for a moment, the waiting connection whose socket has most to read.
+void RespInputBudget::favour(const RespPeers& peers, Instant now) {
+  const auto waits = [&](const RespPeer::Name& name) {
+    const RespPeer* peer = peers.find(name);
+    return peer != nullptr && peer->connection.takes_input() && peer->input_bytes > bytes_small_ &&
+           !is_in_debt(*peer, now);
+  };
+  if (bytes_ <= bytes_max_) return favoured_.reset();
+  if (now - favoured_since_ < (favoured_ && waits(*favoured_) ? kFavoured : kFavourAgain)) return;
+  favoured_.reset();
+  favoured_since_ = now;
+  size_t most = 0;
+  for (const RespPeer::Name& name : paused_) {
+    const size_t there = waits(name) ? peers.find(name)->readable_bytes() : 0;
+    if (there <= most) continue;
+    most = there;
+    favoured_ = name;
+  }
+}
+
+}  // namespace atolldb::region
