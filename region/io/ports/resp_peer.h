@@ -12,6 +12,7 @@
 #include <utility>
 #include <vector>
 
+#include "region/io/security/certificate.h"
 #include "region/io/security/tls_stream.h"
 #include "region/resp/connection.h"
 
