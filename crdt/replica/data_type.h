@@ -55,10 +55,7 @@ class DataType : public RowType {
   virtual Part remove_row(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
                           std::vector<Part>& journal) const = 0;
   // Folds those writes of a draft that cannot share one dot. `part` is this type's, and one of `parts`.
-  // Returns true if increments became part of a value.
-  virtual bool share_dot(const DraftWrites& /*writes*/, Part& /*part*/, std::vector<Part>& /*parts*/) const {
-    return false;
-  }
+  virtual void share_dot(const DraftWrites& /*writes*/, Part& /*part*/, std::vector<Part>& /*parts*/) const {}
   // Appends to `journal` the records that remain of a part whose update was superseded.
   virtual void journal_superseded(const Part& /*part*/, std::vector<Part>& /*journal*/) const {}
 

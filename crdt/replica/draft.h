@@ -40,13 +40,9 @@ class Draft final : private Rows {
   // The latest deadline that has made a difference; 0: none has.
   uint64_t passed() const { return std::max(passed_, data_->passed()); }
 
-  struct Update {
-    Delta delta;
-    bool sum_in_value = false;  // increments became part of the value that was set before them
-  };
   // The update under `dot`, a fresh dot of the draft's actor. Nothing: the key is as it was.
-  std::optional<Update> update(const Dot& dot);
-  std::optional<Update> update() { return update(dot_); }
+  std::optional<Delta> update(const Dot& dot);
+  std::optional<Delta> update() { return update(dot_); }
   // Does the work of update() for so many rows in advance, and frees their memory. Returns whether all rows
   // are done. The draft can then no longer be read or written, and yields its update only once.
   bool prepare_update(size_t rows);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/replica/expiry.h"
 
 namespace atolldb::region {
 
@@ -21,7 +22,7 @@ constexpr uint64_t kTurnMs = 2'000;
 uint64_t look_at_expired(Partition& partition, KeyView key, uint64_t now_ms) {
   constexpr uint64_t kLookAgainMs = 60'000;
   partition.tell_time();
-  const crdt::Replica::Expired found = partition.data().remove_expired(key, {{}, 1});
+  const crdt::Expired found = crdt::remove_expired(partition.data(), key, {{}, 1});
   // The time is rounded, so that several entries of one key become one.
   return found.delta ? (now_ms / kLookAgainMs + 2) * kLookAgainMs : found.next_ms;
 }

@@ -14,7 +14,8 @@
 // the first value of the next portion continues the last value of this portion.
 //
 // A command whose name is empty carries one encoded Request in its second word. Its reply is the encoded
-// Response.
+// Response. Version 0.4 may add a third word. Such a command has no reply, and the transaction fails with
+// Errc::busy unless that word is the SHA-1 digest of the encoded Response.
 //
 // Op::watch. args[0]: a watch token; args[1]: the name of a claim. See WatchAction.
 
@@ -75,6 +76,11 @@ inline void set_parts_before(Request& transaction, uint32_t parts) {
   transaction.amount |= int64_t{parts} << 32;
 }
 inline bool stays_open(const Request& request) { return has_flag(request, TransactionFlag::stays_open); }
+// Returns whether the request may run beside another transaction's open draft. A read that begins a hold of
+// its own may not.
+inline bool is_plain_read(const Request& request) {
+  return reads_key(request.op) && !has_flag(request, TransactionFlag::goes_on);
+}
 inline bool is_yielding(const Request& request) { return has_flag(request, TransactionFlag::yields); }
 
 inline constexpr size_t kTransactionTextsFrom = 2;  // in args

@@ -69,6 +69,10 @@ KeyCommands::KeyCommands(const Node& node, uint64_t seed) : node_(node), random_
 }
 
 Result<const region::Request*> KeyCommands::next(const region::Request& transaction) {
+  if (has_other_digest_)
+    return {
+        Errc::busy,
+        "the key has changed since a command on several keys has read it, and nothing was done to this key"};
   stays_open_ = region::stays_open(transaction);
   while (reply_bytes_ <= region::kTransactionReplyBytesMax) {
     if (answered_ == asked_.size()) {
@@ -123,7 +127,7 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
 }
 
 Status KeyCommands::begin_encoded(const region::Request& transaction, const std::vector<BytesView>& words) {
-  auto requests = region::decode_requests(words.size() == 2 ? words[1] : BytesView());
+  auto requests = region::decode_requests(words.size() == 2 || words.size() == 3 ? words[1] : BytesView());
   if (!requests || requests->size() != 1) return malformed_transaction("bytes that are no request");
   region::Request& request = requests->front();
   const bool is_on_value =
@@ -133,12 +137,21 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
   if (transaction.op == region::Op::transaction_read && !region::reads_key(request.op))
     return malformed_transaction("a write among reads");
   render_ = nullptr;
+  expected_digest_ = words.size() == 3 ? words[2] : BytesView();
   asked_.push_back({0, std::move(request)});
   return ok();
 }
 
 void KeyCommands::end_encoded(region::Response&& response) {
   const region::Response* const one[] = {&response};
+  if (!expected_digest_.empty()) {
+    if (asked_.front().request.op == region::Op::type) {  // The digest does not cover the remaining TTL.
+      response.number = 0;
+      response.values.clear();
+    }
+    has_other_digest_ = script_digest(region::encode_responses(one)) != expected_digest_;
+    return;
+  }
   reply_bytes_ +=
       (stays_open_ ? replies_of_part_ : replies_).emplace_back(region::encode_responses(one)).size();
 }

@@ -45,6 +45,9 @@ class KeyCommands final : public region::TransactionCommands {
   size_t read_ = 0;  // the bytes of the transaction's commands that are parsed
   bool knows_texts_ = false;
   bool stays_open_ = false;
+  // Version 0.4 sends the digest of the response that it expects to an encoded request.
+  Bytes expected_digest_;
+  bool has_other_digest_ = false;
   // The command in progress is a conversation, or one request with `render_`, or else an encoded request.
   std::optional<Conversation> conversation_;
   Render render_ = nullptr;

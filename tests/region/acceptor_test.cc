@@ -155,11 +155,11 @@ TEST_CASE("acceptor: updates that stay unsettled, asked about and offered", "[re
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.sync();
   at.sent<region::Ack>();
-  at.acceptor.look_for_unsettled();
+  at.acceptor.look_for_uncommitted();
   CHECK(at.told<region::ProgressLost>() == std::vector{at.second});
   std::vector<NodeNumber> offered;
   for (int second = 2; second <= 4; ++second) {
-    at.acceptor.look_for_unsettled();
+    at.acceptor.look_for_uncommitted();
     for (const NodeNumber to : at.told<region::Offer>()) offered.push_back(to);
   }
   CHECK(offered == std::vector{at.second});
@@ -367,7 +367,7 @@ TEST_CASE("acceptor: its own node coordinates, nothing is said to itself", "[reg
   at.sent<region::Ack>();
   at.partition.promise({3, at.self, 1});
   at.acceptor.acknowledge_all();
-  for (int second = 1; second <= 4; ++second) at.acceptor.look_for_unsettled();
+  for (int second = 1; second <= 4; ++second) at.acceptor.look_for_uncommitted();
   at.sync();
   CHECK_FALSE(at.node.work.out.has_frames());
 }
@@ -389,7 +389,7 @@ TEST_CASE("acceptor: reminders of what stays unsettled, fewer and fewer, and non
   const auto asks = [&] {
     std::string out;
     for (int second = 1; second <= 5; ++second) {
-      at.acceptor.look_for_unsettled();
+      at.acceptor.look_for_uncommitted();
       std::vector<std::pair<NodeNumber, Bytes>> frames;
       at.node.work.out.take_frames({}, frames);
       out += frames.empty() ? '.' : '!';
@@ -412,7 +412,7 @@ TEST_CASE("acceptor: reminders of what stays unsettled, fewer and fewer, and non
   SECTION("a write that waits for its verdict is not offered") {
     take_pending(at);
     for (int second = 1; second <= 16; ++second) {
-      at.acceptor.look_for_unsettled();
+      at.acceptor.look_for_uncommitted();
       CHECK(at.told<region::Offer>().empty());
     }
   }
@@ -423,7 +423,7 @@ TEST_CASE("acceptor: without a vote nothing is offered", "[region]") {
   at.acceptor.append(at.second, at.append(at.first, at.update, "a"));
   at.node.own.standing = Standing::lost;
   for (int second = 1; second <= 16; ++second) {
-    at.acceptor.look_for_unsettled();
+    at.acceptor.look_for_uncommitted();
     CHECK(at.told<region::Offer>().empty());
   }
 }

@@ -37,7 +37,7 @@ TEST_CASE("held partitions: whoever takes one wakes it, once until it has been l
   CHECK_FALSE(at.held.all_rest());
   const auto awake = at.held.take_awake();
   REQUIRE(awake.size() == 1);
-  awake[0]->sleep();
+  awake[0]->is_awake = false;
   at.held.wake_all();
   CHECK(at.hurried == 2);
   CHECK(at.held.wake(PartitionId{9999}) == nullptr);
@@ -51,7 +51,7 @@ TEST_CASE("coordinators: one that others have gone past is let go of, and gives 
   REQUIRE(coordinator != nullptr);
   CHECK(coordinator->epoch().node == at.self);
   CHECK_FALSE(at.coordinators.waits_for(PartitionId{0}).empty());  // nobody has promised anything
-  at.own().hear({coordinator->epoch().number + 1, at.second, 1});
+  at.own().epochs.hear({coordinator->epoch().number + 1, at.second, 1});
   CHECK(at.coordinators.peek(PartitionId{0}) == nullptr);
   CHECK(at.returned == 0);  // The look-up has retired nobody.
   CHECK(at.own().coordinator() == coordinator);
@@ -64,7 +64,7 @@ TEST_CASE("coordinators: one that others have gone past is let go of, and gives 
 TEST_CASE("coordinators: one that is not deposed stays, and only an event wakes its partition", "[region]") {
   Keeper at;
   at.coordinators.take_over(at.own());
-  for (region::Partition* partition : at.held.take_awake()) partition->sleep();
+  for (region::Partition* partition : at.held.take_awake()) partition->is_awake = false;
   at.coordinators.retire_if_deposed(PartitionId{0});
   const region::Coordinator* coordinator = at.coordinators.peek(PartitionId{0});
   REQUIRE(coordinator != nullptr);

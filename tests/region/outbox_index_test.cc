@@ -30,9 +30,9 @@ struct Silent final : EventLog {
 struct Knowledge {
   std::map<PartitionId, std::vector<std::tuple<Dot, uint64_t, bool>>> entries;
   std::map<PartitionId, crdt::DotSet> dots, bulk;
-  std::map<PartitionId, std::map<Dot, std::pair<Bytes, uint64_t>>> unsettled;
+  std::map<PartitionId, std::map<Dot, std::pair<Bytes, uint64_t>>> uncommitted;
   std::map<PartitionId, std::vector<std::string>> sendable;
-  size_t count = 0, count_unsettled = 0, unreadable = 0;
+  size_t count = 0, count_uncommitted = 0, unreadable = 0;
   storage::LogRange known;
 };
 
@@ -63,9 +63,9 @@ Knowledge recover(storage::VirtualDisk disk, const topology::Topology& topology,
     }
     out.dots[id] = outbox.dots();
     out.bulk[id] = partition->commits.bulk();
-    for (const auto& [dot, unsettled] : partition->commits.uncommitted()) {
-      out.uncommitted[id][dot] = {unsettled.of_key->key().bytes(), unsettled.stamp.value};
-      ++out.count_unsettled;
+    for (const auto& [dot, uncommitted] : partition->commits.uncommitted()) {
+      out.uncommitted[id][dot] = {uncommitted.of_key->key().bytes(), uncommitted.stamp.value};
+      ++out.count_uncommitted;
     }
   }
   return out;

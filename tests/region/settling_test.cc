@@ -53,9 +53,12 @@ TEST_CASE("Settling: an exchange brings rows, what is not known by key is bulk u
   CHECK(settling.bulk() == crdt::minus(from_to(1, 5), from_to(2, 2)));
   settling.enter({kIssuer, 4}, "l", {});  // its delta comes, too
   CHECK_FALSE(settling.bulk().contains({kIssuer, 4}));
-  CHECK(settling.mark_committed(from_to(1, 9), from_to(1, 5)));  // the clock lacks the last four
+  settling.has_changed = false;
+  settling.mark_committed(from_to(1, 9), from_to(1, 5));  // The version vector lacks the last four.
+  CHECK(std::exchange(settling.has_changed, false));
   CHECK(settling.committed() == from_to(1, 5));
   CHECK(settling.bulk().empty());
   CHECK(settling.uncommitted().empty());
-  CHECK_FALSE(settling.mark_committed(from_to(1, 9), from_to(1, 5)));
+  settling.mark_committed(from_to(1, 9), from_to(1, 5));
+  CHECK_FALSE(settling.has_changed);
 }

@@ -82,9 +82,9 @@ TEST_CASE("upkeep: a large set is counted in steps, and its count is kept in the
   }
   CHECK(steps >= 5);
   REQUIRE_FALSE(at.own().data().counting());
-  const Bytes counts = at.own().data().encode_counts();
+  const Bytes counts = at.own().data().counts().encode();
   REQUIRE(at.own().restore(at.own().encode_state(), 1));
-  CHECK(at.own().data().encode_counts() == counts);
+  CHECK(at.own().data().counts().encode() == counts);
   CHECK(*crdt::sets::count(at.own().data(), "s") == Kept::kElements);
 
   at.node.held.damaged.insert(PartitionId{0});  // a count may have missed the damaged row
@@ -123,12 +123,12 @@ TEST_CASE("upkeep: the node keeps more than a million request ids, the oldest ar
     at.merge(*crdt::counters::add(at.own().data(), "n", 1, {at.dot.actor, i}, {})->delta, ids.back());
   }
   at.upkeep.forget_surplus_ids();
-  CHECK(at.own().request_ids().count() == 3);
+  CHECK(at.own().request_ids.count() == 3);
   at.node.work.load.ids += region::RequestIds::kCountMax - 1;  // those of other partitions
   at.upkeep.forget_surplus_ids();
-  CHECK(at.own().request_ids().count() == 1);
-  CHECK_FALSE(at.own().request_ids().find(ids[1]));
-  CHECK(at.own().request_ids().find(ids[2]));
+  CHECK(at.own().request_ids.count() == 1);
+  CHECK_FALSE(at.own().request_ids.find(ids[1]));
+  CHECK(at.own().request_ids.find(ids[2]));
 }
 
 TEST_CASE("upkeep: a baseline that found no room in the list is noted as soon as the list has drained",

@@ -153,8 +153,8 @@ Part MapType::remove_row(const KeyState& key, const RowName& name, const Row& ro
   return remove_field(key, name, row, key.type() == type_of(tag_), dot, journal);
 }
 
-bool MapType::share_dot(const DraftWrites& writes, Part& part, std::vector<Part>&) const {
-  return fold_total(writes, part.live, part.live, writes.sharing == DotSharing::within_rows);
+void MapType::share_dot(const DraftWrites& writes, Part& part, std::vector<Part>&) const {
+  fold_total(writes, part.live, part.live, writes.sharing == DotSharing::within_rows);
 }
 
 void MapType::journal_superseded(const Part& part, std::vector<Part>& journal) const {

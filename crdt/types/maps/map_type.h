@@ -34,7 +34,7 @@ class MapType : public CollectionType {
   // -- Writing
   Part remove_row(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
                   std::vector<Part>& journal) const override;
-  bool share_dot(const DraftWrites& writes, Part& part, std::vector<Part>& parts) const override;
+  void share_dot(const DraftWrites& writes, Part& part, std::vector<Part>& parts) const override;
   void journal_superseded(const Part& part, std::vector<Part>& journal) const override;
 
   // -- Reading

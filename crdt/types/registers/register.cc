@@ -183,24 +183,23 @@ Result<Incremented> increment(const Register& shown, const Live* previous, const
   return Incremented{std::move(total), to_decimal(after)};
 }
 
-bool fold_total(const DraftWrites& writes, std::vector<Live>& values, std::vector<Live>& totals,
+void fold_total(const DraftWrites& writes, std::vector<Live>& values, std::vector<Live>& totals,
                 bool may_share) {
   const auto value =
       std::ranges::find_if(values, [&](const Live& l) { return writes.contains(l.dot) && !l.is_total(); });
   const auto total = std::ranges::find_if(totals, &Live::is_total);
-  if (value == values.end() || total == totals.end()) return false;
-  if (is_decimal_sum(total->sum)) return false;  // Every node that reads it also reads a shared dot.
+  if (value == values.end() || total == totals.end()) return;
+  if (is_decimal_sum(total->sum)) return;  // Every node that reads it also reads a shared dot.
   const std::optional<int64_t> number = parse_integer(value->value);
   ensure(number.has_value(), "increments go to numbers");
   const bool faulty = canary(Canary::script_sum_in_value);
-  if (may_share && !faulty) return false;
+  if (may_share && !faulty) return;
   if (number == 0 && !faulty) {  // a total counts from 0 without a value, too
     values.erase(value);
-    return false;
+    return;
   }
   value->value = to_decimal(number.value_or(0) + total->sum);
   totals.erase(total);
-  return true;
 }
 
 // -- Reading all siblings, and writing with the context of such a read

@@ -86,8 +86,8 @@ struct Incremented {
 Result<Incremented> increment(const Register& shown, const Live* previous, const Dot& dot,
                               const Amount& amount, bool in_field);
 // Looks for a value and a total that a draft has written, and folds them into one unless they `may_share` a
-// dot. Returns true if the sum became part of the value. Both vectors may be the same.
-bool fold_total(const DraftWrites& writes, std::vector<Live>& values, std::vector<Live>& totals,
+// dot. Both vectors may be the same.
+void fold_total(const DraftWrites& writes, std::vector<Live>& values, std::vector<Live>& totals,
                 bool may_share);
 
 // -- Reading all siblings, and writing with the context of such a read (rule 3)

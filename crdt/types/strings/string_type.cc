@@ -83,13 +83,13 @@ class StringType final : public ValueType {
     return part;
   }
 
-  bool share_dot(const DraftWrites& writes, Part& part, std::vector<Part>& parts) const override {
+  void share_dot(const DraftWrites& writes, Part& part, std::vector<Part>& parts) const override {
     const auto own_total = std::ranges::find_if(parts, [&](const Part& other) {
       return other.name.tag == RowTag::total && actor_of(other.name) == writes.first.actor;
     });
     Part* total = own_total == parts.end() ? nullptr : &*own_total;
     give_timer_to_value(writes, part, total);
-    return total != nullptr && fold_total(writes, part.live, total->live, writes.sharing != DotSharing::none);
+    if (total != nullptr) fold_total(writes, part.live, total->live, writes.sharing != DotSharing::none);
   }
 
   void journal_superseded(const Part& part, std::vector<Part>& journal) const override {

@@ -167,7 +167,7 @@ void Coordinator::activate() {
 // -- Acknowledgements (rules 6 and 7)
 
 void Coordinator::commit_one(const Dot& dot) {
-  ensure(term_.active, "a coordinator settles updates once it has taken over");
+  ensure(term_.active, "a coordinator commits updates once it has taken over");
   const auto* pending = term_.partition.conditional.find_pending(dot);
   if (pending != nullptr && !term_.verdicts.may_tell_outcomes())
     return;  // Verdicts::take_released() returns the write later.

@@ -114,7 +114,8 @@ std::optional<HandedOff> IncomingUpdates::take_hints(const Handoff& m) {
   HandedOff out{partition.id, m.dots, crdt::minus(m.dots, partition.data().clock())};
   out.done.intersect(canary(Canary::hint_dropped_early) ? partition.data().clock()
                                                         : partition.commits.committed());
-  if (m.copies <= term_.quorum.members().w()) return out;
+  // A region that is being removed waits for its hints, and would wait forever for a replica that is gone.
+  if (m.copies <= term_.quorum.members().w() || !term_.node.region_serves()) return out;
   crdt::DotSet copied;
   out.done.each([&](const Dot& dot) {
     if (term_.quorum.has_copies(dot, m.copies)) copied.insert(dot);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/replica/expiry.h"
 #include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/reads.h"
 
@@ -64,7 +65,7 @@ struct KeyBatch {
   }
   // The batch is about to outlast its turn. Requires: the replica has the batch's time.
   void note_expiry(crdt::Replica& data, KeyView key) {
-    if (!expires_ms) expires_ms = data.dated() ? data.life(key).until_ms : crdt::kNever;
+    if (!expires_ms) expires_ms = data.dated() ? crdt::life_of(data, key).until_ms : crdt::kNever;
   }
 
   Batch batch;
@@ -155,7 +156,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     term_.replies.send(waits_.take_first(key).to, Response{});
     return waits_.end_turn(key);
   }
-  if (!try_grow(open)) return pause(key, *open);
+  if (!first->request.value.empty() && !try_grow(open)) return pause(key, *open);
   const bool may_leave_queue = snapshot_reads_.takes(first->request);
   uint64_t steps_left = steps_of_turn(term_.node, may_leave_queue || open == paused);
   auto ran = run_request(batch, first->request, steps_left);
@@ -207,12 +208,15 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
     if (has_flag(request, TransactionFlag::uncommitted) && !stays_open(request))
       return {is_yielding(request) ? Errc::refused : Errc::busy, kOlderSender};
     const bool is_holder = waits_.is_holder(request);
-    const bool is_held_by_other = !is_holder && waits_.is_held(request.key) && !reads_key(request.op);
+    const bool is_held_by_other = !is_holder && waits_.is_held(request.key) && !is_plain_read(request);
     if ((continues && !is_holder) || is_held_by_other)
       return {Errc::busy,
               stays_open(request) || request.value.empty() || !continues ? kDraftWasLost : kHoldHasEnded};
     if (is_holder) first.batch = waits_.end_hold(request.key);
+    const bool drops_parts = !continues && first.batch && first.batch->parts > 0;
     if (!continues) first.batch = nullptr;
+    // A first part that arrives again must not pass for the draft that its sender has built up since.
+    if (drops_parts && stays_open(request) && !request.value.empty()) return {Errc::busy, kDraftWasLost};
     // A delayed request of an earlier attempt may have dropped the draft, or added a part to it.
     const bool only_renews = stays_open(request) && request.value.empty() && parts_before(request) == 0;
     if (!only_renews && parts_before(request) != (first.batch ? first.batch->parts : 0))

@@ -170,7 +170,7 @@ bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
 bool KeyWaits::waits_for_hold(const Request& request) const {
   if (members_.blocks(request) && !canary(Canary::held_member_is_free)) return true;
   return is_held(request.key) && !passes_hold(holds_, request) &&
-         (!reads_key(request.op) || asks_for_member(request) || holds_.at(request.key).blocks_reads);
+         (!is_plain_read(request) || asks_for_member(request) || holds_.at(request.key).blocks_reads);
 }
 
 // A conditional write of an earlier coordinator may have been acknowledged, and is in no row yet.

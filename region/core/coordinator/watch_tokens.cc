@@ -5,6 +5,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
+#include "crdt/replica/expiry.h"
 
 namespace atolldb::region {
 
@@ -15,9 +16,9 @@ constexpr size_t kClaimantBytesMax = 32;
 // single members, fields or increments can expire before the time that TTL reports.
 uint64_t first_expiry(crdt::Replica& data, KeyView key, const Dot& next) {
   if (!data.dated()) return crdt::kNever;
-  const crdt::Replica::Life life = data.life(key);
+  const crdt::Life life = crdt::life_of(data, key);
   // The removal is only computed, and never merged.
-  return life.present ? std::min(life.until_ms, data.remove_expired(key, next).next_ms) : crdt::kNever;
+  return life.present ? std::min(life.until_ms, crdt::remove_expired(data, key, next).next_ms) : crdt::kNever;
 }
 
 Bytes watch_token(const Term& term, uint64_t version, uint64_t expires_ms) {

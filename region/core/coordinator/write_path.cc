@@ -6,6 +6,8 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
+#include "crdt/replica/expiry.h"
+#include "crdt/replica/journal.h"
 #include "region/core/coordinator/retries.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/mutate_expiry.h"
@@ -51,7 +53,7 @@ bool sender_has_value(const NodeState& node, const Request& request, const Reply
 }
 
 // Returns the periods in which each other region may have extended a TTL unnoticed.
-std::vector<crdt::Replica::Unheard> unheard_periods(const NodeState& node, const Partition& partition) {
+std::vector<crdt::Unheard> unheard_periods(const NodeState& node, const Partition& partition) {
   std::map<RegionId, Duration> down_for;
   for (const auto& [number, peer] : node.peers.all()) {
     if (peer.local) continue;
@@ -59,7 +61,7 @@ std::vector<crdt::Replica::Unheard> unheard_periods(const NodeState& node, const
     Duration& shortest = down_for.try_emplace(peer.region, down).first->second;
     shortest = std::min(shortest, down);
   }
-  std::vector<crdt::Replica::Unheard> periods;
+  std::vector<crdt::Unheard> periods;
   periods.reserve(down_for.size());
   for (const auto& [region, down] : down_for)
     periods.push_back({partition.remote.covered_of(region).wall_ms(),
@@ -242,7 +244,7 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
     return {Errc::version, node.why_not_agreed("keys can have TTLs")};
   if (Status fits = check_value_share(node, partition.data(), delta); !fits) return fits.error();
   if (const auto* before = partition.backlog.prune_journalled(delta.key)) delta.after.join(*before);
-  term_.work.counted.conflicts_dropped += partition.data().bound_journal(delta);
+  term_.work.counted.conflicts_dropped += crdt::bound_journal(partition.data(), delta);
   Bytes bytes = crdt::encode(delta, node.compatibility.dot_form());
   if (bytes.size() > crdt::kDeltaBytesMax)
     return {Errc::too_large, "the update has " + std::to_string(bytes.size()) +
@@ -280,10 +282,10 @@ uint64_t WritePath::remove_expired(KeyView key, uint64_t covered_ms) {
     return stamp.wall_ms() + kSoonMs;
   const Dot dot = term_.next_dot();
   data.set_time(covered_ms);
-  crdt::Replica::Expired found = data.remove_expired(key, dot);
+  crdt::Expired found = crdt::remove_expired(data, key, dot);
   data.set_time(stamp.wall_ms());
   if (!found.delta)
-    found.delta = data.remove_surplus_lives(key, dot, unheard_periods(term_.node, term_.partition));
+    found.delta = crdt::remove_surplus_lives(data, key, dot, unheard_periods(term_.node, term_.partition));
   if (!found.delta) return found.next_ms;
   const auto bytes = encode(*found.delta);
   if (!bytes) return stamp.wall_ms() + kLaterMs;

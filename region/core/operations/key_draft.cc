@@ -144,8 +144,7 @@ bool KeyDraft::prepare_update(size_t rows_max) { return rows().prepare_update(ro
 std::optional<crdt::Delta> KeyDraft::take_update(const Dot& dot) {
   ensure(layers_.size() == 1 && (!only_write_ || dot == setting_.first_dot), "the draft is complete");
   if (only_write_ || !has_writes()) return std::exchange(only_write_, std::nullopt);
-  std::optional<crdt::Draft::Update> made = rows().update(dot);
-  return made ? std::optional(std::move(made->delta)) : std::nullopt;
+  return rows().update(dot);
 }
 
 }  // namespace atolldb::region

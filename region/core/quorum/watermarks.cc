@@ -27,7 +27,7 @@ bool Watermarks::want(crdt::Hlc at_least, bool entered) {
 // that holds for later coordinators too, because one of any N-W+1 promises names it. The updates that have
 // already entered must be committed first, or a later coordinator might not find them.
 void Watermarks::begin() {
-  ensure(!making_, "one marker is made at a time");
+  ensure(!making_, "one watermark is made at a time");
   if (!partition_.log_stamp(std::max(partition_.stamp(), wanted_)))
     return;  // There is no room, and the next tick tries again.
   making_ = std::make_unique<Making>();
@@ -62,7 +62,7 @@ void Watermarks::forget(NodeNumber replica) {
 }
 
 bool Watermarks::is_raised() const {
-  ensure(making_ != nullptr, "only a marker that is being made has a stamp to raise");
+  ensure(making_ != nullptr, "only a watermark that is being made has a stamp to raise");
   return quorum_.is_in_logs(making_->own, [this](NodeNumber node) { return making_->logged.contains(node); });
 }
 

@@ -388,7 +388,7 @@ void Exchanges::apply_some(PartitionId id) {
 }
 
 void Exchanges::finish(Partition& partition, storage::Batch&& batch) {
-  ensure(applying_.contains(partition.id), "an exchange ends once all its chunks are there");
+  ensure(applying_.contains(partition.id), "a sync ends once all its chunks are there");
   const auto at = pulls_.find(partition.id);
   const Running running = at != pulls_.end() ? at->second : Running{};  // A restart leaves no pull.
   // The batch and the promise share one write to the store: a first write could leave no room for a second.

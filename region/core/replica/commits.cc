@@ -91,7 +91,7 @@ std::shared_ptr<KeyUncommitted> Commits::find_or_add(KeyView key) {
 }
 
 Commits::Place Commits::remove(Place at) {
-  ensure(at != uncommitted_.end(), "only an unsettled update can be removed");
+  ensure(at != uncommitted_.end(), "only an uncommitted update can be removed");
   const Place next = std::next(at);
   All::node_type gone = uncommitted_.extract(at);
   const std::shared_ptr<KeyUncommitted> updates = std::move(gone.mapped().of_key);
@@ -128,7 +128,7 @@ void Commits::mark_committed(const crdt::DotSet& dots, const crdt::DotSet& clock
 }
 
 void Commits::recount(const crdt::DotSet& clock) {
-  ensure(clock.covers(committed_), "only updates that are here can be settled");
+  ensure(clock.covers(committed_), "only updates that are here can be committed");
   bulk_ = crdt::minus(clock, committed_);
   for (const auto& [dot, entry] : uncommitted()) bulk_.erase(dot);
 }

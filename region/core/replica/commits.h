@@ -28,7 +28,7 @@ class KeyUncommitted {
   bool empty() const { return first_ == 0; }
   size_t size() const { return empty() ? 0 : 1 + more_.size() - gone_; }
   uint64_t first() const {
-    ensure(!empty(), "only a key with unsettled updates has a first one");
+    ensure(!empty(), "only a key with uncommitted updates has a first one");
     return first_;
   }
   void add(uint64_t number);

@@ -24,7 +24,7 @@ Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRo
       request_ids(journal.store, id_in, work.load.ids),
       conflicts(journal.store, node.topology.placement, data_),
       staging(journal.store, id_in) {
-  data_.keep_expired_if([&node] { return node.compatibility.allows(Feature::safe_expiry); });
+  data_.read_time().keep_expired_if([&node] { return node.compatibility.allows(Feature::safe_expiry); });
 }
 
 const Members& Partition::members() const {
@@ -153,7 +153,7 @@ void Partition::index_merged(const crdt::Delta& delta, bool fresh, storage::Batc
   const auto region_of = [this](NodeNumber node) { return node_.region_of(node); };
   for (const crdt::RowName& place : places)
     if (place.tag != crdt::RowTag::journal)
-      for (const crdt::Conflict& open : data_.conflicts(delta.key, place))
+      for (const crdt::Conflict& open : crdt::conflicts_at(data_, delta.key, place))
         work_.counted.conflicts.add(open, region_of);
   for (const crdt::Conflict& lost : crdt::written_down(delta)) work_.counted.conflicts.add(lost, region_of);
 }
@@ -244,7 +244,7 @@ size_t Partition::index_conflicts(size_t rows_max) {
   storage::Batch batch;
   const auto count = [this](KeyView key, const crdt::RowName& place) {
     if (coordinator_ == nullptr) return;
-    for (const crdt::Conflict& found : data_.conflicts(key, place))
+    for (const crdt::Conflict& found : crdt::conflicts_at(data_, key, place))
       work_.counted.conflicts.add(found, [this](NodeNumber node) { return node_.region_of(node); });
   };
   const size_t looked_at = conflicts.build(node_.own.start, rows_max, batch, count);

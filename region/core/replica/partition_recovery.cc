@@ -198,8 +198,8 @@ Bytes Partition::encode_state() const {
   state.entered = epochs.entered();
   state.learns_in = learns_in_;
   state.ages = backlog.ages.groups();
-  state.idle_sums = data_.encode_idle_sums();
-  if (!held_.damaged.contains(id)) state.counts = data_.encode_counts();
+  state.idle_sums = data_.digests().encode_idle_sums();
+  if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   state.had = staging.difference().had;
   if (!state.had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
   for (const auto& [dot, p] : conditional.pending())
@@ -226,7 +226,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   State state;
   if (!crdt::decode_typed(reader, elements, state) || !reader.done()) return reader.error("partition state");
   if (auto restored = data_.restore(state.data); !restored) return restored;
-  if (auto restored = data_.restore_idle_sums(state.idle_sums); !restored) return restored;
+  if (auto restored = data_.digests().restore_idle_sums(state.idle_sums); !restored) return restored;
   if (auto restored = data_.restore_counts(state.counts); !restored) return restored;
   commits.restore(std::move(state.committed), std::move(state.applied_by_quorum));
   backlog.note_confirmed(state.confirmed);
@@ -247,7 +247,7 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   learns_in_ = state.learns_in;
   backlog.ages.restore(std::move(state.ages));
   conflicts.restore(start);
-  if (held_.deadlines.reload(id)) data_.note_dated();
+  if (held_.deadlines.reload(id)) data_.read_time().note_dated();
   note_checkpoint(std::nullopt);
   return ok();
 }

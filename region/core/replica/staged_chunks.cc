@@ -24,7 +24,7 @@ void StagedChunks::begin(const crdt::DotSet& clock, crdt::Difference&& differenc
 }
 
 void StagedChunks::add(BytesView chunk_record, bool last, storage::Batch& batch) {
-  ensure(any_, "chunks come after their exchange has begun");
+  ensure(any_, "chunks come after their sync has begun");
   batch.meta.push_back({key(image_.staged++), Bytes(chunk_record)});
   image_.complete = last;
   has_changed = true;

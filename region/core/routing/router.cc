@@ -155,9 +155,14 @@ void Router::start(Job&& job, Way way, NodeNumber served_by) {
 
 // -- on the way to the coordinator
 
-// No request overtakes a parked request, so a connection's commands for a key stay in order.
+// No request overtakes a parked request, so a connection's commands for a key stay in order. The
+// exception is a transaction that a handover waits for, because the parked requests wait for that handover.
 void Router::place_or_park(Job&& job) {
-  if (const auto ahead = parked_.blocked_by(job)) return parked_.add(std::move(job), *ahead);
+  if (const auto ahead = parked_.blocked_by(job)) {
+    const Coordinator* coordinator = coordinators_.peek(job.partition);
+    if (coordinator == nullptr || !coordinator->handing_over() || coordinator->is_paused_for(job.request))
+      return parked_.add(std::move(job), *ahead);
+  }
   const Placed placed = place(job);
   if (placed == Placed::yes) return;
   if (placed == Placed::no_room) ++work_.counted.slowed;

@@ -26,7 +26,8 @@ bool meets_lone_candidate(const Evidence& e, const Calm& calm, const Operation& 
   constexpr Duration kStandsFor = Duration::seconds(5);
   return calm.but_for && std::ranges::any_of(e.facts.updates(), [&](const Update& update) {
            return update.machine == *calm.but_for && update.epoch == region::kLoneEpoch &&
-                  o.invoked <= update.issued + kStandsFor && update.issued <= o.returned;
+                  update.partition == e.partition_of(o.key) && o.invoked <= update.issued + kStandsFor &&
+                  update.issued <= o.returned;
          });
 }
 

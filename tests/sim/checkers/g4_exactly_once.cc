@@ -32,7 +32,8 @@ bool follows_lost_replacement(const Evidence& e, const KeyState& state) {
     return std::ranges::any_of(e.facts.of_key(add->key), [&](uint32_t index) {
       const Update& other = e.facts.updates()[index];
       const bool replaces = other.kind == UpdateKind::set || other.kind == UpdateKind::del;
-      return replaces && index < add->index && add->started == add->dot.counter && e.exposed(other);
+      return replaces && other.region == add->region && index < add->index &&
+             add->started == add->dot.counter && e.exposed(other);
     });
   });
 }
