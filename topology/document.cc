@@ -3,6 +3,8 @@
 #include <toml++/toml.h>
 
 #include <algorithm>
+#include <cerrno>
+#include <cstdio>
 #include <optional>
 #include <tuple>
 
@@ -115,6 +117,18 @@ Result<Value> read_document(std::string_view toml, std::string_view file) {
   } catch (const toml::parse_error& error) {
     return syntax_error(toml, file, error);
   }
+}
+
+std::optional<std::string> read_limited_file(const std::string& path, size_t bytes_max) {
+  std::string text(bytes_max + 1, '\0');
+  std::FILE* const file = std::fopen(path.c_str(), "rb");
+  if (file == nullptr) return std::nullopt;
+  text.resize(std::fread(text.data(), 1, text.size(), file));
+  const bool has_failed = std::ferror(file) != 0;
+  const int reason = errno;
+  std::fclose(file);
+  errno = reason;
+  return has_failed ? std::nullopt : std::optional(std::move(text));
 }
 
 }  // namespace atolldb::topology

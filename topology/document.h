@@ -2,6 +2,7 @@
 // A TOML document as plain values that know their place in the file. toml++ is seen in document.cc only.
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -39,6 +40,10 @@ struct Entry {
 // Reads TOML 1.0. What is none gives Errc::invalid, "FILE:LINE:COLUMN: found ..., expected ...". The result
 // is a table.
 Result<Value> read_document(std::string_view toml, std::string_view file);
+
+// Reads at most one byte more than `bytes_max`, so that the caller can refuse a larger file without reading
+// all of it. If the file cannot be read, this returns nothing and errno says why.
+std::optional<std::string> read_limited_file(const std::string& path, size_t bytes_max);
 
 // "FILE:LINE:COLUMN: found ..., expected ...": the form of every error about a topology file.
 Error error_at(std::string_view file, Place place, std::string_view found, std::string_view expected);

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "topology/wording.h"
+
 namespace atolldb::topology {
 namespace {
 
@@ -13,18 +15,12 @@ std::string shared(const Node& known, const Node& node) {
   return known.name == node.name ? "the name" : "";
 }
 
-std::string names_of(const std::vector<const Node*>& nodes) {
-  std::string out;
-  for (const Node* node : nodes) out += (out.empty() ? "" : ", ") + node->name;
-  return out;
-}
+std::string names_of(const std::vector<const Node*>& nodes) { return joined(nodes, &Node::name); }
 
 }  // namespace
 
 std::string names_of_nodes(const Topology& file, const std::vector<NodeNumber>& nodes) {
-  std::string out;
-  for (const NodeNumber node : nodes) out += (out.empty() ? "" : ", ") + file.find(node)->name;
-  return out;
+  return joined(nodes, [&](NodeNumber node) { return file.find(node)->name; });
 }
 
 std::string why_not_without(const std::string& names) {

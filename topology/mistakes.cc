@@ -6,6 +6,7 @@
 #include <span>
 
 #include "crdt/base/utf8.h"
+#include "topology/wording.h"
 
 namespace atolldb::topology {
 namespace {
@@ -22,12 +23,6 @@ constexpr std::array<std::string_view, 6> kTruths{"yes", "no", "on", "off", "tru
 std::string_view trimmed(std::string_view text) {
   text.remove_prefix(std::min(text.find_first_not_of(kBlanks), text.size()));
   return text.substr(0, text.find_last_not_of(kBlanks) + 1);
-}
-
-std::string in_small_letters(std::string_view text) {
-  std::string out(text);
-  std::ranges::transform(out, out.begin(), [](char c) { return c >= 'A' && c <= 'Z' ? c + 32 : c; });
-  return out;
 }
 
 std::string_view line_of(std::string_view text, uint32_t number) {
@@ -128,7 +123,7 @@ std::optional<Mistake> missing_quotes(std::string_view line, Place stopped) {
   }
   if (value.find_first_of("'[]{},") != std::string_view::npos) return std::nullopt;
   if (value.find_first_not_of("0123456789_+-") == std::string_view::npos) return std::nullopt;
-  if (std::ranges::count(kTruths, in_small_letters(value)) > 0)
+  if (std::ranges::count(kTruths, lowercase(value)) > 0)
     return Mistake{place, std::string(value), "true or false"};
   const std::string bare(value.substr(0, value.find('"')));
   return Mistake{place, std::string(value) + " without quotes", "\"" + bare + "\""};
@@ -148,7 +143,7 @@ std::optional<int64_t> number_with_unit(std::string_view key, std::string_view t
   double number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (units.empty() || error != std::errc() || !(number >= 0)) return std::nullopt;
-  const std::string name = in_small_letters(trimmed(text.substr(static_cast<size_t>(end - text.data()))));
+  const std::string name = lowercase(trimmed(text.substr(static_cast<size_t>(end - text.data()))));
   const auto unit = std::ranges::find(units, std::string_view(name), &Unit::name);
   if (unit == units.end()) return std::nullopt;
   const double size = in_seconds && !name.empty() ? unit->size / 1000 : unit->size;

@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "topology/wording.h"
+
 namespace atolldb::topology {
 namespace {
 
@@ -32,13 +34,6 @@ size_t edit_distance(std::string_view a, std::string_view b) {
     }
   }
   return row[b.size()];
-}
-
-std::string lower(std::string_view text) {
-  std::string out(text);
-  for (char& c : out)
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  return out;
 }
 
 // A part that was written for the whole ("delay" for "delay_ms") counts as one edit.
@@ -94,7 +89,7 @@ std::optional<std::string_view> nearest(std::string_view word, std::span<const s
   std::optional<std::string_view> best;
   size_t best_distance = std::max<size_t>(2, word.size() / 3) + 1;
   for (const std::string_view candidate : candidates) {
-    const size_t distance = distance_to(lower(word), candidate);
+    const size_t distance = distance_to(lowercase(word), candidate);
     if (distance >= best_distance || distance >= candidate.size()) continue;
     best = candidate;
     best_distance = distance;

@@ -6,9 +6,9 @@
 #include <cstdio>
 #include <cstring>
 #include <map>
-#include <memory>
 #include <vector>
 
+#include "topology/document.h"
 #include "topology/format.h"
 #include "topology/names.h"
 #include "topology/section.h"
@@ -357,16 +357,9 @@ Result<Topology> parse(std::string_view toml, std::string_view file_name) {
 }
 
 Result<Topology> load(const std::string& path) {
-  const auto unreadable = [&] {
-    return Error{Errc::io, path + ": cannot read the topology file: " + std::strerror(errno)};
-  };
-  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rb"), std::fclose);
-  if (file == nullptr) return unreadable();
-  // One byte more than parse() takes: a larger file is refused there without being read whole.
-  std::string text(kFileBytesMax + 1, '\0');
-  text.resize(std::fread(text.data(), 1, text.size(), file.get()));
-  if (std::ferror(file.get()) != 0) return unreadable();
-  return parse(text, path);
+  const auto text = read_limited_file(path, kFileBytesMax);
+  if (!text) return {Errc::io, path + ": cannot read the topology file: " + std::strerror(errno)};
+  return parse(*text, path);
 }
 
 }  // namespace atolldb::topology

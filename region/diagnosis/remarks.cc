@@ -7,6 +7,7 @@
 #include <set>
 
 #include "crdt/base/human_bytes.h"
+#include "topology/wording.h"
 
 namespace atolldb::diagnosis {
 namespace {
@@ -23,9 +24,7 @@ std::string find_names(const std::vector<nlohmann::ordered_json>& nodes, const c
     for (const auto& name : node.value(field, nlohmann::ordered_json::array()))
       names.insert(name.get<std::string>());
   }
-  std::string out;
-  for (const std::string& name : names) out += (out.empty() ? "" : ", ") + name;
-  return out;
+  return joined(names);
 }
 
 struct Alone {

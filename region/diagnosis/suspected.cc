@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <map>
 
+#include "topology/wording.h"
+
 namespace atolldb::diagnosis {
 
 namespace {
@@ -11,12 +13,6 @@ namespace {
 constexpr size_t kSuspectersNamed = 4;
 // The nodes of a cluster do not start at the same moment.
 constexpr int64_t kStartsWithinMs = 10'000;
-
-std::string time_suspected(int64_t ms) {
-  const int64_t seconds = ms / 1000;
-  if (seconds < 120) return std::to_string(seconds) + " s";
-  return seconds < 7200 ? std::to_string(seconds / 60) + " min" : std::to_string(seconds / 3600) + " h";
-}
 
 std::string strength_of(const nlohmann::ordered_json& suspicion) {
   const std::string reason = suspicion.value("reason", "");
@@ -33,8 +29,8 @@ std::vector<std::string> find_suspected(const std::vector<nlohmann::ordered_json
     for (const nlohmann::ordered_json& one : node.value("suspicions", nlohmann::ordered_json::array())) {
       const int64_t for_ms = one.value("for_ms", int64_t{0});
       if (one.value("reason", "") == "never_heard" && for_ms < kStartsWithinMs) continue;
-      suspecters[one.value("peer", "")].push_back(node.value("node", "") + " for " + time_suspected(for_ms) +
-                                                  " (" + strength_of(one) + ")");
+      suspecters[one.value("peer", "")].push_back(node.value("node", "") + " for " +
+                                                  rounded_duration(for_ms) + " (" + strength_of(one) + ")");
     }
   std::vector<std::string> lines;
   for (const auto& [peer, all] : suspecters) {

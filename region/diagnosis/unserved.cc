@@ -7,6 +7,7 @@
 
 #include "region/diagnosis/healing.h"
 #include "topology/ring.h"
+#include "topology/wording.h"
 
 namespace atolldb::diagnosis {
 namespace {
@@ -70,11 +71,9 @@ std::string find_unwritable(const topology::Topology& topology, const topology::
     missing.merge(away);
   }
   if (count == 0) return {};
-  std::string names;
-  for (const std::string& name : missing) names += (names.empty() ? "" : ", ") + name;
   return region.name + ": " + std::to_string(count) + " of " + std::to_string(topology.placement.partitions) +
          " partitions take no writes, which need w = " + std::to_string(region.w) + " replicas: start " +
-         names + ", or lower w (`atoll topology apply` with --dead)";
+         joined(missing) + ", or lower w (`atoll topology apply` with --dead)";
 }
 
 }  // namespace

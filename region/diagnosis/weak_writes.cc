@@ -3,6 +3,7 @@
 #include <cstdint>
 
 #include "crdt/base/human_bytes.h"
+#include "topology/wording.h"
 
 namespace atolldb::diagnosis {
 namespace {
@@ -11,8 +12,7 @@ namespace {
 constexpr uint64_t kWeakWriteWaitsMs = 1'000;
 
 std::string counted_with_age(uint64_t count, const char* noun, uint64_t oldest_ms) {
-  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s") + " (the oldest for " +
-         std::to_string(oldest_ms / 1000) + " s)";
+  return counted(count, noun) + " (the oldest for " + std::to_string(oldest_ms / 1000) + " s)";
 }
 
 }  // namespace

@@ -9,6 +9,7 @@
 #include "region/http/protocol/exchange.h"
 #include "region/http/protocol/names.h"
 #include "region/request/request_own_keys.h"
+#include "topology/wording.h"
 
 namespace atolldb::http {
 namespace {
@@ -80,8 +81,6 @@ Status check_parameters(const Path::Method& method, const Target& target) {
       if (several || target.query.count(name) == 1) continue;
       return {Errc::invalid, "found " + name + " twice, expected each parameter once"};
     }
-    std::string names;
-    for (const auto& one : known) names += (names.empty() ? "" : ", ") + one;
     return {Errc::invalid,
             "found the parameter \"" + name.substr(0, 80) + "\", expected " + "one of " + names};
   }

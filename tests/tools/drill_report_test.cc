@@ -53,24 +53,5 @@ TEST_CASE("drill report: as JSON, the figures of the table", "[tools]") {
   CHECK(parsed["nodes"][1]["elements"] == 7);
 }
 
-TEST_CASE("latency: values over seven magnitudes, percentiles within 1/32", "[tools]") {
-  for (const int64_t micros : {1, 31, 32, 63, 64, 1000, 123'456, 60'000'000}) {
-    Latency latency;
-    latency.record(Duration::micros(micros));
-    const double found = static_cast<double>(latency.percentile(50).ns) / 1000;
-    CHECK(found >= static_cast<double>(micros));
-    CHECK(found <= static_cast<double>(micros) * 33 / 32);
-  }
-  Latency many;
-  for (int64_t i = 1; i <= 1000; ++i) many.record(Duration::micros(i));
-  CHECK(many.percentile(50).ns / 1000 == Approx(500).epsilon(0.04));
-  CHECK(many.percentile(99).ns / 1000 == Approx(990).epsilon(0.04));
-  Latency merged;
-  merged.merge(many);
-  merged.merge(many);
-  CHECK(merged.count() == 2000);
-  CHECK(Latency{}.percentile(99).ns == 0);
-}
-
 }  // namespace
 }  // namespace atolldb::tools

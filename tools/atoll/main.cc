@@ -21,6 +21,7 @@
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "topology/names.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 
@@ -77,11 +78,9 @@ std::string unknown_subcommand(const CLI::App& app, const std::vector<std::strin
       path += " " + word;
       continue;
     }
-    std::string expected;
-    for (const std::string& name : names) expected += (expected.empty() ? "" : ", ") + name;
     const std::vector<std::string_view> candidates(names.begin(), names.end());
     const auto meant = topology::nearest(word, candidates);
-    return path + ": found \"" + word + "\", expected one of " + expected +
+    return path + ": found \"" + word + "\", expected one of " + joined(names) +
            (meant ? "; did you mean \"" + std::string(*meant) + "\"?" : "");
   }
   return "";

@@ -34,12 +34,6 @@ void send_parts(void* socket, const std::array<std::string, 6>& parts) {
     });
 }
 
-void signal_fd(int fd) {
-  const uint64_t one = 1;
-  // An eventfd refuses only when its counter is full, and then it is readable already.
-  [[maybe_unused]] const auto written = write(fd, &one, sizeof one);
-}
-
 }  // namespace
 
 ZapHandler::ZapHandler(ZmqSocket socket, int stop_fd, int event_fd)
@@ -88,7 +82,7 @@ void ZapHandler::set_departed(const std::vector<std::pair<NodeNumber, std::strin
 }
 
 ZapHandler::~ZapHandler() {
-  signal_fd(stop_fd_);
+  eventfd_write(stop_fd_, 1);
   if (thread_.joinable()) thread_.join();
   close(stop_fd_);
   close(event_fd_);
@@ -168,7 +162,7 @@ void ZapHandler::note(Refusal refusal) {
     const std::lock_guard lock(mutex_);
     if (refusals_.size() < kRefusalsKeptMax) refusals_.push_back(std::move(refusal));
   }
-  signal_fd(event_fd_);
+  eventfd_write(event_fd_, 1);
 }
 
 std::vector<ZapHandler::Refusal> ZapHandler::take_refusals() {

@@ -4,15 +4,10 @@
 
 #include "region/http/protocol/exchange.h"
 #include "region/request/request_revision.h"
+#include "topology/wording.h"
 
 namespace atolldb::http {
 namespace {
-
-std::string duration_text(uint64_t ms) {
-  const uint64_t seconds = ms / 1000;
-  if (seconds < 120) return std::to_string(seconds) + " s";
-  return seconds < 7200 ? std::to_string(seconds / 60) + " min" : std::to_string(seconds / 3600) + " h";
-}
 
 Result<Gathered> gathered_of(const region::Response& response) {
   auto revision = region::decode_revision(response.value);
@@ -50,11 +45,12 @@ std::string Gathered::why_missing(const Node& node) const {
       break;
     case State::awaited:
       return node.ms < 1000 ? "up, has not reported yet"
-                            : "up, but has not answered " + observer + " for " + duration_text(node.ms);
+                            : "up, but has not answered " + observer + " for " +
+                                  rounded_duration(static_cast<int64_t>(node.ms));
     case State::too_old:
       return "up, too old to report";
     case State::silent:
-      return "not heard by " + observer + " for " + duration_text(node.ms);
+      return "not heard by " + observer + " for " + rounded_duration(static_cast<int64_t>(node.ms));
     case State::never_heard:
       return "not heard since " + observer + " started";
     case State::deaf:

@@ -3,23 +3,17 @@
 #include <algorithm>
 
 #include "region/http/protocol/exchange.h"
+#include "topology/wording.h"
 
 namespace atolldb::http {
 namespace {
-
-std::string lower(BytesView text) {
-  std::string out(text);
-  std::transform(out.begin(), out.end(), out.begin(),
-                 [](char c) { return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c; });
-  return out;
-}
 
 // "name:8001", "[::1]:8001": without the port.
 std::string name_of_host(BytesView host) {
   const size_t port = host.rfind(':');
   if (port != BytesView::npos && host.find(']', port) == BytesView::npos) host = host.substr(0, port);
   if (host.ends_with('.')) host.remove_suffix(1);
-  return lower(host);
+  return lowercase(host);
 }
 
 // Addresses, and names that no domain of the Internet has: nobody can point them at this node from outside.
@@ -33,7 +27,7 @@ bool is_private(BytesView name) {
 
 bool contains(const std::vector<std::string>& names, BytesView found) {
   return std::any_of(names.begin(), names.end(),
-                     [&](const std::string& name) { return lower(name) == found; });
+                     [&](const std::string& name) { return lowercase(name) == found; });
 }
 
 bool writes(const Call& call) {
@@ -62,7 +56,7 @@ std::optional<Answer> Sites::refuse(const Call& call) const {
         421, "wrong_host",
         "found the Host \"" + name +
             "\", which is not a name of this node; add it to hosts under [http] in the node's settings");
-  if (writes(call) && is_foreign(call) && !contains(origins, lower(call.origin.value_or(""))))
+  if (writes(call) && is_foreign(call) && !contains(origins, lowercase(call.origin.value_or(""))))
     return failure(403, "wrong_origin",
                    "found a page of " + call.origin.value_or("another site") +
                        ", which may not write here; origins in [http] of the node's settings can allow it");
@@ -70,7 +64,7 @@ std::optional<Answer> Sites::refuse(const Call& call) const {
 }
 
 void Sites::share(const Call& call, Answer& answer) const {
-  if (!call.origin || !contains(origins, lower(*call.origin))) return;
+  if (!call.origin || !contains(origins, lowercase(*call.origin))) return;
   const auto add = [&](const char* name, const std::string& value) {
     answer.headers.emplace_back(name, value);
   };

@@ -4,10 +4,9 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
-#include <memory>
 
 #include "storage/files/error_reason.h"
+#include "topology/document.h"
 #include "topology/section.h"
 
 namespace atolldb::region {
@@ -130,18 +129,12 @@ Result<Settings> parse_settings(std::string_view toml, std::string_view file_nam
 }
 
 Result<Settings> read_settings(const std::string& path) {
-  const auto unreadable = [&] {
-    return Error{Errc::io, path + ": the node's settings cannot be read: " + storage::reason_of(errno)};
-  };
-  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rb"), std::fclose);
-  if (file == nullptr) return unreadable();
-  std::string text(kFileBytesMax + 1, '\0');
-  text.resize(std::fread(text.data(), 1, text.size(), file.get()));
-  if (std::ferror(file.get()) != 0) return unreadable();
-  if (text.size() > kFileBytesMax)
+  const auto text = topology::read_limited_file(path, kFileBytesMax);
+  if (!text) return {Errc::io, path + ": the node's settings cannot be read: " + storage::reason_of(errno)};
+  if (text->size() > kFileBytesMax)
     return topology::error_at(path, {}, "more than " + std::to_string(kFileBytesMax) + " bytes",
                               "a file of settings");
-  return parse_settings(text, path);
+  return parse_settings(*text, path);
 }
 
 ListenAddresses listen_addresses(const std::vector<std::string>& set, const topology::Address& usual) {

@@ -19,6 +19,7 @@
 #include "crdt/base/ensure.h"
 #include "region/io/log/log_line.h"
 #include "region/io/os/clock.h"
+#include "region/io/os/event_fd.h"
 
 namespace atolldb::region {
 namespace {
@@ -28,20 +29,10 @@ constexpr Duration kHandshakeMax = Duration::seconds(10);
 constexpr int kExpireEveryMs = 500;
 constexpr int kNice = 10;  // whoever has a connection comes first
 
-void ring(int fd) {
-  const uint64_t one = 1;
-  while (::write(fd, &one, sizeof one) < 0 && errno == EINTR) continue;
-}
-
 std::string why_handshake_failed() {
   if (ERR_GET_REASON(ERR_peek_last_error()) != SSL_R_UNSUPPORTED_PROTOCOL) return tls_problem();
   return "the client offers only older versions of TLS than this node accepts; TLS 1.2 is accepted with "
          "min_version = \"1.2\" under [tls] in the node's settings";
-}
-
-void hush(int fd) {
-  uint64_t count = 0;
-  while (::read(fd, &count, sizeof count) < 0 && errno == EINTR) continue;
 }
 
 }  // namespace
@@ -62,7 +53,7 @@ Handshakes::~Handshakes() {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
   }
-  ring(wake_fd_);
+  signal_fd(wake_fd_);
   thread_.join();
   for (const Arrived& one : arrived_) ::close(one.fd);
   for (const Agreed& one : agreed_) ::close(one.fd);
@@ -77,13 +68,13 @@ void Handshakes::begin(int fd, std::string from, BytesView first) {
     ++count_;
     arrived_.push_back({fd, std::move(from), Bytes(first)});
   }
-  ring(wake_fd_);
+  signal_fd(wake_fd_);
 }
 
 bool Handshakes::end_oldest() {
   if (to_end_ >= std::min(count(), kToEndMax)) return false;
   ++to_end_;
-  ring(wake_fd_);
+  signal_fd(wake_fd_);
   return true;
 }
 
@@ -93,7 +84,7 @@ void Handshakes::ask_for_certificates(bool ask) {
 }
 
 std::vector<Handshakes::Agreed> Handshakes::take() {
-  hush(agreed_fd_);
+  drain_fd(agreed_fd_);
   const std::lock_guard lock(mutex_);
   count_ -= agreed_.size();
   return std::exchange(agreed_, {});
@@ -119,7 +110,7 @@ void Handshakes::run() {
 }
 
 void Handshakes::take_arrived() {
-  hush(wake_fd_);
+  drain_fd(wake_fd_);
   std::deque<Arrived> arrived;
   bool asks = false;
   {
@@ -166,7 +157,7 @@ void Handshakes::go_on(One& one, BytesView arrived) {
     const std::lock_guard lock(mutex_);
     agreed_.push_back(std::move(done));
   }
-  ring(agreed_fd_);
+  signal_fd(agreed_fd_);
 }
 
 // A handshake's answers have some kilobytes, which a new connection takes at once.

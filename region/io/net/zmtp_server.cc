@@ -14,6 +14,7 @@
 #include "region/io/log/log_line.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
+#include "region/io/os/event_fd.h"
 #include "region/request/request_codec.h"
 #include "wan/io/socket_options.h"
 
@@ -32,12 +33,6 @@ constexpr size_t kZmtpFrameCharge = 4u << 10, kZmtpConnectionBytesMax = 64 * kZm
 // quarter of the budget on top.
 constexpr size_t kZmtpSmallBytes = 16u << 10, kZmtpMediumBytes = 2u << 20;
 constexpr int64_t kZmtpBytesPerSecondLeast = 64 << 10;  // of a frame that holds room for which others wait
-
-void ring_bell(int fd) { eventfd_write(fd, 1); }
-void silence_bell(int fd) {
-  eventfd_t count = 0;
-  eventfd_read(fd, &count);
-}
 
 // "[::1]:7000" becomes "::1".
 std::string without_port(const std::string& address) {
@@ -114,9 +109,9 @@ std::optional<ZmtpServer::Message> ZmtpServer::take() {
     if (inbox_.empty()) return std::nullopt;
     message = std::move(inbox_.front().message);
     inbox_.pop_front();
-    if (inbox_.empty()) silence_bell(arrived_fd_);
+    if (inbox_.empty()) drain_fd(arrived_fd_);
   }
-  if (some_paused_.exchange(false)) ring_bell(wake_fd_);
+  if (some_paused_.exchange(false)) signal_fd(wake_fd_);
   return message;
 }
 
@@ -128,7 +123,7 @@ bool ZmtpServer::send(const Peer& to, Bytes&& message, const std::shared_ptr<wan
   return true;
 }
 
-void ZmtpServer::flush() const { ring_bell(wake_fd_); }
+void ZmtpServer::flush() const { signal_fd(wake_fd_); }
 
 // -- the thread
 
@@ -293,14 +288,14 @@ void ZmtpServer::resume() {
 void ZmtpServer::hand_over() {
   if (arrived_.empty()) return;
   const std::lock_guard lock(mutex_);
-  if (inbox_.empty()) ring_bell(arrived_fd_);
+  if (inbox_.empty()) signal_fd(arrived_fd_);
   for (Incoming& one : arrived_) inbox_.push_back(std::move(one));
   arrived_.clear();
   if (!paused_.empty()) some_paused_ = true;
 }
 
 void ZmtpServer::take_outgoing() {
-  silence_bell(wake_fd_);
+  drain_fd(wake_fd_);
   std::vector<Outgoing> outgoing;
   {
     const std::lock_guard lock(mutex_);

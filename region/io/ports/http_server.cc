@@ -17,6 +17,7 @@
 #include "region/http/protocol/exchange.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
+#include "region/io/os/event_fd.h"
 #include "region/io/ports/http_connection.h"
 #include "region/io/security/access_rules.h"
 
@@ -28,16 +29,6 @@ constexpr size_t kSmallNodeAnswer = 256u << 10;  // Monitoring must work while s
 constexpr Duration kLateBy = Duration::seconds(1);
 constexpr Duration kGrace =
     Duration::seconds(1);  // the node answers at the deadline; this is for what is late
-
-void signal_fd(int fd) {
-  const uint64_t one = 1;
-  while (::write(fd, &one, sizeof one) < 0 && errno == EINTR) continue;
-}
-
-void drain_fd(int fd) {
-  uint64_t count = 0;
-  while (::read(fd, &count, sizeof count) < 0 && errno == EINTR) continue;
-}
 
 Response failed(Outcome outcome, Errc code, const char* message) {
   Response response;

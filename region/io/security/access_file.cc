@@ -4,11 +4,11 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <ctime>
 
 #include "region/io/log/log_line.h"
 #include "storage/files/posix_files.h"
+#include "topology/document.h"
 
 namespace atolldb::region {
 
@@ -46,17 +46,14 @@ Status AccessFile::read() {
   struct stat info {};
   if (::stat(path_.c_str(), &info) == 0 && S_ISFIFO(info.st_mode) && latest() != nullptr)
     return {Errc::invalid, path_ + ": found a pipe, which may block for ever, expected a users file"};
-  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path_.c_str(), "rb"), std::fclose);
-  std::string text(kAccessBytesMax + 1, '\0');
-  if (file != nullptr) text.resize(std::fread(text.data(), 1, text.size(), file.get()));
-  if (file == nullptr || std::ferror(file.get()) != 0)
-    return {Errc::io, path_ + ": the users file cannot be read: " + storage::reason_of(errno)};
-  if (text.size() > kAccessBytesMax)
+  const auto text = topology::read_limited_file(path_, kAccessBytesMax);
+  if (!text) return {Errc::io, path_ + ": the users file cannot be read: " + storage::reason_of(errno)};
+  if (text->size() > kAccessBytesMax)
     return {Errc::invalid,
             path_ + ": found more than " + std::to_string(kAccessBytesMax) + " bytes, expected a users file"};
-  auto rules = parse_access(text, path_);
+  auto rules = parse_access(*text, path_);
   if (!rules) return rules.error();
-  const std::string digest = access_digest(text);
+  const std::string digest = access_digest(*text);
   if ((info.st_mode & (S_IWGRP | S_IWOTH)) != 0)
     log_.write(LogLevel::warn, "others can change the file of users node=" + node_ +
                                    log_field("file", path_) + " remedy=\"chmod 600\"");

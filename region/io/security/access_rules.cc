@@ -8,9 +8,11 @@
 #include <map>
 #include <optional>
 #include <set>
+#include <span>
 
 #include "topology/names.h"
 #include "topology/section.h"
+#include "topology/wording.h"
 
 namespace atolldb::region {
 namespace {
@@ -173,13 +175,7 @@ std::string sha256_of(BytesView text) {
   unsigned int size = 0;
   ensure(EVP_Digest(text.data(), text.size(), hash.data(), &size, EVP_sha256(), nullptr) == 1,
          "OpenSSL has SHA-256");
-  constexpr const char* kDigits = "0123456789abcdef";
-  std::string out;
-  for (unsigned int i = 0; i < size; ++i) {
-    out.push_back(kDigits[hash[i] >> 4]);
-    out.push_back(kDigits[hash[i] & 15]);
-  }
-  return out;
+  return hex_digits_of(std::span(hash.data(), size));
 }
 
 std::string password_secret(BytesView password) { return std::string(kPassword) + sha256_of(password); }

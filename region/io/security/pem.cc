@@ -7,12 +7,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <cstdio>
 #include <ctime>
 #include <system_error>
 
 #include "crdt/base/edited_line.h"
 #include "crdt/base/ensure.h"
+#include "topology/document.h"
 
 namespace atolldb::region {
 namespace {
@@ -74,14 +74,12 @@ Result<PemFile> read_pem(const std::string& path, const char* what) {
   struct stat info {};
   if (::stat(path.c_str(), &info) == 0 && !S_ISREG(info.st_mode))  // Reading a pipe could block for ever.
     return {Errc::invalid, path + ": found no regular file, expected the " + what};
-  const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rb"), std::fclose);
-  Bytes text(kPemBytesMax + 1, '\0');
-  if (file != nullptr) text.resize(std::fread(text.data(), 1, text.size(), file.get()));
-  if (file == nullptr || std::ferror(file.get()) != 0)
+  auto text = topology::read_limited_file(path, kPemBytesMax);
+  if (!text)
     return {Errc::io, path + ": the " + what + " cannot be read: " + std::generic_category().message(errno)};
-  if (text.size() > kPemBytesMax)
+  if (text->size() > kPemBytesMax)
     return {Errc::invalid, path + ": found more than 1 MiB, expected the " + what};
-  return PemFile{path, std::move(text)};
+  return PemFile{path, std::move(*text)};
 }
 
 Result<CertificateChain> parse_chain(const PemFile& file) {

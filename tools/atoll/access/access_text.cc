@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "crdt/base/edited_line.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -211,11 +212,7 @@ void set_values(User& user, std::string_view key, const std::vector<std::string>
   if (is_of_channels(key)) user.channels = std::move(channels);
 }
 
-std::string list_of(const std::vector<std::string>& values) {
-  std::string out;
-  for (const std::string& value : values) out += (out.empty() ? "" : ", ") + toml_text(value);
-  return "[" + out + "]";
-}
+std::string list_of(const std::vector<std::string>& values) { return "[" + joined(values, toml_text) + "]"; }
 
 // "FILE:LINE:COLUMN: found ...", of a text that nobody has in a file.
 std::string without_place(const std::string& message) {

@@ -8,6 +8,7 @@
 #include "crdt/base/edited_line.h"
 #include "crdt/base/printable.h"
 #include "region/io/security/access_rules.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -35,13 +36,6 @@ struct Rules {
   std::string_view narrow;
   std::string withheld;  // the rules that forbid commands which Atoll cannot forbid by themselves
 };
-
-std::string in_small_letters(std::string_view text) {
-  std::string out(text);
-  for (char& c : out)
-    if (c >= 'A' && c <= 'Z') c = static_cast<char>(c - 'A' + 'a');
-  return out;
-}
 
 // Rules that change nothing here: there are no selectors, and RESTORE always checks what it gets.
 bool has_no_effect(std::string_view rule) {
@@ -71,7 +65,7 @@ std::string take_pattern(Rules& rules, std::string_view rule) {
   Pattern pattern{{}, true, true};
   if (rule.starts_with('%')) {
     const size_t tilde = std::min(rule.find('~'), rule.size());
-    const std::string rights = in_small_letters(rule.substr(1, tilde - 1));
+    const std::string rights = lowercase(rule.substr(1, tilde - 1));
     pattern.read = rights.find('r') != std::string::npos;
     pattern.write = rights.find('w') != std::string::npos;
     if (tilde == rule.size() || rights.empty() || rights.find_first_not_of("rw") != std::string::npos)
@@ -155,7 +149,7 @@ std::string take_rule(Rules& rules, std::string_view word) {
   if (word.starts_with('~') || word.starts_with('%')) return take_pattern(rules, word);
   if (word.starts_with('>') || word.starts_with('#')) return take_secret(rules, word);
   if (word.starts_with('&')) return take_channels(rules, word);
-  const std::string rule = in_small_letters(word);
+  const std::string rule = lowercase(word);
   if (has_no_effect(rule)) return "";
   if (rule == "on" || rule == "off")
     rules.on = rule == "on";

@@ -12,6 +12,7 @@
 #include "region/request/request_backup.h"
 #include "tools/atoll/backup/cluster.h"
 #include "tools/atoll/backup/format/line.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools::backup {
 
@@ -46,10 +47,5 @@ Status run_list(const Arguments& arguments);
 Status run_verify(const Arguments& arguments);
 Status run_restore(const Arguments& arguments);
 Status run_export(const Arguments& arguments);
-
-// Returns "1 key" or "2 keys".
-inline std::string counted(uint64_t count, const std::string& noun) {
-  return std::to_string(count) + " " + noun + (count == 1 ? "" : "s");
-}
 
 }  // namespace atolldb::tools::backup

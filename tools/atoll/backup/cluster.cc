@@ -10,6 +10,7 @@
 #include "tools/atoll/backup/calls.h"
 #include "tools/atoll/base/times.h"
 #include "topology/places.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -80,9 +81,7 @@ Status Cluster::check_versions() const {
     if (Status ran = calls.run_until_at_most(kVersionProbesMax); !ran) return ran;
   }
   if (Status ran = calls.run_until_at_most(0); !ran || names.empty()) return ran;
-  std::string list;
-  for (const std::string& name : names) list += (list.empty() ? "" : ", ") + name;
-  return too_old(list);
+  return too_old(joined(names));
 }
 
 std::string Cluster::name_of(NodeNumber number) const {

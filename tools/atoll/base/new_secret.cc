@@ -11,6 +11,8 @@
 #include <filesystem>
 #include <system_error>
 
+#include "topology/wording.h"
+
 namespace atolldb::tools {
 
 Result<KeyPair> make_key_pair() {
@@ -32,15 +34,10 @@ Result<std::string> make_password() {
 }
 
 Result<std::string> random_hex(size_t bytes) {
-  constexpr std::string_view kDigits = "0123456789abcdef";
-  std::string random(bytes, '\0'), out;
+  std::string random(bytes, '\0');
   if (::getrandom(random.data(), bytes, 0) != static_cast<ssize_t>(bytes))
     return {Errc::io, std::string("cannot get random bytes: ") + std::strerror(errno)};
-  for (const char byte : random) {
-    out += kDigits[static_cast<uint8_t>(byte) >> 4];
-    out += kDigits[static_cast<uint8_t>(byte) & 15];
-  }
-  return out;
+  return hex_digits_of(random);
 }
 
 Status write_secret(const std::string& path, const std::string& text) {

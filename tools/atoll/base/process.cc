@@ -22,6 +22,7 @@ extern "C" {
 #include <sstream>
 
 #include "crdt/base/retry.h"
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/descriptor.h"
 
 namespace atolldb::tools {
@@ -61,12 +62,6 @@ Descriptor open_process(const ProcessId& process) {
 bool ended_within(int pidfd, int timeout_ms) {
   pollfd waiting{pidfd, POLLIN, 0};
   return retry([&] { return ::poll(&waiting, 1, timeout_ms); }) == 1;
-}
-
-int64_t monotonic_ms() {
-  timespec now{};
-  clock_gettime(CLOCK_MONOTONIC, &now);
-  return int64_t{now.tv_sec} * 1000 + now.tv_nsec / 1'000'000;
 }
 
 // What the new process tells its starter before it becomes the daemon: its pid, then an errno if it failed.
@@ -175,9 +170,9 @@ Result<bool> send_signal(const ProcessId& process, int signal) {
 bool wait_until_gone(const ProcessId& process, Duration limit) {
   const Descriptor fd = open_process(process);
   if (!fd.valid()) return true;
-  const int64_t deadline = monotonic_ms() + limit.as_millis();
+  const Instant deadline = monotonic_now() + limit;
   for (;;) {
-    const int64_t left = deadline - monotonic_ms();
+    const int64_t left = (deadline - monotonic_now()).as_millis();
     if (ended_within(fd.get(), static_cast<int>(left > 0 ? left : 0))) return true;
     if (left <= 0) return false;
   }

@@ -5,6 +5,7 @@
 #include <cmath>
 
 #include "crdt/base/ensure.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -30,11 +31,7 @@ constexpr Known kKnown[] = {{"get", Op::get},
                             {"scard", Op::scard},
                             {"ping", Op::ping}};
 
-std::string known_names() {
-  std::string names;
-  for (const Known& known : kKnown) names += (names.empty() ? "" : ", ") + std::string(known.name);
-  return names;
-}
+std::string known_names() { return joined(kKnown, &Known::name); }
 
 Result<MixPart> parse_part(const std::string& word) {
   const size_t equals = word.find('=');

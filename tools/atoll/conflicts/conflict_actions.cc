@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <CLI/CLI.hpp>
-#include <chrono>
 #include <iostream>
 #include <map>
 #include <memory>
@@ -16,6 +15,7 @@
 #include "crdt/base/base64.h"
 #include "crdt/base/utf8.h"
 #include "region/request/request_resolve.h"
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
@@ -223,9 +223,7 @@ std::string names_of(const std::set<uint8_t>& databases) {
 // Removes the records of all lost values that are chosen by prefix and age.
 int drop_many(const Globals& globals, Asked& cluster, const Chosen& args) {
   const std::string name = "conflicts drop";
-  const auto now = static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
-                                             std::chrono::system_clock::now().time_since_epoch())
-                                             .count());
+  const uint64_t now = wall_now_ms();
   std::map<Key, std::vector<Bytes>> chosen;  // ids, by key
   std::set<uint8_t> databases;
   size_t all = 0;

@@ -5,6 +5,7 @@
 #include "crdt/base/base64.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/times.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 
@@ -39,8 +40,7 @@ nlohmann::ordered_json conflict_json(const Revision& cluster, const ConflictEntr
 }
 
 std::string names_text(const std::set<std::string>& names) {
-  std::string out;
-  for (const std::string& name : names) out += (out.empty() ? "" : " ") + name;
+  const std::string out = joined(names, {}, " ");
   return out.empty() ? "-" : out;
 }
 

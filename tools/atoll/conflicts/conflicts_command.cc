@@ -16,6 +16,7 @@
 #include <thread>
 #include <vector>
 
+#include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
@@ -26,6 +27,7 @@
 #include "tools/atoll/conflicts/conflict_walk.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -51,17 +53,12 @@ struct Filter {
   size_t limit = 0;       // 0: not given
 };
 
-uint64_t now_ms() {
-  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(
-                                   std::chrono::system_clock::now().time_since_epoch())
-                                   .count());
-}
-
 bool is_wanted(const Revision& names, const Filter& args, const ConflictEntry& entry) {
   if (args.open != args.lost && args.lost != entry.lost) return false;
   if (args.database.value_or(entry.key.database()) != entry.key.database()) return false;
   if (!entry.key.starts_with(args.prefix)) return false;
-  const bool old = entry.wall_ms > 0 && entry.wall_ms + args.since_ms < now_ms();  // most types have no time
+  const bool old =
+      entry.wall_ms > 0 && entry.wall_ms + args.since_ms < wall_now_ms();  // most types have no time
   if (args.since_ms > 0 && old) return false;
   if (args.between.empty()) return true;
   const std::set<std::string> regions = regions_of(names, entry);
@@ -191,8 +188,7 @@ class Totals {
 // "" or what is wrong.
 std::string check_regions(const Revision& names, const Filter& args) {
   const std::vector<topology::Region>& regions = names.file.regions;  // including those that have left
-  std::string known;
-  for (const topology::Region& region : regions) known += (known.empty() ? "" : ", ") + region.name;
+  const std::string known = joined(regions, &topology::Region::name);
   for (const std::string& name : args.between)
     if (std::ranges::count(regions, name, &topology::Region::name) == 0)
       return "--between: found \"" + name + "\", expected two of " + known;

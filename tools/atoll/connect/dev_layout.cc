@@ -4,6 +4,8 @@
 #include <charconv>
 #include <set>
 
+#include "topology/wording.h"
+
 namespace atolldb::tools {
 namespace {
 
@@ -96,11 +98,9 @@ std::vector<std::string> split_names(std::string_view text) {
 }
 
 std::string describe(const DevSpec& spec) {
-  std::string text;
-  for (const std::string& name : spec.regions) text += (text.empty() ? "" : ",") + name;
-  return text + " with " + std::to_string(spec.nodes) + (spec.nodes == 1 ? " node" : " nodes") +
-         " each from port " + std::to_string(spec.base_port) + ", " + std::to_string(spec.wan_delay_ms) +
-         " ms apart";
+  return joined(spec.regions, {}, ",") + " with " + std::to_string(spec.nodes) +
+         (spec.nodes == 1 ? " node" : " nodes") + " each from port " + std::to_string(spec.base_port) + ", " +
+         std::to_string(spec.wan_delay_ms) + " ms apart";
 }
 
 std::string node_name(std::string_view region, uint32_t node) {

@@ -18,8 +18,8 @@ void print_row(FILE* out, const std::string& phase, double seconds, const std::s
                const RegionFigures& figures) {
   std::fprintf(out, "%-18s %7.1f  %-8s %9llu %9.0f %10.2f %10.2f %7llu\n", phase.c_str(), seconds,
                region.c_str(), static_cast<unsigned long long>(figures.done),
-               per_second(figures.done, seconds), millis(figures.latency.percentile(50)),
-               millis(figures.latency.percentile(99)), static_cast<unsigned long long>(figures.errors));
+               per_second(figures.done, seconds), millis(figures.latency.quantile(0.50)),
+               millis(figures.latency.quantile(0.99)), static_cast<unsigned long long>(figures.errors));
 }
 
 void print_phases(FILE* out, const DrillReport& report) {
@@ -49,8 +49,8 @@ json phase_json(const DrillReport& report, const PhaseFigures& phase) {
     regions.push_back({{"region", report.regions[i]},
                        {"writes", figures.done},
                        {"writes_per_second", per_second(figures.done, phase.seconds)},
-                       {"p50_ms", millis(figures.latency.percentile(50))},
-                       {"p99_ms", millis(figures.latency.percentile(99))},
+                       {"p50_ms", millis(figures.latency.quantile(0.50))},
+                       {"p99_ms", millis(figures.latency.quantile(0.99))},
                        {"errors", figures.errors}});
   }
   return {{"phase", phase.name}, {"seconds", phase.seconds}, {"regions", regions}};

@@ -6,14 +6,14 @@
 #include <string>
 #include <vector>
 
-#include "tools/atoll/drill/latency.h"
+#include "client/histogram.h"
 
 namespace atolldb::tools {
 
 struct RegionFigures {
   uint64_t done = 0;
-  uint64_t errors = 0;  // writes that ended rejected or unknown
-  Latency latency;      // of those done, from the first attempt to the answer
+  uint64_t errors = 0;        // writes that ended rejected or unknown
+  client::Histogram latency;  // of those done, from the first attempt to the answer
 };
 
 struct PhaseFigures {

@@ -226,7 +226,7 @@ void print_table(FILE* out, const MembersReport& report) {
     std::fprintf(out, "%-20s %5u %2u %-8s %8.1f %9llu %9.2f %9.2f %7llu %9llu %9llu\n", phase.name.c_str(),
                  phase.nodes, phase.n, phase.killed.empty() ? "-" : phase.killed.c_str(), phase.seconds,
                  static_cast<unsigned long long>(phase.figures.done),
-                 ms_of(phase.figures.latency.percentile(50)), ms_of(phase.figures.latency.percentile(99)),
+                 ms_of(phase.figures.latency.quantile(0.50)), ms_of(phase.figures.latency.quantile(0.99)),
                  static_cast<unsigned long long>(phase.figures.errors),
                  static_cast<unsigned long long>(phase.bytes_moved >> 20),
                  static_cast<unsigned long long>(phase.bytes_least >> 20));
@@ -251,8 +251,8 @@ std::string to_json(const MembersReport& report) {
                       {"seconds", phase.seconds},
                       {"writes", phase.figures.done},
                       {"errors", phase.figures.errors},
-                      {"p50_ms", ms_of(phase.figures.latency.percentile(50))},
-                      {"p99_ms", ms_of(phase.figures.latency.percentile(99))},
+                      {"p50_ms", ms_of(phase.figures.latency.quantile(0.50))},
+                      {"p99_ms", ms_of(phase.figures.latency.quantile(0.99))},
                       {"bytes_moved", phase.bytes_moved},
                       {"bytes_least", phase.bytes_least}});
   return json{

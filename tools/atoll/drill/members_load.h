@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "client/client.h"
+#include "client/histogram.h"
 #include "crdt/base/result.h"
 #include "tools/atoll/base/progress.h"
-#include "tools/atoll/drill/latency.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {
@@ -22,7 +22,7 @@ namespace atolldb::tools {
 struct MembersFigures {
   uint64_t done = 0;
   uint64_t errors = 0;  // rejected, or unknown
-  Latency latency;
+  client::Histogram latency;
   std::string first_error;
 };
 

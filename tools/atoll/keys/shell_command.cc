@@ -17,6 +17,7 @@
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/words.h"
 #include "tools/atoll/connect/connect.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -120,10 +121,8 @@ class Shell {
   int use(const std::vector<std::string>& words) {
     const std::string place = words.size() == 2 ? words[1] : "";
     if (std::find(places_.begin(), places_.end(), place) == places_.end()) {
-      std::string expected;
-      for (const std::string& one : places_) expected += (expected.empty() ? "" : ", ") + one;
-      return wrong("use",
-                   (words.size() == 2 ? "found \"" + place + "\", " : "") + "expected one of " + expected);
+      return wrong("use", (words.size() == 2 ? "found \"" + place + "\", " : "") + "expected one of " +
+                              joined(places_));
     }
     state_.region = topology_.find_region(place) != nullptr ? place : "";
     state_.node = topology_.find(place) != nullptr ? place : "";

@@ -13,6 +13,7 @@
 #include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "topology/topology.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -37,12 +38,6 @@ std::vector<NodeNumber> numbers_of(const NodeList& nodes) {
   std::vector<NodeNumber> numbers;
   for (const Node* node : nodes) numbers.push_back(node->number);
   return numbers;
-}
-
-std::string names_of(const NodeList& nodes) {
-  std::string names;
-  for (const Node* node : nodes) names += (names.empty() ? "" : " ") + node->name;
-  return names;
 }
 
 Status check_ports(const NodeList& nodes) {
@@ -119,9 +114,8 @@ Result<NodeList> DevCluster::select(const std::string& target) const {
     for (const NodeNumber number : region->nodes) nodes.push_back(topology_.find(number));
     return nodes;
   }
-  std::string known;
-  for (const topology::Region& region : topology_.regions) known += (known.empty() ? "" : ", ") + region.name;
-  return {Errc::not_found, "found no region or node '" + target + "'; regions are " + known + ", nodes are " +
+  return {Errc::not_found, "found no region or node '" + target + "'; regions are " +
+                               joined(topology_.regions, &topology::Region::name) + ", nodes are " +
                                names_of(all())};
 }
 

@@ -15,10 +15,12 @@
 #include "tools/atoll/connect/dev_layout.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "topology/topology.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 
 using NodeList = std::vector<const topology::Node*>;
+inline std::string names_of(const NodeList& nodes) { return joined(nodes, &topology::Node::name, " "); }
 
 class DevCluster {
  public:

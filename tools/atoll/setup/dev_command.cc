@@ -12,6 +12,7 @@
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/setup/dev_cluster.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -33,16 +34,6 @@ struct DevOptions {
   CLI::Option* base_port_given = nullptr;
   CLI::Option* wan_delay_given = nullptr;
 };
-
-std::string plural(size_t count, const std::string& what) {
-  return std::to_string(count) + " " + what + (count == 1 ? "" : "s");
-}
-
-std::string names_of(const NodeList& nodes) {
-  std::string names;
-  for (const Node* node : nodes) names += (names.empty() ? "" : " ") + node->name;
-  return names;
-}
 
 nlohmann::json names_json(const NodeList& nodes) {
   nlohmann::json names = nlohmann::json::array();
@@ -93,8 +84,8 @@ Status wait_with_progress(DevCluster& cluster, const NodeList& nodes) {
   return cluster.wait_until_serving(
       nodes, kServeLimit, [&](size_t ready, size_t all, const std::string& waiting_for) {
         const std::string tail = waiting_for.empty() ? "" : ": waiting for " + waiting_for;
-        progress.update(ready, all, std::to_string(ready) + " of " + plural(all, "node") + " serve" + tail);
-        if (ready == all) progress.show(ready, all, plural(all, "node") + " serve");
+        progress.update(ready, all, std::to_string(ready) + " of " + counted(all, "node") + " serve" + tail);
+        if (ready == all) progress.show(ready, all, counted(all, "node") + " serve");
       });
 }
 
@@ -306,7 +297,7 @@ Status down(const DevOptions& options, const Globals& globals) {
   const auto forced = cluster->stop_all(kStopLimit);
   if (!forced) return forced.error();
   std::string person = "stopped the cluster in " + cluster->paths().dir();
-  if (*forced > 0) person += "; " + plural(*forced, "node") + " did not stop in time and got SIGKILL";
+  if (*forced > 0) person += "; " + counted(*forced, "node") + " did not stop in time and got SIGKILL";
   if (options.wipe) {
     if (Status wiped = cluster->wipe(); !wiped) return wiped;
     person += " and removed it";

@@ -25,6 +25,7 @@
 #include "tools/atoll/connect/topology_in_use.h"
 #include "tools/atoll/status/inspect_command.h"
 #include "tools/atoll/status/topology_remarks.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -199,12 +200,6 @@ struct Verdict {
   std::string text = "equal";
 };
 
-std::string join_names(const std::vector<std::string>& names) {
-  std::string out;
-  for (const std::string& name : names) out += (out.empty() ? "" : ", ") + name;
-  return out;
-}
-
 // What the nodes hold of each partition is compared, so that nodes that replicate different partitions can be
 // told equal. Clocks are compared between nodes that hold the same partitions: equal rows under different
 // clocks are still converging.
@@ -246,9 +241,9 @@ Verdict compare(const std::vector<const Json*>& nodes) {
                       " cannot be compared while large collections are cleared in them");
   if (!damaged.empty())
     reasons.push_back(std::to_string(damaged.size()) + " fetched again, for rows of theirs were damaged");
-  if (!silent.empty()) reasons.push_back("no answer from " + join_names(silent));
+  if (!silent.empty()) reasons.push_back("no answer from " + joined(silent));
   if (reasons.empty()) return {};
-  return {false, "different: " + join_names(reasons)};
+  return {false, "different: " + joined(reasons)};
 }
 
 struct Comparison {

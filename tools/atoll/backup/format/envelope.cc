@@ -8,6 +8,7 @@
 #include "crdt/base/base64.h"
 #include "region/request/request_token.h"
 #include "tools/atoll/backup/format/json_writer.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -69,10 +70,7 @@ void Sha256::add(BytesView bytes) {
 std::string Sha256::finish() {
   std::array<unsigned char, 32> digest{};
   ensure(EVP_DigestFinal_ex(context_.get(), digest.data(), nullptr) == 1, "hashing cannot fail");
-  std::string digits;
-  for (const unsigned char byte : digest)
-    for (const int half : {byte >> 4, byte & 15}) digits += "0123456789abcdef"[half];
-  return digits;
+  return hex_digits_of(digest);
 }
 
 std::string header_line(const Header& header, const std::string& topology) {

@@ -6,6 +6,7 @@
 #include "crdt/base/printable.h"
 #include "tools/atoll/import/rdb/slots.h"
 #include "tools/atoll/import/source/info.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -29,11 +30,7 @@ Address without_password(Address address) {
   return address;
 }
 
-std::string servers_text(const Layout& layout) {
-  std::string text;
-  for (const Address& server : layout.servers) text += (text.empty() ? "" : ", ") + server.text();
-  return text;
-}
+std::string servers_text(const Layout& layout) { return joined(layout.servers, &Address::text); }
 
 }  // namespace
 
