@@ -52,9 +52,12 @@ endif
 root_inc = include_directories('.')
 # Files of one library or program, forty at a time: what is nameless in a file is nameless in its neighbours, too.
 # Another project compiles the library once.
-batch_options = get_option('batch') or meson.is_subproject() ? ['unity=on', 'unity_size=40'] : []
+batches = get_option('batch') or meson.is_subproject()
+batch_options = batches ? ['unity=on', 'unity_size=40'] : []
+# Each batch costs five to fifteen seconds for its headers and templates, so the larger libraries are one batch each.
+whole_options = batches ? ['unity=on', 'unity_size=80'] : []
 # What the command does beside the client library takes longer to compile in -O2 than it will ever run.
-command_options = batch_options + ['optimization=1']
+command_options = whole_options + ['optimization=1']
 
 if client_only
   subdir('crdt')
@@ -113,11 +116,11 @@ atolld_exe = executable('atolld', atolld_sources,
   dependencies: [jemalloc_dep, region_io_dep, node_dep, cli11_dep],
   cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
   install: true)
-atoll_exe = executable('atoll', atoll_command_sources,
-  include_directories: root_inc,
-  dependencies: atoll_command_deps,
-  override_options: command_options,
-  cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
+# Of the copies of an inline function, the linker keeps the first. The most optimized libraries therefore come first.
+atoll_exe = executable('atoll',
+  link_whole: [client_lib, request_lib, topology_lib, crdt_lib, crdt_with_canaries_lib, rdb_lib, backup_lib, dev_tools_lib,
+               commands_lib],
+  dependencies: [backup_dep, libedit_dep],
   install: true)
 
 if get_option('fuzz')

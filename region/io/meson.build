@@ -1,15 +1,17 @@
-# The file of users and certificates, for nodes and for `atoll access`.
-access_rules_lib = static_library('access_rules', 'security/access_rules.cc', 'security/pem.cc', include_directories: root_inc,
-  override_options: command_options, dependencies: [request_dep, topology_dep, openssl_dep])
-access_rules_dep = declare_dependency(link_with: access_rules_lib, include_directories: root_inc,
-  dependencies: [request_dep, topology_dep])
-tls_lib = static_library('tls', 'security/certificate.cc', 'security/tls_stream.cc', include_directories: root_inc,
-  override_options: batch_options, dependencies: [access_rules_dep, openssl_dep, openssl_tls_dep])
-tls_dep = declare_dependency(link_with: tls_lib, dependencies: [access_rules_dep, openssl_dep, openssl_tls_dep])
-# A node's settings and its token secret, for nodes and for `atoll kubernetes`.
-node_settings_lib = static_library('node_settings', 'config/hmac.cc', 'config/settings.cc', 'config/token_key.cc',
-  include_directories: root_inc, override_options: batch_options, dependencies: [request_dep, topology_dep, openssl_dep])
-node_settings_dep = declare_dependency(link_with: node_settings_lib, dependencies: [request_dep, topology_dep, openssl_dep])
+# A node's settings, users and certificates, for nodes and for the command.
+node_config_lib = static_library('node_config',
+  'config/hmac.cc',
+  'config/settings.cc',
+  'config/token_key.cc',
+  'security/access_rules.cc',
+  'security/certificate.cc',
+  'security/pem.cc',
+  'security/tls_stream.cc',
+  include_directories: root_inc,
+  override_options: batch_options,
+  dependencies: [request_dep, topology_dep, openssl_dep, openssl_tls_dep])
+node_config_dep = declare_dependency(link_with: node_config_lib, include_directories: root_inc,
+  dependencies: [request_dep, topology_dep, openssl_dep, openssl_tls_dep])
 region_io_lib = static_library('region_io',
   'config/kept_topology.cc',
   'config/memory_limits.cc',
@@ -54,8 +56,8 @@ region_io_lib = static_library('region_io',
   'security/access_file.cc',
   'security/user_allowances.cc',
   include_directories: root_inc,
-  override_options: batch_options,
-  dependencies: [node_settings_dep, tls_dep, request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
+  override_options: whole_options,
+  dependencies: [node_config_dep, request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
                  threads_dep])
 region_io_dep = declare_dependency(link_with: region_io_lib, include_directories: root_inc,
   dependencies: [request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, threads_dep])

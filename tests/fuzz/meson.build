@@ -11,8 +11,8 @@ fuzz_targets = {
   'http': [http_dep, json_dep],
   'rdb': [rdb_dep],
   'lua': [script_dep],
-  'users': [access_rules_dep],
-  'certificate': [tls_dep],
+  'users': [node_config_dep],
+  'certificate': [node_config_dep],
   'zmtp': [zmtp_parser_dep],
 }
 

@@ -14,7 +14,7 @@ tools_tests = executable('tools_test',
   'saved_number_test.cc',
   'topology_needs_test.cc',
   'topology_remarks_test.cc',
-  dependencies: [backup_dep, catch_main_dep, dev_tools_dep, import_dep], override_options: batch_options)
+  dependencies: [backup_dep, catch_main_dep, dev_tools_dep], override_options: batch_options)
 test('tools alerts', python3, args: [files('alerts_test.py')], suite: ['fast', 'tools'])
 test('tools', tools_tests, suite: ['fast', 'tools'])
 test('tools access', python3, args: [files('access_command_test.py'), atoll_exe], suite: ['fast', 'tools'])

@@ -1,6 +1,8 @@
-# The sources of build/atoll, one file a line. The executable is declared in the top-level meson.build, so that it
-# lands at build/atoll.
-atoll_command_sources = files(
+# The libraries of build/atoll. The executable is declared in the top-level meson.build, so that it lands at build/atoll.
+# Ninja starts the compilers in this order, so the slowest library comes first, and both cores stay busy until the end.
+
+# The command lines, and the commands that only wait for nodes or write files. Of all levels, -Og compiles fastest.
+commands_lib = static_library('commands',
   'access/access_command.cc',
   'backup/backup_commands.cc',
   'base/checked_options.cc',
@@ -10,10 +12,7 @@ atoll_command_sources = files(
   'base/output.cc',
   'base/words.cc',
   'bench/bench_command.cc',
-  'bench/cpu_usage.cc',
-  'bench/load.cc',
   'bench/report.cc',
-  'bench/workload.cc',
   'conflicts/conflict_actions.cc',
   'conflicts/conflict_story.cc',
   'conflicts/conflict_text.cc',
@@ -24,7 +23,19 @@ atoll_command_sources = files(
   'connect/partition_walk.cc',
   'connect/topology_in_use.cc',
   'connect/value_argument.cc',
+  'deploy/cluster_folder.cc',
+  'deploy/deploy.cc',
   'deploy/deploy_commands.cc',
+  'deploy/kubernetes_files.cc',
+  'deploy/kubernetes_manifests.cc',
+  'deploy/kubernetes_options.cc',
+  'deploy/kubernetes_steps.cc',
+  'deploy/kubernetes_yaml.cc',
+  'deploy/kubernetes_zones.cc',
+  'deploy/manifest_anchors.cc',
+  'deploy/manifest_backup.cc',
+  'deploy/manifest_network.cc',
+  'deploy/manifest_update_guard.cc',
   'drill/drill_command.cc',
   'import/import_command.cc',
   'keys/key_command.cc',
@@ -42,8 +53,12 @@ atoll_command_sources = files(
   'topology/out_command.cc',
   'topology/topology_command.cc',
   'topology/topology_plan.cc',
-)
-# What `atoll access`, `dev` and `drill` are made of, apart from their command lines: tests link it too.
+  include_directories: root_inc,
+  override_options: whole_options + ['optimization=g'],
+  cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
+  dependencies: [cli11_dep, client_dep, diagnosis_dep, json_dep, libedit_dep, node_config_dep, zmq_dep])
+# What `atoll access`, `bench`, `dev`, `drill` and `topology` are made of, apart from their command lines: tests link it too.
+dev_tools_deps = [client_dep, diagnosis_dep, json_dep, node_config_dep, region_progress_dep, topology_dep, zmq_dep]
 dev_tools_lib = static_library('dev_tools',
   'access/access_edit.cc',
   'access/access_limits.cc',
@@ -57,6 +72,9 @@ dev_tools_lib = static_library('dev_tools',
   'base/progress.cc',
   'base/table.cc',
   'base/times.cc',
+  'bench/cpu_usage.cc',
+  'bench/load.cc',
+  'bench/workload.cc',
   'connect/dev_layout.cc',
   'connect/node_calls.cc',
   'drill/convergence.cc',
@@ -87,62 +105,8 @@ dev_tools_lib = static_library('dev_tools',
   'topology/topology_regions.cc',
   include_directories: root_inc,
   override_options: command_options,
-  dependencies: [access_rules_dep, client_dep, diagnosis_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
-dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc,
-  dependencies: [access_rules_dep, client_dep, diagnosis_dep, json_dep, region_progress_dep, topology_dep, zmq_dep])
-# `atoll topology init` and `atoll kubernetes`, apart from their command lines.
-deploy_lib = static_library('deploy',
-  'deploy/cluster_folder.cc',
-  'deploy/deploy.cc',
-  'deploy/kubernetes_files.cc',
-  'deploy/kubernetes_manifests.cc',
-  'deploy/kubernetes_options.cc',
-  'deploy/kubernetes_steps.cc',
-  'deploy/kubernetes_yaml.cc',
-  'deploy/kubernetes_zones.cc',
-  'deploy/manifest_anchors.cc',
-  'deploy/manifest_backup.cc',
-  'deploy/manifest_network.cc',
-  'deploy/manifest_update_guard.cc',
-  include_directories: root_inc,
-  override_options: command_options,
-  dependencies: [dev_tools_dep, node_settings_dep, openssl_dep, tls_dep])
-# The files of backups and imports, which need no cluster.
-backup_format_lib = static_library('backup_format',
-  'backup/format/backup_file.cc',
-  'backup/format/backup_writer.cc',
-  'backup/format/chain.cc',
-  'backup/format/envelope.cc',
-  'backup/format/file.cc',
-  'backup/format/folder.cc',
-  'backup/format/import_file.cc',
-  'backup/format/json_writer.cc',
-  'backup/format/line_parser.cc',
-  include_directories: root_inc,
-  override_options: command_options,
-  dependencies: [dev_tools_dep, openssl_dep, zstd_dep])
-# `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
-backup_lib = static_library('backup',
-  'backup/cluster.cc',
-  'backup/dump.cc',
-  'backup/load_steps.cc',
-  'backup/loader.cc',
-  'backup/metrics_file.cc',
-  'backup/plan.cc',
-  'backup/read_back.cc',
-  'backup/run_backup.cc',
-  'backup/run_export.cc',
-  'backup/run_import.cc',
-  'backup/run_inspection.cc',
-  'backup/run_restore.cc',
-  'backup/saved_increments.cc',
-  'backup/saved_number.cc',
-  'backup/witnesses.cc',
-  include_directories: root_inc,
-  override_options: command_options,
-  link_with: backup_format_lib,
-  dependencies: dev_tools_dep)
-backup_dep = declare_dependency(link_with: backup_lib, dependencies: [dev_tools_dep, openssl_dep, zstd_dep])
+  dependencies: dev_tools_deps)
+dev_tools_dep = declare_dependency(link_with: dev_tools_lib, include_directories: root_inc, dependencies: dev_tools_deps)
 # The reader of RDB data. It is a library of its own, so that its fuzz target needs nothing else.
 rdb_lib = static_library('rdb',
   'import/rdb/entry.cc',
@@ -156,8 +120,33 @@ rdb_lib = static_library('rdb',
   override_options: batch_options,
   dependencies: lzf_dep)
 rdb_dep = declare_dependency(link_with: rdb_lib, include_directories: root_inc)
-# The imports from Redis, apart from their command line.
-import_lib = static_library('import',
+# `atoll backup`, `restore`, `export` and `import`, apart from their command lines.
+backup_deps = [dev_tools_dep, openssl_dep, openssl_tls_dep, rdb_dep, zstd_dep]
+backup_lib = static_library('backup',
+  'backup/cluster.cc',
+  'backup/dump.cc',
+  'backup/format/backup_file.cc',
+  'backup/format/backup_writer.cc',
+  'backup/format/chain.cc',
+  'backup/format/envelope.cc',
+  'backup/format/file.cc',
+  'backup/format/folder.cc',
+  'backup/format/import_file.cc',
+  'backup/format/json_writer.cc',
+  'backup/format/line_parser.cc',
+  'backup/load_steps.cc',
+  'backup/loader.cc',
+  'backup/metrics_file.cc',
+  'backup/plan.cc',
+  'backup/read_back.cc',
+  'backup/run_backup.cc',
+  'backup/run_export.cc',
+  'backup/run_import.cc',
+  'backup/run_inspection.cc',
+  'backup/run_restore.cc',
+  'backup/saved_increments.cc',
+  'backup/saved_number.cc',
+  'backup/witnesses.cc',
   'import/command_check.cc',
   'import/follow/census.cc',
   'import/follow/comparison.cc',
@@ -184,18 +173,5 @@ import_lib = static_library('import',
   'import/source/socket.cc',
   include_directories: root_inc,
   override_options: command_options,
-  dependencies: [backup_dep, openssl_tls_dep, rdb_dep, resp_dep])
-import_dep = declare_dependency(link_with: import_lib, dependencies: [backup_dep, rdb_dep])
-atoll_command_deps = [
-  backup_dep,
-  import_dep,
-  cli11_dep,
-  declare_dependency(link_with: deploy_lib),
-  dev_tools_dep,
-  diagnosis_dep,
-  client_dep,
-  json_dep,
-  libedit_dep,
-  topology_dep,
-  zmq_dep,
-]
+  dependencies: [backup_deps, resp_dep])
+backup_dep = declare_dependency(link_with: backup_lib, dependencies: backup_deps)

@@ -2,6 +2,7 @@
 // The clocks, for commands that measure, wait or record a time.
 
 #include <chrono>
+#include <thread>
 
 #include "crdt/base/time.h"
 
@@ -16,5 +17,7 @@ inline uint64_t wall_now_ms() {
   const auto since = std::chrono::system_clock::now().time_since_epoch();
   return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::milliseconds>(since).count());
 }
+
+inline void sleep_for(Duration time) { std::this_thread::sleep_for(std::chrono::nanoseconds(time.ns)); }
 
 }  // namespace atolldb::tools

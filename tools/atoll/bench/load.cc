@@ -3,7 +3,6 @@
 #include <sys/prctl.h>
 
 #include <algorithm>
-#include <chrono>
 #include <condition_variable>
 #include <mutex>
 #include <utility>
@@ -22,8 +21,6 @@ using region::Response;
 constexpr uint64_t kFillInFlight = 256;
 constexpr Duration kPacerStep =
     Duration::millis(1);  // how long the pacer sleeps at least: requests due then go together
-
-void sleep_for(Duration duration) { std::this_thread::sleep_for(std::chrono::nanoseconds(duration.ns)); }
 
 }  // namespace
 

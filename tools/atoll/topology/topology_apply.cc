@@ -1,9 +1,7 @@
 #include "tools/atoll/topology/topology_apply.h"
 
 #include <algorithm>
-#include <chrono>
 #include <optional>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -28,8 +26,6 @@ constexpr Duration kReadyWithin = Duration::seconds(5);
 constexpr Duration kLookEvery = Duration::millis(300);
 constexpr Duration kTellAfter = Duration::seconds(20);  // without any progress
 constexpr int kAttemptsBesideStewards = 4;
-
-void sleep_for(Duration time) { std::this_thread::sleep_for(std::chrono::nanoseconds(time.ns)); }
 
 bool is_done(const NodeAnswer& answer) {
   return answer.response && answer.response->outcome == region::Outcome::done;
