@@ -32,8 +32,6 @@ storage_lib = static_library('storage',
   'tables/row_cache.cc',
   'tables/row_format.cc',
   'tables/run_format.cc',
-  'virtual_disk.cc',
-  'virtual_store.cc',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [crdt_dep, lmdb_dep, xxhash_dep, threads_dep])

@@ -1,6 +1,6 @@
 #pragma once
 // Background work of a store, in pieces that somebody else decides when to do: a thread each in the daemon
-// (worker_thread.h), events of virtual time in the simulator (virtual_store.h).
+// (worker_thread.h), events of virtual time in the simulator (tests/storage/virtual_store.h).
 
 #include "crdt/base/time.h"
 

@@ -11,8 +11,8 @@
 #include "region/io/ports/gate.h"
 #include "region/node/engine.h"
 #include "region/resp/connection.h"
-#include "storage/virtual_store.h"
 #include "tests/resp/encode.h"
+#include "tests/storage/virtual_store.h"
 #include "tests/topology/small_topology.h"
 
 namespace atolldb::region {

@@ -4,8 +4,8 @@
 
 #include <catch2/catch.hpp>
 
-#include "storage/virtual_store.h"
 #include "tests/sim/world.h"
+#include "tests/storage/virtual_store.h"
 
 using namespace atolldb;
 using region::Hearing;

@@ -5,7 +5,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "storage/virtual_store.h"
+#include "tests/storage/virtual_store.h"
 #include "tests/topology/small_topology.h"
 
 namespace atolldb::node {

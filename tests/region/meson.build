@@ -39,7 +39,7 @@ endforeach
 test('large values in one thread', region_test, args: ['[large]'], suite: ['long'], timeout: 300, is_parallel: false)
 
 health_test = executable('health_test', 'departures_test.cc', 'health_test.cc',
-  dependencies: [node_dep, storage_dep, catch_main_dep], override_options: batch_options)
+  dependencies: [node_dep, virtual_storage_dep, catch_main_dep], override_options: batch_options)
 test('health and departures', health_test, suite: ['fast', 'region'])
 
 protection_test = executable('protection_test', 'protection_test.cc', dependencies: [node_dep, catch_main_dep])

@@ -4,7 +4,7 @@
 #include <catch2/catch.hpp>
 #include <utility>
 
-#include "storage/virtual_store.h"
+#include "tests/storage/virtual_store.h"
 
 namespace atolldb::testing {
 

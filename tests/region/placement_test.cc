@@ -6,8 +6,8 @@
 
 #include "crdt/encoding/fields.h"
 #include "region/core/node.h"
-#include "storage/virtual_store.h"
 #include "tests/region/serving.h"
+#include "tests/storage/virtual_store.h"
 
 using namespace atolldb;
 using atolldb::testing::World;

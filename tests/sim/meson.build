@@ -76,7 +76,7 @@ sim_lib = static_library('sim',
   include_directories: root_inc,
   override_options: batch_options,
   dependencies: [node_dep, script_dep, storage_dep, topology_dep, json_dep, xxhash_dep])
-sim_dep = declare_dependency(link_with: sim_lib, dependencies: [node_dep, script_dep, storage_dep, json_dep])
+sim_dep = declare_dependency(link_with: sim_lib, dependencies: [node_dep, script_dep, virtual_storage_dep, json_dep])
 
 atoll_sim_sources = files('main.cc')
 

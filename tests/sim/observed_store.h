@@ -5,8 +5,8 @@
 #include <functional>
 #include <memory>
 
-#include "storage/virtual_store.h"
 #include "tests/sim/facts.h"
+#include "tests/storage/virtual_store.h"
 
 namespace atolldb::sim {
 

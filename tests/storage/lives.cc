@@ -6,8 +6,8 @@
 #include <string>
 
 #include "crdt/base/prng.h"
-#include "storage/virtual_store.h"
 #include "tests/storage/store_harness.h"
+#include "tests/storage/virtual_store.h"
 
 namespace atolldb::storage::testing {
 

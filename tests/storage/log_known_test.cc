@@ -4,8 +4,8 @@
 #include <catch2/catch.hpp>
 #include <set>
 
-#include "storage/virtual_store.h"
 #include "tests/storage/store_harness.h"
+#include "tests/storage/virtual_store.h"
 
 using namespace atolldb;
 using namespace atolldb::storage;

@@ -1,7 +1,12 @@
+# The daemon's store over a disk in memory, for the simulator and other tests.
+virtual_storage_lib = static_library('virtual_storage', 'virtual_disk.cc', 'virtual_store.cc', dependencies: storage_dep,
+  override_options: batch_options)
+virtual_storage_dep = declare_dependency(link_with: virtual_storage_lib, dependencies: storage_dep)
+
 # Without Catch2: tests/canaries runs them too.
 storage_lives_lib = static_library('storage_lives', 'batches.cc', 'lives.cc', dependencies: storage_dep,
   override_options: batch_options)
-storage_lives_dep = declare_dependency(link_with: storage_lives_lib, dependencies: storage_dep)
+storage_lives_dep = declare_dependency(link_with: storage_lives_lib, dependencies: virtual_storage_dep)
 
 storage_test = executable('storage_test',
   'caller_syncs_test.cc',

@@ -9,7 +9,7 @@
 
 #include "storage/disk_store.h"
 #include "storage/tables/lmdb_table.h"
-#include "storage/virtual_store.h"
+#include "tests/storage/virtual_store.h"
 
 namespace atolldb::storage::testing {
 namespace {

@@ -1,7 +1,7 @@
 // The virtual disk and the store on it, driven by hand: what a crash keeps, what a piece of work is, and that
 // a run is a function of its seed.
 
-#include "storage/virtual_store.h"
+#include "tests/storage/virtual_store.h"
 
 #include <catch2/catch.hpp>
 #include <set>

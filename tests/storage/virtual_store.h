@@ -26,7 +26,7 @@
 #include <optional>
 
 #include "storage/logged_store.h"
-#include "storage/virtual_disk.h"
+#include "tests/storage/virtual_disk.h"
 
 namespace atolldb::storage {
 

@@ -1,4 +1,4 @@
-#include "storage/virtual_disk.h"
+#include "tests/storage/virtual_disk.h"
 
 #include <algorithm>
 #include <cerrno>

@@ -1,4 +1,4 @@
-#include "storage/virtual_store.h"
+#include "tests/storage/virtual_store.h"
 
 #include <algorithm>
 
