@@ -234,6 +234,8 @@ namespace atolldb {
   X(transaction_on_unsettled_rows, "a transaction does not wait for its key's uncommitted writes")          \
   X(watch_on_unsettled_rows, "WATCH is answered at once, and not like a read")                              \
   X(held_member_is_free, "requests do not wait for the move that holds their member")                       \
+  X(open_draft_holds_nothing, "writes do not wait for the open draft of their key")                         \
+  X(lost_draft_commits, "a transaction whose open draft has been lost is acknowledged")                     \
   X(move_removes_later_addition, "a move removes a member that was added again since the move read it")     \
   X(batch_without_verdict, "a push or pop that comes to light late takes effect")                           \
   X(batch_on_stored_rows, "the pops of a batch do not see each other")                                      \

@@ -6,6 +6,7 @@
 #include "crdt/rows/row_key.h"
 #include "region/request/file_vote.h"
 #include "region/request/hot_report.h"
+#include "region/request/refusals.h"
 #include "region/request/request_conflict.h"
 #include "region/request/request_own_keys.h"
 
@@ -193,7 +194,7 @@ bool Access::may_subscribe(Who who, BytesView name, bool is_pattern) const {
 Result<Admitted> Access::admit(Who who, Request& request) const {
   if (!is_open()) {
     const std::optional<Need> need = need_of(request);
-    if (!need) return {Errc::forbidden, "this node does not know who may do that"};
+    if (!need) return {Errc::forbidden, kUnknownRight};
     const bool asks_for_file = request.op == Op::file && *need == Need::user;
     if (who == kOtherNode && !asks_for_file)
       return {Errc::forbidden,

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "crdt/base/ensure.h"
-#include "region/request/large_replies.h"
+#include "region/request/refusals.h"
 #include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/rights.h"
 #include "region/resp/dispatch/subcommands.h"

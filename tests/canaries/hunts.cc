@@ -238,6 +238,8 @@ const std::vector<Hunt>& hunts() {
       {Canary::transaction_overtaken, "hasty_transactions", 1, 20},
       {Canary::transaction_on_unsettled_rows, "commit: transaction", 1, 3},
       {Canary::watch_on_unsettled_rows, "commit: read", 1, 3},
+      {Canary::open_draft_holds_nothing, "move: open draft", 1, 3},
+      {Canary::lost_draft_commits, "move: lost draft", 1, 3},
       {Canary::held_member_is_free, "move: rival", 1, 3},
       {Canary::move_removes_later_addition, "move: return", 1, 3},  // hazard 128
       {Canary::failed_script_writes, "scripts", 1, 20},

@@ -4,7 +4,7 @@
 
 #include <catch2/catch.hpp>
 
-#include "region/request/large_replies.h"
+#include "region/request/refusals.h"
 #include "tests/resp/fixture.h"
 
 namespace atolldb::resp {

@@ -1,7 +1,10 @@
 #include "tests/sim/move_runs.h"
 
+#include <map>
+
 #include "region/core/state/patience.h"
 #include "region/request/request_move.h"
+#include "region/request/request_transaction.h"
 #include "tests/sim/replica_stage.h"
 
 namespace atolldb::sim {
@@ -56,15 +59,75 @@ void member_returns(uint64_t seed) {
          "a late removal loses a member that another move has brought back");
 }
 
-constexpr std::string_view kRivalRun = "move: rival", kReturnRun = "move: return";
+// A transaction has added 5 to the string "count" in an open draft, and has not committed that draft yet.
+class OpenDraft : public ReplicaStage {
+ public:
+  explicit OpenDraft(uint64_t seed) : ReplicaStage(options(seed)) {
+    call(y, request(Op::set, "count", "10"));
+    region::Request part = transaction("*3\r\n$6\r\nINCRBY\r\n$5\r\ncount\r\n$1\r\n5\r\n");
+    set_flag(part, region::TransactionFlag::uncommitted);
+    set_flag(part, region::TransactionFlag::stays_open);
+    expect(call(y, std::move(part)).number == region::kDraftIsOpen, "the draft does not stay open");
+  }
+
+  Answer commit() {
+    region::Request last = transaction({});
+    set_flag(last, region::TransactionFlag::continues);
+    set_parts_before(last, 1);
+    return start(y, std::move(last), Duration::seconds(1));
+  }
+
+ private:
+  static region::Request transaction(BytesView commands) {
+    region::Request out = request(Op::transaction, "count", commands);
+    out.args = {"", "name"};
+    out.passes_holds = true;
+    return out;
+  }
+};
+
+void write_waits_for_draft(uint64_t seed) {
+  OpenDraft s(seed);
+  expect(s.get(s.z, "count") == "10", "a read sees the writes of an open draft");
+  const auto rival = s.start(s.z, OpenDraft::request(region::Op::add, "count"));
+  expect(!OpenDraft::is_done(rival), "a write passes the open draft of its key");
+  expect(OpenDraft::is_done(s.commit()), "an open draft cannot be committed");
+  expect(OpenDraft::is_done(rival) && rival->number == 16 && s.get(s.z, "count") == "16",
+         "the waiting write does not follow the transaction");
+}
+
+// The draft is lost by a failover if the seed is odd, and by the end of its hold otherwise.
+void draft_is_lost(uint64_t seed) {
+  OpenDraft s(seed);
+  if (seed % 2 == 1) s.world.kill(s.x, false);
+  s.world.run_for(Duration::seconds(3));
+  const auto commit = s.commit();
+  expect(commit->outcome == region::Outcome::rejected && commit->code == Errc::busy,
+         "the commit of a lost draft is not refused");
+  expect(s.get(s.z, "count") == "10", "a refused transaction has taken effect");
+}
+
+const std::map<std::string, void (*)(uint64_t), std::less<>>& runs_of_moves() {
+  static const std::map<std::string, void (*)(uint64_t), std::less<>> runs{
+      {"move: rival", rival_waits},
+      {"move: return", member_returns},
+      {"move: open draft", write_waits_for_draft},
+      {"move: lost draft", draft_is_lost}};
+  return runs;
+}
 
 }  // namespace
 
-std::vector<std::string> move_runs() { return {std::string(kRivalRun), std::string(kReturnRun)}; }
+std::vector<std::string> move_runs() {
+  std::vector<std::string> names;
+  for (const auto& [name, run] : runs_of_moves()) names.push_back(name);
+  return names;
+}
 
 std::optional<std::string> run_move(std::string_view name, uint64_t seed) {
-  ensure(name == kRivalRun || name == kReturnRun, "a scripted run has one of the listed names");
-  return what_fails([&] { name == kRivalRun ? rival_waits(seed) : member_returns(seed); });
+  const auto run = runs_of_moves().find(name);
+  ensure(run != runs_of_moves().end(), "a scripted run has one of the listed names");
+  return what_fails([&] { run->second(seed); });
 }
 
 }  // namespace atolldb::sim

@@ -1,6 +1,6 @@
 #pragma once
-// Scripted runs for the coordinator's part in SMOVE (rule 24). Tests and the hunts for canaries share the
-// runs.
+// Scripted runs for the coordinator's part in SMOVE and in other commands on several keys (rule 24). Tests
+// and the hunts for canaries share the runs.
 
 #include <cstdint>
 #include <optional>

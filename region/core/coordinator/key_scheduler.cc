@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/base/canary.h"
 #include "crdt/replica/expiry.h"
 #include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/reads.h"
@@ -202,7 +203,8 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
 Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   const Request& request = first.request;
   const bool continues = has_flag(request, TransactionFlag::continues);
-  if (first.batch == nullptr) {
+  if (first.batch == nullptr &&
+      !(continues && canary(Canary::lost_draft_commits) && !waits_.is_holder(request))) {
     if (term_.work.out.refused_forwards().overtakes(first.to)) return {Errc::unavailable, kWouldOvertake};
     // A lone command of an earlier version runs without a transaction after Errc::refused.
     if (has_flag(request, TransactionFlag::uncommitted) && !stays_open(request))

@@ -169,6 +169,8 @@ bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
 
 bool KeyWaits::waits_for_hold(const Request& request) const {
   if (members_.blocks(request) && !canary(Canary::held_member_is_free)) return true;
+  if (canary(Canary::open_draft_holds_nothing) && is_held(request.key) && !blocks_reads(request.key))
+    return false;
   return is_held(request.key) && !passes_hold(holds_, request) &&
          (!is_plain_read(request) || asks_for_member(request) || holds_.at(request.key).blocks_reads);
 }

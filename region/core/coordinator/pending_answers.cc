@@ -6,7 +6,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "region/core/state/cut_off.h"
-#include "region/request/large_replies.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::region {
 

@@ -13,6 +13,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/request/dispatch.h"
+#include "region/request/refusals.h"
 #include "region/request/request_resolve.h"
 
 namespace atolldb::region {
@@ -40,8 +41,7 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
     return takes_no_condition(request.op);
   if (!has_condition(request) && !has_right_arguments(request)) return wrong_arguments(request);
   const auto unknown = [&]() -> Result<crdt::Mutation> {
-    return {Errc::invalid,
-            "operation " + std::to_string(static_cast<int>(request.op)) + " is not one that this node knows"};
+    return {Errc::invalid, "operation " + std::to_string(static_cast<int>(request.op)) + kUnknownOperation};
   };
   return call_handler<OpSite::value, OpEffect::write>(request.op, unknown, data, request, dot, stamp);
 }

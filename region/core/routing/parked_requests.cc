@@ -4,7 +4,7 @@
 #include <set>
 
 #include "region/core/state/cut_off.h"
-#include "region/request/large_replies.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::region {
 

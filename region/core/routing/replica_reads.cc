@@ -7,7 +7,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/core/state/cut_off.h"
-#include "region/request/large_replies.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::region {

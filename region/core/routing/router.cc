@@ -10,6 +10,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_own_keys.h"
 
@@ -23,12 +24,6 @@ bool tells_that_it_never_ran(Errc code) { return code == Errc::wrong_type || cod
 bool may_pass(Errc code) {
   return code == Errc::busy || code == Errc::full || code == Errc::unavailable || code == Errc::behind ||
          code == Errc::timeout;
-}
-
-// Earlier versions report an unknown operation only in the error's text (mutate_value.cc).
-bool is_unknown_operation(const Response& response) {
-  return response.outcome == Outcome::rejected &&
-         response.message.ends_with("is not one that this node knows");
 }
 
 // Returns the beginning of a refusal if the request needs a feature that the cluster has not agreed on.

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "region/request/refusals.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_revision.h"
 #include "tools/atoll/backup/calls.h"
@@ -25,11 +26,6 @@ constexpr uint64_t kLagWorthWarningMs = 60'000;
 Error too_old(const std::string& nodes) {
   return {Errc::version, "found nodes of a version without online backups (" + nodes +
                              "), expected version 0.4 or later: upgrade them, or use --region"};
-}
-
-bool comes_from_old_node(const region::Response& response) {
-  return response.message.ends_with("is not one that this node knows") ||
-         response.message.ends_with("this node does not know who may do that");
 }
 
 }  // namespace
@@ -71,7 +67,7 @@ Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Opt
 Status Cluster::check_versions() const {
   std::set<std::string> names;
   const auto note = [&](region::Response&& response) {
-    if (comes_from_old_node(response)) names.insert(name_of(response.node));
+    if (region::is_unknown_operation(response)) names.insert(name_of(response.node));
     return ok();
   };
   Calls calls(*client_);
@@ -90,7 +86,7 @@ std::string Cluster::name_of(NodeNumber number) const {
 }
 
 Error Cluster::failure(const region::Response& response) const {
-  if (!comes_from_old_node(response)) return {response.code, response.message};
+  if (!region::is_unknown_operation(response)) return {response.code, response.message};
   const Status all = check_versions();
   return all ? too_old(name_of(response.node)) : all.error();
 }

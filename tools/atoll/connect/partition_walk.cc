@@ -5,6 +5,7 @@
 #include <mutex>
 
 #include "crdt/base/big_endian.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::tools {
 namespace {
@@ -39,7 +40,7 @@ Bytes first_place(const Placement& placement, uint32_t partition) {
 }
 
 Error why(const region::Response& response) {
-  const bool older = response.message.find("is not one that this node knows") != std::string::npos;
+  const bool older = region::is_unknown_operation(response);
   return {response.code,
           older ? "a node runs a version that does not list them: upgrade it first" : response.message};
 }

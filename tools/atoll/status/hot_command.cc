@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "region/request/hot_report.h"
+#include "region/request/refusals.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
@@ -34,12 +35,6 @@ struct HotOptions {
   size_t count = region::kHotListedDefault;
 };
 
-// A node that does not know the operation says so in one of two ways, depending on whether it has users.
-bool lacks_hot_keys(const region::Response& response) {
-  return response.message.ends_with("is not one that this node knows") ||
-         response.message.find("this node does not know who may do that") != std::string::npos;
-}
-
 // Asks the region's nodes in turn until one replies. The error says why each node did not.
 Result<HotReport> ask_for_hot_keys(client::Client& client, const topology::Topology& topology, RegionId id) {
   region::Request request;
@@ -50,8 +45,9 @@ Result<HotReport> ask_for_hot_keys(client::Client& client, const topology::Topol
     const region::Response response = ask_nodes(client, {node.number}, request).front();
     if (response.outcome == region::Outcome::done) return region::decode_hot_report(response.value);
     reasons += "\n  " + node.name + ": " +
-               (lacks_hot_keys(response) ? "runs an older version, which does not count hot keys; upgrade it"
-                                         : response.message);
+               (region::is_unknown_operation(response)
+                    ? "runs an older version, which does not count hot keys; upgrade it"
+                    : response.message);
   }
   return {Errc::unavailable,
           "no node of region " + topology.region(id).name + " reports hot keys:" + reasons};
