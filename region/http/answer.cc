@@ -82,7 +82,7 @@ Status check_parameters(const Path::Method& method, const Target& target) {
       return {Errc::invalid, "found " + name + " twice, expected each parameter once"};
     }
     return {Errc::invalid,
-            "found the parameter \"" + name.substr(0, 80) + "\", expected " + "one of " + names};
+            "found the parameter \"" + name.substr(0, 80) + "\", expected " + "one of " + joined(known)};
   }
   return ok();
 }

@@ -1,9 +1,9 @@
-#include "topology/stray_loopback.h"
 
 #include <catch2/catch.hpp>
 #include <map>
 
 #include "tests/topology/small_topology.h"
+#include "topology/resolver.h"
 
 namespace atolldb::topology {
 namespace {

@@ -14,7 +14,6 @@
 #include "region/io/log/log_line.h"
 #include "region/io/os/clock.h"
 #include "topology/resolver.h"
-#include "topology/stray_loopback.h"
 
 namespace atolldb::region {
 namespace {

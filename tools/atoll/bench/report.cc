@@ -33,7 +33,7 @@ std::string number_text(double value, const char* format) {
 }
 
 // The same operation over all loads.
-std::vector<OperationResult> joined(const std::vector<LoadResult>& results) {
+std::vector<OperationResult> by_operation(const std::vector<LoadResult>& results) {
   std::vector<OperationResult> out = results.front().operations;
   for (size_t i = 1; i < results.size(); ++i)
     for (size_t j = 0; j < out.size(); ++j) {
@@ -86,7 +86,7 @@ void print_operations(const BenchReport& report) {
                {"max", Align::right},
                {"rejected", Align::right},
                {"unknown", Align::right}});
-  const std::vector<OperationResult> operations = joined(report.results);
+  const std::vector<OperationResult> operations = by_operation(report.results);
   for (const OperationResult& one : operations) table.add(cells_of(one, report.seconds));
   if (operations.size() > 1) table.add(cells_of(total_of(operations), report.seconds));
   if (report.results.size() > 1)
@@ -156,7 +156,7 @@ Json json_of(const OperationResult& one, double seconds) {
 
 }  // namespace
 
-OperationResult total_of(const BenchReport& report) { return total_of(joined(report.results)); }
+OperationResult total_of(const BenchReport& report) { return total_of(by_operation(report.results)); }
 
 void print(const BenchReport& report) {
   const BenchSetting& setting = report.setting;
@@ -175,7 +175,7 @@ void print(const BenchReport& report) {
 
 Json json_of(const BenchReport& report) {
   const BenchSetting& setting = report.setting;
-  const std::vector<OperationResult> operations = joined(report.results);
+  const std::vector<OperationResult> operations = by_operation(report.results);
   const OperationResult total = total_of(operations);
   Json out = {{"loop", setting.rate > 0 ? "open" : "closed"},
               {"connections", setting.connections},

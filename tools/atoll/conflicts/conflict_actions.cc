@@ -212,7 +212,7 @@ Response drop(Client& client, const Key& key, std::vector<Bytes>&& ids) {
 }
 
 // "database 0", "databases 0, 3"
-std::string names_of(const std::set<uint8_t>& databases) {
+std::string databases_text(const std::set<uint8_t>& databases) {
   std::string out;
   for (const uint8_t database : databases)
     out += (out.empty() ? (databases.size() == 1 ? "database " : "databases ") : ", ") +
@@ -240,9 +240,9 @@ int drop_many(const Globals& globals, Asked& cluster, const Chosen& args) {
   if (chosen.empty()) {
     return done(globals, "no lost value is chosen");
   }
-  if (!agreed(
-          globals, args,
-          "removes " + std::to_string(all) + " records of lost values for good, in " + names_of(databases)))
+  if (!agreed(globals, args,
+              "removes " + std::to_string(all) + " records of lost values for good, in " +
+                  databases_text(databases)))
     return kFailedStatus;
   Progress progress(stderr);
   int64_t dropped_all = 0;

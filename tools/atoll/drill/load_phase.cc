@@ -20,10 +20,10 @@ constexpr uint32_t kDeadlineMs = 30'000;  // where nothing is to go wrong
 
 // The loaders, the outage and the clock of the phases. The thread that runs it watches; the loaders' threads
 // only wake it when one of them is done.
-class Load {
+class LoadRun {
  public:
-  Load(const topology::Topology& topology, DevCluster* cluster, const PackageIndex& index,
-       const DrillOptions& options, Progress& progress, DrillReport& report)
+  LoadRun(const topology::Topology& topology, DevCluster* cluster, const PackageIndex& index,
+          const DrillOptions& options, Progress& progress, DrillReport& report)
       : topology_(topology),
         cluster_(cluster),
         index_(index),
@@ -197,7 +197,7 @@ class Load {
 
 Status run_load(const topology::Topology& topology, DevCluster* cluster, const PackageIndex& index,
                 const DrillOptions& options, Progress& progress, DrillReport& report) {
-  Load load(topology, cluster, index, options, progress, report);
+  LoadRun load(topology, cluster, index, options, progress, report);
   return load.run();
 }
 

@@ -12,6 +12,7 @@
 #include "tools/atoll/import/rdb/repeats.h"
 #include "tools/atoll/import/rdb/value.h"
 #include "tools/atoll/import/source/listener.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -59,8 +60,8 @@ void warn_of_servers(const backup::Arguments& arguments, RedisSource& source) {
 }
 
 std::string losses_in(const Overlap& overlap) {
-  const std::string text = "the source lacks " + std::to_string(overlap.lacking) + " of these " +
-                           backup::counted(overlap.keys(), "key");
+  const std::string text =
+      "the source lacks " + std::to_string(overlap.lacking) + " of these " + counted(overlap.keys(), "key");
   return overlap.cut_short == 0
              ? text
              : text + ", and has much shorter TTLs for " + std::to_string(overlap.cut_short) + " others";
@@ -110,8 +111,7 @@ class LiveImport {
     object.text("state", "done").number("keys", outcome->equal).number("skipped", outcome->skipped.keys());
     object.flag("replicated", replicated).close();
     const std::string text = "the cluster equals " + source_.name() + " in " +
-                             backup::counted(outcome->equal, "key") +
-                             "; switch your application to Atoll now";
+                             counted(outcome->equal, "key") + "; switch your application to Atoll now";
     std::cout << (arguments_.json ? json : text) << "\n";
     return ok();
   }
@@ -162,8 +162,8 @@ class LiveImport {
     if (!census) return census.error();
     for (const std::string& warning : census->warnings) arguments_.warn(warning);
     if (missing > 0)
-      return {Errc::corrupt, "the cluster lacks " + backup::counted(missing, "key") + " of " +
-                                 source_.name() + ":" + names + census->shortfall};
+      return {Errc::corrupt, "the cluster lacks " + counted(missing, "key") + " of " + source_.name() + ":" +
+                                 names + census->shortfall};
     if (!census->shortfall.empty())
       return {Errc::corrupt,
               "the import has not seen all keys of " + source_.name() + ":" + census->shortfall};
@@ -260,7 +260,7 @@ class LiveImport {
     if (!arguments_.json)
       std::cout << selection.text() << " of cluster " << cluster_.topology().cluster
                 << " will be kept equal to " << source_.name() << ", which has "
-                << backup::counted(survey.keys(), "key") << "\n";
+                << counted(survey.keys(), "key") << "\n";
     if (overlap->is_occupied && !arguments_.json)
       std::cout
           << "the keys that the cluster has now will be overwritten, or deleted if the source lacks them; "

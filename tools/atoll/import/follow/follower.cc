@@ -8,6 +8,7 @@
 
 #include "tools/atoll/import/follow/census.h"
 #include "tools/atoll/import/source/listener.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -178,7 +179,7 @@ Error Follower::unexplained_differences(const std::string& shortfall) const {
             "no cut-over: the import has not seen all keys of " + source_.name() + ":" + shortfall};
   std::string message = "no cut-over: the last comparison has found " +
                         std::string(suspects_.size() >= kSuspectsMax ? "at least " : "") +
-                        backup::counted(suspects_.size(), "key") + " in which the cluster differs from " +
+                        counted(suspects_.size(), "key") + " in which the cluster differs from " +
                         source_.name() + ":";
   size_t shown = 0;
   for (const auto& [name, database] : suspects_)

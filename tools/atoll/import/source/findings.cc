@@ -2,6 +2,7 @@
 
 #include "region/request/request_own_keys.h"
 #include "tools/atoll/base/clock.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -73,8 +74,7 @@ uint64_t Findings::keys() const {
 
 Status Findings::judge(const backup::Arguments& arguments, const std::string& source, bool skips) const {
   if (hyperloglogs_ > 0)
-    arguments.warn("found " + backup::counted(hyperloglogs_, "HyperLogLog") + ", such as " +
-                   first_hyperloglog_ +
+    arguments.warn("found " + counted(hyperloglogs_, "HyperLogLog") + ", such as " + first_hyperloglog_ +
                    "; Atoll stores their bytes as strings, and does not offer PFADD or PFCOUNT");
   if (groups_.empty()) return ok();
   std::string list;
