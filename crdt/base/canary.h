@@ -1,15 +1,15 @@
 #pragma once
-// Canaries: bugs that a test build can switch on, one at a time, to prove that the checkers find them. Each
-// stands as one `canary(...)` at the place where the bug would be made. Everywhere but in a second build of
-// the files that hold them (ATOLL_CANARIES, tests/canaries) the answer is the constant false, and the
-// compiler leaves nothing of them. Headers hold none: what was built from one would be in both builds.
-// `atoll-sim-canaries --table` prints who catches which.
+// Canaries are deliberate bugs that a test build can switch on, one at a time, to prove that the checkers
+// find them. Each bug is one `canary(...)` call in the code. The test build (tests/canaries) recompiles the
+// files with such calls under ATOLL_CANARIES; elsewhere the call is constant false, and the compiler removes
+// the bug. Headers must not call canary(), because the test build would then link both variants of their
+// code. `atoll-sim-canaries --table` prints which checker catches which canary.
 
 #include <cstdint>
 
 namespace atolldb {
 
-// Name, and what goes wrong.
+// Each entry gives a canary's name, and describes its bug.
 #define ATOLL_CANARY_LIST(X)                                                                                \
   X(acknowledge_at_w_minus_1, "a write is settled when W-1 replicas have it")                               \
   X(acknowledge_before_sync, "a replica acknowledges what its log has not synced")                          \
@@ -279,7 +279,7 @@ inline constexpr CanaryText kCanaries[] = {
 };
 
 #ifdef ATOLL_CANARIES
-inline Canary canary_on = Canary::none;  // set between runs, never within one
+inline Canary canary_on = Canary::none;  // Tests change this between runs, never during a run.
 inline bool canary(Canary asked) { return asked == canary_on; }
 #else
 constexpr bool canary(Canary) { return false; }

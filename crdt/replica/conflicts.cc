@@ -1,4 +1,4 @@
-// This file handles the conflicts between types, and leaves the conflicts within a type to that type.
+// This file handles conflicts between a key's types. Each DataType handles the conflicts in its own rows.
 #include "crdt/replica/conflicts.h"
 
 #include <algorithm>
@@ -11,9 +11,9 @@ namespace atolldb::crdt {
 
 namespace {
 
-constexpr size_t kRowsOfAKey = 4;  // what find_conflicts() charges for the beginning of a key
+constexpr size_t kRowsOfAKey = 4;  // find_conflicts() counts a key's value and journal as this many rows.
 
-// Returns an update that wrote one of the collection's items.
+// Returns the dot of an update that wrote one of the collection's items.
 Dot any_item(const KeyRows& key, RowTag tag) {
   Dot out;
   const auto first = [&](BytesView row_key, BytesView bytes) {
@@ -44,7 +44,7 @@ bool hides_anything(const KeyState& key) {
          (key.has_value() && value_type().in_conflict(key));
 }
 
-// Returns the latest Live::renewed_ms of the key's value.
+// Returns the latest time at which the key's string or counter was written after an expiry, or 0.
 uint64_t renewal_of(const KeyState& key) {
   uint64_t latest = 0;
   for (const Live& l : key.string().live) latest = std::max(latest, l.renewed_ms);
@@ -53,10 +53,10 @@ uint64_t renewal_of(const KeyState& key) {
   return latest;
 }
 
-// A collection is shown again once the value and the collections before it are removed.
+// Makes a hidden collection visible, by removing the key's string, counter and higher-ranking collections.
 Result<Mutation> uncover(const KeyState& key, const Collection& hidden, const WriteBack& request) {
   Delta delta = key.remove_value(request.dot);
-  key.leave_timers(*find_part(delta, string_row()));  // they apply to what is shown afterwards
+  key.leave_timers(*find_part(delta, string_row()));  // These timers apply to the uncovered collection.
   std::ranges::move(value_type().journal_unseen(key, request), std::back_inserter(delta.parts));
   size_t items = 0;
   for (const Collection& before : kCollections) {
@@ -98,9 +98,9 @@ std::vector<Conflict> conflicts_at(const Replica& replica, KeyView key, const Ro
   return out;
 }
 
-// Expired values count, too, because their expiry time may still be extended. Values that had expired before
-// the key's value was written do not count. An extension of their TTL changes the string row, so the key is
-// examined again then.
+// Expired values count as conflicts, too, because their TTL may still be extended. The exception is values
+// that had expired before the key's value was written. An extension of their TTL changes the string row,
+// which causes the key to be examined again.
 bool in_conflict(const Replica& replica, KeyView key, const RowName& place) {
   const ReadTime::Rewound any(replica.read_time());
   if (place.tag == RowTag::string) {
@@ -147,8 +147,8 @@ size_t largest_register(const Replica& replica, const Delta& delta) {
   return largest;
 }
 
-// Looks at the beginning of each key, and at every item behind the key's journal. All items with values lie
-// there.
+// Examines each key's value and journal, and then the items that are stored after the journal rows. Only
+// those items have values that can conflict.
 ConflictPlaces find_conflicts(const Replica& replica, BytesView from, BytesView to, size_t rows_max) {
   static_assert(std::ranges::none_of(
       kCollections, [](const Collection& one) { return one.has_values && one.tag < RowTag::journal; }));
@@ -171,7 +171,7 @@ ConflictPlaces find_conflicts(const Replica& replica, BytesView from, BytesView 
       out.next.clear();
       return out;
     }
-    // A key whose first row has the last tag has neither a second type nor a journal.
+    // If a key's first row has the highest tag, the key has only that one type and no journal, so skip both.
     if (const Bytes behind_journal = tag_end(prefix, RowTag::journal);
         tag != kLastRowTag && out.next < behind_journal) {
       for (const RowName& place : {string_row(), journal_place()})

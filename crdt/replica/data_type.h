@@ -1,13 +1,13 @@
 #pragma once
 // The interface of a data type. The types are in crdt/types, and no other part of crdt includes them.
 //
-// A data type owns the rows of one tag. It builds them from the pieces that the common rules merge: dots,
-// siblings, totals and baselines (crdt/rows/row.h). Its own operations, such as SADD, are free functions in
-// its folder, which read a KeyState and return a delta. This interface serves the operations that apply to
-// every type: deleting, expiring, listing and restoring conflicts, and inspecting.
+// A data type owns the rows of one RowTag. It builds them from what the common code merges: dots, siblings,
+// totals and baselines (crdt/rows/row.h). Its own operations, such as SADD, are free functions in its folder,
+// which read a KeyState and return a delta. This interface serves the operations that apply to every type:
+// deleting, expiring, listing and restoring conflicts, and inspecting.
 //
-// A key has at most one *value*, which a ValueType reads from the rows before the items. It may also have the
-// items of each CollectionType. A new type is normally a CollectionType; CONTRIBUTING.md lists the steps.
+// A key has at most one *value*, its string or counter, which a ValueType reads. The key may also have items
+// of each CollectionType. A new type is normally a CollectionType; CONTRIBUTING.md lists the steps.
 
 #include <vector>
 
@@ -19,16 +19,16 @@
 
 namespace atolldb::crdt {
 
-class PieceType;  // a type that clients see also has one of these, for backups (piece_type.h)
+class PieceType;  // Each client-visible type also implements this interface, for backups (piece_type.h).
 
-// Which writes of one update every node can read under the same dot. A draft folds the others into one.
+// Which writes of a script or transaction may share one dot in the cluster's format. The others are combined.
 enum class DotSharing : uint8_t {
   none,
-  between_rows,  // a string's value and its total
-  within_rows,   // also a field's value and its total, and a string's value and its timer
+  between_rows,  // a string's value and its counter total, which are in different rows
+  within_rows,   // also a field's value and its total, and a string's value and its TTL
 };
 
-// The writes of a draft (draft.h), before they get one dot.
+// The buffered writes of a script or transaction (draft.h), while they still have provisional dots.
 struct DraftWrites {
   const KeyRows& stored;  // the key without these writes
   Dot first;              // the first provisional dot
@@ -37,11 +37,11 @@ struct DraftWrites {
   bool contains(const Dot& dot) const { return dot.actor == first.actor && dot.counter >= first.counter; }
 };
 
-// A request to write the value of a conflict again. See Replica::write_back().
+// A request to restore the value of a conflict. See write_back() in conflicts.h.
 struct WriteBack {
   KeyView key;
   const Conflict& conflict;
-  Dot shown;  // the update whose value the caller has seen in the conflict's place; counter 0: any
+  Dot shown;  // the dot of the winning value that the caller has read; counter 0 matches any value
   Dot dot;
   Hlc hlc;
 };
@@ -50,16 +50,16 @@ class DataType : public RowType {
  public:
   // -- Writing
 
-  // Returns the part that removes everything from one row of the key; the part refers to context 0. Appends
-  // to `journal` a record of each value of the row that a plain read does not return (rule 6).
+  // Returns the delta part that empties one row; the part uses context 0, the version vector. Appends to
+  // `journal` a record of each value of the row that an ordinary read does not return (rule 6).
   virtual Part remove_row(const KeyState& key, const RowName& name, const Row& row, const Dot& dot,
                           std::vector<Part>& journal) const = 0;
-  // Folds those writes of a draft that cannot share one dot. `part` is this type's, and one of `parts`.
+  // Combines the buffered writes that cannot share one dot. `part` is this type's element of `parts`.
   virtual void share_dot(const DraftWrites& /*writes*/, Part& /*part*/, std::vector<Part>& /*parts*/) const {}
-  // Appends to `journal` the records that remain of a part whose update was superseded.
+  // For a conditional write that was superseded, appends to `journal` a record of each value in `part`.
   virtual void journal_superseded(const Part& /*part*/, std::vector<Part>& /*journal*/) const {}
 
-  // -- Conflicts whose value is from such a row
+  // -- Conflicts whose value comes from a row of this type
 
   // Returns the journal record of one live dot of the row.
   virtual JournalRecord record(const Row& row, const Live& l) const = 0;
@@ -69,7 +69,7 @@ class DataType : public RowType {
   }
   // Sets `what` and `value` of the conflict from its record.
   virtual void describe_lost(JournalRecord&& record, Conflict& conflict) const = 0;
-  // Sets what a read returns in the conflict's place. The default is the key's value.
+  // Sets Conflict::shown to the value that won the conflict. By default, that is the key's string or counter.
   virtual void describe_shown(const KeyState& key, Conflict& conflict) const;
   virtual Result<Mutation> write_back(Replica& replica, const WriteBack& request) const = 0;
 
@@ -83,13 +83,13 @@ class DataType : public RowType {
   ~DataType() = default;
 };
 
-// The type that reads a key's value. Except for list_conflicts() and journal_unseen(), its functions require
-// key.has_value().
+// The data type of a key's string or counter. Except for list_conflicts() and journal_unseen(), its functions
+// require key.has_value().
 class ValueType : public DataType {
  public:
-  // The expiry time of what a plain read returns.
+  // Returns the expiry time of the value that an ordinary read returns.
   virtual uint64_t deadline(const KeyState& key) const = 0;
-  // Whether anything stands behind the winning value, apart from collections.
+  // Whether the winning value hides siblings or increments. Hidden collections do not count.
   virtual bool in_conflict(const KeyState& key) const = 0;
   virtual std::vector<Conflict> list_conflicts(const KeyState& key) const = 0;
   // Returns the journal records of the winning value, unless the caller of `request` has seen that value.
@@ -104,10 +104,10 @@ class ValueType : public DataType {
 // (Collection::has_values). The functions that take an item require that it has live dots.
 class CollectionType : public DataType {
  public:
-  // Returns true only if the encoded item is in no conflict, and the header's context suffices to remove it.
-  // Walks over all items use this to avoid decoding them.
+  // Returns true only if the encoded item has no conflict, and a clear can remove it through the header row's
+  // context alone. Walks over all items use this check to avoid decoding such items.
   virtual bool is_plain(BytesView /*row*/) const { return false; }
-  // The latest expiry time among the dots of the item that a read shows.
+  // Returns the latest expiry time among the item's dots that contribute to what a read returns.
   virtual uint64_t deadline(const Row& item) const;
   virtual bool in_conflict(const Row& /*item*/) const { return false; }
   virtual std::vector<Conflict> list_conflicts(const Row& /*item*/) const { return {}; }
@@ -117,7 +117,7 @@ class CollectionType : public DataType {
   ~CollectionType() = default;
 };
 
-// These three are defined in crdt/types/registry.cc.
+// The next three functions are defined in crdt/types/registry.cc.
 // Requires: type_of(tag) is not Type::none.
 const DataType& data_type(RowTag tag);
 const ValueType& value_type();

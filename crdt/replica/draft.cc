@@ -19,8 +19,8 @@ Draft::Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sha
   begin();
 }
 
-// The copy knows what the replica knows of this key. It clears every collection in steps, and never takes
-// one.
+// Resets the private replica to the stored state of the key. That replica's `cleared_at_once_max` is 0, and
+// it never sweeps, so a clear only hides items and does not erase their rows.
 void Draft::begin() {
   ensure(!replica_.is_half_merged(key_), "a draft begins on a whole key");
   rows_.clear();
@@ -38,7 +38,7 @@ void Draft::begin() {
 
 // -- rows
 
-// A node of an index is no row. It costs as much as looking for an absent row, and more if it is large.
+// Charges an access to the meter. A sorted-set index node costs as much as an absent row, or more if large.
 bool Draft::count(BytesView row_key, BytesView row, bool written) const {
   if (!is_index_node(row_key)) return meter_(row, written);
   for (size_t large = row.size() / (4 * SortTree::kNodeBytes); large > 0; --large) meter_({}, false);
@@ -71,7 +71,7 @@ void Draft::erase(BytesView row_key) {
   if (++erased_items_ % kNarrowedEvery == 0) narrow_list();
 }
 
-// Each pop would pass the erased rows of all pops before it. The window stands in for those rows instead.
+// Shrinks `list_` to the remaining list items, so that a pop need not skip the rows of all earlier pops.
 void Draft::narrow_list() {
   const Bytes begin = tag_begin(stored_.prefix(), RowTag::item),
               end = tag_end(stored_.prefix(), RowTag::item);
@@ -120,7 +120,7 @@ void Draft::walk_live_back(BytesView prefix, BytesView from, BytesView to, const
   walk_over<true>(from, to, visit, std::bind_front(&Rows::walk_live_back, &replica_.rows_, prefix));
 }
 
-// The replica's index does not know the rows that the draft has changed.
+// Adds the item rows that the draft has changed, because the replica's index does not know of them.
 std::optional<Rows::SinceClear> Draft::since_clear(BytesView prefix, const Actor& actor) {
   std::optional<SinceClear> since = replica_.rows_.since_clear(prefix, actor);
   if (!since) return since;
@@ -142,7 +142,7 @@ void Draft::apply(const Delta& delta) {
   for (const Part& part : delta.parts) {
     Part& seen = seen_[part.name];
     seen.name = part.name;
-    if (part.context != Part::kNoContext) seen.context = 0;  // every mutator's context is the clock
+    if (part.context != Part::kNoContext) seen.context = 0;  // Context 0 is always the version vector.
     seen.extra.join(part.extra);
     seen.baseline = later(seen.baseline, part.baseline);
     join_baselines(seen.baselines, part.baselines);
@@ -165,15 +165,16 @@ void Draft::replace(const Delta& delta) {
     insert_sorted(find_part(again, string_row())->live,
                   {.dot = dot_, .hlc = value->hlc, .value = value->value});
   data_->remember(std::move(key));
-  if (delta.parts.front().name.tag != RowTag::header) spare_expired(*data_, again);  // as it did for `delta`
+  // The caller has applied spare_expired() to a `delta` without a header, so `again` needs the same.
+  if (delta.parts.front().name.tag != RowTag::header) spare_expired(*data_, again);
   date(*data_, again, value != nullptr ? value->until_ms : kNever, false);
   apply(again);
 }
 
 // -- the update
 
-// Nobody else hears of adds that a later write of the draft has voided, so a baseline names the total as it
-// was before them.
+// Returns a baseline for the actor's total as it was before the draft. Other replicas never see increments
+// that a later write of the draft has removed, so the update's baselines must not include them.
 std::optional<Baseline> Draft::before_own_adds(const RowName& name) const {
   const Row row = stored_.stored(name);
   for (const Live& l : row.live)
@@ -202,12 +203,12 @@ Part Draft::part_for(const Part& seen) const {
     if (!is_own(l.dot) && (!l.is_total() || part.context == 0)) let_stand(l.dot);
   for (const Timer& timer : row.timers) {
     if (is_own(timer.dot))
-      part.timers.assign(1, timer);  // the last one
+      part.timers.assign(1, timer);  // Only the draft's last timer survives.
     else
       let_stand(timer.dot);
   }
   for (Live& l : row.live) {
-    // A value that was written with an expiry time in the past must not get the draft's later timer.
+    // Drop a string value that was written with a past expiry time, or a later EXPIRE would revive it.
     if (!is_own(l.dot) || (part.name.tag == RowTag::string && l.until_ms <= data_->time())) continue;
     insert_sorted(part.live, std::move(l));
   }
@@ -225,8 +226,8 @@ bool Draft::prepare_update(size_t rows) {
   return seen_.empty() && rows_.empty();
 }
 
-// The timer has seen all writes of its update, because they share its dot. It has seen no later dot,
-// although provisional dots may lie far ahead.
+// Gives a timer the update's final dot. The timer has seen all writes of the update, which share that dot. It
+// must not claim to have seen later dots, although the provisional dots may have been far higher.
 void Draft::give_dot(Timer& timer, const Dot& dot) const {
   timer.dot = dot;
   if (!timer.scope) return;
@@ -242,8 +243,8 @@ std::optional<Delta> Draft::update(const Dot& dot) {
   Delta delta;
   delta.key = key_;
   delta.dots.insert(dot);
-  delta.contexts.push_back(
-      replica_.clock_);  // also where no part refers to it: takeovers ask what it had seen
+  // Even if no part uses this context, a failover needs it to tell what the update had seen.
+  delta.contexts.push_back(replica_.clock_);
   delta.parts = std::exchange(prepared_, {});
   delta.parts.reserve(delta.parts.size() + seen_.size());
   for (const auto& [name, seen] : seen_) delta.parts.push_back(part_for(seen));

@@ -1,10 +1,10 @@
 #pragma once
-// One key of a replica as it would be after some writes, and the one update that has their effect
-// (docs/internals/data-model.md, Several writes as one update). The replica itself stays as it is.
+// A *draft* buffers the writes of a script or transaction to one key, and turns them into one update
+// (docs/internals/data-model.md, Several writes as one update). The underlying replica does not change.
 //
-// Each write is made and merged as ever, under a provisional dot, in a copy of the replica whose rows lie
-// over the stored ones. The update has seen what any of the writes had seen, and adds what is left of them
-// under one dot.
+// Each write is built and merged as usual, under a provisional dot, in a private replica whose rows overlay
+// the stored rows. The final update has one dot. It supersedes whatever any of the writes superseded, and
+// adds the values that remain after the last write.
 
 #include <functional>
 #include <map>
@@ -21,30 +21,30 @@ namespace atolldb::crdt {
 
 class Draft final : private Rows {
  public:
-  // Hears of each row that is read or written, which is empty where there is none. False: walks end early,
-  // and the draft is of no use any more.
+  // A callback for each row that is read or written; `row` is empty if the row is absent. If the callback
+  // returns false, walks end early, and the draft must be discarded.
   using Meter = std::function<bool(BytesView row, bool written)>;
 
-  // `replica` outlives the draft, and merges no update of the key meanwhile. `dot` is the first provisional
-  // dot: its actor issues neither this dot nor a higher one while the draft exists.
+  // `replica` must outlive the draft, and merge no update of the key meanwhile. `dot` is the first
+  // provisional dot: its actor must issue neither this dot nor a higher one while the draft exists.
   Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sharing, Meter meter);
   Draft(const Draft&) = delete;
   Draft& operator=(const Draft&) = delete;
 
-  // The replica to read from and to call mutators on, with next_dot().
+  // Returns the private replica. Callers read from it, and run mutators on it with next_dot().
   Replica& data() { return *data_; }
   Dot next_dot() const { return {dot_.actor, dot_.counter + writes_}; }
   void apply(const Delta& delta);
   // Applies a write that sets or deletes the whole key. Earlier writes leave no trace.
   void replace(const Delta& delta);
-  // The latest deadline that has made a difference; 0: none has.
+  // Returns the latest expiry time of the values that the draft has hidden as expired, or 0.
   uint64_t passed() const { return std::max(passed_, data_->passed()); }
 
-  // The update under `dot`, a fresh dot of the draft's actor. Nothing: the key is as it was.
+  // Returns the combined update under `dot`, an unused dot of the draft's actor, or nothing without writes.
   std::optional<Delta> update(const Dot& dot);
   std::optional<Delta> update() { return update(dot_); }
-  // Does the work of update() for so many rows in advance, and frees their memory. Returns whether all rows
-  // are done. The draft can then no longer be read or written, and yields its update only once.
+  // Does the work of update() in advance for up to `rows` rows, and frees their memory. Returns whether all
+  // rows are done. Afterwards the draft cannot be read or written, and update() may be called only once.
   bool prepare_update(size_t rows);
   // How many rows the update would change.
   size_t rows_changed() const { return prepared_.size() + seen_.size(); }
@@ -76,11 +76,11 @@ class Draft final : private Rows {
   const DotSharing sharing_;
   const Meter meter_;
   ChangedRows rows_;
-  RowWindow list_;  // The stored items of the list outside this window have been erased.
+  RowWindow list_;  // The draft has erased the stored list items outside this window.
   size_t erased_items_ = 0;
   std::unique_ptr<Replica> data_;
-  std::map<RowName, Part> seen_;  // what the writes had seen of each row; no values
-  std::vector<Part> prepared_;    // the update's first parts, whose rows have left `seen_`
+  std::map<RowName, Part> seen_;  // for each row, the dots and baselines that the writes had seen
+  std::vector<Part> prepared_;    // the parts that prepare_update() has built and taken out of `seen_`
   DotSet after_;                  // the updates that the writes must follow
   uint64_t writes_ = 0, passed_ = 0;
 };

@@ -1,7 +1,7 @@
 // How writes treat keys that expire (rules 4 and 5 of tests/model/EXPIRY.md, whose executable form is
-// tests/model/expiry_region.py). Mutators run on rows without timers and expired values. This file completes
-// their updates, so that they leave expired values in place: the writer may not know that another coordinator
-// has extended the TTL. Only expiry_removal.cc removes expired values.
+// tests/model/expiry_region.py). Mutators see neither timers nor expired values. This file adjusts their
+// deltas to leave expired values in place, because the writer may not know that another coordinator has
+// extended the TTL. Only expiry_removal.cc removes expired values.
 #include "crdt/replica/expiry.h"
 
 #include <algorithm>
@@ -16,7 +16,7 @@ namespace atolldb::crdt {
 
 namespace {
 
-// The expired siblings that a row keeps between the first and the latest have at most so many bytes.
+// Limits the total size of the expired siblings that a row keeps besides its oldest and its newest.
 constexpr size_t kExpiredSiblingBytesMax = 256U << 10;
 constexpr uint64_t kExpiryRecordMs = uint64_t{7} * 24 * 3'600'000;
 
@@ -24,8 +24,8 @@ bool deletes_key(const Delta& delta) {
   return !delta.parts.empty() && delta.parts.front().name.tag == RowTag::header;
 }
 
-// For a set with context: leaves the timers of a set or map standing, and those of a counter if the context
-// has not named all of its increments.
+// Makes a SET with a client's context keep the timers of the data that the SET does not replace: those of a
+// collection, and those of a counter if the context does not cover all increments.
 void leave_timers_of_rest(const KeyState& key, Delta& delta) {
   const bool counts = std::ranges::any_of(key.totals(), [&](const HeldRow& total) {
     if (total.row.live.empty()) return false;
@@ -38,7 +38,7 @@ void leave_timers_of_rest(const KeyState& key, Delta& delta) {
       let_stand(*find_part(delta, string_row()), timer.dot);
 }
 
-// Makes the part keep the passed timers of its stored row, and the first and the latest expired siblings.
+// Makes the part keep the row's expired timers, its oldest expired sibling, and its newest expired siblings.
 void leave_expired(const KeyState& key, const Row& stored, Part& part) {
   const Lifetimes& of_key = key.lifetimes();
   for (const Timer& timer : stored.timers)
@@ -58,7 +58,8 @@ void leave_expired(const KeyState& key, const Row& stored, Part& part) {
   }
 }
 
-// Mutators find expired sums as baselines. Replaces such a baseline in the part by the stored one.
+// A mutator sees expired increments as a baseline, as if they were deleted. Storing that baseline would
+// really delete them, so this function puts the stored baseline into the part instead.
 void leave_expired_sum(const KeyState& key, const Row& stored, const Actor& actor, Part& part) {
   Row counting = stored;
   key.strip(part.name, counting);
@@ -68,7 +69,7 @@ void leave_expired_sum(const KeyState& key, const Row& stored, const Actor& acto
   if (const std::optional<Baseline> held = stored.baseline_of(actor)) part.raise_baseline(actor, *held);
 }
 
-// Returns nothing if a total cannot hold the exact sum.
+// Returns a + b, or nothing if a counter's total cannot hold the exact sum.
 std::optional<Int128> add_sums(Int128 a, Int128 b) {
   if (!is_decimal_sum(a) && !is_decimal_sum(b)) return a + b;
   const Decimal sum = unpack_sum(a) + unpack_sum(b);
@@ -83,8 +84,8 @@ bool has_passed_timers(const KeyRows& key) {
   return std::ranges::any_of(of_key.timers(), [&](const Timer& timer) { return !of_key.is_in_force(timer); });
 }
 
-// An actor has one total in a register. The first increment of a new life therefore continues the expired
-// total, and notes the sum up to which that total has expired.
+// An actor has only one running total per counter. The first increment after the counter has expired
+// therefore continues the expired total, and records the expired part of the sum in Live::earlier.
 void continue_total(const KeyState& key, RowName name, Delta& delta) {
   Part& part = *find_part(delta, name);
   Live& total = *std::ranges::find_if(part.live, &Live::is_total);
@@ -120,7 +121,8 @@ void continue_total(const KeyState& key, RowName name, Delta& delta) {
     part.after_add = old->dot.counter;
 }
 
-// Completes a write that is no delete, so that it removes nothing that has expired.
+// Adjusts the delta of a write other than a delete, so that it keeps the key's expired values and timers.
+// `begins` means that the write creates the key.
 void renew(const KeyState& key, const Row& string, bool begins, Delta& delta) {
   const auto is_in_force = [&](const Timer& timer) { return key.lifetimes().is_in_force(timer); };
   if (begins && find_part(delta, string_row()) == nullptr &&
@@ -144,7 +146,7 @@ void renew(const KeyState& key, const Row& string, bool begins, Delta& delta) {
   if (!std::ranges::is_sorted(delta.parts, {}, &Part::name)) sort_parts(delta.parts);
 }
 
-// `replaced` are the timers that the new timer takes over from.
+// Computes which totals and items a new timer applies to. The new timer supersedes the timers in `replaced`.
 TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& replaced, const Actor& own) {
   TimerScope scope;
   if (!key.has_value()) scope.seen = key.clock();
@@ -153,7 +155,8 @@ TimerScope scope_of_timer(const KeyState& key, const std::vector<const Timer*>& 
   for (const HeldRow& total : key.totals()) {
     if (total.row.live.empty()) continue;
     scope.seen.insert(actor_of(total.name), 1, total.row.live.front().dot.counter);
-    // The new timer must reach a total that only a sibling has kept alive.
+    // A timer that `renews` skips totals whose timers have expired. The new timer must not skip this total,
+    // which is still live because it lasts as long as a string value that those timers had not seen.
     if (scope.renews && key.lifetimes().timers_have_ended(RowTag::total, key.stored(total.name).live.front()))
       scope.renews = false;
   }
@@ -210,7 +213,7 @@ void leave_expired_item(const KeyState& key, Part& part) {
     return key.lifetimes().has_passed(key.lifetimes().expiry_of(part.name.tag, stored, l).until_ms);
   };
   if (!is_item_with_value(part.name.tag)) {
-    // Such a part cannot leave dots standing, so it names the others.
+    // A part for a set member cannot list dots to keep, so it lists the unexpired dots to remove instead.
     part.context = Part::kNoContext;
     part.extra = {};
     for (const Live& l : stored.live)
@@ -223,7 +226,7 @@ void leave_expired_item(const KeyState& key, Part& part) {
     let_stand(part, l.dot);
     leave_expired_sum(key, stored, l.dot.actor, part);
   }
-  // A part with dots is encoded without its row's id, which is derived from the subject.
+  // The encoding of a part with dots omits the row id, and derives it from `subject`, the item's name.
   if (!part.live.empty() && part.subject.empty()) part.subject = stored.subject;
 }
 
@@ -246,7 +249,7 @@ void spare_expired(const Replica& replica, Delta& delta) {
 void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms, bool with_context) {
   const KeyState key(replica, delta.key, KeyState::to_read);
   const uint64_t until = until_ms ? *until_ms : key.deadline();
-  bool adds = false;  // other than a string's value
+  bool adds = false;  // True if the delta adds a total or an item.
   bool increments = false;
   for (Part& part : delta.parts) {
     if (part.name.tag == RowTag::journal) continue;
@@ -263,8 +266,8 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
   const bool begins = adds && key.type() == Type::none;
   const bool renews = !deletes_key(delta) && replica.read_time().keeps_expired();
   if (with_context) leave_timers_of_rest(key, delta);
-  // A new life ends the timers that would reach it: those without a scope, and the timer of a string that is
-  // still under way, which would take a new counter along.
+  // A write that creates the key again removes the old timers that would expire the new data: timers without
+  // a scope, and, for an increment, the timer of a string value that has not arrived yet.
   std::vector<Dot> replaced;
   for (const Timer& timer : string.timers) {
     const bool reaches = timer.names.empty() ? !timer.scope : increments;
@@ -297,8 +300,8 @@ void add_timer(const Replica& replica, Delta& delta, uint64_t until_ms, Hlc hlc)
   string->timers.push_back(std::move(timer));
 }
 
-// The update is one part of the string row, and keeps what a read shows. The new timer replaces the timers in
-// force that are about the same values. It inherits their beginning, and their names of siblings in flight.
+// The update changes only the string row, and keeps all visible values. The new timer replaces the unexpired
+// timers of the same values. It inherits their earliest `since`, and the siblings in flight that they name.
 Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t until_ms, const Dot& dot,
                               Hlc hlc) {
   if (Status checked = check_key(name); !checked) return checked.error();
@@ -309,7 +312,7 @@ Result<Mutation> set_deadline(const Replica& replica, KeyView name, uint64_t unt
   const std::vector<Live>& siblings = key.string().live;
 
   Timer timer{dot, hlc, until_ms, !key.has_value(), {}};
-  // EXPIRE of a string voids only other timers: a newer value may still be on its way here.
+  // EXPIRE of a string supersedes only other timers and no values, because a newer value may be in flight.
   Part part;
   part.name = string_row();
   if (siblings.empty()) part = key.seen_part(string_row(), key.string());

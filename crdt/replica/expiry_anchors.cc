@@ -1,7 +1,7 @@
-// The anchors of timers (rules 1, 4 and 5 of tests/model/EXPIRY.md). A timer shortens the life of a value
-// that its writer had not seen only while the key holds the timer's anchor. Such a value is a *dependent* of
-// the anchor. This file chooses anchors, and keeps expired anchors in place so that their dependents stay
-// expired.
+// The anchors of timers (rules 1, 4 and 5 of tests/model/EXPIRY.md). A timer's *anchor* is a value that the
+// EXPIRE had seen; its presence shows that no concurrent update has deleted the key. The timer shortens the
+// TTL of a value that it had not seen, a *dependent*, only while the key holds the anchor. This file chooses
+// anchors, and keeps expired anchors in place so that their dependents stay expired.
 #include <algorithm>
 #include <tuple>
 
@@ -12,12 +12,12 @@ namespace atolldb::crdt {
 
 namespace {
 
-// An anchor is chosen among so many items.
+// choose_anchor() considers at most this many items of a collection.
 constexpr size_t kAnchorSample = 8;
-// A write of an anchor's row searches so many items for dependents.
+// may_have_dependents() examines at most this many items of each collection.
 constexpr size_t kItemsSearchedForDependents = 64;
 
-// Returns the first dot that counts of a sibling or total.
+// Returns a sibling's dot, or for a total the dot from which its increments have not been deleted.
 Dot first_dot(const Row& row, const Live& l) {
   if (!l.is_total()) return l.dot;
   const std::optional<Baseline> baseline = row.baseline_of(l.dot.actor);
@@ -25,7 +25,7 @@ Dot first_dot(const Row& row, const Live& l) {
           baseline && !baseline->is_folded() ? std::max(l.started, baseline->counter + 1) : l.started};
 }
 
-// Returns the value of the anchor's row that is the anchor or includes it, or null.
+// Returns the value in `row` that is the timer's anchor, or the total that includes the anchor, or null.
 const Live* find_anchor(const Row& row, const TimerScope& scope) {
   const auto found = std::ranges::find_if(
       row.live, [&](const Live& l) { return first_dot(row, l) <= scope.anchor && scope.anchor <= l.dot; });
@@ -44,8 +44,8 @@ bool writes_row(const Delta& delta, const RowName& name) {
   return std::ranges::binary_search(delta.parts, name, {}, &Part::name);
 }
 
-// The anchor should be a value that every concurrent delete has seen, so it is the oldest one. The values of
-// the timer's own actor come last, because they may not have left the node.
+// Picks the oldest value as the anchor, because every concurrent delete should have seen the anchor. Values
+// of the timer's own actor are the last choice, because they may not have been replicated yet.
 class AnchorChoice {
  public:
   explicit AnchorChoice(const Actor& own) : own_(own) {}
@@ -66,8 +66,8 @@ class AnchorChoice {
   std::optional<Age> oldest_;
 };
 
-// Searches the rows that the update does not write. A large collection may have dependents beyond the items
-// that are searched.
+// Whether an item that `delta` does not write may expire only because the timer's anchor exists. The search
+// is bounded, so the answer is also true if the collection is too large to search.
 bool may_have_dependents(const KeyState& key, const Timer& timer, const Delta& delta) {
   bool found = false;
   size_t left = 0;
@@ -113,8 +113,9 @@ void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
   choice.give_to(scope);
 }
 
-// An anchor that has expired stays beside the value that the update writes. A write of any other anchor
-// releases the dependents. Giving the timer again would instead act as a concurrent EXPIRE in other regions.
+// Makes a write that overwrites an expired anchor keep that anchor, so that the items which expired through
+// it stay expired. If an unexpired anchor is overwritten, the timer stops applying to such items. Reissuing
+// the timer with another anchor is no alternative: other regions would see a concurrent EXPIRE.
 void keep_anchors(const KeyState& key, const Row& string, Delta& delta) {
   if (canary(Canary::anchor_not_kept)) return;
   for (const Timer& timer : string.timers) {

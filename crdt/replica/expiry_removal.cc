@@ -1,5 +1,5 @@
-// Builds the updates that remove expired values (rules 6 and 7 of tests/model/EXPIRY.md). Whether a removal
-// is safe yet is the decision of the coordinator, which chooses the replica's time accordingly.
+// Builds the updates that remove expired values (rules 6 and 7 of tests/model/EXPIRY.md). The coordinator
+// decides up to which expiry time a removal is safe, and sets the replica's time accordingly.
 #include <algorithm>
 #include <tuple>
 
@@ -13,16 +13,16 @@ namespace {
 
 constexpr uint64_t kLookAgainMs = 60'000, kNextPortionMs = 500;
 constexpr size_t kItemsOfRemoval = 10'000;
-// Clients may be using a new life of the key, so an update that removes single items must merge quickly.
+// Clients may be using the key again after its expiry, so each update that removes items must merge quickly.
 constexpr size_t kItemsOfPortion = 1'000, kRecordBytesOfPortion = 4U << 20;
 constexpr uint64_t kPortionPauseMs = 50;
-// Without a timer that has passed, items expire one by one, which is rare. A write in the old format looks at
-// so many items, and a removal at kItemsOfRemoval. The other items wait until the whole key has expired.
+// In rare cases, a collection has no expired timer, and its items expire one by one. A write in the old
+// format then checks this many items, and a removal kItemsOfRemoval. The rest go when the whole key expires.
 constexpr size_t kItemsOfWrite = 100;
 
-// A clear has to name every item that holds a total, and one update may name only so many. Returns the
-// removal of the first such items of an expired collection, or nothing if one clear can take all that are
-// left.
+// A clear must list every item that holds a counter total, but an update's size is limited. Returns an update
+// that removes the first kItemsOfRemoval such items of an expired collection, or nothing if fewer are left,
+// so that one clear suffices.
 std::optional<Delta> remove_portion_of_totals(const KeyState& key, RowTag tag, const Dot& dot) {
   const CollectionType& type = collection_type(tag);
   Delta delta = key.begin_delta(dot);
@@ -41,26 +41,26 @@ std::optional<Delta> remove_portion_of_totals(const KeyState& key, RowTag tag, c
   return delta;
 }
 
-// Returns when to look again at a key of which a removal leaves this timer. A timer that has passed, or that
-// names only values which have not arrived, may go as soon as those updates arrive or turn out to be lost.
+// Returns when to check a key again if `timer` survives a removal. A timer that has expired, or whose values
+// have not arrived, is polled, because it can go once the missing updates arrive or turn out to be lost.
 uint64_t next_look(const KeyState& key, const Timer& timer, uint64_t now_ms) {
   const bool is_alone = key.type() == Type::none;
   if (!key.lifetimes().is_in_force(timer) || (is_alone && !timer.names.empty())) return now_ms + kLookAgainMs;
   return timer.until_ms;
 }
 
-// The timer of a later life has seen items that a concurrent timer had ended before. With several lives, the
-// summary of a collection therefore cannot prove that no item needs a journal record.
+// Whether the key has timers from both before and after an expiry. The later timer has seen items that an
+// earlier, concurrent timer made expire, so ItemWrites cannot prove that no item needs a journal record.
 bool has_several_lives(const Lifetimes& of_key) {
   const auto renews = [](const Timer& timer) { return timer.scope && timer.scope->renews; };
   return of_key.timers().size() > 1 && std::ranges::any_of(of_key.timers(), renews);
 }
 
-// Returns the expiry times of the passed timers without names, in order. Concurrent timers of one life all
-// count with the latest time of that life.
+// Returns, in order, one time for each expired timer of a counter or collection. The time is the timer's
+// expiry time, except that concurrent timers all get the latest expiry time among them.
 std::vector<uint64_t> ends_of_lives(const Lifetimes& of_key) {
   std::vector<uint64_t> ends;
-  size_t life = 0;  // where the timers of the latest life begin
+  size_t life = 0;  // the index in `ends` of the first timer of the current concurrent group
   for (const Timer& timer : of_key.timers()) {
     if (!timer.names.empty() || of_key.is_in_force(timer)) continue;
     if (!ends.empty() && timer.since >= Hlc::from_wall(ends.back())) life = ends.size();
@@ -70,7 +70,7 @@ std::vector<uint64_t> ends_of_lives(const Lifetimes& of_key) {
   return ends;
 }
 
-// One removal of the values of a key that have expired after `from_ms` and by `to_ms`.
+// Builds one update that removes the values of a key whose expiry time lies in (from_ms, to_ms].
 class Removal {
  public:
   Removal(const KeyState& key, const Dot& dot, uint64_t from_ms, uint64_t to_ms)
@@ -81,7 +81,7 @@ class Removal {
         to_ms_(to_ms),
         delta_(key.begin_delta(dot)) {}
 
-  // Leaves the values that stay expired without the removed timers, unless they need a journal record.
+  // Makes the removal keep values that stay expired without the removed timers, and need no journal record.
   void spare_values() {
     Row string = string_;
     std::erase_if(string.timers,
@@ -91,8 +91,8 @@ class Removal {
     });
   }
 
-  // Removes the key's expired values and passed timers. Unless an item's timer has passed, it looks at
-  // `items_max` items only.
+  // Removes the key's expired values and timers. It examines only `items_max` items of each collection,
+  // unless a timer of the collection has expired.
   void take_values(size_t items_max) {
     take_row(string_row(), string_);
     take_rows(RowTag::total, SIZE_MAX);
@@ -130,7 +130,7 @@ class Removal {
     return delta_.parts.size() >= kItemsOfPortion || record_bytes_ >= kRecordBytesOfPortion;
   }
 
-  // Whether it is known without a walk that every timer's writer had seen the items that the timer has ended.
+  // Whether it is certain, without a walk, that no item expired through an EXPIRE that had not seen it.
   bool needs_no_item_records() const {
     if (key_.lifetimes().items_ended_at() == 0) return true;
     return !has_several_lives(key_.lifetimes()) &&
@@ -161,7 +161,7 @@ class Removal {
     key_.walk_stored(tag, std::cref(visit));
   }
 
-  // The part names nothing but the expired dots and sums.
+  // Adds a part that removes only the row's expired values and expired increments.
   void take_row(const RowName& name, const Row& row) {
     Part part{.name = name};
     for (const Live& l : row.live) {
@@ -184,7 +184,7 @@ class Removal {
     delta_.parts.push_back(std::move(part));
   }
 
-  // Nothing of the key is left, so the update becomes a DEL that keeps the journal records.
+  // The whole key has expired, so the update becomes a DEL, plus the journal records collected so far.
   void take_whole_key() {
     removes_any_ = removes_any_ || std::ranges::any_of(kCollections, [&](const Collection& one) {
                      return key_.has_item_rows() && key_.has_items_at_any_time(one.tag);
@@ -196,7 +196,7 @@ class Removal {
     delta_ = std::move(whole);
   }
 
-  // A timer stays while a value that it is about may still arrive.
+  // Removes obsolete timers. A timer stays while a value to which it applies may still arrive.
   void take_timers() {
     if (find_part(delta_, string_row()) == nullptr) delta_.parts.push_back({.name = string_row()});
     DotSet& removed = find_part(delta_, string_row())->extra;
@@ -214,11 +214,11 @@ class Removal {
 
   const Replica& replica_;
   const KeyState& key_;
-  const Row string_;  // as it is stored
+  const Row string_;  // the stored string row, including timers and expired values
   const uint64_t from_ms_, to_ms_;
   Delta delta_;
-  std::optional<Lifetimes> remaining_;  // the timers that stay, if the removal spares values
-  // The rows of anchors go with the last portion, because the timers need them until then.
+  std::optional<Lifetimes> remaining_;  // the timers that survive the removal; set by spare_values()
+  // Rows with a timer's anchor go in the last batch, because the timer needs them to expire the other items.
   std::vector<std::pair<RowName, Row>> anchors_;
   uint64_t next_ms_ = kNever;
   size_t record_bytes_ = 0;
@@ -232,7 +232,7 @@ Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot) {
   for (const Collection& one : kCollections) {
     if (!one.has_values || !key.has_item_rows() || key.type() != Type::none) continue;
     if (replica.named_items().find(tag_begin(key.prefix(), one.tag)) != nullptr)
-      continue;  // Few of its items hold totals.
+      continue;  // Few items of this collection hold totals, so one clear can list them all.
     if (key.lifetimes().items_ended_at() != 0 &&
         (has_several_lives(key.lifetimes()) ||
          !replica.counts().have_expired(replica, key.prefix(), one.tag)))
@@ -246,15 +246,16 @@ Expired remove_expired(const Replica& replica, KeyView name, const Dot& dot) {
   return removal.finish();
 }
 
-// Another region can have extended only a life that was current during its unheard period. The lives at both
-// ends of each period stay, and those between the ends lose only their timers. The first life stays, too, and
-// so do the latest lives. One call removes the longest run of other lives.
+// A *life* of a key lasts from its creation to its expiry. Another region can have extended only a life that
+// overlaps the region's Unheard period. The lives at both ends of each period stay, and those between the
+// ends lose only their timers. The first life and the latest lives stay, too. One call removes the longest
+// run of consecutive other lives.
 std::optional<Delta> remove_surplus_lives(const Replica& replica, KeyView name, const Dot& dot,
                                           const std::vector<Unheard>& regions) {
   const KeyState key(replica, name, KeyState::to_read);
   const std::vector<uint64_t> ends = ends_of_lives(key.lifetimes());
   if (ends.size() < 2 * kExpiredLivesKept) return std::nullopt;
-  size_t first = 1, count = 0;  // the longest run
+  size_t first = 1, count = 0;  // the longest run of removable lives, as a range of `ends`
   for (size_t i = 1, run = 0; i <= ends.size() - kExpiredLivesKept; ++i) {
     const auto is_during_life = [&](uint64_t ms) { return ends[i - 1] <= ms && ms < ends[i]; };
     const auto borders = [&](const Unheard& period) {
@@ -274,8 +275,8 @@ std::optional<Delta> remove_surplus_lives(const Replica& replica, KeyView name, 
   return removal.finish().delta;
 }
 
-// Nodes of version 0.4 and older cannot keep the lives of a key apart. While such nodes remain, a write
-// therefore removes what has expired, as theirs do.
+// Nodes of version 0.4 and older cannot store expired values beside a key's new values. While the cluster has
+// such nodes, every write therefore removes the key's expired values, as writes on those nodes do.
 void remove_expired_with(const KeyState& key, Delta& delta) {
   if (!key.altered() && !key.has_item_rows()) return;
   Removal removal(key, delta.dot(), 0, key.replica().time());

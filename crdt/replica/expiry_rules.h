@@ -1,5 +1,5 @@
 #pragma once
-// The rules that the files behind expiry.h share. `string` is always the key's string row as it is stored.
+// Helpers shared by the files that implement expiry.h. `string` is always the key's stored string row.
 
 #include <vector>
 
@@ -10,16 +10,16 @@ namespace atolldb::crdt {
 
 // -- expiry.cc
 
-// Whether a sibling that a timer names may still arrive, and has not been overwritten here.
+// Whether the sibling `named`, to which a timer applies, may still arrive and has not been overwritten here.
 bool is_awaited(const KeyRows& key, const Row& string, const Dot& named);
-// Leaves timers standing while something that they are about may be under way: one with names until all of
-// them are void, one without while its row keeps a context. A timer without names would also apply to later
-// writes, so it does not outlast a write that `ends` the key's life (G5).
+// Makes the delta keep each timer whose values may still be in flight. A timer that names siblings stays
+// until they are all superseded. A timer without names stays while its row retains a context. Such a timer
+// would also expire later writes, so a write that `ends` the key's life (SET, DEL) removes it (G5).
 void keep_timers(const KeyRows& key, const Row& string, const std::vector<Dot>& replaced, bool ends,
                  Delta& delta);
-// Journals a value that a concurrent timer has ended. Returns the size of the record.
+// Adds a journal record for a value that a concurrent EXPIRE has made expire. Returns the record's size.
 size_t record_expiry(const KeyRows& key, const RowName& name, const Row& stored, const Live& l, Delta& delta);
-// Makes the part of an item keep the item's expired values.
+// Changes `part`, which writes one item of a collection, so that it keeps the item's expired values.
 void leave_expired_item(const KeyState& key, Part& part);
 
 // -- expiry_anchors.cc

@@ -1,6 +1,6 @@
 #pragma once
-// A row that was read in order to be changed, with what the replica must know of its stored state to write it
-// back.
+// A row that was read in order to be changed. The struct also describes the row's stored version, which the
+// replica needs to update its digests and indexes when it writes the row back.
 
 #include <optional>
 
@@ -13,23 +13,23 @@ struct HeldRow {
   RowName name;
   Bytes row_key;
   Row row;
-  bool present = false;          // in the store
-  bool changed = false;          // in its live dots or baselines
-  std::optional<Digest> digest;  // as stored
+  bool present = false;          // The row exists in the store.
+  bool changed = false;          // Its live dots or baselines have been modified.
+  std::optional<Digest> digest;  // the digest of the stored row
   DotSet context_before;
-  uint64_t first_deadline = kNever;  // as stored
-  uint64_t old_baselines = 0;        // as stored
-  bool expired = false;              // in a KeyState: an expired value was left out
-  bool left_timers = false;          // the values that its timers name are gone, or have not arrived
+  uint64_t first_deadline = kNever;  // the stored row's earliest expiry time
+  uint64_t old_baselines = 0;        // old_baselines() of the stored row
+  bool expired = false;              // KeyState has left an expired value out of `row`.
+  bool left_timers = false;          // A merge has kept timers in the row, and its part brought none.
 };
 
-// Decodes a stored row. Without `to_write`, only `name`, `row` and `present` are set.
+// Decodes a stored row. If `to_write` is false, only `name`, `row` and `present` are set.
 HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write);
 
 // Returns an empty row if the row is not stored.
 Row stored_row(Rows& rows, BytesView prefix, const RowName& name);
 
-// Tells `rows` what a row is about to become, if the row is an item.
+// If the row is a collection item, tells the index of `rows` that the item is about to become `row`.
 void note_item(Rows& rows, BytesView prefix, const RowName& name, bool was_stored, const Row& row);
 
 }  // namespace atolldb::crdt

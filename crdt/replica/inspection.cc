@@ -47,7 +47,7 @@ Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const 
     return true;
   };
   replica.rows().walk(prefix, key_end(prefix), std::cref(visit));
-  if (stopped_in_set) {  // The journal and the fields of a map are stored behind the elements.
+  if (stopped_in_set) {  // The journal and the fields of a map are stored after the set's members.
     item_rows = item_bytes = 0;
     replica.rows().walk(tag_end(prefix, RowTag::element), key_end(prefix), std::cref(visit));
   }

@@ -23,18 +23,18 @@ struct Sibling {
   Dot dot;
   Hlc hlc;
   Bytes value;
-  uint64_t until_ms = kNever;  // the expiry time that it was written under
+  uint64_t until_ms = kNever;  // the expiry time that the value was written with
 };
 
 struct RunningTotal {
-  Dot dot;               // of its last increment
-  uint64_t started = 0;  // the counter at which it started
+  Dot dot;               // the dot of the total's last increment
+  uint64_t started = 0;  // the dot counter of the total's first increment
   std::string sum;       // decimal, up to 128 bits
   uint64_t baseline_counter = 0;
   std::string baseline;  // decimal; empty if there is none
 };
 
-// An item with a value of its own.
+// A collection item that has a value, such as a field of a hash.
 struct InspectedField {
   Bytes name;
   std::vector<Sibling> siblings;  // the winner comes first
@@ -42,10 +42,10 @@ struct InspectedField {
 };
 
 struct Overwritten : Sibling {
-  std::optional<Bytes> field;  // the item that held the value, if it was not the key's own
+  std::optional<Bytes> field;  // the item that held the value; nothing for a string or counter
 };
 
-// How much of the stored items of a collection an inspection reads.
+// Limits how many rows and bytes of a key's items an inspection reads.
 struct InspectionBudget {
   size_t rows = SIZE_MAX, bytes = SIZE_MAX;
 };
@@ -53,14 +53,14 @@ struct InspectionBudget {
 struct Inspection {
   bool is_partial = false;  // The budget ran out, so the counts cover only the items that were read.
   Type type = Type::none;
-  std::vector<Sibling> siblings;  // of the key's value; the winner comes first
+  std::vector<Sibling> siblings;  // the siblings of the key's string; the winner comes first
   std::vector<RunningTotal> totals;
-  std::vector<std::pair<Bytes, std::vector<Dot>>> elements;  // the first items without values
+  std::vector<std::pair<Bytes, std::vector<Dot>>> elements;  // the first members of a set, with dots
   uint64_t element_count = 0;
   std::vector<InspectedField> fields;  // the first items with values
   uint64_t field_count = 0;
   std::vector<Overwritten> journal;              // values that were overwritten unseen
-  std::vector<std::pair<Dot, uint64_t>> timers;  // the dot and the expiry time of each
+  std::vector<std::pair<Dot, uint64_t>> timers;  // the dot and expiry time of each EXPIRE or PERSIST
   DotSet context;                                // the union of the retained contexts of the key's rows
 };
 

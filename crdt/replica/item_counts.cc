@@ -9,18 +9,19 @@ namespace atolldb::crdt {
 
 namespace {
 
-constexpr size_t kSeekRows = 16, kBytesOfRow = 1024;  // a seek, or so many bytes, cost as much as these rows
+// Work is measured in rows. A seek costs kSeekRows rows, and every kBytesOfRow bytes cost one more row.
+constexpr size_t kSeekRows = 16, kBytesOfRow = 1024;
 constexpr size_t kCountFields = 5;
 
 BytesView collection_of(BytesView row_key) { return row_key.substr(0, row_key.size() - sizeof(RowId)); }
 BytesView prefix_of(BytesView collection) { return collection.substr(0, collection.size() - 1); }
 RowTag tag_of(BytesView collection) { return static_cast<RowTag>(collection.back()); }
 
-// A write does not know how large its collection is. Row ids are hashes, so one item in 32 is a sample, and a
-// large collection has one almost surely. Only a sample makes the replica count the collection.
+// A write does not know its collection's size, so the replica starts counting when a *sample* item is added.
+// Row ids are hashes, so one item in 32 is a sample, and a large collection almost surely has one.
 bool is_sample(BytesView row_key) { return static_cast<uint8_t>(row_key.back()) % 32 == 0; }
 
-// Takes out of the row what a clear in steps has excluded.
+// Returns the row without the dots that a background clear has yet to erase.
 Row without_cleared(const Sweep* sweep, RowTag tag, Row row) {
   if (sweep != nullptr) sweep->strip({tag, {}}, row);
   return row;
@@ -81,7 +82,7 @@ std::shared_ptr<NewLife> ItemCounts::new_life(const Replica& replica, BytesView 
   return lives_.find(collection);
 }
 
-// A draft copies the index of its base before it changes the first item. It cannot get an index later.
+// Returns a draft's copy of the replica's NewLife index. The copy must be made before the first item changes.
 std::shared_ptr<NewLife> ItemCounts::drafted_life(BytesView collection) {
   std::shared_ptr<NewLife> life = lives_.find(collection);
   if (life != nullptr || counts_.contains(collection)) return life;
@@ -105,7 +106,8 @@ bool ItemCounts::may_outlive(BytesView prefix, RowTag tag, const Timer& timer) c
   return at->second.writes == nullptr || at->second.writes->may_outlive(timer);
 }
 
-// A collection that is small, or was counted before the last restart, is walked.
+// Returns a summary of the collection's writes. This takes a walk if the collection is small, or was counted
+// before the last restart.
 std::shared_ptr<const ItemWrites> ItemCounts::writes_of(const Replica& replica, BytesView collection) {
   Count count{.writes = std::make_shared<ItemWrites>()};
   if (const auto at = counts_.find(collection); at != counts_.end() && at->second.writes) count = at->second;
@@ -135,7 +137,7 @@ ItemCounts::Count ItemCounts::complete_count(const Replica& replica, BytesView c
              std::min(count.first_deadline, stored.first_deadline)};
   } else {
     advance(replica, collection, count, SIZE_MAX);
-    // Describing the collection costs a second walk, which pays only while the collection is still small.
+    // Building the ItemWrites summary takes a second walk, which is worthwhile only for a small collection.
     if (base_ == nullptr && !count.writes && count.items >= counted_from_ &&
         count.items < 4 * counted_from_) {
       count = {.writes = std::make_shared<ItemWrites>()};
@@ -146,8 +148,8 @@ ItemCounts::Count ItemCounts::complete_count(const Replica& replica, BytesView c
   return count;
 }
 
-// All timers of the items are in force, so an item lives if one that was written under an earlier deadline
-// does.
+// No timer of the collection has expired here. An item then expires no earlier than an item that was written
+// with an earlier expiry time, so it suffices to check the earliest time.
 bool ItemCounts::none_has_expired(const Replica& replica, BytesView collection, const Count& count) {
   if (!replica.dated() || count.items == 0) return true;
   const Lifetimes& of_key = replica.read_time().lifetimes(replica, prefix_of(collection));
@@ -156,7 +158,7 @@ bool ItemCounts::none_has_expired(const Replica& replica, BytesView collection, 
   return !of_key.has_passed(of_key.expiry_of(tag_of(collection), {}, earliest).until_ms);
 }
 
-// Moves the cursor on by about `rows_max` rows, and returns the work done.
+// Continues the count for about `rows_max` rows, and returns the work done, in rows.
 size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& count, size_t rows_max) {
   const BytesView prefix = prefix_of(collection);
   const Sweep* sweep = replica.sweeps().find(prefix);
@@ -192,7 +194,7 @@ size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& 
   return work;
 }
 
-// -- following the rows
+// -- keeping the counts up to date
 
 void ItemCounts::note_change(const Replica& replica, const Change& change) {
   const BytesView collection = collection_of(change.row_key);
@@ -280,7 +282,7 @@ void ItemCounts::forget(BytesView collection) {
 size_t ItemCounts::step(const Replica& replica, size_t rows_max, const std::function<bool()>& met_damage) {
   if (unfinished_.empty()) {
     const size_t work = survey(replica, rows_max);
-    met_damage();  // the survey only finds collections, so a row that it has missed does no harm
+    met_damage();  // Ignore damage: the survey only finds collections, so a missed row does no harm.
     return kSeekRows + work;
   }
   const Bytes collection = *unfinished_.begin();
@@ -293,7 +295,7 @@ size_t ItemCounts::step(const Replica& replica, size_t rows_max, const std::func
   return kSeekRows + work;
 }
 
-// Walks on to the next sample, and begins to count its collection.
+// Scans the partition up to the next item for which is_sample() is true, and begins to count its collection.
 size_t ItemCounts::survey(const Replica& replica, size_t rows_max) {
   const std::optional<Bytes> from = std::exchange(survey_from_, std::nullopt);
   if (!from) return 0;
@@ -316,7 +318,7 @@ size_t ItemCounts::survey(const Replica& replica, size_t rows_max) {
 
 // -- checkpoints
 
-// An unfinished count is stored as its name alone, and begins again after a restart.
+// For an unfinished count, only the collection's name is stored, and counting begins again after a restart.
 Bytes ItemCounts::encode() const {
   Bytes out;
   Writer writer(out);

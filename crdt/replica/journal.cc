@@ -8,11 +8,11 @@
 namespace atolldb::crdt {
 
 namespace {
-// An update that writes this much has the records of its key counted at once.
+// An update that reaches one of these limits always makes bound_journal() check the journal's size.
 constexpr size_t kManyRecords = 32, kManyBytes = 64u << 10, kLargeValue = 1u << 20;
 constexpr size_t kGoneAtOnceMax = 1000;  // An oversized journal of an older version shrinks in steps.
 
-// Chooses one update in 32, whichever other updates its actor makes in between.
+// Picks one update in 32 by a hash of its counter, so that interleaved writes to other keys cause no bias.
 bool counts_now(const Dot& dot) { return dot.counter * 0x9e3779b97f4a7c15u >> 59 == 0; }
 
 struct BoundedRecord {
@@ -21,7 +21,7 @@ struct BoundedRecord {
   size_t bytes = 0;
   RowName name;
 };
-// Records without a timestamp are in their true order only if they are from one node.
+// Records without a timestamp are ordered by their dots, which is the true order only within one node.
 bool is_newer(const BoundedRecord& a, const BoundedRecord& b) {
   if (a.hlc != b.hlc) return a.hlc > b.hlc;
   return std::pair(a.loser.actor.start, a.loser.counter) > std::pair(b.loser.actor.start, b.loser.counter);
@@ -71,7 +71,7 @@ Conflict lost_conflict(JournalRecord&& record, const std::vector<Live>& live) {
   data_type(out.row).describe_lost(std::move(record), out);
   for (const Live& l : live) {
     out.by.push_back(l.dot);
-    out.until_ms = l.until_ms;  // each dot has the expiry time of the value
+    out.until_ms = l.until_ms;  // Every dot of the record carries the lost value's expiry time.
   }
   return out;
 }
@@ -127,14 +127,14 @@ Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::
   return out;
 }
 
-// A hot key that two regions write to would otherwise keep a record of every second write.
+// Without this bound, a hot key that two regions write would keep a record of every second write.
 size_t bound_journal(const Replica& replica, Delta& delta) {
   size_t records = 0, bytes = 0, written = 0;
   for (const Part& part : delta.parts) {
     for (const Live& l : part.live) written += l.value.size();
     if (part.name.tag == RowTag::journal && !part.live.empty()) ++records, bytes += part.subject.size();
   }
-  // Large values have to fit a frame of a sync together with their records.
+  // A large value triggers the check, too, because it must fit into one sync frame together with its journal.
   const bool much = records >= kManyRecords || bytes >= kManyBytes || written >= kLargeValue;
   if (!much && (records == 0 || !counts_now(delta.dot()))) return 0;
   const KeyRows key(replica, delta.key);

@@ -1,5 +1,5 @@
 #pragma once
-// The conflict journal of a key: one row for each value that an update has overwritten unseen (rule 6).
+// The conflict journal of a key: one row per value that an update overwrote without reading it (rule 6).
 
 #include <functional>
 #include <vector>
@@ -23,21 +23,21 @@ void walk_journal(const KeyRows& key, const std::function<bool(JournalRecord&&, 
 // Whether a record stands for a lost value. `live` are the live dots of the record's row.
 bool is_loss(const JournalRecord& record, const std::vector<Live>& live);
 
-// Returns a conflict with what all records say: the place, dot, timestamp and expiry time of the value.
+// Returns a conflict with the fields that all records have: the value's row, dot, timestamp and expiry time.
 Conflict conflict_of(const JournalRecord& record);
-// Returns the conflict that a record of a lost value stands for, without what is shown in its place.
+// Returns the conflict for the record of a lost value. Conflict::shown, the winning value, is left empty.
 Conflict lost_conflict(JournalRecord&& record, const std::vector<Live>& live);
 
-// Appends the parts that remove those of the records that exist.
+// Appends to `delta` a part that removes each of `records`. Records that do not exist are skipped.
 void remove_records(const KeyRows& key, const std::vector<RowName>& records, Delta& delta);
 
 // This mutator removes the records on every replica that its update reaches.
 Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::vector<RowName>& records,
                                 const Dot& dot);
 
-// Extends a mutator's delta by the removal of the oldest records, if it leaves its key with more than
-// kJournalRecordsMax records or kJournalBytesMax. Returns how many it removes. Records are counted only now
-// and then, so a key may have some dozens more.
+// Makes a mutator's delta also remove the oldest records, if the key would exceed kJournalRecordsMax or
+// kJournalBytesMax. Returns the number of removed records. Only some updates check the limits, so a key may
+// have a few dozen records more.
 size_t bound_journal(const Replica& replica, Delta& delta);
 
 }  // namespace atolldb::crdt

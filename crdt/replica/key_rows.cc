@@ -88,7 +88,7 @@ uint64_t KeyRows::count_items(RowTag tag) const {
   return count;
 }
 
-// The count is kept apart from the index, so comparing the two reveals rows or nodes that were lost.
+// The item count is maintained independently of the index, so a mismatch reveals lost rows or index nodes.
 std::optional<KeyRows::SortIndex> KeyRows::sort_index(RowTag tag) const {
   SortTree tree = SortIndexes::tree_of(replica_.rows(), prefix_, tag);
   if (canary(Canary::index_shows_removed)) return SortIndex{tree, tree.size().value_or(0)};
@@ -146,7 +146,7 @@ Delta KeyRows::begin_delta(const Dot& dot) const {
   return delta;
 }
 
-// A live dot is uncovered if a repair has brought it ahead of the version vector.
+// The version vector can lack a live dot, because a repair adds rows without advancing the version vector.
 DotSet KeyRows::uncovered(const DotSet& context, const std::vector<Live>& live) const {
   DotSet out;
   if (!context.empty()) out = minus(context, clock());

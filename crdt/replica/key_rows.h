@@ -1,8 +1,8 @@
 #pragma once
 // The rows of one key in one replica. Data types read a replica through this class and through KeyState.
 //
-// Unless a function says otherwise, it returns rows *as they count*: without timers, without what has expired
-// at the replica's time, and without what a clear in steps has excluded.
+// Unless a function says otherwise, it returns the *visible* form of rows: without timers (EXPIRE records),
+// values that have expired at the replica's time, and values that a background clear has yet to erase.
 
 #include <memory>
 #include <optional>
@@ -19,7 +19,7 @@ class Replica;
 
 class KeyRows {
  public:
-  // Both arguments outlive the object. Requires: check_key() accepts the key, which is of this partition.
+  // Both arguments must outlive the object. Requires: the key passes check_key(), and is in this partition.
   KeyRows(const Replica& replica, KeyView key);
 
   const Replica& replica() const { return replica_; }
@@ -31,11 +31,11 @@ class KeyRows {
 
   // Returns nothing if the row is not stored.
   std::optional<Row> get(const RowName& row_name) const;
-  // Visits the encoded items of a collection in row order, until the visitor returns false. It begins behind
-  // the row id `after`, or with the first item if `after` is empty. Items without a live dot may be skipped.
-  // The visitor must not change rows, nor begin another walk.
+  // Visits the encoded items of a collection in row order, until the visitor returns false. The walk begins
+  // after the row id `after`, or at the first item if `after` is empty. Items without a live dot may be
+  // skipped. The visitor must not change rows, nor begin another walk.
   void walk_items(RowTag tag, BytesView after, const Rows::Visitor& visit) const;
-  // Visits all items of a collection in the same way, from the last to the first.
+  // Like walk_items(), but visits all items from the last to the first.
   void walk_items_back(RowTag tag, const Rows::Visitor& visit) const;
   bool has_items(RowTag tag) const;
   // Takes constant time, unless some items have expired (item_counts.h).
@@ -44,10 +44,10 @@ class KeyRows {
   struct SortIndex {
     SortTree tree;
     uint64_t size = 0;
-    std::shared_ptr<const void> owner = {};  // keeps the nodes of a tree in memory alive
+    std::shared_ptr<const void> owner = {};  // keeps the tree's nodes alive if they exist only in memory
   };
-  // Returns the index of a sorted collection, if it holds exactly the items that count. It does not while
-  // single items have expired or a clear in steps runs, or if it is broken. Callers must not change the tree.
+  // Returns the index of a sorted collection, or nothing if the index is broken or includes invisible items
+  // (expired individually, or awaiting a background clear). Callers must not change the tree.
   std::optional<SortIndex> sort_index(RowTag tag) const;
   // Makes the next write of the key rebuild the index.
   void note_broken_index() const;
@@ -58,11 +58,11 @@ class KeyRows {
   Row stored(const RowName& row_name) const;
   // Visits the rows of one tag. Items without a live dot may be skipped.
   void walk_stored(RowTag tag, const Rows::Visitor& visit) const;
-  // Turns a stored row into the row as it counts. Returns whether they differ.
+  // Removes timers, expired values and cleared values from a stored row. Returns whether the row changed.
   bool strip(const RowName& row_name, Row& row) const;
   // Like has_items(), but expired items count, too.
   bool has_items_at_any_time(RowTag tag) const;
-  // The key's timers. The reference is valid until the replica reads another key or changes.
+  // Returns the key's timers. The reference is valid until the replica reads another key or changes.
   const Lifetimes& lifetimes() const;
 
   // -- Building deltas. Context 0 of every mutator's delta is the replica's version vector.
@@ -70,10 +70,10 @@ class KeyRows {
   const DotSet& clock() const;
   // Returns a delta of this key without parts and contexts.
   Delta begin_delta(const Dot& dot) const;
-  // Returns a part that has seen everything that this replica has of the row, and adds nothing (rule 1).
-  // Items need KeyState::seen_item() instead.
+  // Returns a part that supersedes everything that this replica has of the row, and adds nothing (rule 1).
+  // For a collection item, use KeyState::seen_item() instead.
   Part seen_part(const RowName& row_name, const Row& row) const;
-  // Makes a part of the string row keep those timers in force that name no siblings.
+  // Makes `string`, a part for the string row, keep the unexpired timers of a counter or collection.
   void leave_timers(Part& string) const;
 
  protected:
@@ -89,7 +89,7 @@ class KeyRows {
   void walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit) const;
 };
 
-// Checks a position that a client has passed for walk_items(). Errc::invalid.
+// Returns Errc::invalid unless a client's cursor `after` is valid for walk_items().
 Status check_position(Type type, BytesView after);
 
 }  // namespace atolldb::crdt

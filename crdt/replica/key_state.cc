@@ -24,8 +24,8 @@ void walk_waiting(Rows& rows, const WaitingRows& waiting, const Bytes& begin, co
 
 }  // namespace
 
-// The walk ends at the first item. A key may have any number of journal rows, so a second walk steps over
-// them.
+// Reads the key's header, string and totals, and stops at the first item of a collection. A key may have very
+// many journal rows, so the walk stops at the first one, and a second walk resumes after the journal.
 KeyState::KeyState(const Replica& replica, KeyView key, Purpose purpose) : KeyRows(replica, key) {
   ensure(!replica.is_half_merged(key), "a key is read when it is whole");
   const bool sweeping = replica.sweeps().find(prefix_) != nullptr;
@@ -90,23 +90,23 @@ uint64_t KeyState::deadline() const {
   if (has_value()) return value_type().deadline(*this);
   if (first_collection_ == nullptr) return kNever;
   const CollectionType& items = collection_type(first_collection_->tag);
-  const uint64_t last = lifetimes().of_items().value_or(kNever);  // usually, the first item reaches this
-  // Items that the timer does not reach are rare, so only the beginning of a collection is searched for them.
+  const uint64_t last = lifetimes().of_items().value_or(kNever);  // The first item usually expires then.
+  // Items rarely outlive the collection's timer, so only the first few items are searched for a later time.
   const bool may_outlive = lifetimes().items_may_outlive();
   size_t left = may_outlive ? kItemsSearchedForTtl : 1;
   uint64_t latest = 0;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowName item = name_in(row_key);
     Row row = decode_stored(item, bytes);
-    strip(item, row);  // gives each dot the expiry time that counts
+    strip(item, row);  // This also applies the timers to each dot's expiry time.
     if (row.live.empty()) return true;
     latest = std::max(latest, items.deadline(row));
     if (left > 0) --left;
     return latest < last || (left > 0 && latest != kNever);
   };
   walk_items(first_collection_->tag, {}, std::cref(visit));
-  // A coordinator whose clock is ahead may have begun the next life, but the present life ends with its
-  // timer.
+  // A coordinator whose clock is ahead may have seen the key expire, and added items with a later expiry
+  // time. Here, the key still expires with its timer.
   return may_outlive ? latest : std::min(latest, last);
 }
 
@@ -123,7 +123,7 @@ Delta KeyState::remove_value(const Dot& dot) const {
   Delta delta = begin_delta(dot);
   delta.contexts.push_back(clock());
   std::vector<Part>& parts = delta.parts;
-  parts.reserve(2 + totals_.size());  // a header usually follows
+  parts.reserve(2 + totals_.size());  // The caller usually appends a part for the header.
   parts.push_back(value_type().remove_row(*this, string_row(), string_.row, dot, parts));
   for (const HeldRow& total : totals_)
     parts.push_back(data_type(total.name.tag).remove_row(*this, total.name, total.row, dot, parts));
@@ -143,15 +143,15 @@ void KeyState::clear_items(const Dot& dot, Delta& delta) const {
   delta.parts.push_back(std::move(header));
 }
 
-// The header's part removes the items. An item needs a part of its own only for a retained context, because a
-// context applies to one row (rule 7), and for totals, to which contexts do not apply at all (rule 4).
+// A clear removes items through the causal context in the header row's part. An item needs its own part only
+// if it retains a context, which applies to that row alone (rule 7), or has totals, which contexts do not
+// remove (rule 4).
 //
-// If the writer has been shown a collection, and no dot is ahead of the version vector, the collection need
-// not be read in full. Without values, only its rows with a retained context matter, and the replica lists
-// those. With values, each row is visited, unless the replica has a list of the rows that matter.
+// The clear must read a collection in full if another type hides it, or if rows hold dots that the version
+// vector lacks. Otherwise, it reads only a set's rows with a retained context, which the replica lists. For
+// items with values, it reads the rows listed in NamedItems, or all rows if there is no such list.
 //
-// The update does not repeat the parts of this actor's previous clear. It is ordered after that clear
-// instead.
+// Instead of repeating the parts of this actor's previous clear, the update is ordered after that clear.
 void KeyState::clear_item_rows(const Dot& dot, Part& header, Delta& delta) const {
   struct Clearing {
     const Collection* collection;

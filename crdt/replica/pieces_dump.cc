@@ -12,8 +12,7 @@ namespace {
 
 constexpr size_t kDumpedBytesMax = 256U << 10;
 
-// The stages of a key's dump are its string and its collections, numbered as their types, and then its
-// journal.
+// A key is dumped in stages: first its string and collections, numbered by their Type, and then its journal.
 constexpr uint8_t kJournalStage = UINT8_MAX;
 
 struct DumpPosition {
@@ -21,7 +20,7 @@ struct DumpPosition {
 
   uint8_t stage = 0;
   RowId row{};
-  size_t skip = 0;  // what has been dumped of that row: 1 for its item, and 1 more for each hidden value
+  size_t skip = 0;  // how many entries of `row` are done: first its item, then each hidden value
 
   Bytes encode() const {
     Bytes out(1, static_cast<char>(stage));
@@ -70,7 +69,7 @@ class KeyDump {
   bool is_due(uint8_t stage) const { return stage >= from_.stage && out_.next.empty(); }
   RowId first_row_of(uint8_t stage) const { return stage == from_.stage ? from_.row : RowId{}; }
 
-  // Returns false if the result is full, and makes the next call begin at `position`.
+  // Returns whether the result has room for another item. If not, the next dump_key() resumes at `position`.
   bool make_room(const DumpPosition& position) {
     if (items_ < kPieceItemsMax && bytes_ < kDumpedBytesMax) return true;
     out_.next = position.encode();
@@ -84,7 +83,7 @@ class KeyDump {
                                           .until_ms = until_ms});
   }
 
-  // Returns the one piece that this call yields of the key's string or collection.
+  // Returns the output Piece that collects the items of this type, and creates it on first use.
   Piece& piece_of(Type type) {
     if (type != open_type_) {
       open_type_ = type;
@@ -160,7 +159,7 @@ class KeyDump {
   const DumpPosition from_;
   const uint64_t until_ms_;
   DumpedKey out_;
-  Type open_type_ = Type::none;  // of the piece that takes further items
+  Type open_type_ = Type::none;  // the type of `out_.pieces[open_]`, which collects further items
   size_t open_ = 0;
   size_t items_ = 0, bytes_ = 0;
 };

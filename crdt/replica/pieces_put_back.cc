@@ -1,5 +1,5 @@
-// The numbered rules are those of docs/internals/backup.md. Their executable form is
-// tests/model/backup_model.py.
+// A *put-back* restores one *piece* of a backup: a string, or a batch of a collection's items. The numbered
+// rules are those of docs/internals/backup.md. Their executable form is tests/model/backup_model.py.
 #include <algorithm>
 #include <utility>
 
@@ -15,7 +15,7 @@ namespace atolldb::crdt {
 
 namespace {
 
-// A value with a timestamp in the future wins against all concurrent writes until then.
+// Timestamps may be at most this far ahead, because until then the value beats all concurrent writes.
 constexpr uint64_t kStampAheadMaxMs = uint64_t{24} * 3'600'000;
 
 Status check_piece(const Piece& piece) {
@@ -41,7 +41,7 @@ Result<Hlc> stamp_of(const PieceValue& value, const PutBack& put, Hlc now) {
   return value.stamp == 0 ? Hlc::from_wall(wall_ms) : Hlc{value.stamp};
 }
 
-// Rule 1. Each value ends up above the next one, so that siblings keep their order under new dots.
+// Each value keeps its timestamp (rule 1), raised if needed so that siblings keep their order under new dots.
 Result<std::vector<Live>> values_of(PieceItem& item, const PutBack& put, const Dot& dot, Hlc now) {
   std::vector<Live> out(std::max<size_t>(1, item.values.size()),
                         {.dot = dot, .until_ms = from_piece_time(put.piece.until_ms)});
@@ -57,7 +57,7 @@ Result<std::vector<Live>> values_of(PieceItem& item, const PutBack& put, const D
   return out;
 }
 
-// Returns the unexpired items in row order. Of several items with one name, the last one counts.
+// Returns the unexpired items in row order. If several items have the same name, the last one wins.
 Result<std::vector<WantedItem>> wanted_items(PutBack& put, const Dot& dot, Hlc now) {
   const PieceType& type = piece_type(static_cast<Type>(put.piece.kind));
   const bool may_go_beneath = put.mode == PutBackMode::beneath_increments;
@@ -84,7 +84,7 @@ Mutation with_result(PutBackResult result, std::optional<Delta> delta = std::nul
   return {std::move(delta), static_cast<int64_t>(result)};
 }
 
-// Makes the update of one put-back.
+// Builds the update that restores one piece of a backup.
 class PutBackUpdate {
  public:
   // Requires: `wanted` is not empty.
@@ -111,7 +111,7 @@ class PutBackUpdate {
   }
 
  private:
-  // Only the sender knows how many items the key's other pieces have, so it gets the size of the collection.
+  // An `equal` reply includes the collection's size, because only the client knows how many items to expect.
   Mutation without_update() const {
     if (!is_equal()) return with_result(PutBackResult::differs);
     Mutation out = with_result(PutBackResult::equal);
@@ -126,12 +126,12 @@ class PutBackUpdate {
     return with_result(has_more_ ? PutBackResult::again : PutBackResult::written, std::move(delta));
   }
 
-  // Whether clients read the same from the item as from the piece. Timestamps do not count.
+  // Whether the stored item has the same values as the item from the backup. Timestamps are not compared.
   bool reads_alike(const WantedItem& wanted) const {
     Row row = piece_type(type_).held(key_, wanted.row);
     if (row.live.empty()) return false;
     const auto values = piece_type(type_).content_of(std::move(row), key_.name()).item.values;
-    if (values.empty()) return true;  // a member
+    if (values.empty()) return true;  // A member of a set has no value to compare.
     if (!std::ranges::equal(values, wanted.values, {}, &PieceValue::value, &Live::value)) return false;
     for (size_t i = 1; i < values.size() && type_ == Type::string; ++i)
       if (from_piece_time(values[i].until_ms) != wanted.values[i].until_ms) return false;
@@ -181,7 +181,8 @@ class PutBackUpdate {
     return delta;
   }
 
-  // Rule 6. A losing sibling of a string has an expiry time of its own.
+  // A new key gets the backup's expiry time, and an existing key keeps its own (rule 6). A losing sibling of
+  // a string has a separate expiry time.
   void give_expiry_time(Delta& delta) {
     const bool begins = replaces_ || key_.type() == Type::none;
     std::optional<uint64_t> until_ms;
@@ -191,7 +192,8 @@ class PutBackUpdate {
       until_ms = find(find_part(delta, string_row())->live, dot_)->until_ms;
     if (!replica_.dated() && until_ms_ == kNever && until_ms.value_or(kNever) == kNever) return;
     date(replica_, delta, until_ms, type_ == Type::string && !begins);
-    // Without a timer, each later write would have to look at all items to find the collection's expiry time.
+    // A new collection also gets a timer, as if by EXPIRE. Otherwise each later write would have to read all
+    // items to find the collection's expiry time.
     if (begins && type_ != Type::string && until_ms_ != kNever) add_timer(replica_, delta, until_ms_, hlc_);
   }
 
@@ -202,7 +204,7 @@ class PutBackUpdate {
   std::vector<WantedItem> wanted_;
   const Dot dot_;
   const Hlc hlc_;
-  const uint64_t until_ms_;  // of the piece
+  const uint64_t until_ms_;  // the expiry time in the backup
   bool has_more_ = false;
 };
 

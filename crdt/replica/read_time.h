@@ -1,10 +1,10 @@
 #pragma once
-// The time at which a replica is read and written: both find only what has not expired by then (lifetimes.h).
+// The current time of a replica. Reads and writes see only values that are unexpired then (lifetimes.h).
 //
 // Invariants:
-// - Unless dated() holds, no row of the partition has an expiry time, and readers skip all of this.
-// - The timers of the key that was read last are cached for the present time. Whoever changes a row calls
-//   forget_key().
+// - Unless dated() is true, no row of the partition has an expiry time, and readers skip all expiry checks.
+// - The timers (EXPIRE records) of the last key read are cached for the current time. Code that changes a row
+//   must call forget_key().
 
 #include <algorithm>
 #include <functional>
@@ -18,7 +18,7 @@ class Replica;
 
 class ReadTime {
  public:
-  // While such an object exists, the time is `at_ms`. Nothing has expired at the time 0.
+  // Sets the time to `at_ms` for the lifetime of this object. At the default time 0, nothing has expired.
   class Rewound {
    public:
     explicit Rewound(ReadTime& time, uint64_t at_ms = 0) : time_(time), now_ms_(time.now_ms_) { set(at_ms); }
@@ -41,21 +41,21 @@ class ReadTime {
     passed_ = 0;
   }
   uint64_t now_ms() const { return now_ms_; }
-  // Returns the latest expiry time that has made a difference since set(), or 0.
+  // Returns the latest expiry time of the values that reads have hidden as expired since set(), or 0.
   uint64_t passed() const { return passed_; }
   void note_passed(uint64_t until_ms) { passed_ = std::max(passed_, until_ms); }
   bool dated() const { return dated_; }
-  // A restored replica has to be told this again.
+  // Records that a row has an expiry time. Checkpoints omit this flag, so set it again after a restart.
   void note_dated() { dated_ = true; }
   // While `allowed` returns false, writes use the format of version 0.4, and remove expired values.
   void keep_expired_if(std::function<bool()> allowed) { keeps_expired_ = std::move(allowed); }
   bool keeps_expired() const;
-  // Gives a draft the time and the settings of its replica.
+  // Copies the time and settings of `base`, for a draft or snapshot of one key.
   void lay_over(const ReadTime& base);
 
-  // Returns the timers of the key with this prefix. `replica` is the owner of this object.
+  // Returns the expiry rules of the key with this prefix. `replica` must be the owner of this object.
   Lifetimes& lifetimes(const Replica& replica, BytesView prefix);
-  // Fills the cache from a string row that the caller has read already.
+  // Caches the key's timers from its string row, which the caller has read already.
   void enter_key(const Replica& replica, BytesView prefix, const Row& string);
   bool has_cached_timers(BytesView prefix) const {
     return BytesView(prefix_) == prefix && !of_key_.timers().empty();
@@ -68,7 +68,7 @@ class ReadTime {
   uint64_t now_ms_ = 0, passed_ = 0;
   bool dated_ = false;
   std::function<bool()> keeps_expired_;  // If this is empty, writes always keep expired values.
-  Bytes prefix_;                         // the key whose timers are cached, or empty
+  Bytes prefix_;                         // the prefix of the key whose timers are cached, or empty
   Lifetimes of_key_;
 };
 

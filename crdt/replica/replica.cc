@@ -10,8 +10,8 @@ namespace atolldb::crdt {
 
 namespace {
 
-// The state holds its version, the version vector, the leaves and the waiting rows. Version 2 adds the
-// running pull. Version 3 adds the sweeps and the dots that are ahead, and is written only if there are any.
+// The encoded state holds its version, the version vector, the leaf digests and the WaitingRows. Version 2
+// adds the incoming sync. Version 3 adds the Sweeps and AheadDots, and is written only if there are any.
 constexpr uint64_t kStateVersionOldest = 1, kStateVersionPlain = 2, kStateVersion = 3;
 constexpr size_t kStateFields[] = {0, 4, 5, 7};
 
@@ -145,7 +145,7 @@ Replica::At Replica::locate(KeyView key) const {
   return {key, key_prefix(place, key), placement_.leaf_of(place.hash)};
 }
 
-// -- Keys, whatever their type
+// -- Operations on keys of any type
 
 Type Replica::type(KeyView key) const {
   if (!check_key(key)) return Type::none;
@@ -153,7 +153,7 @@ Type Replica::type(KeyView key) const {
   const KeyRows rows(*this, key);
   if (sweeps_.find(rows.prefix()) != nullptr) return KeyState(*this, key, KeyState::to_read).type();
   Type out = Type::none;
-  bool undecided = false;  // there are more rows than were looked at
+  bool undecided = false;  // True if the walk stopped early, so that later rows may decide the type.
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowTag tag = name_in(row_key).tag;
     if (holds_live(bytes)) out = type_of(tag);
@@ -167,12 +167,12 @@ Type Replica::type(KeyView key) const {
   return Type::none;
 }
 
-// This serves a walk over all keys (SCAN, DBSIZE). One row decides the type of most keys. There may be many
-// more expired keys than live ones, so an expired key costs little more than the step past it.
+// SCAN and DBSIZE call this function while they walk over all keys. One row decides the type of most keys.
+// Expired keys may far outnumber live keys, so this function avoids further reads for an expired key.
 std::optional<Type> Replica::type_by(const RowKeyParts& row, BytesView bytes) {
   const RowTag tag = row.name.tag;
   if (tag == RowTag::header) return Type::none;
-  if (tag == RowTag::journal) return std::nullopt;  // there may be any number of them
+  if (tag == RowTag::journal) return std::nullopt;  // A key may have very many journal rows.
   const bool timed = tag != RowTag::string && time_.has_cached_timers(row.prefix);
   if (is_item(tag) && (timed || sweeps_.find(row.prefix) != nullptr)) return std::nullopt;
   if (!timed && !is_dated(bytes)) return holds_live(bytes) ? type_of(tag) : Type::none;

@@ -1,18 +1,18 @@
 #pragma once
 // One replica's data of one partition: a version vector and its rows. This class merges updates and syncs
 // with other replicas by the rules of docs/internals/data-model.md, whose executable form is
-// tests/model/data_model.py. It reaches the data types of crdt/types through DataType alone.
+// tests/model/data_model.py. It accesses the data types of crdt/types only through DataType.
 //
 // A write has two steps (delta mutators, Almeida et al., 2018). A *mutator* reads the rows and returns a
-// Delta, which changes nothing. Then apply() merges the delta, on this replica as on all others. Deltas may
-// be applied in any order, with duplicates and gaps. Most mutators and reads are free functions: see
+// Delta, without changing any row. Then apply() merges the delta, on this replica as on all others. Deltas
+// may be applied in any order, with duplicates and gaps. Most mutators and reads are free functions: see
 // crdt/types, expiry.h, conflicts.h, journal.h and inspection.h.
 //
 // Invariants:
-// - A dot that the version vector covers and no row holds was removed, except in a half-merged key.
+// - A dot that the version vector covers and no row holds was removed, except during a merge in steps.
 // - Each row that retains a context is listed in `waiting_`.
-// - The digests, counts and indexes are derived from the rows. store() reports each change to them. Only
-//   apply_row() and repair_leaf() go around it.
+// - The digests, counts and indexes are derived from the rows, and store() updates them on every change. Only
+//   apply_row() and repair_leaf() bypass store().
 
 #include <algorithm>
 #include <cstdint>
@@ -51,8 +51,8 @@ struct Units;
 
 class Replica {
  public:
-  // `rows` outlives the replica, which is empty until restore(). A collection of more rows than
-  // `cleared_at_once_max` is cleared in steps.
+  // `rows` must outlive the replica. The replica is empty until restore(). A collection of more than
+  // `cleared_at_once_max` rows is cleared in the background (sweeps.h).
   Replica(PartitionId partition, const Placement& placement, Rows& rows,
           size_t cleared_at_once_max = kClearedAtOnceMax);
   Replica(Replica&&) noexcept;
@@ -62,14 +62,14 @@ class Replica {
   // Returns the version vector.
   const DotSet& clock() const { return clock_; }
   const Placement& placement() const { return placement_; }
-  // Requires: the key is of this partition.
+  // Requires: the key belongs to this partition.
   KeyPlace place_of(KeyView key) const {
     const KeyPlace place = placement_.place(key);
     ensure(place.partition == partition_, "a key is handed to its own partition");
     return place;
   }
 
-  // -- The parts. Reads fill the caches in the time and in the counts, so those two are never const.
+  // -- Components. Reads fill caches in read_time() and counts(), so these two are never const.
   Rows& rows() const { return rows_; }
   const LeafDigests& digests() const { return digests_; }
   LeafDigests& digests() { return digests_; }
@@ -78,28 +78,28 @@ class Replica {
   ReadTime& read_time() const { return time_; }
   ItemCounts& counts() const { return counts_; }
 
-  // -- Checkpoints keep this state beside the rows. Restoring may fail with Errc::corrupt or Errc::version.
+  // -- The state that a checkpoint stores with the rows. Restoring may return Errc::corrupt or Errc::version.
   Bytes encode_state() const;
   Status restore(BytesView state);
   Status restore_counts(BytesView bytes);
-  // Makes the replica empty. The caller has erased the rows.
+  // Makes the replica empty. Requires: the caller has erased the rows.
   void reset();
 
-  // -- Keys, whatever their type
-  // Returns the type that a plain read shows.
+  // -- Operations on keys of any type
+  // Returns the type that an ordinary read sees.
   Type type(KeyView key) const;
-  // Returns the type that one row shows, during a walk over all rows. A key's first row that shows a type
-  // other than Type::none decides. Returns nothing if only type() can tell. Requires: the key's earlier rows
-  // have been passed to this function.
+  // Derives a key's type from one of its rows, during a walk over all rows. The first result other than
+  // Type::none is the key's type. Returns nothing if the caller must ask type() instead. Requires: the key's
+  // earlier rows have been passed to this function.
   std::optional<Type> type_by(const RowKeyParts& row, BytesView bytes);
-  // This mutator removes everything that this replica holds of the key. `dot` is fresh.
+  // This mutator implements DEL: it removes all that this replica holds of the key. `dot` must be unused.
   Result<Mutation> del(KeyView key, const Dot& dot, Hlc hlc);
-  // This mutator removes the key's items. It returns Errc::wrong_type if the key has a value.
+  // This mutator empties the key's collections. Returns Errc::wrong_type if the key has a string or counter.
   Result<Mutation> clear(KeyView key, const Dot& dot, Hlc hlc);
-  // A mutator passes what it has read of its key, so that the merge of its delta need not read that again.
+  // Caches the rows that a mutator has read, so that the merge of its delta need not read them again.
   void remember(KeyState&& key);
 
-  // -- Every request uses these members of read_time().
+  // -- Shortcuts for the members of read_time() that every request uses
   void set_time(uint64_t now_ms) { time_.set(now_ms); }
   uint64_t time() const { return time_.now_ms(); }
   uint64_t passed() const { return time_.passed(); }
@@ -107,47 +107,48 @@ class Replica {
   bool dated() const { return time_.dated(); }
 
   // -- Merging (replica_merge.cc)
-  // Whether the updates have arrived that the delta must follow, such as its actor's last increment (rule
-  // 13).
+  // Whether all updates that must precede `delta` have arrived, such as its actor's previous increment (rule
+  // 13 of docs/internals/replication.md).
   bool ready(const Delta& delta) const;
-  // Returns false if the version vector had the update already. Requires: ready(delta).
+  // Merges the delta. Returns false if it was merged before. Requires: ready(delta).
   bool apply(const Delta& delta);
-  // Removes the baselines that bear on no total from a row, if they are still those that Rows was told of.
-  // Requires: no replica can need them any more (rule 13).
+  // Removes from a row the baselines that apply to no live total, if old_baselines() of the row still equals
+  // `which`. Requires: no replica can need these baselines any more (rule 13).
   void drop_baselines(BytesView row_key, uint64_t which);
 
-  // -- Short paths, on which a data type replaces one row without building a delta
-  // Whether short paths may be taken. Syncs, clears in steps and repairs must be told what changes, and a
-  // row's retained context may void the update.
+  // -- Short paths: fast paths on which a data type replaces one row without building a delta
+  // Whether short paths are safe. They are unsafe during syncs, background clears and repairs, which track
+  // all changes, and while any row retains a causal context, which may already supersede the update.
   bool is_quiet() const { return scans_.empty() && waiting_.empty() && comparable(); }
-  // Merges the update `dot`, which changes one row's digest from `before` to `after`. The caller stores the
-  // row. Requires: is_quiet(), and the row is no item, and has neither expiry times nor baselines.
+  // Records the update `dot`, which changes one row's digest from `before` to `after`. The caller stores the
+  // row. Requires: is_quiet(); the row is not a collection item, and has no expiry times or baselines.
   void apply_row(const KeyPlace& key, BytesView row_key, const std::optional<Digest>& before,
                  const Digest& after, const Dot& dot);
 
   // -- Retired nodes (docs/internals/replication.md, rule 30). Their missing dots never arrive, so no context
-  // or timer waits for those dots. A restored replica has to be told again.
-  // Does nothing unless the replica has all of `issued`. Requires: no replica anywhere holds, or will ever
-  // hold, an update of `nodes` that `issued` lacks.
+  // or timer waits for those dots. Checkpoints omit this state, so call retire() again after restore().
+  // Retires `nodes`, but only if this replica has all updates in `issued`. Requires: no replica anywhere
+  // holds, or will ever hold, an update of `nodes` that `issued` lacks.
   void retire(const std::vector<NodeNumber>& nodes, const DotSet& issued);
   bool is_retired(NodeNumber node) const { return std::ranges::binary_search(retired_, node); }
-  // Whether stored contexts still name retired nodes. Each call of strip_retired() strips some of those rows.
+  // Whether rows still retain contexts with dots of retired nodes. strip_retired() removes such dots.
   bool waits_for_retired() const;
   void strip_retired(size_t rows_max);
 
-  // -- Floors (docs/internals/replication.md, rule 40). The totals beneath a *stable* floor may be folded,
-  // because every update that has not seen the floor is here. A restored replica has to be told again.
+  // -- Floors (docs/internals/replication.md, rule 40). A floor is one version vector entry for a node's
+  // finished incarnations. It is *stable* once all updates that had not seen it are here; the counter totals
+  // of those incarnations may then be combined. Note the stable floors again after restore().
   const DotSet& stable_floors() const { return stable_floors_; }
   void note_stable_floors(const DotSet& floors) { stable_floors_.join(floors); }
 
   // -- Merging a large update in steps (replica_steps.cc). From begin_steps() to the last step, the version
-  // vector has the update, and its key is *half merged*: nobody may read or change that key, scan or repair
-  // the replica, remove baselines, or keep its state in a checkpoint.
-  using Merged = std::function<void(const Delta&)>;  // is called with the parts that a step has merged
-  // Whether the version vector covers all that the key's rows hold and name, and no sync is under way.
+  // vector contains the update, and its key is *half merged*. Meanwhile, callers must not read or change that
+  // key, scan or repair the replica, remove baselines, or take a checkpoint.
+  using Merged = std::function<void(const Delta&)>;  // This callback gets the parts that a step has merged.
+  // Whether the version vector covers all dots in the key's rows and contexts, and no sync is under way.
   bool has_only_covered_rows(KeyView key) const;
   bool may_merge_in_steps(KeyView key) const { return !steps_ && has_only_covered_rows(key); }
-  // `delta` may be an outline. Requires: the version vector lacks the update, and ready(delta).
+  // `delta` may omit items, which are read from `encoded`. Requires: the update is new, and ready(delta).
   void begin_steps(const Delta& delta, BytesView encoded, const Merged& merged);
   void take_step(size_t rows_max, const Merged& merged);
   void abandon_steps() { steps_.reset(); }  // The caller will reset the replica.
@@ -155,10 +156,10 @@ class Replica {
   bool is_half_merged(KeyView key) const { return steps_ && KeyView(steps_->delta.key) == key; }
 
   // -- Background work (replica_steps.cc)
-  // Whether a clear has left rows to sweep. Only the digests show such rows.
+  // Whether rows of a cleared collection remain to be erased. Reads skip them, but digests include them.
   bool sweeping() const { return !sweeps_.empty(); }
   void sweep(size_t rows_max);
-  // Whether large collections remain to be counted or listed (item_counts.h, named_items.h).
+  // Whether large collections still need their item count (item_counts.h) or field list (named_items.h).
   bool counting() const { return counts_.has_work() || named_.has_work(); }
   size_t count_on(size_t rows_max, const std::function<bool()>& met_damage);
 
@@ -166,86 +167,87 @@ class Replica {
   Digest digest() const { return digests_.root(); }
   // Whether the digests must equal those of every replica with the same version vector.
   bool comparable() const { return sweeps_.empty() && !pull_ && !ahead_.any(clock_) && !steps_; }
-  // Takes a step of the scrub. Without the scrub, a row that the disk has lost would count as removed.
+  // Runs one step of the scrub, which finds rows that the disk has lost. Such rows would pass for deleted.
   LeafDigests::Checked check(size_t rows_max, size_t bytes_max);
   struct LeafRows {
     DotSet clock;
-    bool whole = false;  // The rows are exactly those that the version vector and the digest stand for.
+    // True if `rows` match the leaf's digest, and reflect exactly the updates in `clock`.
+    bool whole = false;
     std::vector<std::pair<Bytes, Bytes>> rows;
   };
-  // Returns the stored rows of a leaf, or nothing if they are too large or a key is half merged.
+  // Returns the rows of a Merkle leaf, or nothing if they exceed `bytes_max` or a key is half merged.
   std::optional<LeafRows> leaf_rows(uint32_t leaf, size_t bytes_max) const;
-  // Takes the missing rows of a leaf from any other replica, if the digest confirms them. Returns whether the
-  // leaf is intact afterwards. The leaf is `outvoted` if most replicas hold other rows under the same version
-  // vector. It is then wrong even if it matches its digest, and `rows` replace it, provided that they are
-  // whole and the version vectors are equal.
+  // Restores a leaf's missing rows from another replica's `rows`, if the leaf's digest confirms the result.
+  // Returns whether the leaf is intact afterwards. `outvoted` means that most replicas hold different rows
+  // under the same version vector, so the leaf is wrong even if it matches its digest. `rows` then replace
+  // the leaf, provided that they are `whole` (see LeafRows) and the version vectors are equal.
   bool repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
                    const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted = false);
-  // Whether the rows of a replica with the version vector `clock` hold a value that this one may have lost.
+  // Whether `rows`, from a replica with the version vector `clock`, hold a value that may be lost here.
   bool may_lack(const DotSet& clock, const std::vector<std::pair<BytesView, BytesView>>& rows) const;
-  // Computes the leaf's digest again from its rows. Requires: no replica has rows that this one may lack.
+  // Recomputes the leaf's digest from its rows. Requires: may_lack() is false for every other replica.
   void recount(uint32_t leaf);
 
   // -- The sender's side of a sync (replica_sync.cc)
-  // Returns the leaves that equal, to the last baseline, those of the replica whose sums() these are.
+  // Returns the leaves that are equal here and on the receiver, baselines included, given its sums().
   Leaves equal_leaves(const LeafSums& sums) const;
   struct Scan {
     uint64_t number = 0;
     DotSet clock;  // the version vector from before the scan began
   };
-  // A scan with a `difference` skips the equal leaves, and abbreviates what the receiver has seen.
+  // With a `difference`, the scan skips equal leaves, and omits values that the receiver has already seen.
   Scan begin_scan(const Difference& difference = {});
   struct Chunk {
     Bytes units;
     Bytes next;                            // the cursor of the next chunk, or empty in the last chunk
-    std::vector<uint32_t> differing = {};  // leaves in which the scan has found what check() would find
+    std::vector<uint32_t> differing = {};  // leaves whose rows did not match their digest
   };
-  // Returns about `bytes_max` of the rows behind `cursor`, which is empty at first. The chunk also tells the
-  // receiver which rows of its range the sender does not have.
+  // Returns about `bytes_max` bytes of the rows after `cursor`, which is empty for the first chunk. The chunk
+  // also implies that the sender has no other rows in the chunk's range.
   Chunk scan(uint64_t number, BytesView cursor, size_t bytes_max);
   void end_scan(uint64_t number);
 
-  // -- The receiver's side, which *pulls* from one sender at a time. The sender's version vector applies to
-  // each range that has arrived, and is joined at the end.
-  // Returns the sums for the sender's equal_leaves(), or none if the leaves cannot be compared now.
+  // -- The receiver's side of a sync, called a *pull*, with one sender at a time. The sender's version vector
+  // applies to each range that has arrived, and is merged into the replica's own at the end.
+  // Returns the leaf hashes for the sender's equal_leaves(), or none if the leaves cannot be compared now.
   LeafSums sums() const;
-  // Abandons any earlier pull.
+  // Starts a pull, and abandons any earlier pull.
   void begin_pull(const DotSet& sender_clock, const Difference& difference = {});
-  // Gives a restored pull its difference, which the checkpoint does not keep.
+  // Sets the `difference` of a pull again after restore(), because checkpoints do not store it.
   void go_on_by(const Difference& difference);
-  // Merges the chunk at pull_cursor(), and returns whether it was the last. Errc::corrupt changes nothing.
+  // Merges the chunk at pull_cursor(), and returns whether it was the last. On Errc::corrupt nothing changes.
   Result<bool> receive(BytesView cursor, const Chunk& chunk);
   void abandon_pull() { pull_.reset(); }
   bool pulling() const { return pull_.has_value(); }
   BytesView pull_cursor() const { return pull_ ? BytesView(pull_->cursor) : BytesView(); }
-  // Merges the units of one chunk without joining their sender's version vector.
+  // Merges the rows of one chunk (Chunk::units), and leaves the version vector unchanged.
   Status repair(BytesView units);
 
  private:
-  friend class Draft;  // These two classes copy what the replica knows of one key.
+  friend class Draft;  // Draft and KeySnapshot copy the replica's state of one key.
   friend class KeySnapshot;
-  friend class KeyRows;  // Data types read a replica through these two classes.
+  friend class KeyRows;  // Data types read a replica through KeyRows and KeyState.
   friend class KeyState;
 
-  // A key with its position.
+  // A key, with the common prefix of its row keys and its leaf in the Merkle tree.
   struct At {
     KeyView key;
     Bytes prefix;
     uint32_t leaf = 0;
   };
-  // What a mutator has read of its key.
+  // The rows that a mutator has read, cached by remember().
   struct Remembered {
     Bytes prefix;
-    std::vector<HeldRow> rows;  // the stored rows before the items, in order
+    std::vector<HeldRow> rows;  // the key's stored header, string and total rows, in order
     bool item_rows = false;
   };
   struct Pull {
     DotSet clock;  // the sender's version vector from before its scan
-    Bytes cursor;  // Every position up to here has arrived.
+    Bytes cursor;  // All rows up to this position have arrived.
     Difference difference = {};
   };
   struct Steps {
-    Delta delta;  // Its parts are those of the latest step.
+    Delta delta;  // the update, with only the parts of the latest step
     EncodedItems rest;
   };
 
@@ -279,7 +281,7 @@ class Replica {
   DotSet stable_floors_;
   Sweeps sweeps_;
   mutable ReadTime time_;
-  std::unique_ptr<Remembered> remembered_;  // is valid until any row changes
+  std::unique_ptr<Remembered> remembered_;  // This cache is dropped when any row changes.
   std::unique_ptr<Steps> steps_;
   bool in_step_ = false;
 

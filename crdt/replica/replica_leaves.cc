@@ -1,5 +1,5 @@
-// Finds and repairs the rows that a disk has lost (docs/internals/storage.md, Missing rows). If the rows of a
-// leaf differ from its digest, another replica sends its rows, and the digest decides which are right.
+// Finds and repairs the rows that a disk has lost (docs/internals/storage.md, Missing rows). If a leaf's rows
+// do not match its digest, another replica sends its rows, and the digest decides which are right.
 #include <algorithm>
 
 #include "crdt/replica/replica.h"
@@ -9,7 +9,7 @@ namespace atolldb::crdt {
 
 namespace {
 
-// Updates what is derived from the rows of a leaf, after they have changed without store().
+// Rebuilds a leaf's baseline checksum and sorted-set indexes, after its rows have changed without store().
 void derive_again(Rows& rows, LeafDigests& digests, uint32_t leaf) {
   digests.count_idle(rows, leaf);
   SortIndexes::rebuild(rows, digests.begin_of(leaf), digests.end_of(leaf));
@@ -56,10 +56,10 @@ std::optional<Replica::LeafRows> Replica::leaf_rows(uint32_t leaf, size_t bytes_
   return out;
 }
 
-// Tries three candidates against the digest: the own rows plus the missing ones; the same with the other
-// replica's rows in place of older ones; and the other replica's rows alone, in case a removed row is back.
-// If writes have gone over missing rows, the digest itself is wrong. Equal version vectors then imply equal
-// rows (G3).
+// Tests three sets of rows against the leaf's digest: the local rows plus the missing rows; the same, but
+// with the other replica's version of each row that differs; and the other replica's rows alone, in case a
+// deleted row has reappeared here. If a missing row has been overwritten since, the digest itself is wrong.
+// The other replica's rows are then taken if the version vectors are equal, which implies equal rows (G3).
 bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
                           const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted) {
   struct Theirs {
@@ -83,7 +83,7 @@ bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
   digests_.walk_leaf(rows_, leaf, std::cref(note));
   const bool equal = whole && clock == clock_ && !ahead_.any(clock_) && !pull_;
   if (outvoted ? !equal : sum == digests_.leaf(leaf)) return !outvoted;
-  // The other replica may hold values that were removed here since, and they would stay.
+  // The repair could bring back values that were removed here, but that the other replica still holds.
   if (!sweeps_.empty() || !clock.covers(clock_)) return false;
 
   std::vector<Theirs> theirs;
@@ -124,7 +124,7 @@ bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
   const DotSet unseen = minus(clock, retained());
   for (Theirs& one : theirs) {
     if (enough && !one.missing) continue;
-    // As in a merge, a dot that the other replica has seen and does not hold is void when it arrives here.
+    // As in a merge, the context records what the other replica has removed, so that late copies are ignored.
     if (one.name.tag != RowTag::header && row_type(one.name.tag).format.keeps_context)
       one.row.context.join(unseen);
     one.row.context.subtract(retained());
@@ -154,8 +154,8 @@ bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
   return true;
 }
 
-// A dot that the version vector has and the row does not was either superseded or lost. It counts as
-// superseded only if the row holds a write that the other replica has not seen yet.
+// A dot that the other replica holds, and that is in the local version vector but not in the local row, was
+// superseded or lost. It counts as superseded only if the local row has a write that the other replica lacks.
 bool Replica::may_lack(const DotSet& clock, const std::vector<std::pair<BytesView, BytesView>>& rows) const {
   const auto dots_of = [](const Row& row) {
     DotSet dots;

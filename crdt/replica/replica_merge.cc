@@ -1,5 +1,5 @@
-// Merges deltas (rules 1, 2, 4 and 10 of docs/internals/data-model.md). A row is read, merged with its part,
-// and stored without the contexts that the version vector covers.
+// Merges deltas (rules 1, 2, 4 and 10 of docs/internals/data-model.md). Each row is read, merged with its
+// *part* of the delta, and stored. A stored row's context keeps only the dots that the version vector lacks.
 #include <algorithm>
 
 #include "crdt/base/canary.h"
@@ -16,8 +16,8 @@ bool adds_nothing(const Part& part) {
          part.baselines.empty() && part.timers.empty();
 }
 
-// Whether an absent row is still absent after the part is merged. `rests` are the parts of the delta's
-// contexts that the version vector does not cover.
+// Whether an absent row is still absent after the part is merged. `rests` are the delta's contexts, minus the
+// dots that the version vector covers.
 bool leaves_nothing(const Part& part, const std::vector<DotSet>& rests) {
   return part.live.empty() && !part.baseline && part.baselines.empty() && part.timers.empty() &&
          part.extra.empty() && (part.context == Part::kNoContext || rests[part.context].empty());
@@ -27,7 +27,7 @@ struct Seen {
   const DotSet* context = nullptr;
   const DotSet& extra;
   bool contains(const Dot& dot) const { return by_clock(dot) || extra.contains(dot); }
-  // Baselines say what was seen of a total. Only a whole version vector can void one (rule 4).
+  // Only a version vector, not `extra`, supersedes a total. Other removals of totals use baselines (rule 4).
   bool contains(const Live& l) const { return l.is_total() ? by_clock(l.dot) : contains(l.dot); }
   bool by_clock(const Dot& dot) const { return context != nullptr && context->contains(dot); }
 };
@@ -36,14 +36,13 @@ Seen seen_of(const Part& part, const std::vector<DotSet>& contexts) {
   return {part.context == Part::kNoContext ? nullptr : &contexts[part.context], part.extra};
 }
 
-// Whether the part adds the live dot, or names it as left standing.
+// Whether the part adds the live dot, or explicitly keeps it.
 bool stands_in(const Part& part, const Live& l) {
   const Live* named = find(part.live, l.dot);
   return named != nullptr && (named->standing || find_like(part.live, l) != nullptr);
 }
 
-// Whether a pull has passed the row's place, so that the sender's version vector applies to the row (rule
-// 11).
+// Whether an incoming sync has passed the row, so that the sender's version vector applies to it (rule 11).
 bool has_arrived(BytesView prefix, const RowName& name, BytesView cursor) {
   if (canary(Canary::clock_before_range)) return true;
   return is_item(name.tag) ? row_key(prefix, name) <= cursor : prefix <= cursor;
@@ -51,13 +50,14 @@ bool has_arrived(BytesView prefix, const RowName& name, BytesView cursor) {
 
 enum class ItemsHeld : uint8_t { all, live, none };
 
-// Reads the rows before the items, and the items that a clear changes. If there are more than `items_max`, it
-// reads no items, and the clear continues in steps. If an item has no live dot, it reads only the live items.
+// Reads the rows that a clear changes, and returns which items are among them. If any item lacks a live dot,
+// only the live items are read. If there are more than `items_max` items, no item is read, and the clear
+// continues in the background.
 ItemsHeld walk_to_clear(const Replica& replica, BytesView prefix, size_t items_max,
                         std::vector<HeldRow>& out) {
   Rows& rows = replica.rows();
   size_t items = 0, before = 0;
-  bool at_journal = false;  // The walk steps over the journal.
+  bool at_journal = false;  // If set, a second walk resumes after the journal rows.
   bool at_idle = false;
   const auto visit = [&](BytesView key, BytesView bytes) {
     const std::optional<RowKeyParts> row = parse_row_key(key);
@@ -94,7 +94,7 @@ ItemsHeld walk_to_clear(const Replica& replica, BytesView prefix, size_t items_m
   return ItemsHeld::none;
 }
 
-// Merges timers by the rules for live dots.
+// Merges the part's timers (EXPIRE records) into the row, by the same rules as values.
 void merge_timers(HeldRow& held, const Part& part, const Seen& seen,
                   const std::function<bool(const Dot&)>& is_gone) {
   std::vector<Timer>& timers = held.row.timers;
@@ -112,7 +112,8 @@ void merge_timers(HeldRow& held, const Part& part, const Seen& seen,
   }
 }
 
-// Enters the key into the index of expiry times, unless it has an entry that comes first.
+// Adds the key to the expiry index if the row's earliest expiry time has become earlier. The time 1 requests
+// an immediate check of a row that has too many timers, or timers without values.
 void index_deadline(Rows& rows, BytesView prefix, const HeldRow& held) {
   if (canary(Canary::deadline_not_indexed)) return;
   const uint64_t first = held.row.first_deadline();
@@ -173,9 +174,9 @@ HeldRow Replica::hold(const At& at, const RowName& name) const {
   return held;
 }
 
-// Returns the rows that these parts may change, in order, without the absent rows that stay absent. A clear
-// may change every item. For a write of this replica, the mutator has already read the rows before the items.
-// The parts are `whole` unless they come from a sync, in which a header says nothing about totals.
+// Reads the rows that these parts may change, in order, except absent rows that stay absent. A clear may
+// change every item. A local write reuses the rows that its mutator has cached with remember(). `whole` is
+// false for parts from a sync, where a header's part does not imply that the items' totals are removed.
 std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& parts,
                                         const std::vector<DotSet>& contexts, const std::vector<DotSet>& rests,
                                         bool whole) {
@@ -200,7 +201,7 @@ std::vector<HeldRow> Replica::hold_rows(const At& at, const std::vector<Part>& p
   }
   remembered_.reset();
   out.reserve(out.size() + parts.size() + 1);
-  // Rows are appended in the order of the parts, and sorted among those that are held already at the end.
+  // New rows are appended in the order of the parts. The final sort merges them with the rows read above.
   const auto first_added = static_cast<ptrdiff_t>(out.size());
   const auto add = [&](const RowName& name, bool to_stay) {
     if (std::ranges::binary_search(out.begin(), out.begin() + first_added, name, {}, &HeldRow::name)) return;
@@ -233,8 +234,8 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
     };
     if (std::erase_if(row.live, voided) > 0) held.changed = true;
   }
-  // A dot that the version vector has and no row holds was removed, unless its rows are being merged in
-  // steps.
+  // A dot that is in the version vector but in no row was removed, so it must not be added again. The
+  // exception is an update that is merged in steps, whose dot enters the version vector first.
   const auto gone = [&](const Live& l) {
     return (clock_.contains(l.dot) && !in_step_ && !canary(Canary::removed_returns)) ||
            (!l.is_total() &&
@@ -264,8 +265,8 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
   row.context.join(context);
 }
 
-// Merges the parts of one key, of which the header is the first. `joins` are the dots that the version vector
-// takes with them, or null in a sync.
+// Merges the parts of one key; the header's part, if any, comes first. `joins` are the dots to add to the
+// version vector, or null in a sync or repair.
 void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
                         const DotSet* joins) {
   const At at = locate(key);
@@ -283,7 +284,7 @@ void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const 
       merge(at, *held, part, contexts, rests, excludes ? &header->row.context : nullptr);
     if (part.name.tag != RowTag::header || adds_nothing(part)) continue;
     const Seen seen = seen_of(part, contexts);
-    for (HeldRow& row : rows) {  // A clear removes the items, but totals need a part of their own.
+    for (HeldRow& row : rows) {  // A clear empties the items, except for totals, which need their own parts.
       if (!is_item(row.name.tag)) continue;
       std::erase_if(row.row.live, [&](const Live& l) {
         if (l.is_total() || !seen.contains(l.dot)) return false;
@@ -354,7 +355,7 @@ void Replica::drop_baselines(BytesView row_key, uint64_t which) {
   store(at, held);
 }
 
-// Strips the rows that waited for one of these dots.
+// Trims the retained contexts of the rows that waited for a dot in `covered`.
 void Replica::strip_covered(const DotSet& covered) {
   if (!waiting_.empty()) strip_rows(waiting_.take(covered));
 }
@@ -374,14 +375,15 @@ void Replica::strip_rows(const std::vector<Bytes>& row_keys) {
   }
 }
 
-// A running scan needs the contexts of all dots that have arrived since the scan began (rule 10).
+// Nodes are retired only if `issued` had arrived before all running scans began, because a scan needs the
+// contexts of all later dots (rule 10).
 void Replica::retire(const std::vector<NodeNumber>& nodes, const DotSet& issued) {
   if (!retained().covers(issued) || canary(Canary::gone_actors_stay)) return;
   for (const NodeNumber node : nodes)
     if (!is_retired(node)) retired_.insert(std::ranges::lower_bound(retired_, node), node);
 }
 
-// A row that waits under another node's dot is stripped of everything when that dot arrives.
+// A row that waits for another node's dot is ignored here: it loses its retired dots when that dot arrives.
 bool Replica::waits_for_retired() const {
   return std::ranges::any_of(retired_, [this](NodeNumber node) { return waiting_.any_of(node); });
 }

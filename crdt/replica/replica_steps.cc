@@ -1,10 +1,10 @@
 // The work that a replica does in bounded steps: merging a large update, sweeping cleared rows, and counting.
 //
-// When an update is merged in steps (docs/internals/data-model.md, Merges in steps), the version vector takes
-// it at once, together with all rows but the items. The items follow from the encoded update.
+// When an update is merged in steps (docs/internals/data-model.md, Merges in steps), the first step adds its
+// dot to the version vector, and merges all rows except the items. Later steps decode and merge the items.
 //
-// The result equals that of one merge, because nothing else changes the key meanwhile, and because no row of
-// the key keeps a context that could name the update: the version vector would strip that name too early.
+// The result equals that of a single merge for two reasons. Nothing else changes the key meanwhile. And no
+// row of the key retains a context, from which the update's dot would be trimmed before its items are merged.
 #include <algorithm>
 
 #include "crdt/base/canary.h"
@@ -35,7 +35,8 @@ void Replica::begin_steps(const Delta& delta, BytesView encoded, const Merged& m
 }
 
 void Replica::take_step(size_t rows_max, const Merged& merged) {
-  std::unique_ptr<Steps> steps = std::move(steps_);  // The key may be read during the step.
+  // Clearing `steps_` during the step lets the merge and the callback read the half-merged key.
+  std::unique_ptr<Steps> steps = std::move(steps_);
   Delta& delta = steps->delta;
   delta.parts = steps->rest.take(rows_max);
   in_step_ = true;
@@ -45,7 +46,7 @@ void Replica::take_step(size_t rows_max, const Merged& merged) {
   if (!steps->rest.empty()) steps_ = std::move(steps);
 }
 
-// Treats each row as if it were merged with the clear now.
+// Erases the cleared dots from up to `rows_max` rows of the first key that has a background clear.
 void Replica::sweep(size_t rows_max) {
   if (sweeps_.empty()) return;
   remembered_.reset();

@@ -1,10 +1,10 @@
-// The sync of a partition (rules 9 to 11 and 16 of docs/internals/data-model.md).
+// The anti-entropy sync of a partition (rules 9 to 11 and 16 of docs/internals/data-model.md).
 //
-// A sync walks the partition in *units*. A key's header, string, total and journal rows are one unit, whose
-// *place* is the key's prefix. Each item is a unit, whose place is its row key, so a key's unit comes before
-// its items. A chunk covers the places in (cursor, next] on both sides: a row in that range that only the
-// receiver has is merged with what the sender has seen. A chunk that begins inside a key repeats the key's
-// unit. A sync by difference skips the leaves that are equal on both sides.
+// A sync transfers *units*, ordered by their *place*. A key's header, string, total and journal rows are one
+// unit, whose place is the key's prefix. Each item is a unit whose place is its row key, so a key's unit
+// precedes its items. A chunk covers the places in (cursor, next]. If only the receiver has a row in that
+// range, the row loses the dots that the sender has seen. A chunk that begins inside a key repeats the key's
+// unit. A sync by difference skips the Merkle leaves that are equal on both sides.
 #include <algorithm>
 #include <utility>
 
@@ -19,9 +19,9 @@ namespace atolldb::crdt {
 namespace {
 
 constexpr size_t kRowOverhead = 24;    // the tag, id and lengths of a row in a chunk
-constexpr size_t kRowBytesSmall = 64;  // A smaller row is sent whatever its receiver has.
+constexpr size_t kRowBytesSmall = 64;  // Rows up to this size are always sent in full.
 
-// Returns the prefix of the key in which a place lies, or nothing if the place is malformed.
+// Returns the prefix of the key in which a sync position lies, or an empty view if the position is malformed.
 BytesView key_prefix_in(BytesView place) {
   constexpr size_t kBeforeKey = 12;
   if (place.size() < kBeforeKey) return {};
@@ -30,12 +30,12 @@ BytesView key_prefix_in(BytesView place) {
   return place.substr(0, kBeforeKey + key_size);
 }
 
-// Whether a chunk that begins behind this place begins inside a key: behind an item, not at the key's end.
+// Whether the sync position is the row key of an item, so that the next chunk begins in the middle of a key.
 bool inside_key(BytesView place) { return parse_row_key(place).has_value(); }
 
 Bytes behind(BytesView place) { return Bytes(place) + '\0'; }
 
-// Collects what a chunk carries while rows are walked in order.
+// Builds one chunk of a sync from rows that are added in order.
 class ChunkBuilder {
  public:
   // `had` is the receiver's version vector.
@@ -68,11 +68,10 @@ class ChunkBuilder {
     size_ += standing.empty() ? bytes.size() : standing.size() * kDotBytes;
     rows.push_back({name, standing.empty() ? Bytes(bytes) : Bytes(), std::move(standing)});
   }
-  // Whether the chunk ends inside a key, and the next chunk begins with an item before the key's journal
-  // rows.
+  // Whether the chunk ends in the middle of a key, at an item that is stored before the key's journal rows.
   bool stopped_before_journal() const { return stopped_at_ && *stopped_at_ < RowTag::journal; }
   const Bytes& prefix() const { return prefix_; }
-  // Returns where the chunk ends, unless it is the last.
+  // Returns the position at which the chunk ends. The result does not apply to the last chunk of a scan.
   Bytes next() const { return stopped_at_ ? row_key(prefix_, *last_item_) : key_end(prefix_); }
   const std::vector<EncodedKey>& keys() const { return keys_; }
 
@@ -88,8 +87,8 @@ class ChunkBuilder {
     return true;
   }
   bool full() const { return size_ >= bytes_max_; }
-  // Returns the row's live dots if the receiver has seen them all, and the row holds nothing else. The
-  // receiver then has their values, or has removed them.
+  // Returns the row's live dots if the receiver has seen them all, and the row holds nothing else. The values
+  // then need not be sent, because the receiver has them or has removed them.
   std::vector<Dot> dots_if_seen(const RowName& name, BytesView bytes) const {
     std::vector<Dot> out;
     if (had_.empty() || bytes.size() <= kRowBytesSmall || name.tag == RowTag::header) return out;
@@ -107,14 +106,14 @@ class ChunkBuilder {
   size_t size_ = 0;
   Bytes prefix_;
   std::vector<EncodedKey> keys_;
-  std::optional<RowName> last_item_;  // of the last key
+  std::optional<RowName> last_item_;  // the last item added for the last key in `keys_`
   std::optional<RowTag> stopped_at_;
 };
 
 Part part_of(NamedRow&& item) {
   Part part;
   part.name = item.name;
-  // A header excludes only the dots of its own context, not those of its sender's version vector.
+  // A header's context clears items, so it must not include the sender's whole version vector.
   if (part.name.tag != RowTag::header) part.context = 0;
   part.extra = std::move(item.row.context);
   part.live = std::move(item.row.live);
@@ -132,8 +131,8 @@ Part absent_part(const RowName& name) {
   return part;
 }
 
-// Adds an empty part for each row that the receiver holds and the sender has not sent. The string row gets a
-// part if either side has any row of the key's unit.
+// Adds an empty part for each row that only the receiver holds, to remove what the sender has deleted. The
+// string row gets a part if either side has a header, string, total or journal row of the key.
 void add_absent(std::vector<RowName> held, std::vector<Part>& parts) {
   if (canary(Canary::absent_not_spoken_for)) return;
   const auto in_unit = [](const RowName& name) { return !is_item(name.tag); };
@@ -172,7 +171,7 @@ struct Span {
   Bytes from, to;
 };
 
-// Returns the parts of a range that lie outside the equal leaves.
+// Returns the subranges of [from, to) that lie outside the `equal` leaves.
 std::vector<Span> spans_to_sync(const LeafDigests& digests, BytesView from, BytesView to,
                                 const Leaves& equal) {
   std::vector<Span> out;
@@ -192,8 +191,8 @@ std::vector<Span> spans_to_sync(const LeafDigests& digests, BytesView from, Byte
   return out;
 }
 
-// Returns the keys of the replica's rows at places in (cursor, next]. If the range begins or ends inside a
-// key, that key's unit is included. Some rows may be listed twice.
+// Returns the keys of the local rows in the sync range (cursor, next]. If the range begins or ends inside a
+// key, that key's header, string, total and journal rows are included. Some rows may be listed twice.
 std::vector<Bytes> own_rows(const Replica& replica, const Leaves& equal, BytesView cursor, BytesView next) {
   Rows& rows = replica.rows();
   std::vector<Bytes> out;
@@ -204,7 +203,7 @@ std::vector<Bytes> own_rows(const Replica& replica, const Leaves& equal, BytesVi
   const auto take_journal = [&](BytesView prefix) {
     rows.walk(tag_begin(prefix, RowTag::journal), tag_end(prefix, RowTag::journal), std::cref(take));
   };
-  // A key's other items are not walked: it may have millions, and as many chunks end inside it.
+  // Items outside the range are skipped, because a huge key would otherwise be walked once for every chunk.
   if (inside_key(cursor)) {
     const BytesView prefix = parse_row_key(cursor)->prefix;
     rows.walk(prefix, items_begin(prefix), std::cref(take));
@@ -221,7 +220,7 @@ std::vector<Bytes> own_rows(const Replica& replica, const Leaves& equal, BytesVi
   return out;
 }
 
-// Checks that the places are in order, in the replica's partition, and in the range.
+// Checks that a chunk's keys are in order and in this partition, and that its rows lie in (cursor, next].
 Status check_units(const Replica& replica, const Units& units, BytesView cursor, BytesView next) {
   Bytes previous;
   for (const KeyUnits& key : units.keys) {
@@ -242,8 +241,8 @@ Status check_units(const Replica& replica, const Units& units, BytesView cursor,
   return ok();
 }
 
-// Returns the leaves whose rows do not match the version vector, because of a sweep or of dots that are
-// ahead.
+// Returns the leaves whose rows do not match the version vector, because they await a background clear or
+// hold dots that the version vector lacks.
 Leaves incomparable_leaves(const Replica& replica, const AheadDots& ahead) {
   Leaves out = ahead.leaves(replica.clock());
   for (const auto& [prefix, sweep] : replica.sweeps().all()) out.set(replica.digests().leaf_at(prefix));
@@ -282,7 +281,7 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
     chunk.append(parse_row_key(key)->name, bytes);
     return true;
   };
-  if (inside_key(cursor)) {  // The chunk repeats the key's unit.
+  if (inside_key(cursor)) {  // A chunk that begins inside a key repeats the key's rows other than items.
     const std::optional<RowKeyParts> at = parse_row_key(cursor);
     chunk.begin_key(at->prefix, at->key);
     rows_.walk(at->prefix, items_begin(at->prefix), std::cref(append));
@@ -316,7 +315,7 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
     check.take_back(digest_of_row(key, parse_row_key(key)->name.tag, bytes));
     return true;
   };
-  if (!all && next < last)  // The chunk ends with an element, and the journal rows behind it come again.
+  if (!all && next < last)  // The next chunk walks the journal rows again, so the check must drop them.
     rows_.walk(behind(next), behind(last), std::cref(take_back));
   check.reach(all ? partition_end(partition_) : Bytes(next));
   if (all) check.leave_out(kTreeLeaves);
@@ -368,7 +367,7 @@ Result<bool> Replica::receive(BytesView cursor, const Chunk& chunk) {
   return true;
 }
 
-// Merges units and own rows side by side, key by key.
+// Merges the received rows with `own`, the keys of the local rows in the same range, one key at a time.
 void Replica::merge_range(Units&& units, const std::vector<Bytes>& own) {
   const std::vector<DotSet> contexts{units.clock};
   auto row = own.begin();
@@ -397,9 +396,9 @@ void Replica::merge_range(Units&& units, const std::vector<Bytes>& own) {
   while (row != own.end()) merge_absent();
 }
 
-// Brings the equal leaves that a chunk has passed over to the sender's state. Such a leaf holds at the sender
-// what it held here when the sums were taken. If a dot has arrived here since, and is in the sender's version
-// vector, then the sender has removed it.
+// Removes superseded dots from the leaves that a chunk has skipped as equal. The sender's copy of such a leaf
+// equals the local leaf at the time of sums(). If a dot has arrived here since then, and the sender's version
+// vector contains it, the sender must have removed that dot.
 void Replica::drop_late(BytesView cursor, BytesView next) {
   const Difference& difference = pull_->difference;
   if (difference.equal.none() || canary(Canary::late_dots_stay)) return;
@@ -430,8 +429,8 @@ void Replica::drop_late(BytesView cursor, BytesView next) {
   }
 }
 
-// A key's unit applies to all rows of that unit, even to those that its sender lacks. Items that were not
-// sent stay as they are.
+// Each key's header, string, total and journal rows are repaired together, including the rows that the sender
+// lacks. Items that were not sent stay unchanged.
 Status Replica::repair(BytesView bytes) {
   Result<Units> units = decode_units(bytes);
   if (!units) return units.error();

@@ -8,7 +8,7 @@
 namespace atolldb::crdt {
 
 namespace {
-constexpr size_t kLiveNamesMax = 4096;  // for all sweeps of a replica together
+constexpr size_t kLiveNamesMax = 4096;  // limits the total size of all Sweep::live lists of a replica
 constexpr size_t kSweepFields = 4;      // prefix, cleared, cursor, again
 }  // namespace
 
@@ -36,7 +36,7 @@ void Sweeps::begin(const Bytes& prefix, const DotSet& seen, bool takes_all) {
   const auto [it, fresh] = sweeps_.try_emplace(prefix);
   Sweep& sweep = it->second;
   sweep.again = !fresh && !sweep.cursor.empty();
-  if (takes_all) {  // Only the rows that are written from now on can hold dots that count.
+  if (takes_all) {  // Only rows that are written from now on can hold visible values.
     forget_live(sweep);
     sweep.live.emplace();
   }

@@ -1,16 +1,16 @@
 #pragma once
-// The clears in steps that one replica has under way (docs/internals/data-model.md, Clears in steps). A
-// replica merges the clear of a large collection by remembering the dots that the clear has seen. Those dots
-// no longer count in the collection's rows, and Replica::sweep() removes them in bounded steps.
+// The background clears, or *sweeps*, of one replica (docs/internals/data-model.md, Clears in steps). To
+// merge the clear of a large collection, a replica only records the dots that the clear has seen. Reads
+// ignore those dots from then on, and Replica::sweep() erases them in bounded steps.
 //
-// Erasing the range in the memtable instead would lose what the clear had not seen, and nobody would know the
-// sum of the erased rows' digests.
+// A range delete in the memtable would not do: it would also erase values that the clear had not seen, and
+// the digests of the erased rows could not be subtracted from the Merkle tree.
 //
 // Invariants:
-// - Whoever reads an item row passes it through strip(), so the rows seem to have gone at once.
+// - Every reader passes item rows through strip(), so the clear appears to take effect at once.
 // - A cleared dot is in the version vector or in the header's retained context, and both keep it from being
 //   added again. Cleared dots therefore lie only in rows that existed when the clear was merged.
-// - The lists of live rows have a bounded total length.
+// - The lists in Sweep::live have a bounded total length.
 
 #include <map>
 #include <optional>
@@ -25,15 +25,15 @@
 namespace atolldb::crdt {
 
 struct Sweep {
-  DotSet cleared;      // the dots that no longer count; totals are removed by baselines instead
+  DotSet cleared;      // the dots that the clears remove; totals are removed by baselines instead
   Bytes cursor;        // the key of the last row that was swept, or empty
   bool again = false;  // Another clear has arrived meanwhile, and needs a second pass.
-  // The only rows that may hold a dot which still counts, if they are known. Reads use this list to skip the
-  // unswept rows. It is forgotten at a restart, and when it grows too large.
+  // If set, lists all rows that may hold a visible value, so that reads can skip the other, unswept rows. The
+  // list is dropped at a restart, and when it grows too large.
   std::optional<std::set<RowName>> live;
 
-  // Removes the cleared dots from a row, and returns whether it had any. They leave no context in the row,
-  // because the header's context applies to all rows.
+  // Removes the cleared dots from a row, and returns whether it had any. The dots are not added to the row's
+  // context, because the header's context applies to all items.
   bool strip(const RowName& name, Row& row) const;
 };
 
@@ -48,11 +48,11 @@ class Sweeps {
   // Applies the key's sweep to a row, if the key has one. Returns whether the row has changed.
   bool strip(BytesView prefix, const RowName& name, Row& row) const;
 
-  // Records a clear that has seen the dots `seen`. It `takes_all` if the replica holds no other dots.
+  // Records a clear that has seen the dots `seen`. `takes_all` means that the replica holds no other dots.
   void begin(const Bytes& prefix, const DotSet& seen, bool takes_all);
   // Records that an item row with a live dot was stored.
   void note_live(BytesView prefix, const RowName& name);
-  // These record the progress of the first sweep, which is the one that runs.
+  // advance() and end_pass() record the progress of the first sweep. Only that sweep runs.
   void advance(Bytes&& cursor) { sweeps_.begin()->second.cursor = std::move(cursor); }
   void end_pass();
   // Returns a copy that is limited to one key.
@@ -66,7 +66,7 @@ class Sweeps {
   void forget_live(Sweep& sweep);
 
   ByPrefix sweeps_;
-  size_t live_names_ = 0;  // the total length of the lists of live rows
+  size_t live_names_ = 0;  // the total length of all Sweep::live lists
 };
 
 }  // namespace atolldb::crdt

@@ -1,7 +1,7 @@
 #pragma once
-// Which rows keep a context, so that it can be stripped when the clock has caught up. Each row waits under
-// one dot of its context that the clock does not cover; when that dot comes, the row is looked at and, where
-// something is left, waits under another. (Two watched literals, from SAT solvers, with one.)
+// An index of the rows that retain a causal context, which is trimmed as the version vector catches up. Each
+// row waits for one dot of its context that the version vector lacks. When that dot arrives, the context is
+// trimmed, and the row waits for a remaining dot, if any. SAT solvers use watched literals in the same way.
 
 #include <map>
 #include <set>
@@ -18,14 +18,14 @@ class WaitingRows {
  public:
   bool empty() const { return rows_.empty(); }
   void wait(const Bytes& row_key, const Dot& dot);
-  // Makes the row wait under the last dot of its context, which is not empty.
+  // Makes the row wait for the last dot of its context. Requires: `context` is not empty.
   void wait_for_last(const Bytes& row_key, const DotSet& context) {
     wait(row_key, {context.entries().back().actor, context.entries().back().last()});
   }
   void remove(const Bytes& row_key);
-  // The rows that wait under one of these dots; they wait no more.
+  // Removes and returns the rows that wait for one of these dots.
   std::vector<Bytes> take(const DotSet& dots);
-  // The same for up to `rows_max` rows that wait under any dot of this node.
+  // Removes and returns up to `rows_max` rows that wait for any dot of this node.
   std::vector<Bytes> take(NodeNumber node, size_t rows_max);
   bool any_of(NodeNumber node) const;
   const std::map<Bytes, Dot>& rows() const { return rows_; }

@@ -1,6 +1,6 @@
 #pragma once
-// The dots that syncs and repairs have put into rows ahead of the replica's version vector. While there are
-// any, a clear must look at every row, and digests cannot be compared.
+// The dots that syncs and repairs have put into rows, but that the replica's version vector still lacks.
+// While there are such dots, a clear must read every row, and digests cannot be compared.
 //
 // Invariant: unless is_unknown(), each such dot is in this set, and its leaf is marked. The set may also hold
 // dots that the version vector has covered since.
@@ -16,14 +16,14 @@ namespace atolldb::crdt {
 class AheadDots {
  public:
   AheadDots() = default;
-  // Restores the dots from a checkpoint, which does not name their leaves. A checkpoint of an older version
-  // does not name the dots either, which makes them `unknown`.
+  // Restores the dots from a checkpoint. Checkpoints do not store the leaves, so all leaves are marked.
+  // `unknown` means that the checkpoint is from an older version, which does not store the dots either.
   AheadDots(DotSet&& dots, bool unknown) : dots_(std::move(dots)), unknown_(unknown) {
     if (!dots_.empty()) leaves_.set();
   }
 
   bool is_unknown() const { return unknown_; }
-  // `clock` is the replica's version vector in all of these.
+  // In the following functions, `clock` is the replica's version vector.
   bool any(const DotSet& clock) const { return unknown_ || !clock.covers(dots_); }
   DotSet dots(const DotSet& clock) const { return minus(dots_, clock); }
   Leaves leaves(const DotSet& clock) const { return any(clock) ? leaves_ : Leaves(); }

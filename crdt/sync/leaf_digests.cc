@@ -13,7 +13,7 @@ namespace {
 
 constexpr size_t kDigestBytes = 16;
 
-// A checkpoint writes 65,536 digests in one event, so each is appended in one piece, as a MessagePack bin.
+// Appends the digest as a MessagePack bin with a single call, because a checkpoint writes 65,536 at once.
 void write_digest(Writer& writer, const Digest& digest) {
   const uint64_t halves[] = {__builtin_bswap64(digest.high), __builtin_bswap64(digest.low)};
   char packed[2 + kDigestBytes] = {'\xc4', kDigestBytes};
@@ -35,7 +35,7 @@ Digest read_digest(Reader& reader) {
   return out;
 }
 
-// Returns what a row with these old_baselines() adds to the idle sum of its leaf.
+// Returns a row's share of its leaf's checksum of unused baselines. `which` is the row's old_baselines().
 uint64_t idle_sum(BytesView row_key, uint64_t which) {
   return which == 0 ? 0 : XXH3_64bits_withSeed(row_key.data(), row_key.size(), which);
 }

@@ -5,9 +5,10 @@
 // Invariants:
 // - A leaf's digest is the sum of the digests of the rows that were written there. It differs from the sum
 //   over the stored rows only if the disk has lost rows. The root is the sum of all leaves.
-// - Digests leave out *idle* baselines, which bear on no total. Each leaf has a separate sum over those.
-// - A checkpoint of an older version lacks the idle sums. The scrub then counts them, and until it ends they
-//   cover only the rows that it has passed.
+// - Digests omit *idle* baselines, which apply to no live total. Each leaf has a separate checksum over those
+//   baselines, its *idle sum*.
+// - A checkpoint of an older version lacks the idle sums. The scrub then recomputes them. Until the scrub
+//   ends, the sums cover only the rows that it has read.
 
 #include <optional>
 #include <vector>
@@ -29,11 +30,11 @@ class LeafDigests {
   const Digest& root() const { return root_; }
   const Digest& leaf(uint32_t leaf) const { return leaves_.at(leaf); }
   const std::vector<Digest>& leaves() const { return leaves_; }
-  // Returns the number by which a sync compares the leaf. It includes the idle baselines.
+  // Returns the hash by which a sync compares the leaf. Unlike the digest, the hash covers all baselines.
   uint64_t sum_of(uint32_t leaf) const { return leaves_[leaf].low + idle_[leaf]; }
   bool knows_idle_sums() const { return idle_known_; }
 
-  // Returns the leaf of a row key or of any other position. A peer may name any position.
+  // Returns the leaf that contains a position. Any bytes are accepted, because a peer may send any position.
   uint32_t leaf_at(BytesView position) const;
   // These return the bounds of the leaf's row keys. The leaf kTreeLeaves begins at the partition's end.
   Bytes begin_of(uint32_t leaf) const;
@@ -49,15 +50,15 @@ class LeafDigests {
     if (after) leaves_[leaf] += *after, root_ += *after;
     scrub_.change(leaf, row_key, before, after);
   }
-  // Tells only the scrub of such a change, which a repair makes to fit the rows to the leaf's digest.
+  // Like account(), but tells only the scrub. A repair uses this while it fits the rows to the leaf's digest.
   void note_repaired(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
                      const std::optional<Digest>& after) {
     scrub_.change(leaf, row_key, before, after);
   }
   void set_leaf(uint32_t leaf, const Digest& digest);
-  // Records that the old_baselines() of a row change from `before` to `after`.
+  // Updates the leaf's idle sum when old_baselines() of a row changes from `before` to `after`.
   void account_idle(uint32_t leaf, BytesView row_key, uint64_t before, uint64_t after);
-  // Computes the leaf's idle sum again from its rows.
+  // Recomputes the leaf's checksum of the baselines that apply to no live total.
   void count_idle(Rows& rows, uint32_t leaf);
 
   struct Checked {
@@ -68,8 +69,8 @@ class LeafDigests {
   // Takes one step of the scrub, which ends at whichever limit it reaches first.
   Checked check(Rows& rows, size_t rows_max, size_t bytes_max);
 
-  // -- Checkpoints. The idle sums are stored apart, because older versions do not know them.
-  // Returns the number of leaves that write() writes, which are those that are not empty.
+  // -- Checkpoints. The idle sums (see above) are stored separately, because older versions cannot read them.
+  // Returns the number of non-empty leaves. write() writes only these leaves.
   size_t used_leaves() const;
   void write(Writer& writer) const;
   // Requires: this object is new. The idle sums are unknown afterwards.

@@ -5,7 +5,7 @@
 // - Scans are numbered in the order in which they began, so every scan's version vector covers the oldest's.
 // - While a scan runs, rows retain the contexts that the oldest version vector does not cover (rule 10 of
 //   docs/internals/data-model.md).
-// - A scan compares the rows that it sends with the digests, so it must be told of every change of a row.
+// - A scan verifies the rows that it sends against the digests, so each row change must reach note_change().
 
 #include <map>
 
@@ -18,7 +18,7 @@ class Scans {
   struct Running {
     DotSet clock;  // the version vector from before the scan began
     Difference difference;
-    LeafCheck check, before;  // `before` is the check as it was before the latest chunk
+    LeafCheck check, before;  // The digest check, and its state before the latest chunk.
   };
 
   bool empty() const { return running_.empty(); }
@@ -29,8 +29,8 @@ class Scans {
     running_.emplace(++last_number_, Running{clock, difference, {}, {}});
     return last_number_;
   }
-  // Returns the scan with its check at `cursor`. The receiver may ask for the latest chunk again. It has no
-  // use for an older chunk, after which the check continues with the next leaf.
+  // Returns the scan, with its digest check moved to `cursor`. If the receiver requests the latest chunk
+  // again, the check is rewound. At any other unexpected cursor, the check skips to the next leaf.
   Running& resume(uint64_t number, BytesView cursor, const LeafDigests& digests) {
     ensure(running_.contains(number), "a scan is begun before it is read");
     Running& scan = running_.at(number);

@@ -8,14 +8,14 @@ namespace atolldb::crdt::counters {
 
 namespace {
 
-// The update has no contexts and one part, which is that of a total. The part's actor follows.
+// The encoded update has no contexts and a single part, for a total. The part's actor follows these bytes.
 constexpr BytesView kBeforeActor("\x90\x91\x97\x03", 4);
 static_assert(static_cast<char>(RowTag::total) == kBeforeActor.back());
-// The part has seen no context and no further dots.
+// These bytes follow the actor. They say that the part has no context and no extra dots.
 constexpr BytesView kBehindActor("\x00\x90", 2);
 constexpr BytesView kNoBaseline("\xc0", 1);
 
-// Most counters have no expiry time, but those of a dated replica often have one, and would be read twice.
+// If the replica has any TTLs, its counters often have one, and trying the fast path would read them twice.
 bool may_take_short_path(const Replica& replica) { return replica.is_quiet() && !replica.dated(); }
 
 void write_plain_total(Writer& writer, const PlainTotal& total) {
@@ -45,7 +45,7 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
     if (actor == head.dot.actor && !held->is_plain()) return plain = false;
     if (!held->live) return true;
     const PlainTotal& total = *held->live;
-    // The long path folds the totals of a node's finished starts.
+    // Only the general path can combine the totals of a node's finished incarnations.
     if (foldable.add({actor, total.counter})) return plain = false;
     all += held->contribution;
     if (actor != head.dot.actor) return true;
@@ -60,8 +60,8 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& h
   return out;
 }
 
-// Unlike the follower of a SET, this one reads its row: the update has no context that could prove the two
-// replicas equal.
+// Prepares a replicated increment. Unlike for a SET, the follower must read its row, because the update has
+// no context that could prove the follower's state equal to the coordinator's.
 std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
   if (!may_take_short_path(replica)) return std::nullopt;
   Reader reader(delta);

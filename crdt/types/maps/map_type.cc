@@ -15,8 +15,8 @@ namespace atolldb::crdt::maps {
 
 namespace {
 
-// Keeps each actor's total with the largest counter, unless its baseline voids it (rule 4). Returns whether
-// any total was removed.
+// Keeps only each actor's newest total, and removes that too if a baseline covers it (rule 4). Returns
+// whether any total was removed.
 bool join_totals(std::vector<Live>& live, const Baselines& baselines) {
   const auto is_void = [&](const Live& l) {
     const std::optional<Baseline> baseline = baseline_of(baselines, l.dot.actor);
@@ -63,8 +63,8 @@ Result<Mutation> write_back_value(Replica& replica, const WriteBack& request) {
   return out;
 }
 
-// Removes the text that hides the field's sum. The sum is not written again: an update that overwrites it
-// concurrently would journal it, and it could then count twice.
+// Removes the non-numeric value that hides the field's sum. The sum is not written again, because a
+// concurrent overwrite would journal the sum, and a restore could then count it twice.
 Result<Mutation> uncover_sum(const KeyState& key, const WriteBack& request) {
   const RowName name = row_of(request.conflict);
   const std::optional<Row> row = key.get(name);
@@ -134,7 +134,7 @@ bool MapType::merge(const Part& part, Row& row) const {
   return join_totals(row.live, row.baselines) || raised;
 }
 
-// The coalesced part follows each actor's latest earlier increment that is not one of its own.
+// The coalesced part must be merged after each actor's latest preceding increment that is not in `dots`.
 void MapType::coalesce(const Part& first, const Part& second, const DotSet& dots, Part& out) const {
   out.baselines = first.baselines;
   join_baselines(out.baselines, second.baselines);

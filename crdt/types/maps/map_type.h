@@ -1,6 +1,6 @@
 #pragma once
-// What the common code asks of a map (crdt/replica/data_type.h and piece_type.h). A sorted set is a map from
-// members to scores, so it derives from these classes, and gives them a tag of its own.
+// Implements the interfaces of crdt/replica/data_type.h and piece_type.h for maps (Redis hashes). A sorted
+// set is a map from members to scores, so its classes derive from these classes, with another RowTag.
 
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/piece_type.h"
@@ -12,7 +12,7 @@ class MapType : public CollectionType {
   constexpr explicit MapType(RowTag tag)
       : CollectionType({.part_fields = 7, .record_fields = 6}), tag_(tag) {}
 
-  // Whether a field may have this value. Errc::too_large, Errc::invalid.
+  // Returns Errc::too_large or Errc::invalid if a field may not have this value.
   virtual Status check_field_value(BytesView value) const;
 
   // -- Encoding

@@ -9,7 +9,7 @@ namespace atolldb::crdt {
 
 namespace {
 
-// A total contributes its sum minus its baseline, unless the baseline has observed an earlier total.
+// A total contributes its sum minus its baseline. A baseline from before the total started is ignored.
 Int128 contribution(const Live& total, const std::optional<Baseline>& baseline) {
   const bool before = baseline && baseline->counter < total.started;
   if (before && canary(Canary::baseline_of_another_start)) return total.sum - baseline->sum;
@@ -33,7 +33,7 @@ Error no_number(bool is_decimal, bool in_field) {
           is_decimal ? "value is not a valid float" : "value is not an integer or out of range"};
 }
 
-// A sum with too many digits is rounded, but only if both of its terms keep their leading digits.
+// Rounds a sum with too many digits. Fails if rounding cuts an operand to fewer than kDigitsKept digits.
 Result<Int128> add_to_decimal_sum(Int128 before, const Decimal& amount) {
   constexpr int kDigitsKept = 9;
   const Decimal earlier = unpack_sum(before), exact = earlier + amount;
@@ -135,7 +135,7 @@ std::optional<int64_t> parse_integer(BytesView text) {
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), value);
   if (text.empty() || error != std::errc() || end != text.data() + text.size()) return std::nullopt;
   const BytesView digits = text.front() == '-' ? text.substr(1) : text;
-  if (digits.front() == '0' && text.size() > 1) return std::nullopt;  // each number has one spelling
+  if (digits.front() == '0' && text.size() > 1) return std::nullopt;  // Reject leading zeros and "-0".
   return value;
 }
 
@@ -189,12 +189,12 @@ void fold_total(const DraftWrites& writes, std::vector<Live>& values, std::vecto
       std::ranges::find_if(values, [&](const Live& l) { return writes.contains(l.dot) && !l.is_total(); });
   const auto total = std::ranges::find_if(totals, &Live::is_total);
   if (value == values.end() || total == totals.end()) return;
-  if (is_decimal_sum(total->sum)) return;  // Every node that reads it also reads a shared dot.
+  if (is_decimal_sum(total->sum)) return;  // Nodes that can read decimal totals can also read a shared dot.
   const std::optional<int64_t> number = parse_integer(value->value);
   ensure(number.has_value(), "increments go to numbers");
   const bool faulty = canary(Canary::script_sum_in_value);
   if (may_share && !faulty) return;
-  if (number == 0 && !faulty) {  // a total counts from 0 without a value, too
+  if (number == 0 && !faulty) {  // Without a value, the total is added to 0 anyway.
     values.erase(value);
     return;
   }

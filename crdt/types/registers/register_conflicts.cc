@@ -13,23 +13,23 @@ namespace atolldb::crdt {
 
 namespace {
 
-// A sum that is brought back leaves a mark in the journal, because a region that was away may bring the
-// total's record again, or a record with more increments of the same total.
+// Restoring a lost sum leaves a *mark* in the journal, so that no increment is restored twice. A region that
+// was unreachable may later deliver the total's record again, or a record with more increments of that total.
 //
-// A mark is stored as the record of a field's total that started at 0, which no real total does. The record's
-// `loser` is the update that wrote the mark, its field name is this struct, and its sum says how much is
-// back.
+// A mark is stored as the record of a field's total with `started` = 0, which no real total has. The record's
+// `loser` is the update that wrote the mark, its field name encodes this struct, and its sum is the amount
+// that has been restored.
 struct Mark {
-  Dot up_to;  // the last increment that is back
+  Dot up_to;  // the last increment that has been restored
   uint64_t started = 0;
-  RowId item{};  // zero for a key's value
+  RowId item{};  // the row id of the field, or zero for a key's own counter
 };
 
 bool is_mark(const JournalRecord& record) {
   return record.type == RowTag::total && record.started == 0 && record.field;
 }
 
-// The record of a total holds only the increments of the key's latest life.
+// Subtracts from a total's journal record the increments from before the key last expired.
 void leave_out(const EarlierSum& earlier, JournalRecord& total) {
   total.started = earlier.counter + 1;
   total.sum =
@@ -57,18 +57,18 @@ std::optional<Mark> mark_of(const JournalRecord& record) {
   return out;
 }
 
-// A superseded update journals its own values, and with them the whole running total of a field. No part of
-// that total was lost.
+// A superseded conditional write journals its own values, including a field's whole running total. No part of
+// that total was lost. Returns whether `record` is such a total.
 bool never_counted(const JournalRecord& record, const std::vector<Live>& live) {
   return record.type == RowTag::total && !is_mark(record) && find(live, record.loser) != nullptr;
 }
 
-// What the journal says about one total.
+// The journal's records of one lost total, and the marks that earlier restores of the total have left.
 struct TotalHistory {
   std::vector<RowName> records, marks;
-  Dot up_to;  // of the largest record
+  Dot up_to;  // the last increment of the newest record, whose sum is `sum`
   Int128 sum = 0;
-  Dot back_up_to;  // of the largest mark
+  Dot back_up_to;  // the last increment that was restored; `back` is the restored sum
   Int128 back = 0;
 
   Decimal missing() const {
@@ -104,8 +104,8 @@ TotalHistory history_of(const KeyRows& key, const JournalRecord& lost, const Row
 
 // -- Journal records
 
-// A draft may give a value and the total behind it the same dot. Their records need different rows, so the
-// value is recorded under an actor that differs in one bit, and has issued nothing.
+// A script or transaction may give a value and a total the same dot. Journal rows are named by dots, so the
+// value is recorded under an unused actor id that differs in one bit.
 JournalRecord record_of(const Live& l, const std::vector<Live>& beside) {
   const RowTag type = l.is_total() ? RowTag::total : RowTag::string;
   JournalRecord out{.row = type, .type = type, .loser = l.dot, .until_ms = l.until_ms};
@@ -191,7 +191,7 @@ Result<Mutation> write_back_sum(Replica& replica, const WriteBack& request, cons
   const TotalHistory history = history_of(key, lost, item);
 
   const Decimal missing = history.missing();
-  if (missing.is_zero()) {  // the record has come again, so the mark stays
+  if (missing.is_zero()) {  // The sum was restored before, so only the records go and the mark stays.
     Result<Mutation> out = expire_records(replica, request.key, history.records, request.dot);
     if (out) out->count = 0;
     return out;
