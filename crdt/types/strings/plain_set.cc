@@ -8,10 +8,10 @@ namespace atolldb::crdt::strings {
 
 namespace {
 
-// The parts of the delta, header and string, up to the string's value.
+// These constant bytes encode the delta's two parts (header row and string row), up to the string's value.
 constexpr BytesView kParts("\x92\x93\x01\x01\x90\x94\x02\x01\x90", 9);
 
-// Whether `encoded` is this version vector, in either form.
+// Returns whether `encoded` is this version vector, in the plain or the packed encoding.
 bool is_encoding_of(const DotSet& clock, BytesView encoded) {
   Bytes own;
   own.reserve(encoded.size() + 8);
@@ -68,9 +68,9 @@ std::optional<PlainDelta> read_plain(BytesView delta) {
   return value.done() ? std::optional(out) : std::nullopt;
 }
 
-// The row that the other replica has found is here, too, for both have the same clock. But where it has found
-// none, it may have lost one without knowing it, which this replica's digest still counts: so this one looks
-// for itself, unless a whole leaf has nothing.
+// Both replicas have the same version vector, so a row that the coordinator has found exists here, too. If it
+// has found no row, it may have lost the row unknowingly, while this replica's digest still counts the row.
+// This replica then reads the key itself, unless the key's whole leaf of the Merkle tree is empty.
 std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& delta,
                                       const std::optional<Digest>& before) {
   if (!replica.is_quiet() ||

@@ -1,8 +1,8 @@
 #pragma once
-// The short path of a SET over a key that is absent, or holds one value without an expiry time. The data
-// model leaves one result there: the new value's row, and a delta of two parts that has seen everything that
-// its replica has. These functions write both as bytes, and the bytes equal those of set() and
-// Replica::apply() (tests/crdt/plain_test.cc).
+// The fast path of a SET whose key is absent, or holds one value without an expiry time. Such a plain SET
+// always yields the new value's row, and a two-part delta whose causal context is the replica's version
+// vector. These functions write the row and the delta directly as bytes. The bytes equal those of the general
+// path, set() and Replica::apply() (tests/crdt/plain_test.cc).
 
 #include <optional>
 
@@ -13,8 +13,8 @@ namespace atolldb::crdt::strings {
 // Where a plain SET writes.
 struct PlainPlace {
   KeyPlace key;
-  Bytes prefix;                  // of the key's rows
-  std::optional<Digest> before;  // of the row that is there, if there is one
+  Bytes prefix;                  // the prefix that all row keys of the key share
+  std::optional<Digest> before;  // the digest of the row that the SET replaces, if there is one
 };
 
 // The update of a plain SET that another replica has made. The views borrow from the encoded delta.
@@ -26,9 +26,9 @@ struct PlainDelta {
 
 // -- At the coordinator
 
-// Returns nothing if the SET must take the long path.
+// Returns where a SET of the key writes, or nothing if the SET must take the general path.
 std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key);
-// Encodes the update into `delta`, and returns the part of it that enter_plain() takes as `live`.
+// Encodes the update into `delta`. Returns the new value's part of it, which enter_plain() takes as `live`.
 BytesView encode_plain(const Replica& replica, const PlainHead& head, BytesView value, Hlc hlc, DotForm form,
                        Bytes& delta);
 
@@ -36,14 +36,14 @@ BytesView encode_plain(const Replica& replica, const PlainHead& head, BytesView 
 
 // Returns nothing if the bytes are not the update of a plain SET.
 std::optional<PlainDelta> read_plain(BytesView delta);
-// Usually needs no look at the row, because `before` is what the coordinator has found. Returns nothing if
-// the coordinator had not seen exactly what this replica has; the delta must then take the long path.
+// Usually reads no row, because `before` is the digest of the row that the coordinator has found. Returns
+// nothing if the two replicas' version vectors differ; the delta must then take the general path.
 std::optional<PlainPlace> plain_place(const Replica& replica, const PlainDelta& delta,
                                       const std::optional<Digest>& before);
 
 // -- At all replicas
 
-// Merges the update except for storing its row. Requires: the replica has not changed since plain_place().
+// Merges the update, and returns its row unstored. Requires: the replica is unchanged since plain_place().
 PlainRow enter_plain(Replica& replica, PlainPlace&& at, BytesView live, const Dot& dot);
 
 }  // namespace atolldb::crdt::strings

@@ -1,4 +1,4 @@
-// What the common code asks of strings (crdt/replica/data_type.h).
+// Implements for strings the interface that every data type provides (crdt/replica/data_type.h).
 #include <algorithm>
 
 #include "crdt/base/canary.h"
@@ -13,7 +13,7 @@ namespace atolldb::crdt::strings {
 
 namespace {
 
-// Visits the siblings and then the totals of the key's value.
+// Visits the string's siblings, and then the running totals of its increments.
 template <typename Visit>
 void for_each_live(const KeyState& key, const Visit& visit) {
   for (const Live& l : key.string().live) visit(l);
@@ -21,9 +21,10 @@ void for_each_live(const KeyState& key, const Visit& visit) {
     for (const Live& l : total.row.live) visit(l);
 }
 
-// A row cannot hold a value and a timer under one dot, so the value takes the timer's expiry time and its
-// role (Live::timed). If not all nodes know that role, the draft's own total takes the expiry time, too.
-// Timers that the draft's timer has replaced stay, because they name values that have not arrived yet.
+// A row cannot hold a value and a timer (the record of an EXPIRE or PERSIST) under one dot. The value that a
+// script or transaction has written therefore takes over the timer's expiry time and role (Live::timed). If
+// some nodes cannot read that flag, the running total of the same update gets the expiry time, too. Older
+// timers that the dropped timer has replaced are kept, because they name values that have not arrived yet.
 void give_timer_to_value(const DraftWrites& writes, Part& string, Part* total) {
   const auto value = std::ranges::find_if(string.live, [&](const Live& l) { return writes.contains(l.dot); });
   if (value == string.live.end() || string.timers.empty()) return;
@@ -99,7 +100,7 @@ class StringType final : public ValueType {
 
   // -- Reading
 
-  // A counter without a sibling expires with its last total.
+  // A counter that consists only of increments expires when the last of its running totals expires.
   uint64_t deadline(const KeyState& key) const override {
     if (const Register shown = register_of(key); shown.winner != nullptr) return shown.winner->until_ms;
     uint64_t latest = 0;

@@ -11,8 +11,8 @@ namespace atolldb::crdt::strings {
 
 namespace {
 
-// The short path of a read, for a key that is absent, one plain string, or integer totals. Returns nothing
-// for any other key. A dated replica has many other keys, which would be read twice.
+// The fast path of a read, for a key that is absent, one plain string, or an integer counter. Returns nothing
+// for other keys. A replica with expiry times skips this path, because many of its keys would be read twice.
 std::optional<Shown> show_plain(const Replica& replica, KeyView name) {
   if (replica.dated() || !replica.is_quiet()) return std::nullopt;
   const Bytes prefix = key_prefix(replica.place_of(name), name);
@@ -52,7 +52,7 @@ Result<Shown> read(Replica& replica, KeyView name) {
   const Register shown = register_of(key);
   if (replica.dated()) out.until_ms = key.deadline();
   out.hidden += shown.hidden();
-  if (!shown.is_sum()) {  // the value may be large, so it is moved
+  if (!shown.is_sum()) {  // The value may be large, so it is moved instead of copied.
     std::vector<Live>& live = key.string().live;
     out.value = std::move(live[static_cast<size_t>(shown.winner - live.data())].value);
     return out;

@@ -4,8 +4,8 @@
 
 namespace atolldb::region {
 
-// An agreement on the format before transactions shows that the cluster has run version 0.3. A coordinator of
-// version 0.4 refuses transactions until the cluster has agreed on them.
+// If the agreed format is the last one without transactions, the cluster has run version 0.3. In such a
+// cluster, a coordinator of version 0.4 refuses transactions until the nodes agree on a newer format.
 bool Compatibility::takes_transactions(const Peers& peers, bool is_joining) const {
   if (allows(Feature::transactions)) return true;
   if (agreed == format_of(Feature::transactions) - 1) return false;

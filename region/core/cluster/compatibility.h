@@ -1,11 +1,11 @@
 #pragma once
 // Says which features the cluster can use while its nodes run different versions (rule 9 of
-// tests/model/EXPIRY.md). An update that a replica cannot read would hold up all updates behind it. The
-// cluster therefore agrees on the highest format that all nodes of all regions read, however many formats it
-// skips.
+// tests/model/EXPIRY.md). An update that a replica cannot read would block all later updates. The cluster
+// therefore agrees on the highest format version that all nodes of all regions read, and may skip versions to
+// reach it.
 //
-// Versions keeps the fields up to date. Invariant: `required` <= `logged` <= `agreed`, and none of them
-// falls.
+// The class Versions keeps the fields up to date. Invariant: `required` <= `logged` <= `agreed`, and none of
+// the three ever decreases.
 
 #include <cstdint>
 #include <vector>
@@ -18,20 +18,21 @@
 namespace atolldb::region {
 
 struct Compatibility {
-  uint32_t agreed = 0, logged = 0;  // These are the agreed format, and the format that this node's log names.
-  // This is the format that Host::refuse_older has made final. It is 0 before an agreement on
-  // kFormsFinalFrom.
+  // `agreed` is the format that all nodes read. `logged` is the agreed format as this node's log records it.
+  uint32_t agreed = 0, logged = 0;
+  // Programs that cannot read this format refuse the node's data directory (Host::refuse_older). The value is
+  // 0 until the cluster has agreed on kFormsFinalFrom or a later format.
   uint32_t required = 0;
   uint32_t lowest_up = kForms;  // All peers that are up can read this format.
   // Until the first agreement, these are the nodes that have not reported their format.
   std::vector<NodeNumber> awaited;
 
-  // A new cluster has no agreement until each of its nodes has started once. It refuses TTLs until then,
-  // because it could not use safe expiry.
+  // A new cluster has no agreed format until each of its nodes has started once. The cluster refuses TTLs
+  // until then, because they need Feature::safe_expiry.
   bool has_agreed() const { return agreed > 0; }
   // Returns whether all nodes have reported that they have the feature. That suffices to accept a request.
   bool has_agreed_on(Feature feature) const { return agreed >= format_of(feature); }
-  // Returns whether, in addition, no program without the feature is running or can return with its data.
+  // Returns whether the feature is agreed, and no program that lacks it is running or can rejoin with data.
   bool allows(Feature feature) const {
     return required >= format_of(feature) && lowest_up >= format_of(feature);
   }
@@ -43,8 +44,8 @@ struct Compatibility {
     if (allows(Feature::transactions)) return crdt::DotSharing::within_rows;
     return allows(Feature::shared_dots) ? crdt::DotSharing::between_rows : crdt::DotSharing::none;
   }
-  // Transactions need no agreement, because their updates are of a kind that all versions read. They only
-  // need coordinators that understand them.
+  // Returns whether this node may send transactions. All versions can read their updates, so transactions
+  // need no agreed format. They only need coordinators that understand the requests.
   bool takes_transactions(const Peers& peers, bool is_joining) const;
 };
 

@@ -32,7 +32,7 @@ Configurations::News Configurations::hear(NodeNumber from, uint32_t process, con
   const Other before =
       std::exchange(at->second, {theirs.file, theirs.version, theirs.forms, process,
                                  comparable ? topology::difference(own_.placement, theirs.placement) : ""});
-  // The first report of a node is news only if it differs from this node's own configuration.
+  // A node's first report counts as a change only if it differs from this node's own configuration.
   return {theirs.file != (first ? own_.file : before.file),
           theirs.version != (first ? own_.version : before.version)};
 }

@@ -1,7 +1,7 @@
 #pragma once
 // Records the topology file and program version that each process of the cluster reports. Two files that
 // place partitions differently cannot both be right, so a node that hears of such a conflicting file does not
-// join (memory.h). NodeState owns this class.
+// join the cluster (memory.h). NodeState owns this class.
 
 #include <map>
 #include <string>
@@ -18,7 +18,7 @@ namespace atolldb::region {
 class Configurations {
  public:
   struct Other {
-    uint64_t file = 0;  // the hash of the node's file, or 0 if the node has reported nothing yet
+    uint64_t file = 0;  // the hash of the node's topology file, or 0 if the node has reported nothing yet
     Bytes version;
     uint32_t forms = 0;
     uint32_t process = 0;   // the process that sent the report
@@ -37,12 +37,12 @@ class Configurations {
   // Switches to another topology file. The files of other nodes are compared with the new file when those
   // nodes report again.
   void adopt(const topology::Topology& topology, const std::vector<topology::Ring>& rings);
-  // `comparable` is false if the two nodes use different revisions, so that one is about to change its file.
+  // Records a node's report. `comparable` is false while the two nodes use different topology revisions.
   News hear(NodeNumber from, uint32_t process, const Configuration& theirs, bool comparable = true);
-  // Records how a node's file differs when the node cannot report that. Returns whether the record changed.
+  // Records how a node's file places partitions differently, without a report. Returns whether that is new.
   bool note_elsewhere(NodeNumber node, std::string elsewhere);
 
-  // Returns nullptr if the node has reported nothing. Versions without Configuration messages never do.
+  // Returns nullptr if the node has reported nothing, as with versions that lack Configuration messages.
   const Other* find(NodeNumber node) const;
   // Returns whether the node's file places partitions differently from this node's file.
   bool disagrees(NodeNumber node) const;

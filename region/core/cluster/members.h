@@ -14,8 +14,9 @@ namespace atolldb::region {
 // One ring's replicas of a partition.
 struct RingMembers {
   std::vector<NodeNumber> nodes;  // the preference list
-  uint32_t r = 0, w = 0;          // Neither exceeds the number of nodes.
-  // Members that were declared dead do not vote (rule 21). `w` is capped at running(), `w_of_all` is not.
+  uint32_t r = 0, w = 0;          // the read and write quorums; neither exceeds the number of nodes
+  // Members in `silent` were declared dead and do not vote (rule 21). `w` is capped at the number of the
+  // other members, and `w_of_all` is the write quorum before that cap.
   std::vector<NodeNumber> silent{};
   uint32_t w_of_all = 0;
 
@@ -27,7 +28,7 @@ struct RingMembers {
     return out;
   }
   uint32_t running() const { return static_cast<uint32_t>(nodes.size() - silent.size()); }
-  // Returns the number of promises that keeps an earlier coordinator from committing anything further.
+  // Returns how many promises an election needs, so that no earlier coordinator can commit another update.
   uint32_t promises() const { return n() - (silent.empty() ? w : w_of_all) + 1; }
   // Returns the number of replicas that can elect a coordinator and commit updates without the others.
   uint32_t alone() const { return std::max(promises(), w); }
@@ -39,7 +40,7 @@ struct RingMembers {
 class Members {
  public:
   Members() = default;
-  // The target ring comes first.
+  // The first of `rings` is the ring to which the partition is moving, if there are two.
   explicit Members(std::vector<RingMembers> rings) : rings_(std::move(rings)) {
     for (const RingMembers& ring : rings_)
       for (const NodeNumber node : ring.nodes)
@@ -50,7 +51,7 @@ class Members {
   // Returns the members of all rings, in their order of preference as coordinators.
   const std::vector<NodeNumber>& all() const { return all_; }
   bool has(NodeNumber node) const { return std::ranges::find(all_, node) != all_.end(); }
-  // Returns the minimum number of replicas that an update has.
+  // Returns the smallest replication factor N of the rings.
   uint32_t n() const {
     uint32_t least = UINT32_MAX;
     for (const RingMembers& ring : rings_) least = std::min(least, ring.n());

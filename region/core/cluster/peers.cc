@@ -12,12 +12,14 @@ namespace atolldb::region {
 
 namespace {
 
-constexpr int64_t kBehindMaxMs = 86'400'000;  // No frame queues for longer, and a Duration can hold this.
+// This caps a frame's measured queueing delay. No real delay is longer, and the cap fits into a Duration.
+constexpr int64_t kBehindMaxMs = 86'400'000;
 constexpr Duration kRemoteTimeoutMin = Duration::seconds(3), kRemoteTimeoutMax = Duration::seconds(10);
-// The frames that have queued during a long pause show their senders' clocks as they were before the pause.
+// Frames that queue during a long pause of this node carry stale times, so the median clock ignores them.
 constexpr Duration kLongPause = Duration::seconds(10), kQueuesEmptyWithin = Duration::seconds(10);
-constexpr Duration kTimerSlack = Duration::millis(50);  // A tick that is later than this reveals a pause.
-// A peer is gone after these times. A peer that was never heard may still be starting, like this node.
+// A tick that is late by more than this time shows that this process was paused.
+constexpr Duration kTimerSlack = Duration::millis(50);
+// A peer counts as gone after being down this long. A peer that was never heard may still be starting.
 constexpr Duration kGoneAfter = Duration::seconds(1), kUnheardIsGoneAfter = Duration::seconds(5);
 
 bool sees_slow_links() { return !canary(Canary::slow_link_is_silent); }
@@ -57,7 +59,7 @@ Duration Peers::pause_until(Instant now) const {
   return canary(Canary::own_pause_counts) ? Duration{} : now - ran_ - kHeartbeatLocal;
 }
 
-// Returns listening_time().
+// Records that this node is running. Returns listening_time(), the time without this node's own pauses.
 Instant Peers::note_running(Instant now) {
   const Duration pause = pause_until(now);
   if (pause >= kLongPause) median_held_until_ = now + kQueuesEmptyWithin;
@@ -73,8 +75,8 @@ const Peer* Peers::find(NodeNumber node) const { return const_cast<Peers*>(this)
 Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   ensure(find(from) != nullptr, "frames of unknown nodes are dropped before");
   Peer& peer = *find(from);
-  // A second process that is joining proves nothing about the node's first process. The first process keeps
-  // its vote and its partitions until it has gone.
+  // If a second process of the node is joining, its frames say nothing about the node's first process. The
+  // first process remains a voting member and keeps its partitions until it has gone.
   if (header.joining && peer.runs_beside(header.random, now.monotonic)) return Heard::ok;
   const bool same = header.start == peer.start && header.random == peer.random;
   if (!header.joining) {
@@ -87,7 +89,7 @@ Peers::Heard Peers::hear(Now now, NodeNumber from, const FrameHeader& header) {
   }
   peer.suspicion.note_frame(note_running(now.monotonic), rhythm_of(peer));
   if (std::exchange(peer.speaks, header.random) != header.random) {
-    peer.deaf = false;  // The flag came from an earlier process.
+    peer.deaf = false;  // It was the peer's previous process that could not hear this node.
     peer.suspicion.forget_rhythm();
   }
   const bool news = !peer.deaf && (!peer.up || (!same && !header.joining));

@@ -64,12 +64,12 @@ Members Rings::members(PartitionId partition, uint32_t stage) const {
     return Members({newest ? target(partition) : rest_of(target(partition)), rest_of(other)});
   }
   if (stage == 2 * change_) return Members({target(partition)});
-  // Each change after `base` switches between the two rings.
+  // The changes after `base_` alternate between two rings, so a change's parity tells which ring counts.
   const uint32_t change = std::max(base_, stage / 2);
   return Members({rest_of((change_ - change) % 2 == 0 ? target(partition) : other)});
 }
 
-// The running members still need as many promises as the whole ring, so an election finds all commits.
+// Takes the vote from dead members. Elections still need as many promises as before, to find all commits.
 RingMembers Rings::rest_of(const RingMembers& ring) const {
   RingMembers out = ring;
   std::ranges::copy_if(ring.nodes, std::back_inserter(out.silent),
@@ -89,7 +89,8 @@ bool Rings::is_outdated(const Epoch& epoch, const Epoch& promised) const {
 uint32_t Rings::stage_behind(PartitionId partition, const Epoch& highest) const {
   const uint32_t stage = std::max(stage_of(highest), 2 * base_);
   const bool both = moves(partition) && counts_both(stage);
-  return both ? std::max(stage, 2 * change_ - 1) : stage;  // A joint stage moves to the newest change.
+  // A stage in which both rings count advances to the joint stage of the newest ring change.
+  return both ? std::max(stage, 2 * change_ - 1) : stage;
 }
 
 }  // namespace atolldb::region

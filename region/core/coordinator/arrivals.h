@@ -1,7 +1,7 @@
 #pragma once
-// Sums up the sizes of the uncommitted updates of other regions that have entered a partition. These updates
-// share links and replicas with this region's own writes, which queue behind them. So only a limited amount
-// may be in flight while a region catches up.
+// Sums up the sizes of the updates from other regions that a coordinator has admitted and not yet committed.
+// This region's own writes use the same links and replicas, and queue behind those updates. Only a limited
+// amount may therefore be in flight while a region catches up.
 
 #include <cstdint>
 #include <map>
@@ -15,7 +15,7 @@ namespace atolldb::region {
 class Arrivals {
  public:
   static constexpr size_t kBytesMax = 128u << 10;  // per node; the last update may exceed the limit
-  // After this time, replicas are down or full. The update stops counting, or other partitions would wait.
+  // An update stops counting after this time, or replicas that are down or full would block all partitions.
   static constexpr Duration kPatience = Duration::seconds(2);
 
   // `all` is the sum over the node's partitions, and outlives this object.
@@ -33,7 +33,7 @@ class Arrivals {
     const auto at = of_dot_.empty() ? of_dot_.end() : of_dot_.find(dot);
     if (at != of_dot_.end()) erase(at);
   }
-  // Drops the updates that are overdue, or were committed without a call of committed(), as by a sync.
+  // Stops counting updates that are overdue, or that a sync has committed without a call of committed().
   template <typename IsUncommitted>
   void look(Instant now, const IsUncommitted& is_uncommitted) {
     for (auto at = of_dot_.begin(); at != of_dot_.end();)

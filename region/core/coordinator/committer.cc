@@ -11,7 +11,7 @@ Merged Committer::commit(const Update& update, std::span<PendingAnswer> answers)
       [&](auto* effect) { return partition.merge(term_.epoch, update.entry, *effect); }, update.effect);
   if (merged != Merged::merged) return merged;
   if (update.ends_watches) work.watches.note_change(update.key, term_.now());
-  // A conditional write adds no items before its verdict is applied, and blocked clients are woken then.
+  // A conditional write adds no items until it is committed and applied, so it wakes blocked clients later.
   if (!update.entry.pending()) work.awaited.note_change(update.key);
   work.effects.logged(term_.node.store.log_end(), partition.id, update.dot);
   replicator_.send_newest(update.entry, update.hints);

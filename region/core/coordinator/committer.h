@@ -1,6 +1,6 @@
 #pragma once
-// The one way by which an update enters a partition at its coordinator. Plain writes, batches, the removal of
-// expired values, hints and the updates of other regions only produce the input of commit().
+// Every update that a coordinator adds to its partition goes through Committer::commit(). The code for plain
+// writes, batches, the removal of expired values, hints and other regions' updates only prepares its input.
 
 #include <span>
 #include <variant>
@@ -14,9 +14,9 @@ struct Update {
   KeyView key;
   Dot dot;
   Entry entry;  // The log and the other replicas get this encoding.
-  // The same update, as the general path or one of the two short paths merges it.
+  // This is the same update in decoded form: a general delta, or the input of the fast path of SET or INCR.
   std::variant<const crdt::Delta*, PlainSet*, crdt::counters::PlainAdd*> effect;
-  // The removal of expired values changes nothing that a client can see, and leaves watches alone.
+  // This is false for the removal of expired values, which no client can see and which must not fail a WATCH.
   bool ends_watches = true;
   SetHints hints = {};
 };
@@ -28,7 +28,7 @@ class Committer {
 
   // Merges and logs the update, notifies watchers and blocked clients, and sends the update to the replicas.
   // Each answer is sent when W replicas have the update, or earlier for a weak write. Unless the result is
-  // Merged::merged, nothing has happened, and the answers remain the caller's.
+  // Merged::merged, nothing has happened, and the caller still has to answer the requests.
   Merged commit(const Update& update, std::span<PendingAnswer> answers = {});
 
  private:

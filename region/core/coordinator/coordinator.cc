@@ -1,4 +1,4 @@
-// A coordinator wins its election, counts acknowledgements, and runs its timers.
+// Implements the coordinator's election, its counting of acknowledgements, and its timers.
 
 #include "region/core/coordinator/coordinator.h"
 
@@ -72,8 +72,9 @@ void Coordinator::on_promise(NodeNumber from, const Promise& promise) {
   // ids as forgotten, too.
   term_.partition.request_ids.note_forgotten(promise.ids_forgotten_ms);
   term_.partition.note_changed();
-  // The promise doubles as an acknowledgement of the updates that it names, even of those that are missing
-  // here. They count at once, since no update enters before W replicas have the election's verdicts.
+  // The promise also acknowledges the updates that it names, even those that this replica still lacks. They
+  // may count at once, because no new update is admitted until W replicas have the election's verdicts (its
+  // decisions on pending conditional writes).
   follower->stream.acknowledge(term_.now(), term_.partition.backlog, promise.clock);
   on_caught_up();
 }
@@ -81,7 +82,8 @@ void Coordinator::on_promise(NodeNumber from, const Promise& promise) {
 void Coordinator::on_synced() {
   ++term_.syncs;
   term_.work.awaited.note_change_of_all();
-  // Reads of the whole partition wait until W replicas have these updates, so followers are asked at once.
+  // Reads of the whole partition wait until W replicas have the sync's updates, so the followers are asked
+  // without delay to fetch them.
   for (Follower& follower : term_.quorum.followers()) follower.exchange_asked = Instant{INT64_MIN / 2};
   if (term_.active) answers_.note_committed(term_.partition.raise_stamp(term_.next_stamp()));
   on_caught_up();
@@ -109,7 +111,8 @@ void Coordinator::count_promises() {
     if (!term_.active) continue;
     progress_.note_committed(promise.committed);
     commit_acked(promise.clock);
-    follower.stream.begin_again();  // It may have refused appends before it knew of this epoch's stage.
+    // The follower may have refused appends before it knew of this epoch's ring change, so they are resent.
+    follower.stream.begin_again();
     replicator_.pump(follower);
   }
 }
@@ -120,21 +123,24 @@ bool Coordinator::lacks_of(NodeNumber node) const {
   });
 }
 
-// Returns whether this replica has all updates that the promise names, and no older verdicts for them.
+// Returns whether this replica has all updates that the promise names. For each pending conditional write, it
+// needs a decision (verdict) that is at least as recent as the one in the promise.
 bool Coordinator::has_all(const Promise& promise) const {
   if (!term_.partition.data().clock().covers(promise.clock)) return false;
   return std::ranges::all_of(
       promise.pending, [this](const auto& write) { return term_.verdicts.has(write.first, write.second); });
 }
 
-// A verdict must not contradict an earlier read, so a replica of each read must have promised (rule 12).
+// The election decides which pending conditional writes take effect. These decisions must not contradict an
+// earlier read, so the election waits for a promise from one replica of every read quorum (rule 12).
 void Coordinator::try_activate() {
   const bool may_judge =
       term_.partition.conditional.pending().empty() || term_.quorum.has_promises_of_readers();
   if (term_.quorum.has_promises() && may_judge && term_.verdicts.judge_all()) activate();
 }
 
-// Requires: W replicas have the election's verdicts. If there is no room, the next tick tries again.
+// Logs that this epoch has begun to serve (rule 12). If the store has no room, the next tick tries again.
+// Requires: W replicas have the election's decisions on pending conditional writes.
 void Coordinator::log_entered() {
   if (term_.partition.epochs.has_logged_entered(term_.epoch) || !term_.partition.log_entered(term_.epoch))
     return;
@@ -147,8 +153,8 @@ void Coordinator::log_entered() {
 void Coordinator::activate() {
   ensure(!term_.active, "a coordinator takes over once");
   term_.active = true;
-  // The timestamp rises above every watermark of earlier coordinators, because such a watermark may have
-  // covered the timestamp of an update that is found in flight.
+  // The partition's timestamp is raised above every watermark of earlier coordinators, because such a
+  // watermark may have covered the timestamp of an uncommitted update that the election has found.
   term_.partition.raise_stamp(term_.next_stamp());
   answers_.note_committed(term_.partition.stamp());
   term_.node.note(LogLevel::debug, "coordinates partition=" + std::to_string(raw(term_.partition.id)) +
@@ -170,12 +176,13 @@ void Coordinator::commit_one(const Dot& dot) {
   ensure(term_.active, "a coordinator commits updates once it has taken over");
   const auto* pending = term_.partition.conditional.find_pending(dot);
   if (pending != nullptr && !term_.verdicts.may_tell_outcomes())
-    return;  // Verdicts::take_released() returns the write later.
+    return;  // The write is committed later, when Verdicts::take_released() returns it.
   const auto entered = term_.partition.commits.uncommitted().find(dot);
   if (entered != term_.partition.commits.uncommitted().end()) answers_.note_committed(entered->second.stamp);
   if (pending != nullptr) {
     const Key key = pending->key;
-    if (!term_.partition.carry_out(dot)) return;  // The next recount() tries again.
+    // If the write cannot be applied yet, the next recount() tries again.
+    if (!term_.partition.carry_out(dot)) return;
     scheduler_.waits().note_committed(key);
     term_.work.awaited.note_change(key);
     progress_.note_carried_out(dot);
@@ -185,8 +192,8 @@ void Coordinator::commit_one(const Dot& dot) {
   progress_.note_committed(dot.actor);
 }
 
-// The opening has the format of a superseded write without a value, which every version reads. If there is no
-// room for the opening, the next recount() tries again.
+// Writes the opening, a no-op update that proves to later elections that this epoch has served (rule 12).
+// Every version reads it, as a superseded write without a value. Without room, the next recount() retries.
 void Coordinator::write_opening(const Key& key) {
   const Dot dot = term_.next_dot();
   crdt::Delta delta;
@@ -197,7 +204,7 @@ void Coordinator::write_opening(const Key& key) {
   if (committer_.commit({key, dot, entry, &delta}) == Merged::merged) term_.verdicts.note_opening(dot);
 }
 
-// Takes the next step of the election's closed phase (rule 12).
+// Writes the epoch's no-op update when due, and commits the conditional writes that waited for it (rule 12).
 void Coordinator::release_verdicts() {
   term_.verdicts.forget_held();
   if (const Key* key = term_.verdicts.opening_due()) write_opening(*key);
@@ -231,7 +238,7 @@ void Coordinator::commit_acked(const crdt::DotSet& dots) {
   serve();
 }
 
-// The keys of the updates that a sync has brought are unknown, so these updates commit all together.
+// An anti-entropy sync does not say which key each update belongs to, so its updates commit all together.
 void Coordinator::commit_bulk() {
   const crdt::DotSet bulk = term_.partition.commits.bulk();
   if (bulk.empty() || !term_.active || !term_.quorum.holds(bulk)) return;
@@ -240,7 +247,7 @@ void Coordinator::commit_bulk() {
   progress_.note_committed(bulk);
 }
 
-// An acknowledgement from a node that was not a voting member counts once the node is one.
+// Recounts acknowledgements regularly, because those of a non-voting node count once the node can vote.
 void Coordinator::recount() {
   const Instant now = term_.now();
   if (now - recounted_ < kRecountEvery) return;
@@ -294,8 +301,8 @@ void Coordinator::on_ack(NodeNumber from, const Ack& ack) {
   if (!follower->stream.caught_up(term_.partition.backlog)) replicator_.pump(*follower);
 }
 
-// A conditional write stays pending at a replica until the replica hears of its commit. If an acknowledged
-// write is committed already, the replica has missed that news, and is notified again.
+// Handles a follower's acknowledgement of conditional writes, which stay pending there until it hears of
+// their commit. If such a write is committed already, the follower has missed the news and is notified again.
 void Coordinator::on_judged(Follower& follower, const crdt::DotSet& dots) {
   term_.verdicts.note_acknowledged(follower, dots);
   std::vector<Dot> held;
@@ -373,7 +380,8 @@ bool Coordinator::tick() {
         Errc::timeout, "nothing was done: an earlier write of the key waits for a quorum", term_.now());
     scheduler_.waits().forget_released();
     answers_.expire();
-    try_activate();  // A promise may count by now, because its node is a voting member again.
+    // The election may succeed without a new promise, if a node that has promised can vote again.
+    try_activate();
     return true;
   }
   recount();
@@ -381,7 +389,8 @@ bool Coordinator::tick() {
   resume_sessions();
   watermarks_->tick();
   if (term_.verdicts.all_held()) log_entered();
-  if (term_.verdicts.may_tell_outcomes()) progress_.tick();  // A Progress implies that its epoch has entered.
+  // A Progress message implies that this epoch has begun to serve, so none may be sent earlier (rule 12).
+  if (term_.verdicts.may_tell_outcomes()) progress_.tick();
   ring_change_.tick();
   if (is_cut_off(term_.node, term_.partition.id) &&
       (!term_.quorum.reaches() || term_.quorum.may_be_passed_over())) {
@@ -398,7 +407,7 @@ bool Coordinator::tick() {
   return !idle();
 }
 
-// Replicas that are down do not count, because their return wakes the partition.
+// Replicas that are down do not keep the coordinator busy, because their return restarts the ticks.
 bool Coordinator::idle() const {
   const auto done = [this](const Follower& f) {
     return !term_.node.peers.up(f.node) ||
@@ -414,7 +423,7 @@ bool Coordinator::idle() const {
 void Coordinator::tick_followers() {
   for (Follower& follower : term_.quorum.followers()) {
     if (!term_.node.peers.up(follower.node)) continue;
-    // The link's delay is allowed for, so that a replica behind a slow link is not asked twice.
+    // The link's queueing delay is subtracted, so that a replica behind a slow link is not asked twice.
     const Instant judged_at = term_.now() - term_.node.peers.delay(term_.node.now, follower.node);
     const bool asks = !follower.promise_counts && !canary(Canary::promise_asked_once);
     if (asks && judged_at - follower.asked > (follower.open_promise ? kPartEvery : kPrepareEvery))

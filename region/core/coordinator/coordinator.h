@@ -32,8 +32,8 @@ namespace atolldb::region {
 
 class Coordinator : public std::enable_shared_from_this<Coordinator> {
  public:
-  // Promises an epoch of this stage (rings.h) above all that this replica knows, and asks the other replicas
-  // to promise it, too. A candidate with `alone` set is not expected to win, and only serves weak writes.
+  // Starts an election: promises a new highest epoch within the ring stage `stage` (rings.h), and asks the
+  // other replicas to promise it. With `alone`, the candidate is not expected to win, and serves weak writes.
   Coordinator(const NodeState& node, Work& work, Partition& partition, uint32_t stage,
               WeakAnswers& weak_answers, bool alone = false);
 
@@ -42,7 +42,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   bool active() const { return term_.active; }
   // Returns whether the election takes so long that another candidate may do better.
   bool is_late() const;
-  // Returns whether this replica knows a higher epoch. The owner then calls resign(), and drops this object.
+  // Returns whether a higher epoch is known. The owner must then call resign() and destroy this object.
   bool deposed() const {
     return term_.partition.highest() != term_.epoch || (!term_.active && ring_change_.is_superseded());
   }
@@ -57,7 +57,7 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   // Answers the request by its timeout at the latest. Requires: active(), or takes_lone_writes() and
   // `to.weak`.
   void execute(const Request& request, const ReplyTo& to, Instant deadline);
-  // Returns whether execute() accepts weak writes although this is only a candidate (rule 35).
+  // Returns whether execute() accepts weak writes although the election is not won (rule 35).
   bool takes_lone_writes() const;
   bool has_lone_clients() const { return has_lone_clients_ && takes_lone_writes(); }
   // Removes the values of the key that had expired by `covered_ms`. Returns when to look at the key again, or
@@ -69,12 +69,12 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   PendingAnswers& answers() { return answers_; }
   Horizons& horizons() { return horizons_; }
 
-  // -- Messages of the other replicas
+  // -- Messages from the other replicas
 
   void on_promise(NodeNumber from, const Promise& promise);
   // Returns whether the replica's promise names updates that have not arrived yet.
   bool lacks_of(NodeNumber follower) const;
-  // The replica has dropped appends, and has room again.
+  // Resends the appends that the replica has dropped and can now accept.
   void on_send_again(NodeNumber from, const Epoch& epoch);
   void on_ack(NodeNumber from, const Ack& ack);
   void on_stands(NodeNumber from, uint64_t round);
@@ -86,20 +86,20 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
 
   // -- Events of this node
 
-  // The version vector has grown, so more promises may count.
+  // This replica's version vector has grown, so promises that waited for missing updates may count.
   void on_caught_up();
-  // An anti-entropy sync has been merged. Its updates have no timestamps of this coordinator.
+  // An anti-entropy sync has been merged. This coordinator has given no timestamps to the sync's updates.
   void on_synced();
-  // The log is synced with this update. The caller runs serve() after the last such call.
+  // This node's log has made the update durable. The caller runs serve() after a series of these calls.
   void on_own_durable(const Dot& dot);
   void on_own_durable_all(const crdt::DotSet& clock);
-  // The store has room again, so committed verdicts that found no room can be applied.
+  // The store has room again, so committed conditional writes that found no room can be applied.
   void on_room();
   // The last step of a large update has been merged.
   void on_merged();
-  // The watermark of another region has risen, so requests of sessions may go on (rule 18).
+  // This region has caught up with a later watermark of another region, so sessions may go on (rule 18).
   void on_covered();
-  // Returns false if nothing is left to do before the next event.
+  // Runs the timers. Returns false if no further tick is needed before the next event.
   bool tick();
   // Sends the answers that are ready, and runs the requests that need not wait any longer.
   void serve();
@@ -113,21 +113,21 @@ class Coordinator : public std::enable_shared_from_this<Coordinator> {
   RingChange& ring_change() { return ring_change_; }
   const RingChange& ring_change() const { return ring_change_; }
   bool nearly_has_all(NodeNumber node) const { return replicator_.nearly_has_all(node); }
-  // Begins no new requests for a while. Returns false if the last pause was too long or too recent.
+  // Pauses new requests for a handover or ring change. Returns false if this or a recent pause has timed out.
   bool try_pause() { return handover_.stand(term_.now()); }
   // Returns whether no request waits and no transaction holds a key.
   bool is_drained() const {
     return answers_.empty() && scheduler_.waits().empty() && !scheduler_.waits().holds_any();
   }
-  // Pauses, and offers the partition to a better candidate as soon as the coordinator is drained.
+  // Pauses new requests, and offers the partition to the better candidate `to` as soon as is_drained().
   void hand_over(NodeNumber to);
-  // Offers the partition at once. A candidate does so if its election may never end.
+  // Offers the partition to `to` without draining. A candidate does so if its election may never end.
   void give_up(NodeNumber to);
-  // Ends the pause, because nobody is there to take over.
+  // Ends the pause of new requests, because no other replica is there to take over.
   void keep() { handover_.withdraw(); }
   bool handing_over() const { return handover_.stands(); }
-  // Returns whether the request has to wait for the end of a pause. A transaction that holds keys goes on,
-  // because the coordinator is not drained before that transaction has ended.
+  // Returns whether the request has to wait until a pause of new requests ends. A transaction that has locked
+  // keys goes on, because the coordinator cannot drain before that transaction has ended.
   bool is_paused_for(const Request& request) const {
     return handing_over() && !request.passes_holds && !scheduler_.waits().holds_any_for(request);
   }

@@ -1,4 +1,4 @@
-// A coordinator hands each request to the part that carries it out.
+// Implements the dispatch of each request to the part of the coordinator that executes it.
 
 #include <utility>
 
@@ -11,8 +11,8 @@
 
 namespace atolldb::region {
 
-// The handlers of the operations whose site is `coordinator` (region/request/operations.def). A query is
-// handled at once. Any other request first waits for what its session has seen.
+// Handles the operations that region/request/operations.def assigns to the site `coordinator`. An operation
+// marked as a query runs at once. Any other first waits until this region has what its session has seen.
 struct Coordinator::Handlers {
   void call() const { call_member_handler<OpSite::coordinator>(request.op, *this); }
 
@@ -57,7 +57,7 @@ void Coordinator::execute(const Request& request, const ReplyTo& to, Instant dea
 
 // Requires: this region has all that the request's session has seen, or the session accepts stale data.
 void Coordinator::perform(const Request& request, const ReplyTo& to, Instant deadline) {
-  // An earlier request of the same sender has been returned since this one arrived.
+  // If an earlier request of the same sender has been sent back meanwhile, this request must not overtake it.
   if (term_.work.out.refused_forwards().overtakes(to))
     return term_.replies.reject(to, Errc::unavailable, kWouldOvertake);
   if (info_of(request.op).site == OpSite::coordinator) return Handlers{*this, request, to, deadline}.call();
@@ -101,7 +101,7 @@ void Coordinator::resume_sessions() {
   for (SessionWaits::Waiter& waiter : session_waits_.take_ready()) {
     if (effects.given_back() == returned)
       perform(waiter.request, waiter.to, waiter.deadline);
-    else  // An earlier request has found no room and is retried, so this request must stay behind it.
+    else  // An earlier request found no room and went back to the router, so this one must not overtake it.
       effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
   }
 }
@@ -117,17 +117,17 @@ bool Coordinator::want_watermark(crdt::Hlc at_least, bool entered) {
 
 // -- Weak writes that lack a quorum
 
-// An election that can succeed is over in a moment, so writes wait for it.
+// An election that can succeed ends quickly, so weak writes bypass only one that is slow or cannot succeed.
 bool Coordinator::takes_lone_writes() const {
   return weak_.are_allowed() && (has_lone_clients_ || is_late() || !term_.quorum.may_get_promises());
 }
 
-// Ordinary writes of the key wait for the quorum, and a weak write passes them. Returns false if the request
-// takes the ordinary path.
+// Runs or queues a weak write that lacks a quorum. The write may pass the key's ordinary writes, which wait
+// for the quorum. Returns false if the request has to take the ordinary path.
 bool Coordinator::write_without_quorum(const Request& request, const ReplyTo& to, Instant deadline) {
   if (!weak_.lacks_quorum_for(request) || weak_.acked_by(request) == Acked::by_quorum) return false;
   has_lone_clients_ = true;
-  // Request ids are judged by the partition's timestamp, which is old if the partition has been idle.
+  // The age of request ids is judged by the partition's timestamp, which is stale after an idle period.
   if (!term_.active) term_.partition.raise_stamp(term_.next_stamp());
   if (scheduler_.waits().lets_weak_pass(request))
     writes_.write(request, to, deadline);
@@ -136,7 +136,7 @@ bool Coordinator::write_without_quorum(const Request& request, const ReplyTo& to
   return true;
 }
 
-// Takes up the weak writes that began while the quorum seemed to be there.
+// Continues the weak writes that began to wait for a quorum which has since become unreachable.
 void Coordinator::resume_weak_writes() {
   if ((answers_.empty() && scheduler_.waits().empty()) || term_.partition.staging.is_merging() ||
       !term_.node.store.has_reserve() || !weak_.are_allowed())
@@ -149,7 +149,7 @@ void Coordinator::resume_weak_writes() {
   for (KeyWaits::Waiter& waiter : scheduler_.waits().take_weak(lacks_quorum)) {
     if (effects.given_back() == returned)
       execute(waiter.request, waiter.to, waiter.deadline);
-    else  // An earlier write has found no room and is retried, so this write must stay behind it.
+    else  // An earlier write found no room and went back to the router, so this one must not overtake it.
       effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
   }
 }

@@ -13,8 +13,8 @@ Merged IncomingUpdates::commit(Update&& update) {
   return merged;
 }
 
-// Returns false, and changes nothing, if the update needs the general path. Only that path looks up the keys
-// that transactions have taken.
+// Merges an increment on the fast path. Returns false, and changes nothing, if it needs the general path.
+// Only the general path checks whether a transaction is using the key.
 bool IncomingUpdates::try_plain_add(const Entry& entry) {
   if (!waits_.empty() || waits_.holds_any() || entry.epoch == kLoneEpoch) return false;
   Entry in = entry;
@@ -45,8 +45,9 @@ bool IncomingUpdates::enter(const Entry& entry) {
   if (try_plain_add(entry)) return true;
   if (const std::optional<bool> certain = judge_without_decoding(entry)) return *certain;
   auto delta = partition.decode(entry.delta);
-  if (!delta) return true;  // The update is broken for good, and the sender's log says why.
-  // A sync does not wait for drafts. They are dropped when the sync has ended.
+  // An update that cannot be decoded is dropped, because a retry would not help. The sender's log says why.
+  if (!delta) return true;
+  // A sync's updates do not wait for transactions, whose buffered writes are dropped when the sync has ended.
   if (!partition.staging.is_merging() && waits_.defers_arrival(delta->key)) {
     has_deferred_ = !waits_.is_in_transaction(delta->key);
     return false;
@@ -56,7 +57,7 @@ bool IncomingUpdates::enter(const Entry& entry) {
   Entry in = entry;
   in.stamp = term_.next_stamp();
   in.epoch = in.verdict == Verdict::none ? Epoch{} : term_.epoch;
-  // This process may have written the hint before it erased its copy of the partition.
+  // A hint may carry this process's own weak write, made before the process erased its copy of the partition.
   if (entry.epoch == kLoneEpoch && term_.epoch.made(delta->dot())) in.epoch = kLoneEpoch;
   if (entry.pending()) {
     if (partition.conditional.waits(delta->dot())) return true;
@@ -74,9 +75,9 @@ bool IncomingUpdates::enter(const Entry& entry) {
 
 // -- Hints
 
-// A hint with an epoch of its own is a filler, which stands for an update that its replica has dropped or
-// changed. If any replica had the update itself, two different updates would share a dot. A filler therefore
-// needs the promises of all replicas, which report what they have.
+// A hint with an epoch other than kLoneEpoch is a filler: it replaces an update that its replica has dropped
+// or changed (rule 41). If any replica had the original, two different updates would share a dot. A filler is
+// therefore admitted only when all replicas have reported their updates in a promise.
 void IncomingUpdates::take_hint(const Entry& hint) {
   const auto head = crdt::decode_head(hint.delta);
   if (!head || term_.partition.data().clock().contains(head->dot)) return;
@@ -87,8 +88,9 @@ void IncomingUpdates::take_hint(const Entry& hint) {
   enter(Entry{{}, hint.request_id, hint.delta, kLoneEpoch});
 }
 
-// Replicas may end up with the increment in both variants, with and without the added baseline. They still
-// agree, provided that the delete of that baseline is committed.
+// Admits a hinted increment. If its running total includes earlier increments that were deleted, a baseline
+// is added to cancel them (rule 41). Replicas may end up with the increment with or without that baseline.
+// They still agree, provided that the delete is committed.
 void IncomingUpdates::take_increment(const Entry& hint) {
   Partition& partition = term_.partition;
   auto delta = crdt::decode_update(hint.delta);
@@ -114,7 +116,7 @@ std::optional<HandedOff> IncomingUpdates::take_hints(const Handoff& m) {
   HandedOff out{partition.id, m.dots, crdt::minus(m.dots, partition.data().clock())};
   out.done.intersect(canary(Canary::hint_dropped_early) ? partition.data().clock()
                                                         : partition.commits.committed());
-  // A region that is being removed waits for its hints, and would wait forever for a replica that is gone.
+  // A region that is being removed skips the wait for extra copies, which a dead replica would make endless.
   if (m.copies <= term_.quorum.members().w() || !term_.node.region_serves()) return out;
   crdt::DotSet copied;
   out.done.each([&](const Dot& dot) {

@@ -3,7 +3,7 @@
 // coordinators, and hints (rules 11, 36 and 41 of docs/internals/replication.md). Each gets a new timestamp,
 // and is then committed like a local write.
 //
-// Invariant: no update enters while a draft of its key exists, because the draft would not have seen it.
+// Invariant: no update is admitted while its key has a draft (buffered writes), which would miss the update.
 
 #include <map>
 #include <optional>
@@ -20,20 +20,21 @@ class IncomingUpdates {
   IncomingUpdates(Term& term, Committer& committer, KeyWaits& waits)
       : term_(term), committer_(committer), waits_(waits), arrivals_(term.work.load.arriving_bytes) {}
 
-  // Returns false if the update has to be offered again later.
+  // Timestamps, logs and replicates the update. Returns false if the update has to be offered again later.
   bool enter(const Entry& entry);
-  // Returns whether updates of other regions may be offered now. The limit does not apply to updates of this
-  // region, because they may be needed to commit what has arrived.
+  // Returns whether updates of other regions may be offered now. This region's own updates are exempt from
+  // the limit, because the updates that have already arrived may need them in order to commit.
   bool takes_arrivals() const {
     return term_.work.load.arriving_bytes < Arrivals::kBytesMax && term_.may_enter();
   }
-  // Returns whether the last call of enter() has found its key held or half merged, which soon ends.
+  // Returns whether the last enter() found its key locked or partly merged, so that a retry will soon work.
   bool has_deferred() const { return has_deferred_; }
-  // Enters hints, and returns what has become of the hints that the message names, if it names any.
+  // Admits the message's hints. If it lists dots, returns which of them are committed and which are missing.
   std::optional<HandedOff> take_hints(const Handoff& m);
 
   Arrivals& arrivals() { return arrivals_; }
-  // If the update is a fold, returns its floors once. They count for this node when its log has the fold.
+  // If the update compacts the version vector (a fold, rule 38), returns the entries that it adds, once. They
+  // count as acknowledged by this node when the update is durable in its log.
   std::optional<crdt::DotSet> take_floors(const Dot& dot) {
     if (unsynced_floors_.empty()) return std::nullopt;
     auto fold = unsynced_floors_.extract(dot);

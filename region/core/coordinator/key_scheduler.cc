@@ -11,25 +11,25 @@
 namespace atolldb::region {
 
 namespace {
-// A turn of a transaction has this many steps for each row that the node clears at once: about 10 ms in all.
-// Simulated nodes that clear in small steps therefore pause small transactions, too.
+// A transaction runs in time slices (turns) of about 10 ms. A turn has this many steps for each row of the
+// setting ClearSteps::at_once_max, so simulated nodes with a small setting pause small transactions, too.
 constexpr uint64_t kStepsOfTurnByRow = 3'000;
-// Only the first turn is that long, so that small transactions need not pause and can share an update. Every
-// request of another key waits for a turn, so the turns of a large transaction are this much shorter.
+// Only the first turn has the full length, so that small transactions need not pause and can share an update.
+// Later turns are shorter by this factor, because the requests of all other keys wait during a turn.
 constexpr uint64_t kShortTurnsInTurn = 10;
-// A draft is large if it has changed this many rows for each row that the node clears at once, or has this
-// many bytes of replies. A node lets the large drafts of only one transaction grow, which bounds their
-// memory.
+// A draft (a transaction's buffered writes) is large if it has changed this many times at_once_max rows, or
+// has this many bytes of replies. To bound memory, a node lets the large drafts of only one transaction grow.
 constexpr size_t kRowsOfLargeDraftByRow = 130, kReplyBytesOfLargeDraft = 64U << 20;
-// This limits the total size of the requests that make up a node's open drafts.
+// This limits the total size of the requests whose writes a node's unfinished transactions are buffering.
 constexpr size_t kOpenDraftBytesMax = 256U << 20;
-// Other keys get dots while a transaction pauses. Its provisional dots lie this far ahead of theirs.
+// A transaction's provisional dots lie this far ahead, to avoid the dots that other keys get while it pauses.
 constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
 // Every replica merges and logs the rows that a script writes. A long script that writes more rows than this
-// therefore delays the clients of all replicas, and rests longer for each follower.
+// delays the clients of all replicas, so the pause after it grows by kRestsForFollower for each follower.
 constexpr size_t kFewRows = 16;
-constexpr uint32_t kRestsForFollower = 3;  // This was found with the kind "fields" of tests/bench/scripts.py.
-// A turn that runs no script is charged this time. The key gets its next turn a millisecond later.
+// This factor was measured with the workload "fields" of tests/bench/scripts.py.
+constexpr uint32_t kRestsForFollower = 3;
+// A turn that runs no script is charged this time, so that the key's next turn comes a millisecond later.
 constexpr Duration kTurnWithoutScript = Duration::micros(250);
 
 constexpr const char* kHoldHasEnded =
@@ -47,7 +47,7 @@ uint64_t steps_of_turn(const NodeState& node, bool is_short) {
 }
 }  // namespace
 
-// A batch together with what it takes to resume it later.
+// A batch of requests on one key, with the state that is needed to resume the batch after a pause.
 struct KeyBatch {
   KeyBatch(Term& term, const Request& first, const KeyDraft::Setting& setting)
       : batch(term.partition.data(), first.key, setting, *term.node.host.interpreter),
@@ -58,23 +58,23 @@ struct KeyBatch {
   KeyBatch(const KeyBatch&) = delete;
   KeyBatch& operator=(const KeyBatch&) = delete;
 
-  // Records a part of the transaction. Returns false if the node's open drafts have become too large.
+  // Counts one request of an unfinished transaction. Returns false if the node buffers too many such bytes.
   bool add_part(const Request& part) {
     parts += part.value.empty() ? 0 : 1;
     bytes_ += part.value.size();
     return (node_bytes_ += part.value.size()) <= kOpenDraftBytesMax;
   }
-  // The batch is about to outlast its turn. Requires: the replica has the batch's time.
+  // Records the key's expiry time before the batch pauses. Requires: `data` is set to the batch's time.
   void note_expiry(crdt::Replica& data, KeyView key) {
     if (!expires_ms) expires_ms = data.dated() ? crdt::life_of(data, key).until_ms : crdt::kNever;
   }
 
   Batch batch;
-  const Bytes name;      // the transaction's name
+  const Bytes name;      // This name identifies the transaction across its requests and keys.
   const uint64_t syncs;  // This was Term::syncs when the batch began.
-  // This is the key's expiry time. It is looked up only if the batch outlasts its first turn.
+  // This is the key's expiry time. It is looked up only if the batch pauses or stays open.
   std::optional<uint64_t> expires_ms;
-  // Counts the earlier requests that have run commands on the open draft. Such a draft cannot begin again.
+  // Counts the earlier requests whose commands have run in this batch. If there are any, it cannot restart.
   uint32_t parts = 0;
 
  private:
@@ -132,12 +132,12 @@ void KeyScheduler::expire(Errc code, const char* why, Instant due) {
 
 // -- One batch
 
-// Runs or resumes the key's first request, lets later requests share the draft, and submits the update.
+// Runs or resumes the key's first request, lets later requests join its batch, and submits their one update.
 void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   KeyWaits::Waiter* first = waits_.next_ready(key);
   if (first == nullptr || !runs_on_draft(first->request.op) || (runs_script(first->request.op) && !has_turn))
     return waits_.end_turn(key);
-  // Replicas or a checkpoint may have to catch up first. On a full disk, a draft may still remove.
+  // The batch waits if replicas or a checkpoint must catch up. On a full disk it runs, since it may delete.
   const storage::Store& store = term_.node.store;
   if (!term_.may_enter() || (!store.has_room() && !store.disk_full(storage::Room::plenty))) {
     if (runs_script(first->request.op)) term_.work.scripts.spend(kTurnWithoutScript);
@@ -151,7 +151,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   if (const Status begun = begin_or_resume(*first); !begun) return fail(begun.error());
   const std::shared_ptr<KeyBatch> open = first->batch;
   Batch& batch = open->batch;
-  // The watch is checked whenever the request begins, and not while it merely goes on.
+  // The WATCH token is checked when the request starts or restarts, but not when it resumes after a pause.
   if (open != paused && is_transaction(first->request.op) && !watch_token_of(first->request).empty() &&
       !watch_holds(term_, first->request)) {
     term_.replies.send(waits_.take_first(key).to, Response{});
@@ -175,7 +175,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     keep_open(std::move(finished.front()), open);
     return waits_.end_turn(key);
   }
-  // The time of a draft that has outlasted a turn is too old for the requests that have come meanwhile.
+  // No request joins a batch that has paused, because the batch's timestamp is too old for later requests.
   for (const KeyWaits::Waiter* next = nullptr; !open->expires_ms && steps_left > 0;) {
     const Request& last = finished.back().waiter.request;
     if (has_flag(last, TransactionFlag::goes_on)) break;
@@ -189,24 +189,24 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   const bool ran_scripts = runs_script(last.op);
   term_.partition.data().note_passed(batch.draft().passed());
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot());
-  // The next batch waits until this update is committed. Without an update, it would run in this event.
+  // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.op);
   finish(std::move(finished), std::move(update));
   if (ran_scripts) term_.work.scripts.spend_until(term_.node.host.interpreter->time_used());
   yields ? waits_.pause(key) : waits_.end_turn(key);
 }
 
-// Gives the waiter a batch, and the replica that batch's time.
+// Begins or resumes the request's batch, and sets the replica's time for expiry checks to the batch's time.
 //
-// A draft is outdated if a sync may have changed its key, or if the key has expired. Other regions may remove
-// the key from then on, although the draft may be about to extend its TTL.
+// The batch's buffered writes (its draft) are outdated if a sync may have changed the key, or if the key has
+// expired. Other regions may remove an expired key, even if the draft is about to extend the key's TTL.
 Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   const Request& request = first.request;
   const bool continues = has_flag(request, TransactionFlag::continues);
   if (first.batch == nullptr &&
       !(continues && canary(Canary::lost_draft_commits) && !waits_.is_holder(request))) {
     if (term_.work.out.refused_forwards().overtakes(first.to)) return {Errc::unavailable, kWouldOvertake};
-    // A lone command of an earlier version runs without a transaction after Errc::refused.
+    // An older node answers Errc::refused by running its single command again without a transaction.
     if (has_flag(request, TransactionFlag::uncommitted) && !stays_open(request))
       return {is_yielding(request) ? Errc::refused : Errc::busy, kOlderSender};
     const bool is_holder = waits_.is_holder(request);
@@ -217,9 +217,9 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
     if (is_holder) first.batch = waits_.end_hold(request.key);
     const bool drops_parts = !continues && first.batch && first.batch->parts > 0;
     if (!continues) first.batch = nullptr;
-    // A first part that arrives again must not pass for the draft that its sender has built up since.
+    // A duplicate of the transaction's first request must not replace the draft that later requests built up.
     if (drops_parts && stays_open(request) && !request.value.empty()) return {Errc::busy, kDraftWasLost};
-    // A delayed request of an earlier attempt may have dropped the draft, or added a part to it.
+    // A delayed request of an earlier attempt may have dropped the buffered writes, or added to them.
     const bool only_renews = stays_open(request) && request.value.empty() && parts_before(request) == 0;
     if (!only_renews && parts_before(request) != (first.batch ? first.batch->parts : 0))
       return {Errc::busy, kDraftWasLost};
@@ -241,7 +241,7 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   return ok();
 }
 
-// Returns false if the draft is large and has to wait for a large draft of another transaction.
+// Returns false if the batch is large and has to wait until another transaction's large batch has ended.
 bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
   const size_t rows_max = kRowsOfLargeDraftByRow * std::max<size_t>(1, term_.node.clears.at_once_max);
   if (open->batch.draft().rows_changed() <= rows_max && open->batch.reply_bytes() <= kReplyBytesOfLargeDraft)
@@ -251,7 +251,7 @@ bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
   return growing == open || (!open->name.empty() && growing->name == open->name);
 }
 
-// Runs one request on the draft, and charges the node's share of time for its scripts.
+// Runs one request in the batch, and charges its scripts to the node's time budget for scripts.
 Result<Batch::Ran> KeyScheduler::run_request(Batch& batch, const Request& request, uint64_t& steps_left) {
   Work& work = term_.work;
   auto ran = batch.run(request, is_batched(request.op) ? 0 : work.prng.next(), steps_left);
@@ -265,13 +265,13 @@ Result<Batch::Ran> KeyScheduler::run_request(Batch& batch, const Request& reques
   } else if (is_transaction(request.op)) {
     work.scripts.spend(ScriptBudget::kStep * static_cast<int64_t>(steps));
   }
-  // The watch of a later transaction must fail although this write is not committed yet.
+  // A later transaction that watches the key must fail, although this write is not committed yet.
   if (ran && ran->wrote && is_transaction(request.op)) work.watches.note_change(request.key, term_.now());
   return ran;
 }
 
-// Returns whether `next` may share the update of `last`. On a full disk, each request is a batch of its own,
-// because it may only remove. So is a request whose session has seen a later time than the draft's.
+// Returns whether `next` may share the update of `last`. On a full disk, each request runs alone, because
+// only deletes are accepted. A request also runs alone if its session has seen a later time than the batch's.
 bool KeyScheduler::may_follow(const Request& last, const KeyWaits::Waiter& next, Batch& batch) const {
   const Request& request = next.request;
   const auto is_later = [&](const SeenIn& seen) {
@@ -294,12 +294,12 @@ void KeyScheduler::pause(const Key& key, KeyBatch& open) {
   waits_.pause(key);
 }
 
-// Ends a part of a transaction whose draft stays open. The part fails if a full disk would refuse its writes,
-// so that the transaction does not remove a member from one key and then fail to add it to this one.
+// Ends one request of a transaction, and keeps its writes buffered. The request fails if a full disk would
+// refuse them, so that a transaction does not remove a member from one key and then fail to add it here.
 void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open) {
   const Request& request = part.waiter.request;
   KeyDraft& draft = open->batch.draft();
-  // Only the first commands are answered like a read. The hold keeps the key as they have found it.
+  // Only the first commands need a read quorum. Afterwards, the transaction's lock keeps the key unchanged.
   const bool needs_confirming = open->parts == 0 && !request.value.empty();
   if (!open->add_part(request))
     return waits_.refuse(part.waiter,
@@ -351,7 +351,8 @@ void KeyScheduler::finish(std::vector<Finished>&& all, std::optional<crdt::Delta
 void KeyScheduler::read_snapshot(const Key& key) {
   std::optional<SnapshotReads::Ended> ended = snapshot_reads_.run(
       key, term_.next_stamp(), steps_of_turn(term_.node, true), !waits_.blocks_reads(key));
-  term_.work.scripts.spend(ScriptTurns::kAtOnce);  // This ends the present iteration of the event loop.
+  // Spending this much time keeps further scripts and large reads out of this iteration of the event loop.
+  term_.work.scripts.spend(ScriptTurns::kAtOnce);
   if (!ended) return;
   if (ended->response.outcome != Outcome::done)
     return term_.replies.send(ended->waiter.to, std::move(ended->response));

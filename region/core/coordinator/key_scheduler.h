@@ -1,15 +1,15 @@
 #pragma once
 // Runs the requests that wait in the queues of a partition's keys (rules 23 and 24 of
 // docs/internals/replication.md). KeyWaits says which request of a key is next, and whether it may run. A
-// plain request then goes back to the coordinator. Batched writes, scripts and transactions run here, as a
-// Batch that ends in one update.
+// plain request then goes back to the coordinator. Batched writes (such as LPUSH), scripts and transactions
+// run here, as a Batch, which buffers its writes in a private copy of the key (a draft) and makes one update.
 //
 // Invariants:
-// - A key has at most one draft. The draft belongs to the first request of the key's queue, or to the key's
-//   hold while a transaction keeps it open.
+// - A key has at most one draft. The draft belongs to the first request of the key's queue or, between the
+//   requests of a transaction, to the transaction's lock on the key (its hold).
 // - A draft is dropped if a sync has been merged, or if its key has expired, since the draft began.
-// - Scripts, paused transactions and large reads run only in the turns that ScriptTurns gives them. Other
-//   batches run as soon as they are due.
+// - Scripts, paused transactions and large reads run only in the time slices (turns) that ScriptTurns gives
+//   them. Other batches run as soon as their key is free.
 
 #include <memory>
 #include <optional>
@@ -23,18 +23,18 @@ namespace atolldb::region {
 
 class KeyScheduler {
  public:
-  // `execute` takes a plain request that has ended its wait.
+  // `execute` is called for each plain request whose wait has ended.
   KeyScheduler(Term& term, ReadPath& reads, WritePath& writes, KeyWaits::Execute execute);
 
   KeyWaits& waits() { return waits_; }
   const KeyWaits& waits() const { return waits_; }
   bool is_idle() const { return waits_.empty() && !waits_.holds_any() && snapshot_reads_.empty(); }
 
-  // Returns false if the request is a plain one that need not wait. Any other request is taken over.
+  // Returns false for a plain request that need not wait. Any other request is queued, run or refused here.
   bool take(const Request& request, const ReplyTo& to, Instant deadline);
   // Runs the requests that need not wait any longer.
   void run_ready();
-  // Does the same, but only if a key has been released since the last run.
+  // Works like run_ready(), but checks the queues only if a key has been unblocked since the last run.
   void run_released();
   void take_turn(const ScriptTurns::Turn& turn);
   // Rejects the waiting requests that time out by `due`.

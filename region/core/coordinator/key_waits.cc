@@ -12,11 +12,11 @@ namespace atolldb::region {
 
 namespace {
 constexpr size_t kWaitingBytesMax = 64u << 20;  // for the whole node
-// Transactions that yield may be large, and leave room for the requests of other keys.
+// Commands that run as their own transaction may be large, so a lower limit leaves room for other requests.
 constexpr size_t kYieldingBytesMax = 48u << 20;
-// A deferred update is offered again much sooner, unless its sender has gone.
+// A key is kept free this long for a deferred update. Its sender retries much sooner, unless it has gone.
 constexpr Duration kArrivalAwaitedFor = Duration::millis(500);
-// This limits a partition's pending conditional writes, because a promise or a sync lists all in one message.
+// This limits a partition's pending conditional writes, because one Promise or Chunk has to list them all.
 constexpr size_t kPendingBytesMax = 2u << 20;
 constexpr const char* kLongTransaction =
     "the request timed out during a large transaction on its key; send smaller transactions";
@@ -28,10 +28,10 @@ constexpr const char* kBehindTooFewUp =
 constexpr const char* kBehindCondition =
     "the request timed out before an earlier conditional write of the key was committed";
 
-// Returns whether the request's key is held, and the request need not wait for that. A read then runs, and a
-// transaction that is not the holder fails, so no two transactions wait for each other. A hold between the
-// parts of a split transaction admits only its holder. That cannot close a cycle, since the next part waits
-// for no other key.
+// Returns whether a transaction has locked the request's key, and the request does not wait for that lock. A
+// read then runs, and another transaction fails, so no two transactions wait for each other. A lock between
+// the parts of a split transaction admits only its owner. The others wait, which cannot deadlock, because the
+// owner's next part waits for no other key.
 bool passes_hold(const auto& holds, const Request& request) {
   if (!request.passes_holds || !(reads_key(request.op) || is_transaction(request.op))) return false;
   const auto at = holds.find(request.key);
@@ -43,8 +43,8 @@ bool passes_hold(const auto& holds, const Request& request) {
 bool asks_for_member(const Request& request) { return takes_hold(step_of(request)); }
 }  // namespace
 
-// The request will need the usual time after its wait, while replicas may still be merging. A node that has
-// forwarded the request is notified, so that it can still tell a lost reply from a late one.
+// The request needs a full default timeout after its wait, plus the time in which replicas may be merging. A
+// node that has forwarded the request is notified, so that it can still tell a lost reply from a late one.
 void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter) {
   const Instant now = node.now.monotonic;
   const Instant wanted = now + Duration::millis(kDeadlineDefaultMs) + work.large_updates.pause(now);
@@ -107,7 +107,7 @@ bool KeyWaits::admit(const Request& request, const ReplyTo& to) {
   return true;
 }
 
-// Returns whether something has begun on the request's key that no write may overtake.
+// Returns whether the key has a conditional write, transaction or merge under way, which no write may pass.
 bool KeyWaits::is_key_busy(const Request& request) const {
   return partition_.conditional.waits_for(request.key) || is_in_transaction(request.key) ||
          is_held(request.key) || partition_.awaits_merge(request);
@@ -156,7 +156,7 @@ bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
   if (stale && step_of(request) == MoveStep::none) return is_in_transaction(request.key);
   const auto at = waiting_.find(request.key);
   if (at == waiting_.end()) return false;
-  // The writes of a transaction are in its draft until it ends, so a read can take its place before them.
+  // A transaction's writes stay buffered until it ends, so a read can be ordered before the transaction.
   const bool only_reads = reads_key(request.op) && !asks_for_member(request);
   const auto lets_pass = [&](const Waiter& waiter) {
     return asks_for_member(waiter.request) || (only_reads && is_yielding(waiter.request));
@@ -175,7 +175,7 @@ bool KeyWaits::waits_for_hold(const Request& request) const {
          (!is_plain_read(request) || asks_for_member(request) || holds_.at(request.key).blocks_reads);
 }
 
-// A conditional write of an earlier coordinator may have been acknowledged, and is in no row yet.
+// Scans wait for an earlier coordinator's pending writes, which may be acknowledged but are in no row yet.
 bool KeyWaits::waits_for_inherited(const Request& request) const {
   if (partition_.conditional.pending().empty() ||
       !has_trait(request.op, op_table::kListsKeys | op_table::kReadsPartition))
@@ -222,7 +222,7 @@ void KeyWaits::begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> 
     std::stable_partition(at->second.begin(), at->second.end(), std::bind_front(&KeyWaits::goes_first, this));
 }
 
-// The router holds back new reads in the same way, but these reads had passed the router before they waited.
+// Reads pause while many large replies are in flight. The router checks this only before a read is queued.
 bool KeyWaits::waits_for_replies(const Request& request, const ReplyTo& to) const {
   return work_.answers.are_many(node_.now.monotonic, to.via, work_.out.bytes()) && reads_key(request.op) &&
          !runs_on_draft(request.op);
@@ -249,8 +249,8 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
          (partition_.conditional.pending_bytes() >= kPendingBytesMax && is_conditional(request));
 }
 
-// An election may lose this region's uncommitted updates, yet keep a script or transaction that has read
-// them. The updates of other regions are sent again, so they do not count.
+// A failover may lose this region's uncommitted updates, yet keep a script or transaction that has read them.
+// Updates of other regions do not count, because those regions would send them again.
 bool KeyWaits::has_own_uncommitted(KeyView key) const {
   const auto is_ours = [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; };
   if (std::ranges::any_of(partition_.commits.bulk().entries(), is_ours, &crdt::DotSet::Entry::actor))
@@ -332,7 +332,8 @@ void KeyWaits::run(const Execute& execute) {
     for (const Key& key : std::exchange(held_back_, {})) keys.push_back(key);
   size_t items = 0;
   for (const Key& key : keys) {
-    auto node = waiting_.extract(key);  // execute() may queue other requests of the key.
+    // The queue is taken out of the map, because execute() may queue other requests of the key.
+    auto node = waiting_.extract(key);
     if (node.empty()) continue;
     Queue& queue = node.mapped();
     while (!queue.empty() && !partition_.conditional.waits_for(key) && !is_held_back(queue.front().request)) {
@@ -351,7 +352,8 @@ void KeyWaits::run(const Execute& execute) {
       const size_t returned = work_.effects.given_back();
       execute(next.request, next.to, next.deadline);
       if (work_.effects.given_back() == returned) continue;
-      for (Waiter& waiter : queue) {  // The request found no room and is retried; these follow it.
+      // The request found no room and went back to the router, so the later requests follow it to keep order.
+      for (Waiter& waiter : queue) {
         forget(waiter);
         return_to_router(waiter);
       }
@@ -398,7 +400,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     const auto gone = std::erase_if(at->second, [&](Waiter& waiter) {
       if (makes_progress && !waiter.batch && !lacks_quorum(waiter.request))
         extend_deadline(node_, work_, waiter);
-      // A transaction that yields has a long timeout in order to wait for its key, and not for replicas.
+      // A command that runs as its own transaction has a long timeout to wait for its key, not for replicas.
       if (is_yielding(waiter.request) && !reads_key(waiter.request.op) &&
           !quorum_.reaches(write_quorum(waiter.request)))
         waiter.deadline = std::min(waiter.deadline, usual_deadline);

@@ -4,20 +4,20 @@
 // A request waits in these cases:
 // - A conditional write of its key is undecided. Nothing may overtake such a write, because the next
 //   coordinator could not tell what came before it.
-// - W replicas do not have the verdicts of the election yet. A read of all keys also waits until the writes
-//   that the election has upheld are applied.
+// - W replicas do not have the election's decisions on pending conditional writes (verdicts) yet. A read of
+//   all keys also waits until the writes that the election has upheld are applied.
 // - It writes, and too few replicas are up.
-// - It runs on a draft. It then also waits until this region's updates of its key are committed. A paused
-//   transaction stays at the head of its queue.
-// - It writes a key that a transaction holds (request_transaction.h), or a member that a move holds
-//   (member_holds.h). A hold may end at any time, and its holder then fails.
+// - It is a batched write, script or transaction, and so runs on a private copy of its key (a draft). It also
+//   waits until this region's updates of the key are committed. A paused transaction stays at the head.
+// - It writes a key that a transaction has locked (request_transaction.h), or a set member that an SMOVE has
+//   locked (member_holds.h). Such a lock is called a hold. It may end at any time, and its holder then fails.
 // - It is a read that has waited before, and many large replies are in flight.
 //
 // The requests of a key keep their order, with these exceptions:
-// - Holders go ahead of the requests that wait for their holds.
-// - A move that waits for its hold lets the requests that need no draft pass.
-// - A transaction that yields has no later request of its connection behind it. After each such transaction,
-//   the key's other requests and the updates of other regions go ahead of the next such transaction.
+// - The holder of a lock goes ahead of the requests that wait for the lock.
+// - An SMOVE that waits for its lock is passed by the requests that need no draft.
+// - A single command that runs as a transaction yields, as no later request of its connection is waiting.
+//   After each such command, the key's other requests and other regions' updates go ahead of the next one.
 
 #include <deque>
 #include <functional>
@@ -38,7 +38,8 @@ struct KeyBatch;
 
 class KeyWaits {
  public:
-  static constexpr Duration kHeldFor = Duration::seconds(2);  // after the holder's latest request
+  // A lock on a key or member expires this long after its holder's latest request.
+  static constexpr Duration kHeldFor = Duration::seconds(2);
 
   struct Waiter {
     Request request;
@@ -60,7 +61,7 @@ class KeyWaits {
   bool empty() const { return waiting_.empty(); }
   size_t keys() const { return waiting_.size(); }
   // Returns true if the request was queued, or refused because too many requests wait. `stale` marks a read
-  // below R, which may pass queued requests, but not an undecided conditional write.
+  // that asks for fewer than R replicas. It may pass queued requests, but not an undecided conditional write.
   bool hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale);
   // A conditional write of this key is committed, so the key's requests may go on.
   void note_committed(const Key& key) {
@@ -68,65 +69,65 @@ class KeyWaits {
   }
   // Executes the requests that need not wait any longer.
   void run(const Execute& execute);
-  // Calls run() if a key has been released, for example because its first request has timed out.
+  // Calls run() if a key has been unblocked, for example because its first request has timed out.
   void run_released(const Execute& execute) {
     if (!released_.empty()) run(execute);
   }
-  // Requests that were held back may go on with the next run().
+  // Makes the next run() check the requests that wait for replicas, for a lock or for a merge.
   void release_held_back() { released_.insert(released_.end(), held_back_.begin(), held_back_.end()); }
-  // Shortens the timeouts of the requests that wait for other replicas, in a cut-off partition (cut_off.h).
+  // Shortens the timeouts of requests that wait for replicas, because the quorum is unreachable (cut_off.h).
   void shorten_deadlines();
-  // Rejects the requests that time out by `due`, which have not begun. Also ends the holds that are due.
+  // Rejects the requests that time out by `due`; none has had an effect. Also ends the locks that expire.
   void expire(Errc code, const char* why, Instant due);
 
   // Answers that the request was not carried out.
   void refuse(const Waiter& waiter, const Error& why) const;
-  // Returns whether a transaction of the key has begun and not ended. No update of the key may enter then.
+  // Returns whether a transaction on the key is running or paused. No other update may change the key then.
   bool is_in_transaction(const Key& key) const;
-  // Holds the key for a transaction that goes on in a later part, or that stays open. In the first case, the
-  // hold also keeps reads waiting. Requires: nobody holds the key.
+  // Locks the key until the transaction's next request. If this request is committed by itself instead of
+  // staying buffered in `open`, the lock also blocks reads. Requires: the key is not locked.
   void begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> open);
-  // Returns the hold's open draft, or nullptr.
+  // Unlocks the key. Returns the batch that the lock's holder has left open, or nullptr.
   std::shared_ptr<KeyBatch> end_hold(const Key& key) { return std::move(holds_.extract(key).mapped().open); }
   bool is_holder(const Request& transaction) const;
   bool holds_any() const { return !holds_.empty(); }
-  // Returns whether the request's transaction holds any key of the partition.
+  // Returns whether the request's transaction has locked any key of the partition.
   bool holds_any_for(const Request& request) const;
   bool is_held(const Key& key) const { return !holds_.empty() && holds_.contains(key); }
   // Returns whether the key is between two parts of a split transaction, where no read may see it.
   bool blocks_reads(const Key& key) const;
-  // These three take a step of a move. hold_member() requires that the step has passed hold().
+  // These three manage SMOVE's lock on a set member. hold_member() requires that hold() has let the step run.
   bool holds_member(const Request& step) const { return members_.is_holder(step); }
   void hold_member(const Request& step) { members_.hold(step, node_.now.monotonic + kHeldFor); }
   void release_member(const Request& step) {
     members_.release(step);
     note_committed(step.key);
   }
-  // An update from elsewhere is about to enter. Returns true if a transaction has taken its key, and keeps
-  // the key free for the update's next offer.
+  // Returns true if an update from another node must wait, because a transaction is using its key. The key is
+  // then kept free for a while after that transaction, so that the update's retry can succeed.
   bool defers_arrival(const Key& key);
-  // Returns a key whose first request is a transaction or batched write that can run now. The key then has
-  // its turn until end_turn().
+  // Returns a key whose first request is a transaction or batched write that can run now. The caller then
+  // runs the key's requests (the key's turn), and calls end_turn().
   std::optional<Key> take_due();
 
   // -- Weak writes that lack a quorum (rule 35). A candidate may call these functions, too.
   // Returns whether the weak write may pass the key's waiting requests.
   bool lets_weak_pass(const Request& request) const;
-  // Queues a weak write that may not pass.
+  // Queues a weak write for which lets_weak_pass() is false.
   void hold_until_quorum(const Request& request, const ReplyTo& to, Instant deadline);
-  // A candidate never calls run(). All its keys are held back, so the first run() visits them anyway.
+  // A candidate never calls run(), and may drop `released_`: the first run() finds all keys in `held_back_`.
   void forget_released() { released_.clear(); }
-  // Removes and returns the weak writes that may pass by now, in their order.
+  // Removes and returns, in order, the queued weak writes that lack a quorum and may now pass the others.
   std::vector<Waiter> take_weak(const std::function<bool(const Request&)>& lacks_quorum);
 
-  // -- While a key has its turn
+  // -- While KeyScheduler runs the requests of a key
   // Returns the key's first request if it need not wait any longer, or nullptr.
   Waiter* next_ready(const Key& key);
   // Requires: next_ready() has returned the request.
   Waiter take_first(const Key& key);
-  // The key's transaction goes on in a later turn of the loop.
+  // Schedules the key's first request to continue in a later iteration of the event loop.
   void pause(const Key& key);
-  // The key's other requests go on with the next run().
+  // Stops running the key's batch. The key's other requests go on with the next run().
   void end_turn(const Key& key);
 
  private:
@@ -138,7 +139,8 @@ class KeyWaits {
     std::shared_ptr<KeyBatch> open;
   };
 
-  // Returns whether W replicas have the election's verdicts. The first success releases all keys.
+  // Returns whether W replicas have the election's decisions on conditional writes, which all requests await.
+  // The first call that returns true schedules all waiting keys for the next run().
   bool try_open();
   bool is_held_back(const Request& request) const {
     return waits_for_hold(request) || lacks_replicas(request) || partition_.awaits_merge(request) ||
@@ -167,15 +169,16 @@ class KeyWaits {
   const Replies& replies_;
   std::map<Key, Queue> waiting_;
   std::vector<Key> released_;  // keys whose first request may go on
-  std::set<Key> held_back_;    // keys whose first request lacks replicas, or waits for a hold or a merge
-  std::set<Key> in_turn_;      // keys that wait in ScriptTurns, or in due_
+  std::set<Key> held_back_;    // keys whose first request waits for replicas, a lock or a merge
+  std::set<Key> in_turn_;      // keys that are scheduled to run, in ScriptTurns or in due_
   std::vector<Key> due_;
   std::map<Key, Hold> holds_;
   MemberHolds members_;
-  std::map<Key, Instant> arrivals_;  // Until when each key waits for a deferred update.
+  // Each of these keys is kept free until the given time, for the retry of a deferred update.
+  std::map<Key, Instant> arrivals_;
 };
 
-// Restarts the usual timeout of a patient request, as far as the request's limit allows (patience.h).
+// Extends the timeout of a Redis request that waits for a busy key, up to kPatienceMaxMs (patience.h).
 void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter);
 
 }  // namespace atolldb::region

@@ -1,10 +1,10 @@
 #pragma once
-// The members of sets that moves hold at one coordinator (docs/internals/replication.md, rule 24). KeyWaits
-// owns them, and queues the requests that they block.
+// The locks (holds) that SMOVE commands have on set members at one coordinator (rule 24 of
+// docs/internals/replication.md). KeyWaits owns the locks, and queues the requests that they block.
 //
-// A member has at most one holder. While it has one, other requests of this region that could take the member
-// wait. Moves of other members go on, and so do reads. A hold may end at any time: the member may then be
-// copied to two sets, but it is never lost (tests/model/move_model.py).
+// A member has at most one holder. Other requests of this region that could remove a locked member wait.
+// Moves of other members go on, and so do reads. A lock may end at any time: the member may then be copied to
+// two sets, but it is never lost (tests/model/move_model.py).
 
 #include <map>
 #include <vector>
@@ -15,7 +15,7 @@
 
 namespace atolldb::region {
 
-// Only the Redis port may send the steps of a move, because only it has checked the right to write the key.
+// Only the Redis port may send the steps of an SMOVE, because only that port has checked the right to write.
 inline MoveStep step_of(const Request& request) {
   return request.amount != 0 && is_patient(request) ? move_step_of(request) : MoveStep::none;
 }
@@ -23,16 +23,16 @@ inline MoveStep step_of(const Request& request) {
 class MemberHolds {
  public:
   bool holds_any_of(const Key& key) const { return !by_key_.empty() && by_key_.contains(key); }
-  // Returns whether the request has to wait until a hold has ended.
+  // Returns whether the request has to wait until a member of its key is unlocked.
   bool blocks(const Request& request) const { return holds_any_of(request.key) && meets_hold(request); }
-  // Returns whether the request is a step of the move that holds its member.
+  // Returns whether the request is a step of the SMOVE that has locked the request's member.
   bool is_holder(const Request& request) const;
 
-  // Begins or prolongs the hold of the step's move. Requires: no other move holds the member.
+  // Takes or renews the lock on the step's member. Requires: no other SMOVE has locked the member.
   void hold(const Request& step, Instant until);
-  // Has no effect unless the step's move holds the member.
+  // Unlocks the step's member, if the lock belongs to the step's SMOVE.
   void release(const Request& step);
-  // Ends the holds that expire by `due`, and appends their keys to `released`.
+  // Ends the locks that expire by `due`, and appends their keys to `released`.
   void expire(Instant due, std::vector<Key>& released);
 
  private:
@@ -43,7 +43,7 @@ class MemberHolds {
 
   bool meets_hold(const Request& request) const;
 
-  std::map<Key, std::map<Bytes, Hold>> by_key_;  // Each key has at least one held member.
+  std::map<Key, std::map<Bytes, Hold>> by_key_;  // Each listed key has at least one locked member.
 };
 
 }  // namespace atolldb::region

@@ -16,7 +16,7 @@ void MoveSteps::perform(const Request& step, const ReplyTo& to, Instant deadline
     remove_member(step, to, deadline);
   else
     writes.write(step, to, deadline);
-  // A write that has found no room is retried, and keeps its hold until then.
+  // A write that has found no room is retried by the router, so the member stays locked for the retry.
   const MoveStep kind = step_of(step);
   if ((kind != MoveStep::finish && kind != MoveStep::release) || term.work.effects.given_back() != returned)
     return;
@@ -40,9 +40,9 @@ void MoveSteps::look_at_member(const Request& step, const ReplyTo& to, Instant d
   reads.answer(step, to, deadline, std::move(response));
 }
 
-// A later addition may be that of a move in the other direction, which removes this move's copy. The member
-// therefore stays. While the hold lasts, only another region can add or remove the member, and the move
-// counts as having come first.
+// Removes the member from the source set, unless it was added again after this SMOVE read it. That addition
+// may belong to an opposite SMOVE, which removes this SMOVE's copy, so the member would be lost. While the
+// lock lasts, only another region can add or remove the member, and this SMOVE counts as having come first.
 void MoveSteps::remove_member(const Request& step, const ReplyTo& to, Instant deadline) const {
   if (term.partition.data().dated()) term.partition.tell_time();
   const Bytes version = version_of_member(term.partition.data(), step);

@@ -7,7 +7,7 @@
 namespace atolldb::region {
 
 struct MoveSteps {
-  // Requires: step_of(step) is not MoveStep::none, and the step has passed its key's queue.
+  // Requires: step_of(step) is not MoveStep::none, and the step need not wait in its key's queue any more.
   void perform(const Request& step, const ReplyTo& to, Instant deadline) const;
   void look_at_member(const Request& step, const ReplyTo& to, Instant deadline) const;
   void remove_member(const Request& step, const ReplyTo& to, Instant deadline) const;

@@ -12,7 +12,8 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kConfirmPatience = Duration::millis(100);
-constexpr size_t kAnswerBytesLarge = 4096;     // The limit on requests in flight bounds smaller answers.
+// Smaller answers are not counted, because the limit on requests in flight bounds their total size.
+constexpr size_t kAnswerBytesLarge = 4096;
 constexpr size_t kAnswerBytesMax = 96u << 20;  // half of what a link queues for one peer
 
 size_t bytes_of_values(const Response& response) {
@@ -114,7 +115,8 @@ void PendingAnswers::resign(const char* why) {
   for (const PendingAnswer& answer : answers_) {
     Response response = rejected(Errc::unavailable, why);
     if (answer.write && !canary(Canary::deposed_is_rejected)) response.outcome = Outcome::unknown;
-    work_.out.reply(answer.to, std::move(response));  // This node cannot say who coordinates.
+    // This reply names no coordinator, because this node cannot say which node coordinates the partition.
+    work_.out.reply(answer.to, std::move(response));
     forget(answer);
   }
   answers_.clear();

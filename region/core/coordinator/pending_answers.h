@@ -14,7 +14,7 @@
 
 namespace atolldb::region {
 
-// Who has to have a write before it is acknowledged (rules 35 and 36).
+// Says which disks must have a write before the client gets its reply (rules 35 and 36).
 enum class Acked : uint8_t { by_quorum, by_own_log, by_stand_ins };
 
 struct PendingAnswer {
@@ -25,26 +25,28 @@ struct PendingAnswer {
   Acked acked = Acked::by_quorum;
   // The answer waits until all of these are committed:
   std::optional<Dot> own;                        // the request's own update
-  std::shared_ptr<const KeyUncommitted> of_key;  // the key's updates up to number `up_to`
+  std::shared_ptr<const KeyUncommitted> of_key;  // the key's updates up to sequence number `up_to`
   uint64_t up_to = 0;
-  bool of_all_keys = false;  // the updates of all keys up to that number
-  bool bulk = false;         // the updates that a sync has brought
-  // The client asked for more than W copies of `dot`.
+  bool of_all_keys = false;  // the updates of all keys up to `up_to`
+  bool bulk = false;         // the updates that an anti-entropy sync has brought
+  // If the client has asked for more than W copies, the answer waits until `copies` replicas have `dot`.
   uint32_t copies = 0;
   Dot dot;
-  // These two are the W and the log position of a sloppy write that may yet go to stand-ins.
+  // These are the W and the log position of a sloppy write, in case it has to be sent to stand-ins later.
   uint32_t sloppy_copies = 0;
   storage::LogPosition logged_at;
   crdt::Hlc raised;  // An answer that relies on a key's expiry waits until W logs have this timestamp.
-  Epoch entered;     // A read waits until the synced log says that this epoch has entered (rule 12).
+  // A read waits until the synced log records that this epoch has begun to serve (rule 12).
+  Epoch entered;
   // If `confirm` is set, at least `r` replicas, this one included, must confirm the epoch in `round` or a
   // later round. A `round` of 0 means that the replicas have not been asked yet.
   bool confirm = false;
   uint32_t r = 0;
   uint64_t round = 0;
   bool session = false;
-  crdt::Hlc stamp;  // This goes into the session's token. If unset, the latest committed timestamp does.
-  // These two account for a large answer in LargeAnswers.
+  // The session's token gets this timestamp or, if it is unset, the latest committed timestamp.
+  crdt::Hlc stamp;
+  // For a large answer, these are its size and the period in which LargeAnswers has counted it.
   size_t bytes = 0;
   uint64_t period = 0;
 };
@@ -90,7 +92,7 @@ class PendingAnswers {
   }
   // Rejects the reads that have timed out, and answers such writes as unknown.
   void expire();
-  // Shortens the timeouts, because the partition is cut off (cut_off.h).
+  // Shortens the timeouts, because this node cannot reach a quorum of the partition (cut_off.h).
   void shorten_deadlines();
   // Rejects all reads, and answers all writes as unknown, because another node coordinates now.
   void resign(const char* why);

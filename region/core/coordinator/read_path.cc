@@ -18,7 +18,7 @@ void ReadPath::mark_if_behind(const Request& request, Response& response) const 
   if (response.behind) response.stale = true;
 }
 
-// Returns whether the promise that came with a forwarded read is enough to confirm the read (rule 37).
+// Returns whether the forwarding replica has confirmed the epoch by attaching its promise (rule 37).
 bool ReadPath::is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const {
   const bool is_promised = to.promised_epoch == term_.epoch.number ||
                            (to.token != 0 && canary(Canary::promise_of_any_epoch_confirms));
@@ -27,8 +27,8 @@ bool ReadPath::is_confirmed_by_sender(const ReplyTo& to, uint32_t r) const {
          term_.quorum.is_confirmed_by(to.via, r);
 }
 
-// The answer also shows that the conditional writes which the election has missed did not happen. All R
-// replicas therefore log that the epoch has entered (rule 12).
+// A reply also implies that the conditional writes which the election has missed never happened. So that
+// later elections agree, all R replicas first log that this epoch has begun to serve (rule 12).
 void ReadPath::answer(const Request& request, const ReplyTo& to, Instant deadline, Response&& response) {
   if (is_stale(request)) {
     response.stale = true;

@@ -14,7 +14,7 @@ namespace atolldb::region {
 
 class ReadPath {
  public:
-  // `log_entered` makes this replica log that the epoch has entered.
+  // `log_entered` makes this replica log that the coordinator's epoch has begun to serve (rule 12).
   ReadPath(Term& term, PendingAnswers& answers, WeakWrites& weak, const SessionWaits& sessions,
            Watermarks& watermarks, std::function<void()> log_entered)
       : term_(term),

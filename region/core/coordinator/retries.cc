@@ -8,15 +8,17 @@
 namespace atolldb::region {
 
 namespace {
-constexpr uint64_t kIdAheadMaxMs = 24 * 3'600'000;  // No reply can have named a time that is further ahead.
+// A request id's time comes from an earlier reply, so an id that is further in the future is invalid.
+constexpr uint64_t kIdAheadMaxMs = 24 * 3'600'000;
 constexpr const char* kIdIsForgotten = "the request id is older than the ids that this node retains";
 
-// A request id may have outlasted its increment, on an outdated disk or in an abandoned sync.
+// Returns whether the dot may be a no-op that compaction of the version vector has filled in (rule 38). A
+// request id can name such a dot if the id has outlasted its increment, on an old disk or in an aborted sync.
 bool may_be_filler(const Partition& partition, const Dot& dot) {
   return crdt::is_beneath_floor(partition.data().clock(), dot.actor) && !canary(Canary::filler_was_counted);
 }
 
-// Returns whether every replica has reported what it has, and none has lost anything since the id was made.
+// Returns whether every replica has reported its updates, and none has lost data since the id was made.
 bool nobody_else_can_bring(const Term& term, const RequestId& id) {
   if (id.epoch == term.epoch) return true;
   uint64_t lost_epoch = term.partition.request_ids.lost_epoch();
@@ -25,8 +27,8 @@ bool nobody_else_can_bring(const Term& term, const RequestId& id) {
   return id.epoch < term.epoch && term.quorum.has_all_promises() && id.epoch.number > lost_epoch;
 }
 
-// Returns whether a replica that has left the ring may hand off an earlier attempt of this increment (rule
-// 41). That can happen long after the request id is forgotten, so the retry must not run.
+// Returns whether a replica that has left the ring may still deliver an earlier attempt of this increment
+// (rule 41). That can happen long after the request id is forgotten, so the retry must not run.
 bool may_have_left_the_ring(const Term& term, const Request& retry, const RequestId& id) {
   if (stage_of(id.epoch) == stage_of(term.epoch) || canary(Canary::weak_retry_in_new_ring)) return false;
   if (write_quorum(retry) != 0) return write_quorum(retry) == 1;
@@ -54,8 +56,8 @@ bool can_tell(const Term& term, const RequestId& id) {
   return id.made_ms > partition.request_ids.forgotten_ms() && nobody_else_can_bring(term, id);
 }
 
-// A first attempt was sent only once and has arrived here, so it has certainly not run anywhere else. A retry
-// may have predecessors anywhere.
+// A first attempt was sent only once and has arrived here, so it has certainly not run anywhere else. For a
+// retry, an earlier attempt may have run on any replica.
 IdDecision decide_by_id(const Term& term, const Request& request, BytesView encoded_id) {
   if (!request.id || !takes_request_id(request.op))
     return refuse_id(Outcome::rejected, Errc::invalid, "only increments take a request id");
@@ -63,7 +65,7 @@ IdDecision decide_by_id(const Term& term, const Request& request, BytesView enco
   const Partition& partition = term.partition;
   const bool is_first = request.attempt <= 1;
   const Outcome if_unsure = is_first ? Outcome::rejected : Outcome::unknown;
-  // A client numbers the regions by its own topology file, which does not show the places of removed regions.
+  // A client's topology file omits removed regions, so its region id may be wrong. The epoch's node is used.
   const RegionId named = term.node.region_of(id.epoch.node);
   const RegionId origin = named == topology::kNoRegion ? id.region : named;
   if (origin != term.node.region && !canary(Canary::request_id_of_elsewhere))

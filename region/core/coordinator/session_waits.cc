@@ -12,7 +12,7 @@ namespace {
 constexpr size_t kBehindBytesMax = 64u << 20;  // for the whole node
 }
 
-// A region that was removed alive has handed over everything that it ever showed (rule 28).
+// A region that was removed in an orderly way has delivered all that its sessions have seen (rule 28).
 crdt::Hlc SessionWaits::covered_of(RegionId region) const {
   const topology::RegionState* state = node_.revision.state_of(region);
   if (state == nullptr || state->left_in == 0) return partition_.remote.covered_of(region);
@@ -20,7 +20,7 @@ crdt::Hlc SessionWaits::covered_of(RegionId region) const {
                   crdt::Hlc{state->given_up ? state->safe_stamp : UINT64_MAX});
 }
 
-// This region's own replies need no check: the coordinator has their updates, and a quorum confirms that.
+// What a session saw in this region needs no check: the coordinator has it, as the quorum will confirm.
 std::optional<Behind> SessionWaits::most_missing(const Request& request, bool with_gone) const {
   if (canary(Canary::token_ignored)) return std::nullopt;
   std::optional<Behind> out;
@@ -58,8 +58,9 @@ Response SessionWaits::too_far_behind(const Request& request, const Behind& behi
 }
 
 bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadline) {
-  // The token of a session that predates its region's disks no longer advances, so no later request could
-  // wait for the session's write. A put-back has its token only to wait for increments.
+  // If a region has lost all disks since the session used it, the session's token no longer advances. Later
+  // requests could not wait for this write, so it is refused. A restore (put_back) is exempt, because it uses
+  // its token only to wait for increments.
   const bool is_untracked_write =
       !reads_key(request.op) && request.op != Op::put_back &&
       std::ranges::any_of(request.seen, [this](const SeenIn& seen) { return node_.predates_disks(seen); });
@@ -113,7 +114,7 @@ void SessionWaits::tick() {
   for (auto at = waiters_.begin(); at != waiters_.end();) {
     const auto missing = awaited(at->request);
     if (node_.now.monotonic < at->deadline || (!missing && !partition_.staging.is_merging())) {
-      want_watermarks(at->request);  // An earlier answer may have been lost.
+      want_watermarks(at->request);  // The watermark that was requested earlier may have been lost.
       ++at;
       continue;
     }

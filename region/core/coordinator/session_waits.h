@@ -1,6 +1,6 @@
 #pragma once
-// Requests whose session has seen more of another region than is committed here (rule 18 of
-// docs/internals/replication.md). If the client has chosen so, they wait for that region's updates.
+// Queues the requests whose session has seen updates of another region that are not committed here (rule 18
+// of docs/internals/replication.md). Such a request waits for those updates if its client has chosen so.
 
 #include <list>
 #include <optional>
@@ -22,7 +22,7 @@ class SessionWaits {
       : node_(node), work_(work), partition_(partition), replies_(replies) {}
 
   bool empty() const { return waiters_.empty(); }
-  // Returns the region that this replica lags furthest behind the request's session, if there is any.
+  // Returns the region of which this replica lacks the most, compared with the request's session, or nothing.
   std::optional<Behind> behind(const Request& request) const { return most_missing(request, true); }
   // Returns true if the request was queued or refused because this region is behind the request's session.
   bool hold(const Request& request, const ReplyTo& to, Instant deadline);

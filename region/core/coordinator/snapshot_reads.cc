@@ -13,7 +13,7 @@ constexpr const char* kSnapshotWasDropped =
     "too much of the key has changed while it was being read, and nothing was done; try again";
 }  // namespace
 
-// A watch token or the name of a hold would need the key as it is when the read ends.
+// A transaction with a WATCH token or a lock needs the key's current state, so it cannot use a snapshot.
 bool SnapshotReads::takes(const Request& transaction) const {
   return transaction.op == Op::transaction_read && is_yielding(transaction) && transaction.args.size() > 1 &&
          transaction.args[0].empty() && name_of_transaction(transaction).empty() &&
@@ -51,7 +51,7 @@ std::optional<SnapshotReads::Ended> SnapshotReads::run(const Key& key, crdt::Hlc
   return ended;
 }
 
-// Runs the first read. A draft must not run once its snapshot has been dropped.
+// Begins or continues the key's first read. The read fails if its snapshot has been dropped meanwhile.
 Result<Batch::Ran> SnapshotReads::advance(Reads& reads, crdt::Hlc stamp, uint64_t steps) {
   const Request& read = reads.waiting.front().request;
   DumpSnapshots& snapshots = partition_.rows().snapshots();
@@ -75,7 +75,7 @@ Result<Batch::Ran> SnapshotReads::advance(Reads& reads, crdt::Hlc stamp, uint64_
   return ran;
 }
 
-// The reads always make progress, so patient ones wait as long as they may.
+// Snapshot reads always make progress, so the timeouts of Redis requests are extended as far as allowed.
 void SnapshotReads::expire(Errc code, const char* why, Instant due) {
   for (auto at = by_key_.begin(); at != by_key_.end();) {
     std::deque<KeyWaits::Waiter>& waiting = at->second.waiting;

@@ -1,11 +1,10 @@
 #pragma once
-// The large reads of lone commands, which go on outside the queues of their keys
+// Runs the large reads of commands outside MULTI, after they have left the queues of their keys
 // (docs/internals/replication.md, rule 24). Each read runs on a snapshot of its key, so writes of the key
-// need not wait for it. The coordinator owns the reads, and answers each like any other read when it has
-// ended.
+// need not wait for it. The coordinator owns the reads, and answers a finished one like any other read.
 //
-// The reads of one key run one after the other, which bounds their memory. Each key with reads has one turn
-// in ScriptTurns.
+// The reads of one key run one after the other, which bounds their memory. Each key with reads has one entry
+// in ScriptTurns, which hands out time slices of the event loop.
 
 #include <deque>
 #include <map>
@@ -30,7 +29,7 @@ class SnapshotReads {
   bool empty() const { return by_key_.empty(); }
   // Returns whether the transaction can go on as a snapshot read.
   bool takes(const Request& transaction) const;
-  // Requires: the read has passed its key's queue.
+  // Requires: the read has reached the front of its key's queue, and has been taken out of the queue.
   void add(KeyWaits::Waiter&& read);
   // Runs the key's first read for at most `steps` steps. A read that begins now sees the key at `stamp`.
   std::optional<Ended> run(const Key& key, crdt::Hlc stamp, uint64_t steps, bool may_begin);
@@ -40,8 +39,8 @@ class SnapshotReads {
  private:
   struct Reads {
     std::deque<KeyWaits::Waiter> waiting;  // never empty
-    std::unique_ptr<Batch> draft;          // the first read's draft, once that read has begun
-    uint64_t snapshot = 0;                 // the id of the draft's snapshot
+    std::unique_ptr<Batch> draft;          // the state of the first read, once that read has begun
+    uint64_t snapshot = 0;                 // the id of the snapshot that the first read uses
   };
 
   Result<Batch::Ran> advance(Reads& reads, crdt::Hlc stamp, uint64_t steps);

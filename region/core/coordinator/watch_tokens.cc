@@ -17,7 +17,7 @@ constexpr size_t kClaimantBytesMax = 32;
 uint64_t first_expiry(crdt::Replica& data, KeyView key, const Dot& next) {
   if (!data.dated()) return crdt::kNever;
   const crdt::Life life = crdt::life_of(data, key);
-  // The removal is only computed, and never merged.
+  // remove_expired() only computes a delta. The delta is discarded, so the key does not change.
   return life.present ? std::min(life.until_ms, crdt::remove_expired(data, key, next).next_ms) : crdt::kNever;
 }
 
@@ -41,9 +41,9 @@ bool watch_holds(const Term& term, const Request& request) {
          term.work.watches.holds(request.key, version, name_of_transaction(request), term.now());
 }
 
-// A new watch is answered like a read. Otherwise the client's next read could reach an earlier coordinator,
-// and show an older value than the one that the watch protects. The answer that a watch holds needs the
-// replicas' confirmation, too. The other answers promise nothing.
+// A new WATCH is answered like a read. Otherwise the client's next read could reach an earlier coordinator,
+// and return an older value than the one that the watch protects. The answer that a token is still valid
+// needs the replicas' confirmation, too. All other answers guarantee nothing, and are sent at once.
 void answer_watch(Term& term, ReadPath& reads, const Request& request, const ReplyTo& to, Instant deadline) {
   const BytesView claimant = name_of_transaction(request);
   const std::optional<WatchAction> action = watch_action_of(request);

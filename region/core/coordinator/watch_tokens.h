@@ -2,8 +2,8 @@
 // Issues and checks the tokens of WATCH (rule 24 of docs/internals/replication.md).
 //
 // A token has the key's version in this node's table of watched keys, and the time at which the key expires.
-// That version says nothing about other coordinators or about syncs, so the token also names the epoch and
-// the number of syncs. The token holds only while all of these are unchanged.
+// That version misses writes through other coordinators and anti-entropy syncs, so the token also has the
+// epoch and the number of syncs. The token is valid only while all of these are unchanged.
 
 #include "region/core/coordinator/read_path.h"
 
@@ -11,7 +11,7 @@ namespace atolldb::region {
 
 // Answers Op::watch.
 void answer_watch(Term& term, ReadPath& reads, const Request& request, const ReplyTo& to, Instant deadline);
-// Returns whether the request's token holds, at the time that the replica has been given.
+// Returns whether the request's token is still valid. Expiry is judged by the time set on the replica.
 bool watch_holds(const Term& term, const Request& request);
 
 }  // namespace atolldb::region

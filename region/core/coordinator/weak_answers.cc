@@ -68,7 +68,7 @@ std::vector<NodeNumber> WeakAnswers::find_stand_ins(PartitionId partition) {
 const char* WeakAnswers::why_no_hints(PartitionId partition, uint32_t copies) {
   if (hinted_bytes_ >= kHintedBytesMax)
     return "too many sloppy writes wait for their stand-ins; try again soon";
-  // The writes that wait may all go to the same stand-in.
+  // The check assumes the worst case, in which all writes that wait for stand-ins go to the same node.
   const auto has_room = [this](NodeNumber node) {
     return node_.peers.find(node)->hint_bytes + hinted_bytes_ < kHintBytesMax;
   };
@@ -89,8 +89,7 @@ void WeakAnswers::add_hinted(Answer&& answer, PartitionId partition, const Dot& 
   ask(at.first->first, at.first->second);
 }
 
-// Asks as many nodes as there are copies missing. Nodes that were asked before have their turn after all
-// others.
+// Sends the hint to one further stand-in for each missing copy. Nodes that were asked before come last.
 void WeakAnswers::ask(const Name& name, Hinted& hinted) {
   std::vector<NodeNumber> next = find_stand_ins(name.first);
   std::erase_if(next, [&](NodeNumber node) { return is_among(hinted.keeping, node); });

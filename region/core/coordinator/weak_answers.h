@@ -1,8 +1,8 @@
 #pragma once
 // The replies to writes that do not wait for a commit (docs/internals/replication.md, rules 35 and 36). Each
 // reply waits until this node's log is synced. The reply to a sloppy write also waits until enough stand-ins
-// keep a hint of the write. The writes stay valid whatever becomes of their coordinator, so their replies
-// belong to the node. Owned by Coordinators.
+// keep a hint of the write. The writes stay valid even if their coordinator is deposed, so the replies belong
+// to the node and outlive the coordinator. The class Coordinators owns this object.
 
 #include <deque>
 #include <map>
@@ -16,8 +16,8 @@
 
 namespace atolldb::region {
 
-// Returns whether the update may enter its partition at any later time. An increment may not (but see rule
-// 41): its retry may have been counted meanwhile, and its running total may bring back a deleted sum.
+// Returns whether the update may be delivered arbitrarily late, as a hint is. An increment may not (but see
+// rule 41): its retry may have been counted meanwhile, and its running total may bring back a deleted sum.
 bool may_enter_any_time(const crdt::Delta& delta);
 
 class WeakAnswers {
@@ -31,7 +31,7 @@ class WeakAnswers {
 
   WeakAnswers(const NodeState& node, Work& work) : node_(node), work_(work) {}
 
-  // Replies when the log is synced as far as it reaches now.
+  // Sends the reply once everything that the log contains now is synced.
   void add(Answer&& answer);
   // Sends the update to stand-ins, and replies when `copies` disks have it, including this node's disk.
   void add_hinted(Answer&& answer, PartitionId partition, const Dot& dot, Bytes&& delta, uint32_t copies);
@@ -71,9 +71,10 @@ class WeakAnswers {
   std::deque<Answer> syncing_;  // in the order of the log
   AllHinted hinted_;
   size_t hinted_bytes_ = 0;
-  std::map<PartitionId, crdt::DotSet> kept_;   // this process's updates that stand-ins have acknowledged
-  std::map<NodeNumber, Instant> full_until_;   // stand-ins that have refused a hint
-  std::optional<topology::Ring> longer_ring_;  // The ring's lists, continued beyond the replicas.
+  std::map<PartitionId, crdt::DotSet> kept_;  // this process's updates that stand-ins have acknowledged
+  std::map<NodeNumber, Instant> full_until_;  // until when to skip each stand-in that has refused a hint
+  // This ring has longer preference lists. The nodes that follow a partition's replicas are its stand-ins.
+  std::optional<topology::Ring> longer_ring_;
   uint64_t ring_version_ = 0;
 };
 

@@ -9,11 +9,11 @@
 namespace atolldb::region {
 
 namespace {
-// A sloppy write whose replicas have not acknowledged it by then goes to stand-ins, too.
+// A sloppy write also goes to stand-ins if its replicas have not acknowledged it within this time.
 constexpr Duration kReplicasPatience = Duration::millis(500);
 }  // namespace
 
-// A replica that is leaving would have to hand its weak writes off at once.
+// A replica that is leaving the ring takes no weak writes, because it would have to pass them on at once.
 bool may_keep_weak_writes(const NodeState& node, PartitionId partition, const Members& members) {
   const auto counts = [&](const RingMembers& ring) { return ring.counts(node.self); };
   return node.compatibility.allows(Feature::weak_quorums) && node.step == topology::RegionStep::serving &&
@@ -35,7 +35,7 @@ Acked WeakWrites::acked_by(const Request& request) const {
   return lacks_quorum_for(request) ? Acked::by_stand_ins : Acked::by_quorum;
 }
 
-// Weak writes leave half of the room for uncommitted updates to ordinary writes and to repairs.
+// Weak writes may use half of the limit on uncommitted updates. Ordinary writes and repairs get the rest.
 const char* WeakWrites::why_busy(const Request& request, Acked acked) {
   if (!term_.has_few_uncommitted(2))
     return "too many writes wait for the replicas that lack them; start those replicas, or try again soon";
@@ -44,7 +44,7 @@ const char* WeakWrites::why_busy(const Request& request, Acked acked) {
   return acked == Acked::by_stand_ins ? answers_.why_no_hints(term_.partition.id, copies(request)) : nullptr;
 }
 
-// Returns whether the update would be lost with this disk.
+// Returns whether the update is neither committed nor hinted, so that losing this disk may lose the update.
 bool WeakWrites::may_be_lost(const Dot& dot) const {
   return !term_.partition.commits.committed().contains(dot) && !answers_.is_hinted(term_.partition.id, dot);
 }
@@ -81,7 +81,8 @@ bool WeakWrites::answer_update(PendingAnswer& answer) {
   return answer.acked == Acked::by_stand_ins && hand_to_stand_ins(answer);
 }
 
-// A replica that leaves the ring hands off only the increments of its weak actors.
+// A retry is answered before the commit only if the increment was made under weak_actor(). A replica that
+// leaves the ring passes on no other uncommitted increments, so those could still be lost.
 bool WeakWrites::answer_retry(const Request& request, PendingAnswer& answer) {
   Partition& partition = term_.partition;
   const Dot dot = answer.own.value_or(Dot());
@@ -92,7 +93,7 @@ bool WeakWrites::answer_retry(const Request& request, PendingAnswer& answer) {
   return true;
 }
 
-// A candidate names neither itself nor its epoch, because ordinary requests should not come to it.
+// A candidate's reply names no coordinator and no epoch, so that clients send it no ordinary requests.
 WeakAnswers::Answer WeakWrites::to_weak_answer(PendingAnswer&& answer) const {
   if (answer.session && answer.response.outcome == Outcome::done)
     term_.replies.note_session(answer.response,
@@ -102,7 +103,7 @@ WeakAnswers::Answer WeakWrites::to_weak_answer(PendingAnswer&& answer) const {
   return {std::move(answer.to), std::move(answer.response), answer.deadline};
 }
 
-// Returns false if the write cannot be hinted. The answer then waits for the commit.
+// Sends the write to stand-ins as a hint. Returns false if it cannot; the answer then waits for the commit.
 bool WeakWrites::hand_to_stand_ins(PendingAnswer& answer) {
   Partition& partition = term_.partition;
   const uint32_t disks = std::exchange(answer.sloppy_copies, 0);
@@ -112,7 +113,7 @@ bool WeakWrites::hand_to_stand_ins(PendingAnswer& answer) {
   if (!delta || !may_hint(*delta)) return false;
   const Dot dot = answer.dot;
   partition.note_weak(dot);
-  // The hinting actor's dots form one interval. Those of the ordinary actor would pile up.
+  // Hinted dots of the ordinary actor have gaps and would pile up, so the committed ones are forgotten.
   if (dot.actor != term_.node.hinting_actor())
     answers_.forget_committed(partition.id, partition.commits.committed());
   answers_.add_hinted(to_weak_answer(std::move(answer)), partition.id, dot, Bytes(logged->record.delta),

@@ -4,7 +4,7 @@
 //
 // Invariants:
 // - A write is acknowledged before its commit only by a replica that stays in the ring.
-// - An update is hinted only if all updates that it has to follow are committed or hinted.
+// - An update is sent to stand-ins as a hint only if all updates that it depends on are committed or hinted.
 
 #include "region/core/coordinator/pending_answers.h"
 #include "region/core/coordinator/weak_answers.h"
@@ -30,25 +30,25 @@ class WeakWrites {
   bool lacks_quorum_for(const Request& request) const {
     return !term_.active || !term_.quorum.reaches(write_quorum(request));
   }
-  // Returns whether a weak write has to be logged under kLoneEpoch. An update under the coordinator's own
-  // epoch would prove that the epoch has entered (rule 12).
+  // Returns whether a weak write has to be logged under kLoneEpoch, which is below all real epochs. Under the
+  // coordinator's epoch, the write would falsely prove that this epoch has begun to serve (rule 12).
   bool is_closed() const;
 
-  // The following functions take requests with ReplyTo::weak.
+  // The following functions require that the request is a weak write (ReplyTo::weak).
   Acked acked_by(const Request& request) const;
   // Returns how many disks the client has asked for.
   uint32_t copies(const Request& request) const;
   // Returns why a write that needs no quorum cannot begin now, or nullptr.
   const char* why_busy(const Request& request, Acked acked);
   bool may_hint(const crdt::Delta& delta) const;
-  // These three return false, and leave the answer alone, if it has to wait like an ordinary answer.
+  // The next three functions take over the answer, or return false if it has to wait like an ordinary answer.
   bool answer_without_update(const Request& request, PendingAnswer& answer);
-  // `answer.dot` is the newest update of the backlog.
+  // Requires: `answer.dot` is the newest update of the replication backlog.
   bool answer_update(PendingAnswer& answer);
-  // An earlier attempt of the increment was counted under `answer.own`.
+  // Requires: an earlier attempt of the increment was counted under the dot `answer.own`.
   bool answer_retry(const Request& request, PendingAnswer& answer);
 
-  // Hands the sloppy writes whose replicas have been silent for a while to stand-ins.
+  // Sends hints to stand-ins for the sloppy writes that the replicas have not acknowledged in time.
   void hint_late_writes();
 
  private:

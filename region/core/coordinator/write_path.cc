@@ -25,7 +25,7 @@ constexpr const char* kNoSpaceForWrite =
 constexpr const char* kReserveOnly =
     "this node accepts only deletes now: its disk or its memtables are full; delete what is not needed, or "
     "give the disk more space";
-// This limits the rows of an update that is made in one event. A draft has a limit of its own.
+// This limits the rows of a single write's update. Scripts and transactions have a separate limit.
 constexpr size_t kPartsMax = 300'000;
 constexpr size_t kUncommittedOfKeyMax = 16'384;
 
@@ -42,7 +42,7 @@ bool has_ttl(const crdt::Delta& delta) {
   });
 }
 
-// Returns whether the node that has forwarded the SET can supply the value itself, and whether that pays.
+// Returns whether the Append to the node that forwarded this SET should omit the value, which that node has.
 bool sender_has_value(const NodeState& node, const Request& request, const ReplyTo& to) {
   constexpr size_t kOmittedBytesMin = 512;
   if (to.token == 0 || request.value.size() < kOmittedBytesMin ||
@@ -52,7 +52,7 @@ bool sender_has_value(const NodeState& node, const Request& request, const Reply
   return sender != nullptr && sender->random == to.process;
 }
 
-// Returns the periods in which each other region may have extended a TTL unnoticed.
+// Returns, for each other region, the period in which it may have extended a TTL without this node knowing.
 std::vector<crdt::Unheard> unheard_periods(const NodeState& node, const Partition& partition) {
   std::map<RegionId, Duration> down_for;
   for (const auto& [number, peer] : node.peers.all()) {
@@ -72,7 +72,7 @@ std::vector<crdt::Unheard> unheard_periods(const NodeState& node, const Partitio
 
 // -- Checks before a write
 
-// Returns false if the increment has to run.
+// Answers an increment whose request id is invalid, uncertain or counted. Returns false if it has to run.
 bool WritePath::answer_by_id(const Request& request, const ReplyTo& to, Instant deadline,
                              BytesView request_id) {
   IdDecision decision = decide_by_id(term_, request, request_id);
@@ -106,7 +106,8 @@ void WritePath::write(const Request& request, const ReplyTo& from, Instant deadl
   if (request.id && answer_by_id(request, from, deadline, request_id)) return;
   if (!(removes(request) ? node.store.has_reserve() : node.store.has_room()))
     return refuse_for_room(request, from, deadline);
-  ReplyTo sure;  // No earlier attempt was counted, so a refusal from here on means that nothing has happened.
+  // No earlier attempt was counted, so any refusal from here on can say that the write has had no effect.
+  ReplyTo sure;
   if (from.unsure) (sure = from).unsure = false;
   const ReplyTo& to = from.unsure ? sure : from;
   auto earlier = term_.partition.commits.uncommitted_of(request.key);
@@ -138,7 +139,7 @@ void WritePath::write(const Request& request, const ReplyTo& from, Instant deadl
 
 // -- The three ways to make an update
 
-// Returns false, and changes nothing, if the write needs the general path.
+// The fast path of SET. Returns false, and changes nothing, if the write needs the general path.
 bool WritePath::try_plain_set(Write& write) {
   const Request& request = write.request;
   if (request.op != Op::set || request.expiry.kind != Expiry::Kind::none || is_conditional(request) ||
@@ -158,7 +159,7 @@ bool WritePath::try_plain_set(Write& write) {
   return true;
 }
 
-// Returns false, and changes nothing, if the write needs the general path.
+// The fast path of INCR. Returns false, and changes nothing, if the write needs the general path.
 bool WritePath::try_plain_add(Write& write) {
   const Request& request = write.request;
   if (request.op != Op::add || write.to.weak || request.expiry.kind != Expiry::Kind::none ||
@@ -215,7 +216,7 @@ bool WritePath::write_delta(Write& write) {
   return merged == Merged::merged;
 }
 
-// Every answer but that of a plain SET reveals the key, and also waits for the key's earlier updates.
+// Most replies, unlike that of SET, reveal the key's state, so they also wait for the key's earlier updates.
 Merged WritePath::commit(Write& write, const Update& update, Response&& response) {
   PendingAnswer answer = answer_to(write.request, write.to, write.deadline, std::move(response));
   if (!has_trait(write.request.op, op_table::kBlindReply) && !canary(Canary::sum_before_settled))
@@ -233,11 +234,12 @@ PendingAnswer WritePath::answer_to(const Request& request, const ReplyTo& to, In
   return answer;
 }
 
-// Names the updates that this one has to follow, and keeps the key's conflict journal within its bounds.
+// Adds the updates that must be applied before this one, and keeps the key's conflict journal within bounds.
 Result<Bytes> WritePath::encode(crdt::Delta& delta) {
   const NodeState& node = term_.node;
   Partition& partition = term_.partition;
-  // The router cannot see what a script or a transaction is going to write. It would retry Errc::unavailable.
+  // The router cannot check the format for a script's or transaction's writes, so they are checked here. The
+  // error is Errc::version, because the router would retry Errc::unavailable.
   if (!node.compatibility.has_agreed_on(Feature::ordered_types) && needs_ordered_types(delta))
     return {Errc::version, node.why_not_agreed("sorted sets, lists and decimal increments can be used")};
   if (!node.compatibility.has_agreed() && has_ttl(delta))
@@ -251,14 +253,14 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
                                  " bytes including the values that it overwrites; at most " +
                                  std::to_string(crdt::kDeltaBytesMax) +
                                  " are allowed: send it in smaller parts"};
-  // An unreadable update would stop every replica at every start. Updates beside expired values are rare and
-  // have the most intricate encoding, so they are checked.
+  // An unreadable update would stop every replica at every restart. Writes to a key that still stores expired
+  // values are rare and have the most intricate encoding, so they are decoded once as a check.
   if (partition.data().dated() && follows_expiry(delta))
     if (const auto read = crdt::decode_update(bytes); !read) return read.error();
   return bytes;
 }
 
-// -- Updates that no single write has made
+// -- Updates of batches, and removals of expired values
 
 Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded,
                                std::span<PendingAnswer> answers) {

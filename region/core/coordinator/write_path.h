@@ -14,18 +14,18 @@ class WritePath {
   WritePath(Term& term, Committer& committer, PendingAnswers& answers, WeakWrites& weak, ReadPath& reads)
       : term_(term), committer_(committer), answers_(answers), weak_(weak), reads_(reads) {}
 
-  // Carries out a write that runs on no draft, and answers it.
+  // Executes and answers a single write. Batched writes, scripts and transactions use commit_draft() instead.
   void write(const Request& request, const ReplyTo& from, Instant deadline);
   // Removes the values of the key that had expired by `covered_ms`. Returns when to look at the key again, or
   // crdt::kNever.
   uint64_t remove_expired(KeyView key, uint64_t covered_ms);
 
-  // Completes and encodes an update, unless it exceeds a limit or some node could not read it.
+  // Adds the update's dependencies and encodes it. Fails if it exceeds a limit or a node could not read it.
   Result<Bytes> encode(crdt::Delta& delta);
-  // Returns the answer to a request that has written.
+  // Builds the pending answer for a request that has written.
   PendingAnswer answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                           Response&& response) const;
-  // Submits the update of a draft as a conditional write. After an error, the answers remain the caller's.
+  // Submits a batch's update as a conditional write. After an error, the caller has to answer the requests.
   Status commit_draft(const crdt::Delta& delta, BytesView encoded, std::span<PendingAnswer> answers);
   const char* why_no_room() const;
 
@@ -40,7 +40,8 @@ class WritePath {
     BytesView request_id;
     Acked acked = Acked::by_quorum;
     bool is_lone = false;
-    std::shared_ptr<const KeyUncommitted> earlier;  // These are the key's uncommitted updates.
+    // These are the key's uncommitted updates from before this write.
+    std::shared_ptr<const KeyUncommitted> earlier;
   };
 
   bool answer_by_id(const Request& request, const ReplyTo& to, Instant deadline, BytesView request_id);

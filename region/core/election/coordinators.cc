@@ -6,8 +6,9 @@
 namespace atolldb::region {
 
 namespace {
-constexpr size_t kMovesMax = 4;  // partitions whose data is sent to learners at the same time
-// Other partitions need only two elections. This many elections begin per tick; the rest keep serving.
+// In a ring change, this node sends the data of at most this many partitions to new replicas at once.
+constexpr size_t kMovesMax = 4;
+// A partition without new replicas needs only two elections. At most this many of them begin in each tick.
 constexpr uint32_t kQuickStepsMax = 8;
 }  // namespace
 
@@ -28,7 +29,7 @@ Coordinator* Coordinators::wake(PartitionId id) {
   return nullptr;
 }
 
-// A candidate has to know whose votes count under the next epoch.
+// A candidate must know the ring of its next epoch, which says whose votes count, and must be in that ring.
 bool Coordinators::may_coordinate(const Partition& partition, const Epoch& above) const {
   const uint32_t stage = stage_of(std::max(partition.highest(), above));
   return !node_.rings.is_unknown(stage) && node_.rings.members(partition.id, stage).has(node_.self);
@@ -39,7 +40,8 @@ void Coordinators::take_over(Partition& partition) {
     take_over(partition, node_.rings.stage_behind(partition.id, partition.highest()));
 }
 
-// A lone candidate deposes the coordinator when the two meet again, so a short silence is not enough.
+// Returns whether this node may become a candidate without a quorum, to serve weak writes (rule 35). Its
+// epoch deposes the coordinator when the two meet again, so a short silence of a replica is not enough.
 bool Coordinators::may_stand_alone(const Partition& partition) const {
   constexpr Duration kMissedFor = Duration::millis(250);
   const Members& members = partition.members();
@@ -72,7 +74,7 @@ void Coordinators::take_over(Partition& partition, uint32_t stage, bool alone) {
   count_own_log(partition.id);
 }
 
-// Once the log is synced, the local coordinator counts it as an acknowledgement of the whole partition.
+// Once this node's log is synced, the local coordinator counts it as acknowledging all present updates.
 void Coordinators::count_own_log(PartitionId id) {
   const auto at = running_.find(id);
   if (at == running_.end()) return;
@@ -102,7 +104,8 @@ bool Coordinators::tick(Partition& partition) {
     Coordinator& coordinator = *partition.coordinator();
     if (!coordinator.active() && !fitness_.may_take_over(partition.members()) &&
         !coordinator.has_lone_clients()) {
-      depose(partition.id);  // The candidate would fence the other replicas once it hears them again.
+      // A candidate that cannot win gives up, or its epoch would depose the coordinator when links return.
+      depose(partition.id);
       return false;
     }
     const bool busy = coordinator.tick();
@@ -130,8 +133,8 @@ bool Coordinators::preferred(const Partition& partition) const {
   return epoch.number == 0 || epoch.node == node_.self || !fitness_.holds(members, epoch);
 }
 
-// The preferred replica leaves a partition to the holder of the epoch that it has promised. This node
-// therefore tells that replica if nobody serves the highest epoch known here, which may be this node's own.
+// The preferred replica starts no election while it believes that the owner of its promised epoch serves.
+// This node therefore notifies that replica if nobody serves the highest epoch known here, even its own.
 void Coordinators::report_vacant(const Partition& partition) {
   const Epoch& epoch = partition.highest();
   const auto to = fitness_.first(partition.members());
@@ -205,7 +208,7 @@ void Coordinators::ask_for_confirmations() {
   for (const auto& [node, ask] : asks) work_.out.send(node, ask);
 }
 
-// Enters an update from elsewhere (rule 11). Returns false if the update cannot enter now.
+// Admits a late update or an update of another region (rule 11). Returns false if that is not possible now.
 bool Coordinators::enter(PartitionId id, const Entry& entry) {
   Coordinator* coordinator = wake(id);
   if (coordinator != nullptr && coordinator->active()) return coordinator->incoming().enter(entry);
@@ -215,12 +218,13 @@ bool Coordinators::enter(PartitionId id, const Entry& entry) {
   Entry in = entry;
   if (in.stamp == crdt::Hlc{}) in.stamp = partition.stamp();
   if (in.epoch.number > kEpochNumberMax) return true;
-  // An entry without an epoch must not imply that the promised epoch has entered, because that epoch may
-  // still be in its closed phase (rule 12).
+  // An entry without an epoch is logged under the last epoch known to have served. Using the promised epoch
+  // would claim that its election's decisions are on W replicas, which may not be true yet (rule 12).
   const Merged merged = partition.merge(partition.epochs.entered(), in, *delta);
   if (merged == Merged::merged && coordinator != nullptr && !in.pending())
     work_.effects.logged(node_.store.log_end(), id, delta->dot());
-  if (merged == Merged::merged && delta->fold) count_own_log(id);  // The log now has the fillers, too.
+  // A compaction of the version vector (rule 38) adds no-op dots, which this node must acknowledge, too.
+  if (merged == Merged::merged && delta->fold) count_own_log(id);
   return merged == Merged::merged || merged == Merged::known;
 }
 

@@ -88,7 +88,7 @@ std::string Coordinators::waits_for(PartitionId id) const {
          but;
 }
 
-// Logs an outage for the operator. An ordinary election ends before the warning is due.
+// Warns the operator of partitions that stay unserved. An ordinary election ends before the warning is due.
 void Coordinators::tell_if_unserved() {
   constexpr uint32_t kSeconds = 3;
   if (node_.own.joining || node_.leaving) return;

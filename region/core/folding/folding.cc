@@ -13,7 +13,8 @@
 namespace atolldb::region {
 namespace {
 
-// Returns a key for a fold, because every update needs a key of its partition. The key is not changed.
+// A fold compacts a version vector: one entry, a floor, replaces a node's finished incarnations (rule 38). A
+// fold changes no key, but every update needs a key of its partition. This function returns such a key.
 Key key_of_fold(const Placement& placement, PartitionId partition) {
   for (uint64_t number = 0;; ++number)
     if (Key key = "atoll:fold:" + std::to_string(number); placement.place(key).partition == partition)
@@ -26,7 +27,7 @@ bool is_second_pass(const AskFold& question) { return question.round % 2 == 1; }
 
 // -- What to fold
 
-// The first region also folds the nodes of regions that are gone.
+// Each region compacts the entries of its own nodes. The first region also does so for regions that are gone.
 bool Folding::is_to_fold(const Actor& actor) const {
   const RegionId region = node_.region_of(actor.node);
   const bool is_inherited =
@@ -35,7 +36,8 @@ bool Folding::is_to_fold(const Actor& actor) const {
          actor.start < start_by_time(node_.now.wall_ms);
 }
 
-// A floor ends at an incarnation with an update here, so every replica can tell the node a higher number.
+// Chooses up to which incarnation each node's entries are merged. That incarnation has an update in the
+// partition, so any replica can tell a returning node to choose a higher incarnation number.
 crdt::DotSet Folding::choose_floors(const Partition& partition) const {
   const crdt::DotSet& clock = partition.data().clock();
   std::map<NodeNumber, uint32_t> last_starts;
@@ -63,9 +65,10 @@ std::set<NodeNumber> Folding::whom_to_ask() const {
   return out;
 }
 
-// An update that was made before its replica had all the folded updates may remove only some of their totals.
-// It must be committed before the fold, because a horizon does not wait for a replica that has left the ring
-// (rule 40). Later updates are no obstacle, so a partition that is always being written folds, too.
+// Returns why this node cannot agree to the compaction (fold), if it cannot. A delete made before its replica
+// had all the folded updates may remove only some of their running totals. It must commit before the fold,
+// because the later check (horizons.h) does not wait for a replica that has left the ring (rule 40). Later
+// updates are no obstacle, so a partition that is always being written is folded, too.
 FoldObstacle Folding::judge(const AskFold& question) {
   const Partition* partition = partitions_.peek(question.partition);
   const FoldObstacle obstacle = find_obstacle(node_, partition, hints_, question);
@@ -135,8 +138,8 @@ void Folding::begin_round(const Partition& partition, Wanted& wanted) {
   go_on(partition, wanted);
 }
 
-// A hint that left its node before the first pass is at a replica in the second pass. A write that a replica
-// made before answering the first pass is committed by the second pass, or that pass finds it.
+// Each round asks all nodes twice. A hint that left its node before pass one is at a replica in pass two. A
+// write that a replica made before its first answer is committed by pass two, or that pass finds it.
 void Folding::go_on(const Partition& partition, Wanted& wanted) {
   Round& round = wanted.round.value();
   if (round.unanswered.empty() && !is_second_pass(round.question)) {
@@ -175,7 +178,8 @@ bool Folding::write_fold(const Partition& partition, const crdt::DotSet& floors)
   return true;
 }
 
-// Increments fold the old totals of their keys once a horizon has passed the floors (rule 40).
+// Increments merge a counter's old running totals only when no delete that saw just some of them can still
+// arrive. This starts or advances the round that establishes that, called a horizon (rule 40).
 void Folding::ask_for_horizon(const Partition& partition, size_t& rounds_left) {
   const crdt::Replica& data = partition.data();
   const auto is_unstable = [&](const crdt::DotSet::Entry& entry) {
@@ -191,7 +195,7 @@ void Folding::ask_for_horizon(const Partition& partition, size_t& rounds_left) {
 
 // -- Messages
 
-// An agreement describes this node's disk, so it is sent only after the log is synced.
+// A positive answer vouches for what this node's disk holds, so it is sent only after the log is synced.
 void Folding::on(NodeNumber from, const AskFold& m) {
   if (raw(m.partition) >= node_.topology.placement.partitions) return;
   const FoldAnswer answer{m.partition, m.round, judge(m)};

@@ -16,12 +16,13 @@ bool has_other_topology(const NodeState& node, const AskFold& question) {
          !canary(Canary::fold_during_change);
 }
 
-// A hint may lie beneath the floors, or may remove only some of the totals there (rule 40).
+// A hint may be an update of the compacted incarnations, or may delete only some of their totals (rule 40).
 bool has_hints(const HintStore& hints, const AskFold& question) {
   return hints.count(question.partition) > 0 && !canary(Canary::fold_over_hints);
 }
 
-// A pending conditional write is in no version vector, and neither are the updates of a staged sync.
+// Returns whether this replica has the same updates of the compacted incarnations as the coordinator. Pending
+// conditional writes and unmerged syncs are checked separately, because the version vector omits them.
 bool has_same_updates(const Partition& partition, const AskFold& question) {
   const auto is_beneath = [&](const auto& write) { return question.floors.contains(write.first); };
   if (std::ranges::any_of(partition.conditional.pending(), is_beneath) || partition.staging.any())
@@ -30,7 +31,8 @@ bool has_same_updates(const Partition& partition, const AskFold& question) {
   return crdt::hash_of_clock(held) == question.issued || (held.empty() && !partition.is_member());
 }
 
-// An update that is still in flight must come from an ended process, or carry an earlier epoch.
+// Returns whether this node would refuse every update of the compacted incarnations that is still in flight.
+// It does if it knows that those processes have ended and, as a replica, has promised the asker's epoch.
 bool refuses_stragglers(const NodeState& node, const Partition* partition, const AskFold& question) {
   const auto has_ended = [&](const crdt::DotSet::Entry& floor) { return is_over(node, floor.actor); };
   return std::ranges::all_of(question.floors.entries(), has_ended) &&
@@ -63,7 +65,7 @@ FoldObstacle find_obstacle(const NodeState& node, const Partition* partition, co
                                                                    : FoldObstacle::behind;
 }
 
-// Updates that arrived in bulk, or that a restart has recovered in bulk, have no sequence numbers.
+// Updates from a sync or a restart's recovery (bulk) have no sequence numbers, so they all count as earlier.
 bool has_uncommitted_up_to(const Partition& partition, uint64_t last_entered) {
   const auto is_earlier = [&](const auto& update) { return update.second.number <= last_entered; };
   return !partition.commits.bulk().empty() ||

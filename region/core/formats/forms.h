@@ -9,7 +9,7 @@
 
 namespace atolldb::region {
 
-// The value of a feature is the format of the nodes that first had it.
+// The value of a feature is the first format version that has the feature.
 enum class Feature : uint8_t {
   // Version 0.3
   syncs_by_difference = 3,
@@ -26,10 +26,11 @@ enum class Feature : uint8_t {
   ordered_types = 7,  // These are sorted sets, lists and decimal totals.
   floors = 7,
   pubsub = 7,
-  omitted_values = 7,  // An append leaves out the value that its receiver has forwarded.
+  omitted_values = 7,  // An Append omits a SET's value if its receiver has forwarded that SET.
   // Version 0.5
-  safe_expiry = 8,   // Writes leave expired values in place.
-  whole_totals = 8,  // A fold leaves the totals of a counter's first incarnation apart.
+  safe_expiry = 8,  // Writes leave expired values in place.
+  // When a counter's old running totals are merged, those of its first incarnation stay separate (rule 40).
+  whole_totals = 8,
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

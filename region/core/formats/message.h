@@ -29,7 +29,7 @@
 namespace atolldb::region {
 
 inline constexpr uint8_t kPeerProtocolVersion = 1;
-// A frame of this size is sent, and the next message starts a new frame.
+// Once a frame has reached this size, it is sent, and the next message starts a new frame.
 inline constexpr size_t kPeerFrameTargetBytes = 1u << 20;
 
 // Lists all messages with their type numbers. The numbers are part of the wire format and are never reused.
@@ -98,32 +98,33 @@ enum class MessageType : uint8_t {
 struct FrameHeader {
   uint32_t start = 0;
   uint32_t random = 0;
-  bool vote = false;     // The sender counts in R, W and elections.
+  bool vote = false;     // The sender is a voting member: it counts toward quorums and elections.
   bool joining = false;  // The sender has not chosen its incarnation number yet (rule 15).
   bool leaving = false;  // The sender is draining, so other nodes take over.
   bool full = false;     // The sender has had no room for writes for a while, so other nodes take over.
   uint64_t wall_ms = 0;
   uint64_t cluster = 0;  // a hash of the settings that must be equal on all nodes
   storage::LogPosition synced;
-  // These incarnations are known to have lost the state of their node's earlier incarnations (rule 16).
+  // Each listed node began this incarnation with an empty or old disk, which voids earlier votes (rule 16).
   std::vector<std::pair<NodeNumber, uint32_t>> forgot;
   // The highest timestamp at which the sender has answered a session within the last second, or zero. While
   // any node reports such a timestamp, all partitions of the region get watermarks (rule 18).
   crdt::Hlc sessions;
-  uint64_t revision = 0;           // the number of the topology file that the sender uses (rule 21)
-  uint32_t forms = 0;              // the newest data format that the sender reads (see kForms)
-  bool gives_notice = false;       // The sender was removed, and serves clients until its notice period ends.
-  uint64_t large_update_rows = 0;  // see LargeUpdates
-  uint64_t hint_bytes = 0;         // the size of the hints that the sender keeps as a stand-in (rule 36)
+  uint64_t revision = 0;      // the number of the topology file that the sender uses (rule 21)
+  uint32_t forms = 0;         // the newest data format that the sender reads (see kForms)
+  bool gives_notice = false;  // The sender was removed, and serves clients until its notice period ends.
+  // The sender holds an update of this many rows, whose merge may silence nodes for a while (LargeUpdates).
+  uint64_t large_update_rows = 0;
+  uint64_t hint_bytes = 0;  // the size of the hints that the sender keeps as a stand-in (rule 36)
 };
 
-// Coordinators begin no sloppy write that depends on a stand-in with so many `hint_bytes`.
+// A coordinator begins no sloppy write that needs a stand-in whose `hint_bytes` have reached this limit.
 inline constexpr size_t kHintBytesMax = 64U << 20;
 
-// Room for the fields of a Forward or a ForwardReply beside its request or response.
+// A Forward or a ForwardReply needs at most this many bytes in addition to its request or response.
 inline constexpr size_t kForwardFixedBytes = 80;
 
-struct Append {  // rule 6
+struct Append {  // The coordinator asks a replica to log these updates under its epoch (rule 6).
   PartitionId partition{};
   Epoch epoch;
   std::vector<Entry> entries;
@@ -136,42 +137,43 @@ struct Append {  // rule 6
   // receiver has forwarded under this token.
   uint64_t value_of_forward = 0;
 };
-struct Ack {  // Cumulatively reports the version vector entries of the actors that an Append touched.
+struct Ack {  // Answers an Append with all dots that the replica has of the actors in that Append.
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet dots;
-  crdt::DotSet judged;  // the Append's pending conditional writes with a verdict of this epoch (rule 12)
+  // These conditional writes of the Append are pending at the replica, as decided by this epoch (rule 12).
+  crdt::DotSet judged;
 };
 struct Fenced {  // Tells the receiver that its epoch is outdated. This is only a hint, and proves nothing.
   PartitionId partition{};
   Epoch promised;
 };
-struct Prepare {  // rule 3
+struct Prepare {  // A candidate asks a replica to promise to reject all lower epochs (rule 3).
   PartitionId partition{};
   Epoch epoch;
-  crdt::DotSet clock;  // the candidate's version vector; the replica sends the updates that it lacks
+  crdt::DotSet clock;  // the candidate's version vector; the replica sends what this vector lacks
 };
-struct Promise {  // rule 4
+struct Promise {  // Grants a Prepare, and reports which updates the replica has (rule 4).
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet clock, committed;
-  crdt::Hlc stamp;  // the highest timestamp of any update that entered the partition
+  crdt::Hlc stamp;  // the highest timestamp that the replica knows for the partition
   // The number of the epoch in which this replica last recovered from an empty or outdated disk, or 0.
   uint64_t lost_epoch = 0;
-  bool needs_exchange = false;  // `clock` covers updates that the backlog no longer has.
-  Epoch entered = {};           // the highest epoch under which anything entered the partition
-  // The pending conditional writes, which are not in `clock`, each with the epoch that gave its verdict.
+  bool needs_exchange = false;  // `clock` covers updates that have left the backlog, and need a sync.
+  Epoch entered = {};           // the highest epoch that the replica knows to have begun serving
+  // These pending conditional writes are not in `clock`. Each comes with the epoch that last decided on it.
   std::vector<std::pair<Dot, Epoch>> pending;
   uint64_t ids_forgotten_ms = 0;  // Request ids made up to this time may be missing at this replica.
 };
-struct Late {  // Carries repairs, and the updates that accompany a promise (rule 11).
+struct Late {  // Carries updates that the receiver lacks: repairs, or those ahead of a promise (rule 11).
   PartitionId partition{};
   std::vector<Entry> entries;
 };
-// Two rounds serve changes of the ring (rule 21), and the rounds above them serve reads. Every round but the
-// first says that the epoch has entered (rule 12).
+// These two round numbers of Confirm are reserved for ring changes (rule 21), and higher numbers serve reads.
+// Every round except kRoundOfVotes also makes the replica log that the epoch has begun to serve (rule 12).
 inline constexpr uint64_t kRoundOfVotes = 0, kRoundOfEntering = 1;
-struct Confirm {  // rule 9
+struct Confirm {  // Before it answers reads, a coordinator asks whether its epochs are current (rule 9).
   uint64_t round = 0;
   std::vector<std::pair<PartitionId, Epoch>> epochs;
 };
@@ -179,15 +181,16 @@ struct Stands {
   uint64_t round = 0;
   std::vector<std::pair<PartitionId, Epoch>> epochs;
 };
-struct Progress {  // Tells a replica which updates are committed, and which are no longer needed by anybody.
+struct Progress {  // Tells a replica which updates are committed, and which all replicas and regions have.
   PartitionId partition{};
   Epoch epoch;
   crdt::DotSet committed, confirmed;
   bool whole = true;    // If false, only the actors that changed since the last Progress are listed.
   uint64_t number = 0;  // Counts the coordinator's reports to this replica, so that a lost report is noticed.
-  // The covered watermarks of other regions (rule 18), if changed, so that the next coordinator knows them.
+  // These are the other regions' watermarks that this region has reached (rule 18). They are sent when they
+  // change, so that the next coordinator knows them.
   std::vector<std::pair<RegionId, crdt::Hlc>> covered;
-  crdt::DotSet applied = {};  // Partition::applied_by_quorum()
+  crdt::DotSet applied = {};  // updates of this region that W replicas have durably applied (rule 12)
 };
 struct ProgressLost {  // A Progress of this epoch was lost, so the replica asks for a complete report.
   PartitionId partition{};
@@ -204,9 +207,10 @@ struct Position {
   storage::LogPosition known_position;
   uint32_t highest_start = 0;
   bool running = false;  // The sender has just heard from another process of the asking node.
-  crdt::Hlc marked;      // the highest watermark heard from the asker's region; its timestamps must be higher
+  // This is the highest watermark heard from the asker's region. The asker must issue higher timestamps.
+  crdt::Hlc marked;
   bool has_data = false;  // The sender is in another region, and holds updates.
-  bool vouches = false;   // see OwnStart::vouches
+  bool vouches = false;   // The sender knows that its own disk is current (OwnStart::vouches, rule 39).
 };
 struct NeedExchange {
   PartitionId partition{};
@@ -229,7 +233,7 @@ struct Pull {
   uint64_t scan = 0;        // 0 begins a new scan.
   uint32_t lost_start = 0;  // the puller's incarnation if its disk is empty or outdated (rule 16), or 0
   BytesView cursor;
-  // With scan 0, these ask for a sync by difference. They are the puller's leaf sums and version vector.
+  // With scan 0, the puller's Merkle leaf digests and version vector ask for only the rows that differ.
   BytesView sums = {};
   crdt::DotSet had = {};
 };
@@ -240,16 +244,18 @@ struct Chunk {
   BytesView cursor, units, next;
   bool last = false;
   bool vote = false;  // The sender was a voting member when the scan began.
-  Epoch promised;     // on the last chunk
+  Epoch promised;     // the sender's promised epoch; only on the last chunk
   crdt::DotSet committed;
   uint64_t lost_epoch = 0;
   uint64_t ids_forgotten_ms = 0;  // Request ids made up to this time may be missing from `request_ids`.
   std::vector<std::pair<BytesView, BytesView>> request_ids;
-  std::vector<Entry> entries;  // deltas that entered at the sender while it scanned
-  Epoch entered = {};          // as in Promise; on the last chunk
-  crdt::Hlc stamp;             // the highest timestamp that had entered; on the last chunk, inside a region
-  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};  // sent like `stamp`; see journalled.h
-  // In a sync by difference, these leaves are equal at both nodes, so the sync leaves them out.
+  std::vector<Entry> entries;  // updates that the sender has merged during the scan
+  // The next three fields are set only on a sync's last chunk inside a region. `entered` is as in Promise.
+  Epoch entered = {};
+  crdt::Hlc stamp;  // the highest timestamp that the sender knows for the partition
+  // For each key, these are the updates that must be applied before the key's next update (journalled.h).
+  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};
+  // These Merkle leaves are equal at both nodes, so a sync that sends only differences leaves them out.
   BytesView equal = {};
 };
 struct PullGone {  // The sender does not know the scan, or no longer does, so the puller must begin again.
@@ -273,18 +279,19 @@ enum class Trouble : uint8_t {
   apart = 1,   // The other node says that it does not hear the sender.
   silent = 2,  // Nothing arrives from the other node.
 };
-struct Hearing {  // The sender works with all nodes that this message does not name (rule 20).
+struct Hearing {  // Names the nodes that the sender has trouble with. All other links work (rule 20).
   std::vector<std::pair<NodeNumber, Trouble>> troubles;
-  BytesView padding = {};  // Tests whether large frames reach a shaky node, too.
+  BytesView padding = {};  // The padding tests whether large frames reach a shaky node, too.
   friend bool operator==(const Hearing&, const Hearing&) = default;
 };
 struct Forward {
   uint64_t token = 0;
-  BytesView request;         // one frame of request_codec.h with one request
-  uint64_t refused = 0;      // the highest token that the sender knows to have been sent back
+  BytesView request;         // one request, encoded as a client frame (request_codec.h)
+  uint64_t refused = 0;      // the highest token of a request that the receiver has sent back
   bool nobody_else = false;  // The sender hears no other replica of the partition.
   bool weak = false;         // The write does not need a quorum (rules 35 and 36).
-  Epoch promised = {};       // with a read: the sender's synced promise when it forwarded the read (rule 37)
+  // A forwarded read carries the epoch that the sender has durably promised, as a confirmation (rule 37).
+  Epoch promised = {};
 };
 struct ForwardReply {
   uint64_t token = 0;
@@ -300,7 +307,7 @@ struct HintKept {
   Dot dot;
   bool kept = false;  // true: the hint is synced; false: the sender has no room for it
 };
-struct Handoff {  // from a node with hints to the partition's coordinator
+struct Handoff {  // A node that keeps hints offers or delivers them to the partition's coordinator.
   PartitionId partition{};
   std::vector<Entry> entries;  // hints that the coordinator lacks
   crdt::DotSet dots;           // the dots of all hints, unless the message has entries
@@ -310,7 +317,7 @@ struct HandedOff {
   PartitionId partition{};
   crdt::DotSet done, lacks;  // hints that are committed, and hints that the coordinator does not have
 };
-struct Raise {  // Updates that enter the partition from now on get timestamps above `stamp` (rule 18).
+struct Raise {  // Makes a replica log that all later updates get timestamps above `stamp` (rule 18).
   PartitionId partition{};
   Epoch epoch;
   crdt::Hlc stamp;
@@ -320,39 +327,40 @@ struct Raised {  // Confirms that the replica has logged the Raise.
   Epoch epoch;
   crdt::Hlc stamp;
 };
-// Baselines of deleted totals wait for a horizon (horizons.h). Another region's coordinator asks which
-// updates the actors of the receiver's region have issued without having seen `seen`.
+// Asks another region's coordinator which updates its region has issued without having seen `seen`. The
+// answers tell when the records of deleted counter totals (baselines) can be dropped (horizons.h).
 struct AskHorizon {
   PartitionId partition{};
   crdt::DotSet seen;
 };
-struct Horizon {  // Every update issued from now on is in `issued`, or has seen all of `seen`.
+struct Horizon {  // Answers AskHorizon. Every future update is in `issued`, or has seen all of `seen`.
   PartitionId partition{};
   crdt::DotSet seen, issued;
-  // `issued` has all surviving updates of the regions that were given up in this revision or earlier (rule
-  // 30).
+  // `issued` includes all surviving updates of the regions that were declared dead in this topology revision
+  // or an earlier one (rule 30).
   uint64_t revision = 0;
 };
-// A coordinator asks whether anything at the receiver stands in the way of these floors (rule 38).
+// A coordinator asks whether it may compact the version vector (a fold, rule 38). Each of `floors` is one
+// entry that would replace the entries of a node's finished incarnations.
 struct AskFold {
   PartitionId partition{};
   uint64_t round = 0;
   Epoch epoch;
   uint64_t revision = 0;
   crdt::DotSet floors;
-  uint64_t issued = 0;  // the hash of the dots that the coordinator has beneath the floors
+  uint64_t issued = 0;  // the hash of the coordinator's dots of those incarnations
 };
 
-// What keeps a node from agreeing to a fold. The numbers are sent, and never reused.
+// Says why a node does not agree to an AskFold. The numbers are part of the wire format, and never reused.
 enum class FoldObstacle : uint8_t {
   none = 0,
   silent = 1,      // The node does not answer.
-  older = 2,       // The node runs a program that cannot read floors.
-  recovering = 3,  // The node has no vote, or repairs the partition.
+  older = 2,       // Some node may run a program that cannot read compacted version vectors.
+  recovering = 3,  // The node is not a voting member, or is repairing a damaged partition.
   topology = 4,    // A topology change is in progress.
   lost_disk = 5,   // An earlier disk of the node may come back.
-  hints = 6,       // The node keeps hints beneath the floors.
-  behind = 7,      // The node has other updates beneath the floors, or has missed an incarnation or an epoch.
+  hints = 6,       // The node keeps hints of the partition, or earlier updates are still uncommitted.
+  behind = 7,      // The node's updates differ, or it has missed an incarnation or an epoch.
 };
 
 struct FoldAnswer {
@@ -361,7 +369,7 @@ struct FoldAnswer {
   FoldObstacle obstacle = FoldObstacle::none;
 };
 
-struct Handover {  // Asks the receiver to take over, as this epoch neither serves nor has requests in flight.
+struct Handover {  // Asks the receiver to start an election, because `epoch` has stopped serving.
   PartitionId partition{};
   Epoch epoch;
 };
@@ -369,7 +377,7 @@ struct Handover {  // Asks the receiver to take over, as this epoch neither serv
 struct Revised {
   topology::Revision revision;
 };
-// A steward asks the nodes of its region for their state (rule 33).
+// The steward, which takes failed nodes out of the ring, asks its region's nodes for their state (rule 33).
 struct AskSurvey {
   uint64_t asked = 0;  // the steward's monotonic time, by which it knows the age of an answer
 };
@@ -377,15 +385,16 @@ struct Survey {
   uint64_t asked = 0;
   uint64_t revision = 0;
   bool votes = false;
-  std::vector<NodeNumber> overdue;   // The sender has missed these nodes for its `out_after_s`.
-  std::vector<NodeNumber> back;      // These nodes are out of the ring, but have been heard for a while.
-  std::vector<PartitionId> arrived;  // The sender leads these, and they have ended the change of `revision`.
+  std::vector<NodeNumber> overdue;  // The sender has not heard these nodes for `out_after_s` seconds.
+  std::vector<NodeNumber> back;     // These nodes are out of the ring, but have been heard for a while.
+  // The sender coordinates these partitions, and they have completed the ring change of `revision`.
+  std::vector<PartitionId> arrived;
   uint32_t partitions = 0;
   uint64_t data_bytes = 0;
   uint64_t free_bytes = 0;    // UINT64_MAX: unknown
-  bool has_proposal = false;  // The sender has accepted a steward's next revision.
+  bool has_proposal = false;  // The sender has accepted a steward's proposal for the next revision.
 };
-// A steward's ballot for the next revision, and a node's vote (rule 22), as file_vote.h encodes them.
+// These carry a Paxos ballot for the next topology revision, and a node's vote (rule 22, file_vote.h).
 struct AskFileVote {
   BytesView ballot;
 };
@@ -411,12 +420,13 @@ struct PartitionSum {
 struct Compare {
   std::vector<PartitionSum> sums;
 };
-// Answers a sum whose version vector differs. No stream is going to bring these updates (clock_gaps.h).
+// Answers a Compare that shows another version vector. The receiver should have these updates already, and
+// replication will not send them again (clock_gaps.h).
 struct Delivered {
   PartitionId partition{};
   crdt::DotSet dots;
 };
-// Asks for all leaf digests. Only replicas with this version vector hash answer (leaf_votes.h).
+// Asks for the digests of all Merkle leaves. Only replicas with this version vector answer (leaf_votes.h).
 struct AskLeafVote {
   PartitionId partition{};
   uint64_t clock = 0;
@@ -424,9 +434,9 @@ struct AskLeafVote {
 struct LeafVote {
   PartitionId partition{};
   uint64_t clock = 0;
-  BytesView digests;  // crdt::LeafSums
+  BytesView digests;  // the digest of each Merkle leaf (crdt::LeafSums)
 };
-// A blocked client's wait for one key (rule 43). The client's node sends all steps but `ready`.
+// Reports on a client's blocking pop of one key (rule 43). Only the step `ready` comes from the coordinator.
 struct ItemWait {
   enum class Step : uint8_t {
     waits = 0,     // The wait begins, or goes on.
@@ -456,19 +466,19 @@ struct HotAnswer {
   uint64_t token = 0;
   BytesView report;  // an encoded HotReport
 };
-struct Refuse {  // The receiver's node number now belongs to the process with this incarnation and `random`.
+struct Refuse {  // Tells the receiver to exit, because the process named here has taken its node number.
   uint32_t start = 0;
   uint32_t random = 0;  // 0 if not given
 };
 
-// Describes what the sender's process runs with. It is sent to joining nodes, and regularly to all nodes.
+// Reports the sender's topology file and version. It is sent to joining nodes, and regularly to all nodes.
 struct Configuration {
   uint64_t file = 0;  // Topology::file_hash()
   Bytes version;      // the program's version
   topology::RegionPlacements placement;
   uint32_t forms = 0;   // the newest data format that the sender reads (see kForms)
   uint32_t common = 0;  // the format that all nodes read, as far as the sender knows
-  HistoryGap gap;       // the history gap of the sender's region
+  HistoryGap gap;       // the period whose updates the sender's region may have lost with its disks
   DeclaredProtection protection = {};
 };
 
