@@ -33,7 +33,7 @@ void HotSurvey::begin(const ReplyTo& to) {
   if (survey.awaited.empty()) end(at);
 }
 
-// Each node names the partitions that it coordinates, whether or not its own clients use them.
+// Returns this node's hot keys, and names the partitions that it coordinates, even those without requests.
 HotReport HotSurvey::own_report() const {
   HotReport report = keys_.report(node_.now.monotonic);
   for (const auto& [id, partition] : partitions_.all())
@@ -42,7 +42,7 @@ HotReport HotSurvey::own_report() const {
   return report;
 }
 
-// An older node does not report, so its replicas speak for it.
+// A coordinator of an older version sends no report, so the partition's other replicas name it instead.
 std::optional<NodeNumber> HotSurvey::coordinator_to_report(const Partition& partition) const {
   if (leads(partition)) return node_.self;
   const NodeNumber promised = partition.promised().node;

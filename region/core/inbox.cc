@@ -11,13 +11,13 @@ namespace {
 bool hears_of_higher_epochs() { return !canary(Canary::fenced_goes_on); }
 }  // namespace
 
-// Returns nullptr if the message must be ignored. Messages between replicas count only if a replica sent
-// them, and only if their epoch number is low enough to have been reached by counting.
+// Returns the partition, or nullptr if the message must be ignored. A message between replicas counts only if
+// its sender is a replica, and its epoch number is low enough for real elections to have reached it.
 Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch) {
   Partition* partition = partitions_.wake(id);
   if (partition == nullptr || node_.own.joining || epoch.number > kEpochNumberMax) return nullptr;
   if (!partition->listens_to(from_) && !partition->counts_in(epoch, from_) &&
-      !canary(Canary::who_has_left_is_heard)) {  // The sender has left, and may not know that.
+      !canary(Canary::who_has_left_is_heard)) {  // The sender has left the ring, and may not know that.
     if (epoch.number > 0 && epoch < partition->promised() && node_.region_of(from_) == node_.region)
       work_.out.send(from_, Fenced{id, partition->promised()});
     return nullptr;
@@ -27,8 +27,8 @@ Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch) {
   return counts && moves_.reset_if_left(*partition, epoch) ? partition : nullptr;
 }
 
-// Works like admit_sender(), for a sender that reports `epoch` as promised. An epoch from the stages of an
-// earlier ring change is no longer promised here, but the next epoch must still be higher.
+// Works like admit_sender(), for a sender that reports `epoch` as promised. If `epoch` belongs to an outdated
+// ring change, this replica does not promise it, but records it so that the next epoch is higher.
 Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
   const Partition* held = partitions_.peek(id);
   if (held == nullptr) return nullptr;
@@ -40,7 +40,8 @@ Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
   return partition;
 }
 
-// These handlers take the messages for a local replica. A coordinator that they depose is retired at once.
+// These handlers pass messages to the local replica. If a message deposes this node's coordinator, the
+// coordinator is shut down at once.
 void Inbox::on(const Prepare& m) {
   Acceptor* acceptor = admit_to_acceptor(m);
   if (acceptor != nullptr && !exchanges_.merges_from_outside(m.partition, m.epoch))
@@ -48,7 +49,8 @@ void Inbox::on(const Prepare& m) {
   coordinators_.retire_if_deposed(m.partition);
 }
 
-// If this node has given the forwarded request up meanwhile, the coordinator has to send the value after all.
+// Completes an Append that omits its value because this node has forwarded the write (rule 37). If this node
+// no longer has the request, it asks the coordinator to resend the update with the value.
 void Inbox::append_with_own_value(const Append& m) {
   const Bytes* value = router_.forwarded_value(from_, m.value_of_forward);
   if (value == nullptr || m.entries.size() != 1)
@@ -121,7 +123,8 @@ void Inbox::on(const Late& m) {
   const uint32_t stage = stage_of(partitions_.peek(m.partition)->promised());
   for (const Entry& entry : m.entries)
     if (stage_of(entry.epoch) <= stage)
-      coordinators_.enter(m.partition, entry);  // An entry of a later stage arrives again with that stage.
+      // An entry from a later stage of a ring change is skipped, because it arrives again with that stage.
+      coordinators_.enter(m.partition, entry);
   if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_caught_up();
 }
 
@@ -202,7 +205,7 @@ void Inbox::on(const Configuration& m) {
 
 void Inbox::on(const Hearing& m) {
   const Peer* peer = node_.peers.find(from_);
-  // A node's second process hears nobody, because its peers are connected to the first process.
+  // A duplicate process of a node is ignored. It hears nobody, as the peers are connected to the original.
   if (peer->speaks == process_ && fitness_.note_report(from_, m)) partitions_.wake_all();
 }
 
@@ -226,11 +229,12 @@ void Inbox::on(const Handover& m) {
   Partition* partition = partitions_.wake(m.partition);
   if (partition == nullptr || node_.leaving || node_.own.standing != Standing::vote) return;
   if (!coordinators_.may_coordinate(*partition, m.epoch)) return;
-  // A third party may not have heard the coordinator yet, and a second process may not know of the first.
+  // Only the coordinator's own process is trusted to say that it has stopped serving. Another node may not
+  // have heard the coordinator yet, and a duplicate process may not know of the original.
   const bool of_itself = from_ == m.epoch.node && node_.peers.find(from_)->random == process_;
   if (!of_itself && fitness_.holds(partition->members(), m.epoch)) return;
-  // A node without room may have to fetch data before it can serve. It therefore declines the handover from a
-  // coordinator that can keep serving.
+  // A node whose store has no room may have to fetch data before it can serve. Such a node therefore declines
+  // the handover from a coordinator that can keep serving.
   if (of_itself && !node_.store.has_room() && !node_.peers.find(from_)->full &&
       !node_.peers.find(from_)->leaving)
     return;
@@ -240,7 +244,8 @@ void Inbox::on(const Handover& m) {
   const bool passed_over = present != nullptr && present->epoch() < m.epoch && hears_of_higher_epochs();
   if (partition->highest() > m.epoch || (present != nullptr && !passed_over) || !node_.store.has_reserve())
     return;
-  if (hear_of(m.partition, m.epoch) == nullptr) return;  // The new epoch must be higher than this epoch.
+  // The sender's epoch is recorded first, so that the election chooses a higher epoch.
+  if (hear_of(m.partition, m.epoch) == nullptr) return;
   coordinators_.retire_if_deposed(m.partition);
   if (!node_.store.has_reserve()) return;
   coordinators_.take_over(*partition);

@@ -11,9 +11,10 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kSecond = Duration::seconds(1);
-// The log positions heard from other regions' nodes are logged at this interval.
+// The node logs the synced log positions of other regions' nodes at this interval (rule 15).
 constexpr uint64_t kFarPositionsSeconds = 10;
-constexpr Duration kMergeEvery = Duration::millis(1);  // A step takes longer, so the loop does not idle.
+// The interval between the steps of a large merge. A step takes longer, so the event loop does not idle.
+constexpr Duration kMergeEvery = Duration::millis(1);
 constexpr size_t kFramePortionBytes = 8U << 10;
 }  // namespace
 
@@ -70,7 +71,8 @@ void Node::hurry() { next_tick_ = std::min(next_tick_, state_.now.monotonic + kT
 // -- frames
 
 void Node::take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out) {
-  check_news();  // This may end the incarnation, whose votes must then not be sent.
+  // check_news() may find damage and end this incarnation, whose votes must then not be sent.
+  check_news();
   state_.work.out.open_gates(state_.journal.durable);  // Releases messages whose log is already synced.
   if (state_.work.awaited.any_changed()) waiters_.wake();
   coordinators_.ask_for_confirmations();
@@ -97,8 +99,8 @@ std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, Byte
     return {};
   }
   if (versions_.refuse_if_too_old(from, *header)) {
-    // A node that is alone in its region joins even without answers. If its disk is empty, it must learn so
-    // before it joins.
+    // A joining node of another region is answered although its version is refused. The only node of a region
+    // joins even without answers, and would then not learn that its disk has lost data.
     if (header->joining && !state_.peers.find(from)->local)
       memory_.on_hello(from, {header->start, header->random});
     return {};
@@ -111,8 +113,8 @@ std::vector<Inbox::WanMessage> Node::handle_frame(Now now, NodeNumber from, Byte
                                     handled.error().message + "\"");
   else if (done != nullptr)
     *done -= frame.size();
-  // One iteration of the event loop may bring more than a memtable holds. On a full disk, every batch would
-  // justify a checkpoint, so the ticks set the pace instead.
+  // A checkpoint may be due, because one iteration of the event loop can bring more than a memtable holds. On
+  // a full disk, every write would trigger a checkpoint, so the timer starts checkpoints instead.
   if (!state_.store.disk_full()) checkpoint();
   return inbox_.take_wan_messages();
 }
@@ -129,19 +131,21 @@ bool Node::hear(NodeNumber from, const FrameHeader& header) {
   }
   if (header.revision < state_.revision.number) {
     moves_.tell_revision(from);
-    // A coordinator that does not know that the region is closed must not commit anything (rule 28).
+    // This region is closed for removal. A peer that does not know that yet must commit nothing (rule 28).
     if (before.local && state_.step == topology::RegionStep::closed) return false;
   }
-  for (const auto& [node, start] : header.forgot)  // Every frame repeats this list.
+  // Every frame lists the incarnations whose acknowledgements no longer count (rule 16).
+  for (const auto& [node, start] : header.forgot)
     if (node != state_.self && !state_.own.joining) memory_.note_forgot(node, start);
   // The frame is from before the sender lost its disk's state, so its acknowledgements no longer count.
   if (before.local && !header.joining && header.start < state_.peers.find(from)->forgot) return false;
   if (before.local && header.sessions != crdt::Hlc{}) {
     state_.work.effects.for_streams().sessions = true;
-    state_.work.hlc.observe(header.sessions,
-                            state_.peers.clamped_wall(now));  // Local watermarks must reach that timestamp.
+    // This node's watermarks must reach the timestamps that the peer has given to sessions (rule 18).
+    state_.work.hlc.observe(header.sessions, state_.peers.clamped_wall(now));
   }
-  check_news();  // This must happen before any message of the frame is counted.
+  // Lost disks and damaged rows must be handled before any vote in this frame is counted.
+  check_news();
   if (heard == Peers::Heard::came_up) {
     if (before.local) fitness_.note_return(from, before.heard_of() && before.random == header.random);
     if (before.local) state_.work.out.send(from, fitness_.report());
@@ -184,7 +188,7 @@ void Node::check_news() {
 
 // -- events from this node
 
-// The handlers of the operations whose site is `node` (region/request/operations.def).
+// The handlers of the operations that the node answers itself (site `node` in region/request/operations.def).
 struct Node::Handlers {
   void report_cluster(const ReplyTo& to, const Request& /*request*/) const {
     self.reports_.answer_cluster(to);
@@ -222,11 +226,12 @@ void Node::handle_storage(Now now) {
   if (events.failed) state_.work.fatal = "the store failed: " + events.failed->message;
   if (events.checkpoint_done) {
     disk_.note_checkpoint_done();
-    checkpoint();  // The other memtable may be waiting for a checkpoint, and there is no room until then.
+    // The other memtable may be waiting for its checkpoint, and the store has no room until that has run.
+    checkpoint();
   }
   const bool room = state_.store.has_room();
   if (events.checkpoint_done || (room && !had_room_)) {
-    // Waiting requests go first: their clients are waiting, and the next message may fill the memtable again.
+    // Waiting client requests are retried at once, before a peer's next message can fill the memtable again.
     coordinators_.each([](Coordinator& coordinator) { coordinator.on_room(); });
     router_.retry_parked();
   }
@@ -263,7 +268,7 @@ void Node::handle_tick(Now now) {
   fitness_.refresh();
   if (disk_watch_.look()) wake_all();
   memory_.tick();
-  // When this node votes again, coordinators can count the updates that its replicas hold.
+  // After recovering from a lost disk, this node acknowledges all its updates, so that they count again.
   if (std::exchange(standing_seen_, state_.own.standing) == Standing::lost &&
       state_.own.standing == Standing::vote)
     for (const auto& [id, partition] : partitions()) partitions_.acceptor(id).acknowledge_all();
@@ -272,8 +277,8 @@ void Node::handle_tick(Now now) {
   memory_.witness(second, seconds_ % kFarPositionsSeconds == 0);
   if (second) tick_second();
   upkeep_.forget_surplus_ids();
-  // Only awake partitions have work under way. Time alone, or news of a peer, may give work to the other
-  // partitions, so all partitions are woken once a second.
+  // A tick visits only the partitions that are marked as awake, which have work under way. Timeouts or
+  // changes of peers may give work to other partitions, so all partitions are woken once a second.
   std::vector<Partition*> again;
   for (Partition* partition : partitions_.take_awake()) {
     partition->is_awake = false;
@@ -356,7 +361,8 @@ void Node::tick_second() {
   versions_.judge_protection();
 }
 
-// Once the others have forgotten this node, it cannot serve through a notice period.
+// Retires a node that the cluster no longer needs. The node may serve clients for a notice period before it
+// drains, but not if the revision lists it as having left, because its peers have then forgotten it.
 void Node::dismiss() {
   state_.unneeded = true;
   if (!state_.host.gives_notice || state_.revision.has_left(state_.self)) begin_drain(state_.now);
@@ -369,14 +375,15 @@ void Node::begin_drain(Now now) {
   state_.note(LogLevel::info, "drains in_work=" + std::to_string(router_.in_work()));
 }
 
-// The nodes of a region that is being removed go on coordinating, since they have to send its last writes.
+// Ends the notice period for clients. If the whole region is being removed, the node does not drain yet,
+// because its coordinators still have to send the region's last writes.
 void Node::end_notice(Now now) {
   if (state_.unneeded) return begin_drain(now);
   state_.has_given_notice = true;
 }
 
 bool Node::drained() const {
-  // Two heartbeats have told the peers that this node leaves, and no output still waits for a log sync.
+  // Two heartbeats must have told the peers that this node leaves, and no output may wait for a log sync.
   return state_.leaving && router_.in_work() == 0 && state_.work.out.gates_empty() &&
          state_.now.monotonic - drain_began_ > Peers::kHeartbeatLocal * 2;
 }
@@ -391,7 +398,7 @@ void Node::checkpoint() {
 void Node::recover_from_damage() {
   for (const PartitionId id : state_.held.damaged) {
     const Partition* partition = wake(id);
-    // The reset erases intact rows, too, so another node must be available to supply them.
+    // A reset also erases the partition's intact rows, so another node must be available to supply them.
     if (partition == nullptr || memory_.can_regain_now(*partition)) continue;
     if (memory_.can_regain(*partition)) return;
     state_.work.fatal =
@@ -400,7 +407,7 @@ void Node::recover_from_damage() {
         "from a backup";
     return;
   }
-  // A node that is still recovering has acknowledged nothing in this incarnation, so it needs no new one.
+  // A node that is still recovering has acknowledged nothing since, so it needs no new incarnation.
   const bool new_start = state_.own.joining || !memory_.regaining();
   if (new_start) {
     coordinators_.depose_all();
@@ -408,7 +415,7 @@ void Node::recover_from_damage() {
   }
   if (!state_.store.has_room()) return;
   const std::set<PartitionId> damaged = std::exchange(state_.held.damaged, {});
-  storage::Batch batch;  // There may be no room for a second batch.
+  storage::Batch batch;  // All changes share one batch, because the store may have no room for a second.
   if (new_start) exchanges_.abandon_all(batch);
   state_.work.counted.partitions_lost += damaged.size();
   for (const PartitionId id : damaged) {
@@ -438,7 +445,7 @@ void Node::exchanged(const Exchanges::Pulled& pulled) {
   memory_.look_for_skipped_starts(partition);
   if (Coordinator* coordinator = wake_coordinator(id)) {
     coordinators_.count_own_log(id);
-    // The last chunk marked updates as committed without notifying the streams, so the streams must check.
+    // The sync has marked updates as committed without notifying the streams to other regions.
     for (const topology::Region& region : state_.topology.regions)
       state_.work.effects.for_streams().committed.emplace(id, region.id);
     return coordinator->on_synced();

@@ -8,22 +8,22 @@
 namespace atolldb::region {
 
 namespace {
-// Steps are small while clients wait, so that clients notice little (tests/bench/expire_million.py).
+// A step removes less while clients are waiting, to keep their latency low (tests/bench/expire_million.py).
 constexpr size_t kKeysAStep = 5, kKeysBesideClients = 1;
 constexpr size_t kBaselinesAStep = 20, kBaselinesBesideClients = 4;
 constexpr size_t kContextsAStep = 20, kContextsBesideClients = 4;
 constexpr Duration kRest = Duration::seconds(1);
-// Non-coordinators look at an expired key this much later. By then the coordinator has usually removed it.
+// Other replicas check an expired key this much later. By then the coordinator has usually removed the key.
 constexpr uint64_t kFollowsAfterMs = 60'000;
-// Regions take turns, so that usually only one region removes a key for all regions.
+// Each region waits this much longer than the previous one, so that usually only one region removes a key.
 constexpr uint64_t kTurnMs = 2'000;
 
-// A replica that does not coordinate removes nothing. Returns when to look at the key again, or kNever.
+// Checks a key at a non-coordinator, which removes nothing. Returns when to check the key again, or kNever.
 uint64_t look_at_expired(Partition& partition, KeyView key, uint64_t now_ms) {
   constexpr uint64_t kLookAgainMs = 60'000;
   partition.tell_time();
   const crdt::Expired found = crdt::remove_expired(partition.data(), key, {{}, 1});
-  // The time is rounded, so that several entries of one key become one.
+  // The time is rounded, so that several entries of one key in the expiry index collapse into one.
   return found.delta ? (now_ms / kLookAgainMs + 2) * kLookAgainMs : found.next_ms;
 }
 }  // namespace
@@ -44,7 +44,7 @@ bool Removals::step() {
   return false;
 }
 
-// Returns the time up to which all other regions' watermarks are covered. Asks lagging regions for new ones.
+// Returns the time up to which all other regions' updates have arrived. Asks lagging regions for watermarks.
 uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_ms) {
   if (canary(Canary::removal_waits_for_nobody)) return now_ms;
   uint64_t out = now_ms;
@@ -62,8 +62,8 @@ uint64_t Removals::ask_for_watermarks(const Partition& partition, uint64_t now_m
   return out;
 }
 
-// Returns the time up to which no later coordinator can extend a key's TTL, because W logs have a higher
-// timestamp. Otherwise a deposed coordinator could delete a key that its successor has extended.
+// Returns this region's watermark. W logs have that timestamp, so no later coordinator can extend a TTL that
+// ended before it. Without this limit, a deposed coordinator could delete a key whose TTL was extended.
 uint64_t Removals::marked(Coordinator& coordinator, PartitionId partition, uint64_t now_ms) const {
   if (canary(Canary::removal_by_deposed)) return now_ms;
   if (coordinator.watermark().wall_ms() < held_.deadlines.first_of(partition))
@@ -75,7 +75,8 @@ uint64_t Removals::marked(Coordinator& coordinator, PartitionId partition, uint6
 bool Removals::step(Partition& partition, uint64_t now_ms) {
   Coordinator* coordinator = partition.coordinator();
   if (coordinator != nullptr && (!coordinator->active() || coordinator->deposed())) return false;
-  if (coordinator != nullptr && !node_.region_serves()) return false;  // Such a region issues no updates.
+  // A region that is still being added, or is closed for removal, must issue no updates.
+  if (coordinator != nullptr && !node_.region_serves()) return false;
   const RegionId turn = topology::position_in_file(node_.topology, node_.region);
   const uint64_t later = coordinator == nullptr ? kFollowsAfterMs : raw(turn) * kTurnMs;
   uint64_t up_to = now_ms - std::min(now_ms, later);
@@ -83,7 +84,8 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
   if (coordinator != nullptr)
     up_to =
         std::min({up_to, ask_for_watermarks(partition, now_ms), marked(*coordinator, partition.id, now_ms)});
-  up_to = std::max<uint64_t>(up_to, 1);  // Keys with surplus lives are listed at this time, and do not wait.
+  // A key that has expired and been rewritten too often is indexed at time 1, so that it is trimmed at once.
+  up_to = std::max<uint64_t>(up_to, 1);
   const auto due =
       held_.deadlines.due(partition.id, up_to, work_.load.waiting > 0 ? kKeysBesideClients : kKeysAStep);
   storage::Batch batch;
@@ -91,7 +93,8 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
     const uint64_t next = coordinator != nullptr ? coordinator->remove_expired(one.key, up_to)
                                                  : look_at_expired(partition, one.key, now_ms);
     if (held_.damaged.contains(partition.id)) {
-      held_.deadlines.reload(partition.id);  // Nothing of this step was written.
+      // The step's index changes were not stored, so the expiry index is read from the store again.
+      held_.deadlines.reload(partition.id);
       return false;
     }
     batch.meta.push_back({one.name, std::nullopt});
@@ -143,7 +146,8 @@ bool Removals::strip_retired() {
   return true;
 }
 
-// Only contexts and timers wait for updates, so a partition that has neither asks for nothing.
+// Finds partitions that still wait for updates of regions that were declared dead (rule 30). Only retained
+// causal contexts and TTLs wait for updates, so a partition that has neither is skipped.
 void Removals::look_for_retired() {
   next_retired_ = node_.now.monotonic + kAskForHorizonEvery;
   const std::vector<NodeNumber> given_up = node_.revision.given_up_nodes(node_.revision.number);

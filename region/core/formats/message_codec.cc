@@ -282,7 +282,7 @@ bool deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
   return true;
 }
 
-// Returns false if the message is broken.
+// Decodes one message and passes it to the handler. Returns false if the message is malformed.
 bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler) {
   const size_t elements = reader.array();
   const uint64_t number = reader.uint(255);
@@ -301,7 +301,8 @@ bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler
     ATOLL_PEER_MESSAGES(X)
 #undef X
   }
-  for (size_t i = 1; i < elements && reader.ok(); ++i) reader.skip();  // The type is from a newer version.
+  // The message is skipped, because its type is from a newer version.
+  for (size_t i = 1; i < elements && reader.ok(); ++i) reader.skip();
   return reader.ok();
 }
 }  // namespace

@@ -44,7 +44,7 @@ struct StartRecord {  // A process began. This is the first record of that proce
   uint32_t start = 0, random = 0;
   topology::RegionPlacements placement = {};  // the placement of the node's data; empty in older records
 };
-// Room for the fields of a DeltaRecord beside its delta and its request id.
+// The bytes to reserve for encoding a DeltaRecord, not counting its delta and its request id.
 inline constexpr size_t kRecordFixedBytes = 80;
 struct DeltaRecord {  // Logging a delta under an epoch also promises that epoch (rule 6).
   PartitionId partition{};
@@ -53,12 +53,13 @@ struct DeltaRecord {  // Logging a delta under an epoch also promises that epoch
   BytesView request_id;  // encoded, or empty if the update has no request id
   BytesView delta;
   Verdict verdict = Verdict::none;
-  Epoch judged = {};          // the epoch that gave the verdict
-  BytesView sum_before = {};  // as in Entry
+  Epoch judged = {};          // the epoch that decided whether the conditional write takes effect
+  BytesView sum_before = {};  // only for increments with W = 1: the running total's previous sum (rule 41)
 
   bool weak() const { return !sum_before.empty(); }
 };
-struct VerdictRecord {  // A conditional write's verdict is committed, and has been applied.
+// The decision on a conditional write (its verdict) is committed, and has been applied.
+struct VerdictRecord {
   PartitionId partition{};
   Dot dot;
 };
@@ -71,7 +72,8 @@ struct KnownRecord {  // the highest synced log position that this node has hear
   uint32_t start = 0, random = 0;
   uint64_t position = 0;
 };
-struct ForgotRecord {  // rule 16
+// The acknowledgements of `node`'s incarnations before `start` no longer count (rule 16).
+struct ForgotRecord {
   NodeNumber node{};
   uint32_t start = 0;
 };
@@ -89,12 +91,12 @@ struct PullBeginRecord {
   PartitionId partition{};
   crdt::DotSet clock;
 };
-// A sync by difference begins. Older versions would treat the rows that its chunks leave out as deleted, but
-// they do not know this record, and therefore refuse to start.
+// Begins an anti-entropy sync that leaves out equal rows. Older versions would treat those rows as deleted.
+// The record has its own type so that these versions refuse to start instead.
 struct DifferenceBeginRecord {
   PartitionId partition{};
   crdt::DotSet clock;
-  BytesView equal;  // the leaves that are equal at both nodes
+  BytesView equal;  // the leaves of the Merkle tree that are equal at both nodes
   crdt::DotSet had;
 };
 struct PullChunkRecord {
@@ -105,29 +107,34 @@ struct PullChunkRecord {
   uint64_t ids_forgotten_ms = 0;
   std::vector<std::pair<BytesView, BytesView>> request_ids;
   std::vector<Entry> entries;
-  Epoch entered = {};  // as in Promise; on the last chunk
-  crdt::Hlc stamp;     // on the last chunk: the highest timestamp that had entered at the sender
-  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};  // on the last chunk; see Chunk
+  // The last chunk sets the next three fields: the highest epoch that the sender knows to have served, its
+  // highest timestamp, and for each key the updates that later updates must follow (see Chunk).
+  Epoch entered = {};
+  crdt::Hlc stamp;
+  std::vector<std::pair<KeyView, crdt::DotSet>> journalled = {};
 };
 struct PullAbandonRecord {
   PartitionId partition{};
 };
-struct PullAppliedRecord {  // The next staged chunk has been applied.
+struct PullAppliedRecord {  // The next stored chunk of an anti-entropy sync has been merged.
   PartitionId partition{};
 };
 struct RegainedRecord {  // Every partition has been synced since the disk was found empty or outdated.
   std::vector<std::pair<PartitionId, uint64_t>> lost_epochs;
-  uint64_t ids_forgotten_ms = 0;  // Too few disks survived, so request ids up to this time may be lost.
+  // If too few disks survived, the request ids made up to this time may be lost.
+  uint64_t ids_forgotten_ms = 0;
 };
-struct StampRecord {  // Updates that enter from now on get timestamps above `stamp`.
+struct StampRecord {  // The partition's later updates get timestamps above `stamp`.
   PartitionId partition{};
   crdt::Hlc stamp;
-  Epoch entered = {};  // This epoch has entered (rule 12). Older versions skip the field.
+  // The coordinator of this epoch has begun to serve (rule 12). Older versions skip the field.
+  Epoch entered = {};
 };
 struct ResetRecord {  // A row was damaged, so the partition begins again with an empty version vector.
   PartitionId partition{};
 };
-struct HintRecord {  // The node need not hold the hint's partition (rule 36).
+// A write that this node keeps for replicas that are away. The node need not be a replica (rule 36).
+struct HintRecord {
   PartitionId of{};
   Entry entry;
   uint32_t copies = 0;

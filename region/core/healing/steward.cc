@@ -13,9 +13,10 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kSurveyLasts = Duration::millis(3'500);
-// By this round the surveys have arrived, and a starting node has heard of any lower-numbered steward.
+// A steward acts only from this survey round on, so that it has the answers and knows of any other steward
+// with a lower node number, which takes precedence.
 constexpr uint32_t kRoundsBeforeActing = 3;
-// Nodes notice a failure at slightly different times, and a short split is not worth a warning.
+// Nodes notice a failure at slightly different times, so only a longer disagreement causes a warning.
 constexpr Duration kDisputedAfter = Duration::seconds(5);
 constexpr uint64_t kProposeAgainMs = 3'000;
 
@@ -75,7 +76,7 @@ Survey Steward::survey(uint64_t asked) const {
 
 void Steward::on(NodeNumber from, const AskSurvey& m) {
   if (node_.own.joining || node_.region_of(from) != node_.region) return;
-  // A steward whose disk cannot store the current revision can achieve nothing, so no node defers to it.
+  // Nodes defer to a lower-numbered steward, unless it lacks the current revision and so can achieve nothing.
   if (from < node_.self && node_.peers.up(from) && node_.peers.find(from)->revision >= node_.revision.number)
     lower_asked_ = node_.now.monotonic;
   work_.out.send(from, survey(m.asked));
@@ -134,7 +135,8 @@ void Steward::ask_region() {
   on(node_.self, survey(now));
 }
 
-// A removed node that still runs is given the time to finish its requests, as in `atoll topology apply`.
+// Returns whether the ring change is complete. As in `atoll topology apply`, that includes waiting until
+// removed nodes that still run have begun to shut down, so that they can finish their requests.
 bool Steward::has_arrived() const {
   for (uint32_t p = 0; p < node_.topology.placement.partitions; ++p) {
     const PartitionId id{static_cast<uint16_t>(p)};
@@ -164,7 +166,7 @@ Findings Steward::gather() const {
     if (absences_.is_most(count)) found.back.insert(node);
   for (const NodeNumber node : absences_.missed_for(out_after_ + kDisputedAfter))
     if (!found.overdue.contains(node)) found.disputed.insert(node);
-  // A node that most other nodes cannot hear has no vote in their partitions, even if the steward hears it.
+  // A node that most nodes cannot hear is of no use for quorums, even if the steward hears it.
   for (const NodeNumber node : found.overdue) found.able.erase(node);
   found.moves_elsewhere = moves_elsewhere_.value_or(false);
   found.has_arrived = node_.revision.moves() && has_arrived();
@@ -178,7 +180,7 @@ std::optional<Remedy> Steward::why_not_propose() const {
   for (const auto& [node, peer] : node_.peers.all()) {
     if (!peer.up) continue;
     if (peer.vote) voters.insert(node);
-    // The revision carries this node's file, and would replace a file that was edited by hand.
+    // A proposed revision carries this node's topology file, and would overwrite a peer's hand-edited file.
     const Configurations::Other* other = node_.configurations.find(node);
     if (other != nullptr && other->file != node_.configurations.own().file && !peer.joining &&
         !canary(Canary::steward_overwrites_edited_file))
@@ -231,8 +233,8 @@ Remedy Steward::act() {
                                            [this](RegionId id) { return id != node_.region; });
   Remedy remedy = find_remedy(now, gather());
   if (remedy.next) return propose(std::move(remedy));
-  // A steward that stopped halfway has left a proposal behind, which would block an operator's change. Paxos
-  // completes either that proposal or the revision below, which changes nothing.
+  // An interrupted steward has left a Paxos proposal behind, which would block an operator's change.
+  // Proposing an unchanged revision makes Paxos choose one of the two proposals, and so clears the way.
   const auto is_begun = [&](const auto& one) {
     return one.second.revision == now.number && one.second.has_proposal;
   };

@@ -17,8 +17,8 @@ namespace atolldb::region {
 
 namespace {
 
-// The work of a page is counted in rows that the walk passes. A page ends between two keys, and may exceed
-// its limits by one piece.
+// The work of a dump page is measured in rows visited. A page may exceed its limits by one piece, which is a
+// string or a bounded part of a collection, because the limits are checked only between two keys.
 constexpr size_t kDumpBytesMax = 128U << 10;
 constexpr size_t kWorkOfItem = 2, kWorkOfLookUp = 8, kWorkOfString = 1 + kWorkOfItem;
 // After this many rows of one key, the walk jumps to the next key.
@@ -26,8 +26,8 @@ constexpr size_t kRowsBeforeJump = 4;
 
 constexpr size_t kRowKeyPartitionBytes = sizeof(uint16_t), kCursorHashBytes = sizeof(uint64_t);
 
-// A cursor is a key's prefix in the store without the partition, followed by a position within that key. Only
-// keys that the query selects are named so. All other cursors are a hash alone, which reveals no name.
+// A cursor is a key's prefix in the store without the partition, followed by a position within that key. If
+// the query does not select the key, the cursor is only the key's hash, so that it reveals no key name.
 struct DumpCursor {
   uint64_t hash = 0;
   std::optional<Key> key;
@@ -53,7 +53,8 @@ Result<DumpCursor> parse_dump_cursor(BytesView bytes, const Placement& placement
   return out;
 }
 
-// See DumpPage::updates. A floor counts for more than the updates that it has replaced.
+// Returns DumpPage::updates, which must grow with every update. A floor, the one version vector entry for a
+// node's finished incarnations, therefore counts for more than the updates that it has replaced.
 uint64_t count_updates(const crdt::DotSet& clock) {
   uint64_t count = 1 + clock.size();
   for (const crdt::DotSet::Entry& entry : clock.entries())
@@ -61,7 +62,7 @@ uint64_t count_updates(const crdt::DotSet& clock) {
   return count;
 }
 
-// Reads one page. Most keys are one row, which the walk decodes as it passes. Other keys are looked up.
+// Reads one page of a dump. A key with one row is decoded during the walk; other keys are looked up.
 class DumpWalk {
  public:
   DumpWalk(const NodeState& node, Partition& partition, const DumpQuery& query, KeyView reader)
@@ -96,9 +97,10 @@ class DumpWalk {
            !is_own(key);
   }
 
-  // Returns where the walk goes on, or nothing at the partition's end.
+  // Returns the row key at which the walk continues, or an empty key at the partition's end.
   Bytes walk(const Bytes& from) {
-    storage::Steps steps{work_max_, {}};  // They also count erased rows, which the visitor never sees.
+    // The steps also count erased rows, which visit() never sees.
+    storage::Steps steps{work_max_, {}};
     const size_t work_before = work_;
     partition_.rows().walk(
         from, crdt::partition_end(partition_.id),
@@ -148,7 +150,7 @@ class DumpWalk {
   void take_single_row() {
     if (single_row_) add(*std::exchange(single_row_, std::nullopt));
   }
-  // The key has turned out to have more than one row.
+  // Discards `single_row_` and reads the whole key, because the key may have further rows.
   void look_up_again() { look_up_whole(std::exchange(single_row_, std::nullopt)->key); }
   void look_up_whole(KeyView key) {
     work_ += kWorkOfLookUp;
@@ -158,7 +160,7 @@ class DumpWalk {
     add(std::move(*dumped));
   }
 
-  // The page reads no further key, so that it names only one snapshot.
+  // Continues a large key from its snapshot. The page ends with this key, as a page names only one snapshot.
   Status go_on_with(KeyView key, BytesView within) {
     DumpSnapshots& snapshots = partition_.rows().snapshots();
     const DumpSnapshots::Snapshot* snapshot = snapshots.resume(prefix_, reader_, node_.now.monotonic);
@@ -173,7 +175,7 @@ class DumpWalk {
     return ok();
   }
 
-  // Two snapshots have the same id only if one process has taken them of the same state.
+  // Two snapshots get the same id only if the same process takes them of the same partition state.
   const DumpSnapshots::Snapshot& open_snapshot(KeyView key) {
     Bytes moment;
     for (const uint64_t number :
@@ -203,7 +205,7 @@ class DumpWalk {
     bytes_ += page_.values.emplace_back(encode(piece)).size();
   }
 
-  // The rows are the present ones, even if the piece is from a snapshot.
+  // Adds the state of the piece's counters. It is read from the current rows, even for a piece of a snapshot.
   void show_counters(crdt::Piece& piece) const {
     const auto is_sum = [](const crdt::PieceItem& item) { return !item.context.empty(); };
     if (std::ranges::none_of(piece.items, is_sum)) return;
@@ -221,11 +223,11 @@ class DumpWalk {
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
   size_t work_ = 0, bytes_ = 0;
   Bytes jump_to_;
-  // The key that the walk is at.
+  // These fields describe the key that the walk is visiting.
   Bytes prefix_;
   uint64_t hash_ = 0;
   size_t rows_of_key_ = 0;
-  std::optional<crdt::Piece> single_row_;  // that key's content, provided that no further row follows
+  std::optional<crdt::Piece> single_row_;  // the key's content, valid only if the key has no further row
 };
 
 // Returns whether rows of the partition are missing. A dump would report their keys as deleted.
@@ -234,7 +236,8 @@ bool lacks_rows(const NodeState& node, PartitionId partition) {
   return first != node.held.missing.end() && first->first.first == partition;
 }
 
-// After a failover, a conditional write that the former coordinator has acknowledged may be in no row yet.
+// Returns whether conditional writes of an earlier coordinator are not applied yet. After a failover, such a
+// write may have been acknowledged although no row has it, so a dump would miss it.
 bool has_inherited_writes(const NodeState& node, const Partition& partition) {
   return std::ranges::any_of(partition.conditional.pending(),
                              [&](const auto& write) { return write.first.actor != node.actor(); });

@@ -16,16 +16,16 @@
 namespace atolldb::region {
 
 namespace {
-// The weight of a batch counts written rows. A script or transaction has a fixed weight.
+// A batch is full at a weight of kBatchWeightMax written rows. A script or transaction has a fixed weight.
 constexpr size_t kBatchedRequestsMax = 256, kBatchWeightMax = 4'096, kWeightOfProgram = kBatchWeightMax / 64;
 // This many bytes of values, or rows that are only read, weigh as much as one written row.
 constexpr size_t kBytesOfBatchedRow = 256, kReadsOfBatchedRow = 16;
 
 constexpr uint64_t kStepsOfRequest = 1'000, kStepsOfRowRead = 100, kStepsOfRowWritten = 500;
-// A transaction replaces its key, and prepares its update, in portions of this many rows.
+// A transaction stores a large result, and builds its update, in portions of this many rows.
 constexpr size_t kRowsOfPortion = 1'024;
 
-// Returns the most items that a write passes while it looks for its place in a list.
+// Returns an upper bound on the list items that the write visits to find its position.
 size_t items_searched_by(const Request& write, crdt::Replica& data) {
   if (write.op == Op::lset && !write.args.empty()) {
     const int64_t index = crdt::parse_integer(write.args[0]).value_or(0);
@@ -59,7 +59,7 @@ Batch::Ran Batch::run_write(const Request& write) {
   weight_ += items_searched_by(write, draft_.data()) / kReadsOfBatchedRow;
   auto mutation = draft_.prepare(write);
   if (!mutation) {
-    // A pop finds out that it is too large only after it has read as much as it may.
+    // A pop that is too large has already read the maximum amount of data, so the batch counts as full.
     if (mutation.error().code == Errc::too_large) weight_ += kBatchWeightMax;
     return {Progress::ended, rejected(mutation.error())};
   }
@@ -125,7 +125,8 @@ Status Batch::perform(const Request& request) {
   }
   const size_t each = request.op == Op::zreplace ? 2 : 1, size = request.args.size();
   const bool replaces = (request.op == Op::sreplace || request.op == Op::zreplace) && !has_condition(request);
-  // A first portion would remove the expired values of the members that later portions store.
+  // A STORE onto its own source is not split if the key has expired values. The first portion would remove
+  // the expired values of the members that later portions store.
   if (!replaces || size <= each * kRowsOfPortion || size > each * kElementsMax ||
       (replaced_ == 0 && stores_beside_expired(draft_.data(), request))) {
     commands_->answer(draft_.perform(request));
@@ -146,7 +147,7 @@ Status Batch::perform(const Request& request) {
   return ok();
 }
 
-// A large draft ends with no steps left, because no further transaction can share it.
+// Builds a large update in portions. Finishing uses up `steps_left`, so no further transaction joins it.
 Batch::Progress Batch::prepare_update(uint64_t& steps_left) {
   if (draft_.rows_changed() <= kRowsOfPortion) return Progress::ended;
   for (; steps_left > 0; steps_left -= std::min(steps_left, kRowsOfPortion * kStepsOfRowWritten))

@@ -1,6 +1,6 @@
 #pragma once
-// Consecutive requests of one key that run on one draft and become one update (docs/internals/replication.md,
-// rule 23). One by one, a key would take only one such request for each round trip to the replicas.
+// Runs consecutive requests of one key on a private copy of the key (a draft), and combines their writes into
+// one update (docs/internals/replication.md, rule 23). Otherwise each would need a round trip to replicas.
 //
 // A request is a batched write such as LPUSH, a script, or the commands of a transaction on this key. The
 // three differ only in where their operations come from, and in the limits on their work.
@@ -34,13 +34,13 @@ class Batch final : KeyDraft::Meter {
   Batch(const crdt::Replica& stored, KeyView key, const KeyDraft::Setting& setting, Interpreter& interpreter)
       : draft_(stored, key, setting), interpreter_(interpreter) {}
 
-  // Runs or resumes a request. A transaction takes its steps, as ScriptBudget counts them, from `steps_left`.
-  // After a transaction that stays open, the next request must be the next part of that transaction.
+  // Runs or resumes a request. A transaction subtracts its work, in ScriptBudget's steps, from `steps_left`.
+  // If a transaction is sent in parts and stays open, the next request must be its next part.
   Result<Ran> run(const Request& request, uint64_t seed, uint64_t& steps_left);
   bool is_full() const;
 
   KeyDraft& draft() { return draft_; }
-  // Returns the size of the replies of the transaction that has not ended yet, or has ended last.
+  // Returns the size of the replies of the running transaction, or else of the latest transaction.
   size_t reply_bytes() const { return commands_ ? commands_->reply_bytes() : 0; }
   // Returns the steps that scripts have taken since the last call.
   uint64_t take_script_steps() { return std::exchange(script_steps_, 0); }
@@ -55,17 +55,17 @@ class Batch final : KeyDraft::Meter {
 
   KeyDraft draft_;
   Interpreter& interpreter_;
-  size_t ended_ = 0;   // Counts the requests that have ended.
-  size_t weight_ = 0;  // This is the weight of those requests.
+  size_t ended_ = 0;   // the number of requests that have ended
+  size_t weight_ = 0;  // the work of those requests, measured in written rows
   uint64_t script_steps_ = 0;
 
   // The remaining fields describe the present transaction.
   std::unique_ptr<TransactionCommands> commands_;
-  bool is_under_way_ = false;  // It has paused, or stays open for a further part.
+  bool is_under_way_ = false;  // The transaction has paused, or stays open for a further part.
   uint64_t seed_ = 0;
-  uint64_t steps_ = 0;  // These steps have not been taken from `steps_left` yet.
-  // While a large result replaces the key in portions: the arguments that are stored, and the members that
-  // they have added.
+  uint64_t steps_ = 0;  // the steps that have not been subtracted from `steps_left` yet
+  // While a large STORE result is written in portions, these fields count the arguments that have been stored
+  // so far, and the members that those arguments have added.
   size_t replaced_ = 0;
   int64_t replaced_count_ = 0;
 };

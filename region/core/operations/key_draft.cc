@@ -51,8 +51,8 @@ crdt::Replica& KeyDraft::data() {
                                                                             : rows().data();
 }
 
-// A context names updates, and the writes of a draft have no names yet. Siblings therefore cannot be read
-// after a write.
+// A read of siblings returns a context, which identifies updates by their dots. The writes of a draft have no
+// final dots yet, so siblings cannot be read after a write.
 Response KeyDraft::perform(const Request& request) {
   Siblings& siblings = layers_.back()->siblings;
   if (request.op == Op::siblings && siblings != Siblings::unwritten) siblings = Siblings::impossible;
@@ -85,8 +85,8 @@ void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
   note_siblings(write);
 }
 
-// One update gives a row one value with one TTL. A set with context that leaves a sibling standing must
-// therefore be the update's only write, and any set with context on a string must be its first write.
+// One update can give a row only one value and one TTL. A SET with a context that leaves a sibling in place
+// must therefore be the update's only write. Any SET with a context on a string must be its first write.
 void KeyDraft::note_siblings(const Request& write) {
   bool leaves_sibling = false, must_be_first = false;
   if (write.op == Op::set_context) {
@@ -117,8 +117,8 @@ std::unique_ptr<KeyDraft::Layer> KeyDraft::pop() {
 
 void KeyDraft::roll_back() { pop(); }
 
-// The writes are repeated on the layer beneath, where they find the same rows. If that layer has no writes,
-// the top layer simply takes its place.
+// Keeps the top layer's writes by repeating them on the layer beneath, where they find the same rows as
+// before. If the layer beneath has no writes, the top layer simply replaces it.
 void KeyDraft::release() {
   std::unique_ptr<Layer> top = pop();
   if (top->has_writes && !has_writes())

@@ -1,5 +1,5 @@
 #pragma once
-// One key as it would be after some requests, and the single update that has their effect
+// A private copy of one key that buffers the writes of several requests, and turns them into a single update
 // (docs/internals/replication.md, rule 23). Batched writes, scripts and transactions all run on a KeyDraft.
 //
 // Invariants:
@@ -20,11 +20,11 @@ namespace atolldb::region {
 class KeyDraft {
  public:
   struct Setting {
-    Dot first_dot;  // The writes get provisional dots from this one on (crdt::Draft).
+    Dot first_dot;  // The writes get consecutive provisional dots, starting with this dot (crdt::Draft).
     crdt::Hlc stamp;
     crdt::DotSharing sharing = crdt::DotSharing::within_rows;
-    // If the stored replica is given here, the first write runs on it, which is faster than on a copy. That
-    // write is not metered, and the update must be taken under `first_dot`.
+    // If this points to the stored replica, the first write is computed from that replica, which is faster
+    // than from a copy. The Meter does not count that write, and take_update() must be given `first_dot`.
     crdt::Replica* direct = nullptr;
   };
   class Meter {
@@ -42,7 +42,7 @@ class KeyDraft {
   crdt::Hlc stamp() const { return setting_.stamp; }
   // Returns the previous meter, or nullptr.
   Meter* set_meter(Meter* meter) { return std::exchange(meter_, meter); }
-  // Returns the replica that shows the writes so far.
+  // Returns a view of the replica that includes the draft's writes so far.
   crdt::Replica& data();
 
   Response perform(const Request& request);
@@ -50,32 +50,33 @@ class KeyDraft {
   Result<crdt::Mutation> prepare(const Request& write);
   void apply(const Request& write, crdt::Mutation& mutation);
 
-  // Savepoints nest. Each one ends with release(), which keeps the writes since, or with roll_back().
+  // Savepoints nest. Each ends with release(), which keeps its writes, or roll_back(), which drops them.
   void savepoint();
   void release();
   void roll_back();
   // Returns whether anything was written since the latest open savepoint, or at all if there is none.
   bool has_writes() const { return layers_.back()->has_writes; }
-  // Returns whether commands on siblings were combined in a way that one update cannot express.
+  // Returns whether reads of siblings, or SETs with a context, were combined with other writes in a way that
+  // one update cannot express.
   bool needs_several_updates() const { return layers_.back()->siblings == Siblings::impossible; }
   size_t rows_changed() const;
-  // Returns the latest expiry time that has influenced a request, or 0.
+  // Returns the latest expiry time whose passing has affected the result of a request, or 0.
   uint64_t passed() const;
 
-  // These two require that no savepoint is open. prepare_update() does the work of take_update() for
-  // `rows_max` rows, and returns true when all rows are done. No request may follow it.
+  // The next two functions require that no savepoint is open. prepare_update() builds `rows_max` more rows of
+  // the update ahead of take_update(), and returns true when all are built. No request may run after it.
   bool prepare_update(size_t rows_max);
-  // Returns nothing if the writes leave the key as it is.
+  // Returns the combined update under `dot`, or nothing if the writes leave the key unchanged.
   std::optional<crdt::Delta> take_update(const Dot& dot);
 
  private:
-  // What the writes so far mean for commands on siblings.
+  // Tracks whether the writes so far still allow reading siblings, or a SET with a context (note_siblings()).
   enum class Siblings : uint8_t { unwritten, written, left_standing, impossible };
-  // The writes between two savepoints. A crdt::Draft cannot undo writes, so each layer has its own, which
-  // lies over the layers beneath it.
+  // A layer holds the writes between two savepoints. A crdt::Draft cannot undo writes, so each layer has its
+  // own crdt::Draft on top of the layers beneath, and a rollback drops the layer.
   struct Layer {
-    std::optional<crdt::Draft> rows;  // This is created when it is first needed.
-    std::vector<Request> writes;      // These are kept only if a layer beneath has writes.
+    std::optional<crdt::Draft> rows;  // created on first use
+    std::vector<Request> writes;      // for release() to repeat; kept only if a layer beneath has writes
     Siblings siblings = Siblings::unwritten;
     bool has_writes = false;
   };
@@ -90,8 +91,9 @@ class KeyDraft {
   const Setting setting_;
   Meter* meter_ = nullptr;
   std::vector<std::unique_ptr<Layer>> layers_;  // This is never empty.
-  std::optional<crdt::Delta> only_write_;       // A direct write stays here until a request follows.
-  uint64_t passed_ = 0;                         // the value of passed() for the layers that are gone
+  // The delta of a first write that used Setting::direct. It moves into a layer when another request follows.
+  std::optional<crdt::Delta> only_write_;
+  uint64_t passed_ = 0;  // the value of passed() for the layers that have been popped
 };
 
 }  // namespace atolldb::region

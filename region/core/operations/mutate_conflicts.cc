@@ -40,7 +40,8 @@ Result<crdt::Mutation> none(const Partition& partition) {
 
 using Named = crdt::NamedContext::Named;
 
-// The values of a key or field, and which of them a user without a context may not have seen.
+// Finds the values of a key or field that have arrived since its conflict may first have been read. A user
+// who resolves the conflict without a context may not have seen these values.
 class LaterValues {
  public:
   LaterValues(Partition& partition, KeyView key, const std::optional<Bytes>& field, crdt::RowTag tag) {
@@ -56,7 +57,7 @@ class LaterValues {
     return std::ranges::any_of(now_.context.dots, [this](const Named& one) { return is_later(one); });
   }
 
-  // Marks the replaced values that go to the journal. A value that the new value carries on is never marked.
+  // Marks the replaced values that go to the conflict journal. Values that `value` preserves are not marked.
   void mark(crdt::NamedContext& replaced, const Bytes& value, bool doubts_winner) const {
     const Bytes winner = now_.values.empty() ? Bytes("0") : now_.values.front();
     const bool keeps_shown = with_added(winner, now_.added) == value;
@@ -109,8 +110,8 @@ Result<crdt::Mutation> resolve_without_context(Partition& partition, const Reque
   return crdt::strings::set_with_context(data, request.key, request.value, *replaced, dot, stamp);
 }
 
-// Returns no delta if the conflict no longer exists, because somebody has resolved it. Returns Errc::refused
-// if the sum was counted in another region, which alone can tell what has been restored.
+// Returns no delta if somebody has already resolved the conflict. Returns Errc::refused for a counter's lost
+// sum that was counted in another region, because only that region knows how much has been restored.
 Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partition, const Request& request,
                                         const Dot& dot, crdt::Hlc stamp) {
   const std::vector<Bytes>& args = request.args;
@@ -129,7 +130,9 @@ Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partit
   Dot shown = args.size() == 2 ? crdt::unpack_dot(args[1]) : Dot{};
   if (request.amount != 0 && !conflict.lost &&
       LaterValues(partition, request.key, conflict.field, conflict.row).any())
-    shown = conflict.dot;  // That is never the winning value, so the journal gets the winning value.
+    // write_back() journals the winning value unless `shown` is its dot. The conflict's own dot never is, so
+    // the winning value, which the user may not have seen, goes to the conflict journal.
+    shown = conflict.dot;
   return crdt::write_back(partition.data(), request.key, conflict, shown, dot, stamp);
 }
 

@@ -18,7 +18,7 @@ uint64_t deadline_of(const Expiry& expiry, crdt::Hlc stamp) {
   return std::min(until_ms, crdt::kDeadlineMax);
 }
 
-// A key without a deadline counts as one that lives for ever.
+// Returns whether the conditions of EXPIRE (NX, XX, GT, LT) are met. No TTL counts as an infinite TTL.
 bool holds(int64_t conditions, uint64_t before, uint64_t after) {
   if ((conditions & kIfNone) != 0 && before != crdt::kNever) return false;
   if ((conditions & kIfAny) != 0 && before == crdt::kNever) return false;
@@ -31,8 +31,9 @@ bool replaces_all(const Request& request) {
          (request.op == Op::set_context && request.args.size() == 1);
 }
 
-// Turns the clear of a replacement into removals of the unexpired items, because a clear would also remove
-// the items of an expired life. The clear stays if the key has too many unexpired items for that.
+// Rewrites an update that replaces a collection, so that it removes the unexpired items one by one. Clearing
+// the collection would also remove the expired items, whose TTL another region may have extended. The update
+// stays unchanged if the key has too many unexpired items.
 void remove_only_unexpired(const crdt::Replica& data, crdt::Delta& delta) {
   const crdt::KeyState key(data, delta.key, crdt::KeyState::to_read);
   std::vector<std::pair<crdt::RowName, crdt::Row>> items;

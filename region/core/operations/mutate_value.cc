@@ -25,7 +25,7 @@ constexpr std::pair<Op, crdt::Type> kCountsOfTypes[] = {{Op::scard, crdt::Type::
                                                         {Op::llen, crdt::Type::list}};
 }  // namespace
 
-// With an operation that counts a collection in `amount`, the request deletes only that type.
+// If `amount` names SCARD, HLEN, ZCARD or LLEN, the key is deleted only if it has that operation's type.
 Result<crdt::Mutation> delete_key(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
   for (const auto& [count, type] : kCountsOfTypes)
@@ -49,7 +49,9 @@ Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request,
 Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition, const Request& request,
                                      const Dot& dot, crdt::Hlc stamp) {
   if (partition.awaits_merge(request)) partition.finish_merge();
-  if (request.op == Op::sreplace && !has_condition(request))  // A draft could not take an outline.
+  // Here the delta of a large set may omit parts to save memory. mutate_value() does not allow that, because
+  // scripts and transactions use it too, and their KeyDraft needs all parts.
+  if (request.op == Op::sreplace && !has_condition(request))
     return crdt::sets::replace(partition.data(), request.key, {request.args.begin(), request.args.end()}, dot,
                                stamp, node.clears.merged_at_once_max);
   const auto of_value = [&] { return mutate_value(partition.data(), request, dot, stamp); };
@@ -70,7 +72,7 @@ Result<Decimal> decimal_amount(const Request& request) {
                              "\", expected a decimal number such as 0.1 or -2.5e3"};
 }
 
-// A removal may name such rows, because the key has them already.
+// Removing items of a sorted set or list does not need the feature, because the key has such rows already.
 bool needs_ordered_types(const crdt::Delta& delta) {
   return std::ranges::any_of(delta.parts, [](const crdt::Part& part) {
     if (part.name.tag >= crdt::RowTag::scored) return !part.live.empty();

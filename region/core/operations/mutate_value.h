@@ -10,14 +10,14 @@ namespace atolldb::region {
 struct NodeState;
 class Partition;
 
-// Calls the handler of a write whose site is `value`. Changes nothing: the caller gives the update its expiry
-// time (mutate_expiry.h), and merges it.
+// Computes the update of a write that needs only the key's rows (site `value` in operations.def). Changes
+// nothing: the caller gives the update its expiry time (mutate_expiry.h), and merges it.
 Result<crdt::Mutation> mutate_value(crdt::Replica& data, const Request& request, const Dot& dot,
                                     crdt::Hlc stamp);
-// Does the same for a write whose site is `value` or `partition`.
+// Works like mutate_value(), but also handles writes that need the whole partition (site `partition`).
 Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition, const Request& request,
                                      const Dot& dot, crdt::Hlc stamp);
-// Takes the values out of `mutation`.
+// Builds the response to a write. The returned values are moved out of `mutation`.
 Response response_of(const Request& request, crdt::Mutation& mutation);
 
 // Returns the amount of a decimal increment, or Errc::invalid.

@@ -19,16 +19,18 @@ namespace atolldb::region {
 
 namespace {
 constexpr size_t kPagePlaces = 256;
-constexpr size_t kPlacesLookedAt = 1024;  // If most conflicts have expired, a page shows few or none.
+// A page examines at most this many index entries, so it may be short or empty if most conflicts expired.
+constexpr size_t kPlacesLookedAt = 1024;
 constexpr size_t kKeyBytes = 32u << 20;
-constexpr size_t kPageEntryBytes = 4u << 20;  // A key's journal is never split, and may exceed this.
+// A page may exceed this size, because the conflict journal of one key is never split between pages.
+constexpr size_t kPageEntryBytes = 4u << 20;
 
 Bytes shortened(Bytes&& value, size_t bytes_max) {
   value.resize(utf8_beginning(value, bytes_max).size());
   return std::move(value);
 }
 
-// The conflicts at one place of a key, and the context of all values there if they are open.
+// The conflicts of one value or field. Unless they were overwritten, `context` names all its current values.
 struct AtPlace {
   std::vector<crdt::Conflict> conflicts;
   Bytes context;
@@ -143,7 +145,7 @@ Result<Response> read_conflicts(const NodeState& node, Partition& partition, con
     if (!first_hash_of(request.args[1])) return {Errc::invalid, "no conflict id has this prefix"};
     return conflicts_of_id(placement, partition, Bytes(request.args[0]), request.args[1]);
   }
-  // A hash alone is where a partition begins.
+  // A cursor that consists only of a hash points at the beginning of a partition.
   const bool first = request.args.empty() || request.args[0].size() == sizeof(uint64_t);
   Response response;
   const ConflictIndex& index = partition.conflicts;

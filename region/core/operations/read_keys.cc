@@ -15,11 +15,10 @@ namespace atolldb::region {
 
 namespace {
 
-// A page ends with so many keys, or when it has passed as many rows as the node allows. Looking a key up
-// takes as long as passing some rows.
+// A page ends after kPageKeys keys, or when it has visited as many rows as the node allows. Looking a key up
+// counts as visiting kRowsOfLookUp rows.
 constexpr size_t kPageKeys = 512, kRowsOfLookUp = 16;
-// Rows of a key behind the one that shows its type are passed, up to so many; then the walk jumps over the
-// rest.
+// Once a key's type is known, the walk jumps to the next key after this many further rows.
 constexpr size_t kPassedRowsMax = 4;
 
 Bytes encode_place(uint64_t hash) {
@@ -28,11 +27,11 @@ Bytes encode_place(uint64_t hash) {
   return out;
 }
 
-// SCAN's cursors have 48 bits of a place (region/resp/dispatch/scan.h): the next lower one must not be in the
-// partition before.
+// A SCAN cursor keeps only the upper 48 bits of a hash (region/resp/dispatch/scan.h), so cursors lie this far
+// apart. A partition's first hash is rounded up, because rounding down could reach the previous partition.
 constexpr uint64_t kCursorStep = 1u << 16;
 
-// A place in the partition behind this one with all that lies there before it. Nothing: this is the last.
+// Returns the first cursor position in the next partition, or nothing if this partition is the last.
 std::optional<uint64_t> behind(const Placement& placement, PartitionId partition) {
   const uint64_t next = raw(partition) + uint64_t{1};
   if (next >= placement.partitions) return std::nullopt;
@@ -43,15 +42,15 @@ uint64_t hash_of(BytesView row_key) {
   return read_big_endian(row_key.substr(sizeof(uint16_t), sizeof(uint64_t)));
 }
 
-// A walk over the keys of one partition that show something. A page ends between two hashes: keys that share
-// one come together.
+// Lists one page of the existing keys of a partition, in the order of their hashes. Keys with the same hash
+// are always on the same page.
 class KeyPage {
  public:
   using Visitor = std::function<void(KeyView, crdt::Type)>;
   KeyPage(const NodeState& node, Partition& partition, const Visitor& visit)
       : node_(node), partition_(partition), visit_(visit) {}
 
-  // Returns where the next page begins. Nothing: this was the last one.
+  // Returns the hash at which the next page begins, or nothing after the last page of the last partition.
   std::optional<uint64_t> walk(uint64_t from, size_t rows_max) {
     const uint64_t first = node_.topology.placement.first_hash(raw(partition_.id));
     if (from - first < kCursorStep) from = first;
@@ -65,7 +64,7 @@ class KeyPage {
       passed_ = rows_max - steps_.left;
       if (next_) return next_;
       if (steps_.stopped_at.empty()) continue;
-      // One hash at least, or the next page would begin here again.
+      // The page must advance the cursor, or the next page would begin at the same position again.
       const uint64_t hash = hash_of(steps_.stopped_at);
       if (hash / kCursorStep > from / kCursorStep) return hash;
       at_ = std::exchange(steps_.stopped_at, {});
@@ -110,10 +109,10 @@ class KeyPage {
   Partition& partition_;
   const Visitor& visit_;
   storage::Steps steps_;
-  Bytes at_;                      // where the walk goes on, after it has jumped
-  std::optional<uint64_t> next_;  // the page ends before this hash
+  Bytes at_;                      // the row key at which the walk continues after a jump
+  std::optional<uint64_t> next_;  // the hash at which the next page begins, once this page is full
   size_t keys_ = 0, passed_ = 0;
-  // The key that the walk is at.
+  // These fields describe the key that the walk is visiting.
   Bytes prefix_;
   uint64_t hash_ = 0;
   bool told_ = false;
@@ -141,22 +140,23 @@ KeyCounts estimate_keys(const NodeState& node, const Partitions& partitions) {
   KeyCounts found{};
   uint64_t keys = 0;
   size_t rows_left = node.host.walked_max;
-  Uint128 looked_at = 0;  // of all hashes, 2^64
+  Uint128 looked_at = 0;  // how many of the 2^64 hashes the sample covers
   const KeyPage::Visitor visit = [&](KeyView key, crdt::Type) {
     ++found[key.database()];
     ++keys;
   };
   for (const auto& [id, partition] : partitions) {
-    if (!partition->is_member()) continue;  // it has left, or is to come
+    if (!partition->is_member()) continue;  // The partition is moving to or from this node.
     if (partition->data().is_half_merged()) continue;
     if (partition->data().dated()) partition->tell_time();
     const uint64_t from = node.topology.placement.first_hash(raw(id));
     KeyPage page(node, *partition, visit);
-    looked_at += page.walk(from, rows_left).value_or(0) - from;  // 0: behind them all
+    looked_at += page.walk(from, rows_left).value_or(0) - from;  // 0 stands for 2^64, the end of all hashes.
     rows_left -= std::min(rows_left, page.passed());
     if (keys >= kPageKeys || rows_left == 0) break;
   }
-  if (looked_at == 0) return found;  // there is one partition, and this was all of it
+  // If the sample is the whole of the only partition, its size has wrapped to 0, and the counts are exact.
+  if (looked_at == 0) return found;
   for (uint64_t& count : found)
     count = static_cast<uint64_t>(((static_cast<Uint128>(count) << 64) + looked_at / 2) / looked_at);
   return found;

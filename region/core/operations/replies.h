@@ -1,6 +1,6 @@
 #pragma once
-// Answers a coordinator's clients. Each answer says who coordinates, under which epoch, and the partition's
-// present time, from which clients make their next request ids.
+// Sends a coordinator's replies to clients. Each reply names the coordinator, its epoch, and the partition's
+// current time. Clients build their next request ids from the epoch and the time.
 
 #include <string>
 #include <utility>
@@ -13,7 +13,7 @@
 
 namespace atolldb::region {
 
-// Returns a response which says that nothing has happened.
+// Returns a response which says that the request was rejected and had no effect.
 inline Response rejected(Errc code, std::string message) {
   Response response;
   response.outcome = Outcome::rejected;
@@ -29,7 +29,7 @@ class Replies {
       : node_(node), work_(work), partition_(partition), epoch_(epoch) {}
 
   void send(const ReplyTo& to, Response&& response) const;
-  // Fills in what send() says of the coordinator.
+  // Adds the coordinator's node, epoch and current time to the response. send() does this, too.
   void sign(Response& response) const {
     response.node = node_.self;
     response.coordinator = node_.self;
@@ -39,9 +39,9 @@ class Replies {
   void reject(const ReplyTo& to, Errc code, std::string message) const {
     send(to, rejected(code, std::move(message)));
   }
-  // Sends an answer that was made at once, from rows that may hold uncommitted updates.
+  // Sends a reply that has not waited for a commit, and may therefore reflect uncommitted updates.
   void send_uncommitted(const Request& request, const ReplyTo& to, Response&& response) const;
-  // Tells a session up to which timestamp it has seen this region, and other regions that there are sessions.
+  // Puts the timestamp for the session token into the response, and makes the region send watermarks.
   void note_session(Response& response, crdt::Hlc stamp) const;
 
   // Returns the time for new request ids.

@@ -11,14 +11,14 @@
 namespace atolldb::region {
 
 namespace {
-// Each request seeks its key in the store at least once.
+// Each request of a script costs this many steps of its budget, because it seeks its key in the store.
 constexpr uint64_t kRequestSteps = 400;
-// A row that is written is encoded, logged and merged again, on every replica.
+// A written row costs more than a read row, because every replica encodes, logs and merges it.
 constexpr uint64_t kRowReadSteps = 60, kRowWrittenSteps = 400;
 constexpr size_t kCopiesOfWritten = 6, kReadFaster = 4;
 constexpr size_t kFirstRequests = 6;
-// A collection that is too small for an index of its new life is walked with its expired items, several times
-// in one request. Each request therefore reads this many rows of such a key for free.
+// A small collection that is written after it expired has no index of its new items, so one request may walk
+// its expired items several times. Each request therefore reads this many rows of such a key for free.
 constexpr size_t kFreeReadsBesideExpired = 512;
 
 class MeteredKey final : public ScriptKey, KeyDraft::Meter {
@@ -39,7 +39,7 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
     budget.spend(kRequestSteps);
     if (reads_key(request.op)) return draft_.perform(request);
-    // SETRANGE pads a value before any row is written.
+    // SETRANGE is charged in advance, because it pads the value in memory before any row is written.
     if (request.op == Op::setrange && !request.value.empty() &&
         !budget.spend_bytes(
             static_cast<size_t>(std::clamp<int64_t>(request.amount, 0, crdt::kValueBytesMax))))
@@ -51,11 +51,11 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
   }
 
  private:
-  // The first requests of a script may cost what a few plain commands would:
-  // - They pass the rows of removed and expired items for free. Such rows stay for as long as a region is
-  //   away, and a rate limiter must not stop working then.
-  // - They do not pay for the size of a value that they only look at, or whose TTL they change. The script
-  //   pays for the bytes that it is given in a reply.
+  // Charges the script for a row. Its first requests get discounts, so they can do what plain commands can:
+  // - The rows of removed and expired items are free. Such rows stay for as long as a region is away, and a
+  //   rate limiter must not stop working then.
+  // - The size of a value is free if the request only reads the value or changes its TTL. The script still
+  //   pays for the bytes that it receives in a reply.
   bool count(BytesView row, bool written) override {
     if (budget_ == nullptr) return true;
     const uint64_t steps = written ? kRowWrittenSteps : kRowReadSteps;
@@ -72,11 +72,11 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
 
   KeyDraft& draft_;
   KeyDraft::Meter* const previous_;
-  ScriptBudget* budget_ = nullptr;  // This is set from the script's first request on.
+  ScriptBudget* budget_ = nullptr;  // nullptr until the script's first request
   size_t requests_ = 0;
-  size_t reads_ = 0;          // Counts the rows that the present request has read.
-  bool changes_ttl_ = false;  // This describes the present request.
-  // These two describe the key when the script began, in a partition that has TTLs.
+  size_t reads_ = 0;          // the number of rows that the current request has read
+  bool changes_ttl_ = false;  // whether the current request changes the key's TTL
+  // These fields describe the key when the script began. Both are false in a partition without TTLs.
   bool was_absent_ = false, has_expired_items_ = false;
 };
 }  // namespace

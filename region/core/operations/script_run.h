@@ -1,5 +1,5 @@
 #pragma once
-// Runs one script on a draft, and charges the script for the rows that it touches.
+// Runs one script on a private copy of its key, and charges the script's budget for the rows that it touches.
 
 #include "region/core/operations/key_draft.h"
 #include "region/request/request_script.h"

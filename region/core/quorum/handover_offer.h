@@ -1,6 +1,6 @@
 #pragma once
-// Offers a partition to a replica that is preferred to its coordinator. While the offer stands, the
-// coordinator begins no new requests. An offer that is not taken therefore ends soon, and a pause follows.
+// Times a coordinator's offer to hand its partition over to a preferred replica. The coordinator begins no
+// new requests during the offer, so an unaccepted offer times out soon, and the next offer has to wait.
 
 #include <utility>
 
@@ -10,7 +10,7 @@ namespace atolldb::region {
 
 class HandoverOffer {
  public:
-  // Makes or upholds the offer. Returns false if the offer has timed out, and during the pause after that.
+  // Begins or continues the offer. Returns false if the offer has timed out, and during the pause after that.
   bool stand(Instant now) {
     if (now < not_before_) return false;
     if (!std::exchange(stands_, true)) since_ = now;

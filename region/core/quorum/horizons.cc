@@ -10,17 +10,17 @@ namespace {
 bool asks_only_some() { return canary(Canary::horizon_by_some); }
 }  // namespace
 
-// Once all replicas have promised, no unknown update of an earlier coordinator can appear. Any replica may go
-// on to write alone (rule 35), so each replica must have acknowledged `seen`, too.
+// The answer needs promises from all replicas, so that no unknown update of an earlier coordinator can
+// appear. All replicas must also have acknowledged `seen`, because each may later write with W = 1 (rule 35).
 std::optional<Horizon> Horizons::report(const crdt::DotSet& seen) {
   if (!quorum_.has_all_promises() && !asks_only_some()) return std::nullopt;
   if (!seen_by_all().covers(seen)) return std::nullopt;
   return Horizon{partition_.id, seen, partition_.data().clock(), confirm_revision()};
 }
 
-// Returns the latest revision that has given a region up, if all replicas have voted for this epoch under
-// that revision, and 0 otherwise. Such a replica refuses the region's nodes, and no later coordinator has
-// given it an update of theirs. The other replicas are asked to vote.
+// Returns the latest topology revision that declared a region dead, if all replicas have voted for this epoch
+// under that revision. Such replicas refuse the dead region's nodes, and no later coordinator has given them
+// updates of those nodes. Otherwise returns 0, and asks the remaining replicas to vote.
 uint64_t Horizons::confirm_revision() {
   uint64_t latest = 0;
   for (const topology::RegionState& state : node_.revision.regions)
@@ -41,7 +41,7 @@ crdt::DotSet Horizons::seen_by_all() const {
   return seen;
 }
 
-// A departed region cannot answer. The other regions answer for it once they all have the same updates of it.
+// A removed region cannot answer, so no round begins until the other regions have the same updates from it.
 void Horizons::begin() {
   if (std::ranges::count(node_.revision.regions, topology::RegionStep::levelling,
                          &topology::RegionState::step) > 0)

@@ -1,14 +1,13 @@
 #pragma once
-// Finds out which baselines of deleted totals are no longer needed (rule 13 of docs/internals/data-model.md).
-// An actor that has not seen the delete may yet issue an increment whose total contains the deleted amount. A
-// round therefore asks every region what its actors have issued. Any update that they issue after the answer
-// has seen all updates that the question named.
+// A deleted counter keeps a baseline, the amount that was deleted, because a node that has not seen the
+// delete may still send a running total that includes this amount (docs/internals/data-model.md, rule 13). To
+// find out when baselines can be dropped, a round asks every region which updates it has issued. The result
+// is a *horizon*: every update issued after the answers has seen all updates that the question named.
 //
-// The same round finds out which updates of given-up regions exist anywhere, so that replicas can retire the
-// nodes of those regions (rule 30 of docs/internals/replication.md).
+// The same round finds out which updates of regions that were declared dead exist anywhere, so that replicas
+// can stop waiting for further updates of those regions (rule 30 of docs/internals/replication.md).
 //
-// Horizons has no timer of its own. Replicas that wait for a horizon ask repeatedly, and each question takes
-// the round a step further.
+// This class has no timer. Replicas that need a horizon keep asking, and each request advances the round.
 
 #include <map>
 #include <memory>
@@ -23,12 +22,12 @@ namespace atolldb::region {
 
 class Horizons {
  public:
-  static constexpr Duration kPatience = Duration::seconds(60);  // A longer round is restarted.
+  static constexpr Duration kPatience = Duration::seconds(60);  // A round restarts after this time.
 
   Horizons(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum, const Epoch& epoch)
       : node_(node), work_(work), partition_(partition), quorum_(quorum), epoch_(epoch) {}
 
-  // A replica of this region waits for a horizon. All replicas are notified when the round has ended.
+  // Begins or continues a round for a replica of this region. All replicas are sent the resulting horizon.
   void advance();
   // Answers the question of another region's coordinator. Returns nothing if no answer is possible now.
   std::optional<Horizon> report(const crdt::DotSet& seen);
@@ -37,10 +36,11 @@ class Horizons {
  private:
   struct Round {
     Horizon found;
-    std::map<RegionId, bool> answered;  // the other regions
+    std::map<RegionId, bool> answered;  // for each other region, whether it has answered
     Instant began;
-    std::vector<RegionId> regions;  // The round is void once the cluster has other regions than these.
-    // Older programs fold other totals together, so a round must begin after their last fold (rule 40).
+    std::vector<RegionId> regions;  // The round restarts if the cluster's regions differ from these.
+    // Set if the round began after the cluster had agreed on Feature::whole_totals. Only such a round allows
+    // combining old running totals, because older versions combine them differently (rule 40).
     bool lets_totals_fold = false;
   };
 

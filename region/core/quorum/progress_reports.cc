@@ -22,11 +22,12 @@ Duration ProgressReports::interval() const {
 void ProgressReports::forget_synced_outcomes() {
   while (!unsynced_outcomes_.empty() && unsynced_outcomes_.front().first <= node_.journal.durable)
     unsynced_outcomes_.pop_front();
-  if (!unsynced_outcomes_.empty()) acknowledged_ = true;  // They are counted again after the sync.
+  // The next report has to count these conditional writes again, because the log may be synced by then.
+  if (!unsynced_outcomes_.empty()) acknowledged_ = true;
 }
 
-// Returns the updates that have durably taken effect at this node. Quorum counts this node's log for a
-// conditional write as soon as the log has the verdict, which is not enough here.
+// Returns the updates that have durably taken effect at this node. Quorum::own_durable() alone is not enough,
+// because it includes conditional writes that are logged but not durably applied yet.
 crdt::DotSet ProgressReports::applied_here() const {
   crdt::DotSet here = quorum_.own_durable();
   here.intersect(partition_.data().clock());
@@ -70,7 +71,7 @@ void ProgressReports::tick() {
     return crdt::restrict_to(dots, [&](const Actor& actor) { return changed.contains(actor); });
   };
   for (Follower& follower : quorum_.followers()) {
-    if (!node_.peers.up(follower.node)) continue;  // It gets a whole report when it is back.
+    if (!node_.peers.up(follower.node)) continue;  // The replica gets a full report when it is back.
     if (changed.empty() && !covered && !follower.progress_whole) continue;
     Progress progress{partition_.id,
                       epoch_,

@@ -16,7 +16,7 @@ class ProgressReports {
   ProgressReports(const NodeState& node, Work& work, Partition& partition, Quorum& quorum, const Epoch& epoch)
       : node_(node), work_(work), partition_(partition), quorum_(quorum), epoch_(epoch) {}
 
-  // Updates of this actor were committed. The streams to other regions are notified, too.
+  // Notes for the next report that updates of this actor are committed, and notifies other regions' streams.
   void note_committed(const Actor& actor) {
     actors_.insert(actor);
     if (node_.has_other_regions())
@@ -25,15 +25,15 @@ class ProgressReports {
   void note_committed(const crdt::DotSet& dots) {
     for (const auto& entry : dots.entries()) note_committed(entry.actor);
   }
-  // A replica has missed that updates of this actor are committed.
+  // Reports this actor's committed updates again, because a replica has missed an earlier report.
   void repeat(const Actor& actor) { actors_.insert(actor); }
-  // A conditional write was applied. It has no effect at other replicas until a report reaches them.
+  // Notes that a conditional write was applied. The report goes out early, as replicas need it to apply it.
   void note_carried_out(const Dot& dot) {
     soon_ = true;
     unsynced_outcomes_.emplace_back(node_.store.log_end(), dot);
   }
   void note_acknowledged() { acknowledged_ = true; }
-  // The watermark of another region has risen (rule 18).
+  // Notes for the next report that this region has caught up with a later watermark of another (rule 18).
   void note_covered() { covered_ = true; }
 
   bool idle() const {
@@ -53,11 +53,11 @@ class ProgressReports {
   Partition& partition_;
   Quorum& quorum_;
   const Epoch epoch_;
-  std::set<Actor> actors_;  // the actors with committed or confirmed updates that are not reported yet
-  // The conditional writes that a power loss would make pending again until the log is synced that far.
+  std::set<Actor> actors_;  // the actors whose updates have made progress since the last report
+  // Applied conditional writes that a power loss would undo, each with the log position that must be synced.
   std::deque<std::pair<storage::LogPosition, Dot>> unsynced_outcomes_;
   bool covered_ = false;
-  bool acknowledged_ = true;  // More updates may have become confirmed since the last report.
+  bool acknowledged_ = true;  // More updates may have reached all replicas since the last report.
   bool soon_ = false;
   Instant told_{INT64_MIN / 2};
 };

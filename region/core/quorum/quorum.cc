@@ -81,7 +81,7 @@ bool Quorum::has_all_promises() const {
       followers_, [](const Follower& follower) { return follower.rings == 0 || follower.promise_counts; });
 }
 
-// The closed phase needs W replicas anyway, so asking for up to W promises costs no availability.
+// A new coordinator needs W replicas before it serves anyway, so up to W promises cost no availability.
 bool Quorum::has_promises_of_readers() const {
   const Counts promised = count(true, [](const Follower& follower) { return follower.promise_counts; });
   for (size_t i = 0; i < members_.rings().size(); ++i) {
@@ -125,7 +125,7 @@ crdt::DotSet Quorum::held_by_all() const {
 
 crdt::DotSet Quorum::held_among(crdt::DotSet dots) const {
   for (size_t i = 0; i < members_.rings().size() && !dots.empty(); ++i) {
-    // Element k has the dots that at least k of the logs so far have.
+    // Element k holds the dots that are in at least k of the logs counted so far.
     std::vector<crdt::DotSet> in_logs(members_.rings()[i].w + 1);
     in_logs.front() = std::move(dots);
     const auto count_log = [&](uint8_t rings, const crdt::DotSet& log) {

@@ -28,18 +28,19 @@ struct Follower {
   // The revision of the topology that the node used when it last voted under this epoch.
   std::optional<uint64_t> voted;
   storage::DeltaStream stream;
-  // A promise that does not count yet, because it names updates that are still to be fetched.
+  // A promise that does not count yet, because the candidate still has to fetch updates that it names.
   std::optional<Promise> open_promise;
   bool promise_counts = false;
-  uint64_t lost_epoch = 0;    // see Promise
+  // The number of the epoch in which the node last recovered from an empty or outdated disk, or 0.
+  uint64_t lost_epoch = 0;
   uint64_t stands_round = 0;  // the latest round in which the node has confirmed the epoch
-  // The conditional writes that the node has with this epoch's verdict, and has not applied yet.
+  // The conditional writes that the node has logged with this epoch's decision, but has not applied yet.
   crdt::DotSet judged;
   Instant pending_sent{INT64_MIN / 2};  // when conditional writes were last resent to the node
   Duration pending_pause;               // the pause before they are resent again
-  bool progress_whole = true;           // The next Progress has to repeat everything.
+  bool progress_whole = true;           // The next Progress must be complete, not only the changes.
   uint64_t progress_number = 0;
-  Instant asked{INT64_MIN / 2};           // when Prepare last went out
+  Instant asked{INT64_MIN / 2};           // when the node was last sent a Prepare
   Instant exchange_asked{INT64_MIN / 2};  // when the node was last asked to sync the partition
 };
 
@@ -57,7 +58,7 @@ class Quorum {
   Follower* find(NodeNumber node);
   const Follower* find(NodeNumber node) const { return const_cast<Quorum*>(this)->find(node); }
 
-  // These three record that this node's synced log has updates, or its promise with all that it names.
+  // The next three functions record that this node has synced updates, or its promise and all that it names.
   void note_durable(const Dot& dot) { own_.insert(dot); }
   void note_durable(const crdt::DotSet& dots) { own_.join(dots); }
   void note_own_promise(const crdt::DotSet& clock) {
@@ -65,7 +66,7 @@ class Quorum {
     own_promise_ = true;
   }
   const crdt::DotSet& own_durable() const { return own_; }
-  // The update has a new verdict, so its earlier record in this node's log does not count.
+  // Stops counting this node's log record of a conditional write, because this epoch decides the write again.
   void forget_durable(const Dot& dot) { own_.erase(dot); }
 
   // -- Promises
@@ -73,7 +74,7 @@ class Quorum {
   // Returns whether so many replicas have promised that no earlier coordinator can get W acknowledgements.
   bool has_promises() const;
   bool has_all_promises() const;
-  // Returns whether a replica of every read has promised. With R < W, has_promises() does not imply that.
+  // Returns whether every read quorum has a replica that has promised. With R < W, has_promises() is weaker.
   bool has_promises_of_readers() const;
   // Returns whether enough voting replicas are up for has_promises().
   bool may_get_promises() const;
@@ -83,23 +84,23 @@ class Quorum {
   bool holds(const Dot& dot) const;            // W logs have the update.
   bool holds(const crdt::DotSet& dots) const;  // W logs each have all these updates.
   crdt::DotSet held_by_all() const;
-  // Returns those of `dots` that W logs have. A conditional write counts at another replica only with its
-  // outcome.
+  // Returns the subset of `dots` that W logs have. A conditional write counts at another replica only once
+  // that replica has applied the decision on it.
   crdt::DotSet held_among(crdt::DotSet dots) const;
-  // Returns whether W logs count. This node's log counts if `own` is set, and another node's if has(node).
+  // Returns whether W replicas qualify: this node if `own` is set, and each other node for which has(node).
   template <typename Has>
   bool is_in_logs(bool own, const Has& has) const {
     return is_enough(
         own, [&](const Follower& f) { return has(f.node); }, &RingMembers::w);
   }
 
-  // -- Confirmations. `r` is the least number of replicas that answer for a read, this one included.
+  // -- Confirmations of the epoch for reads. `r` is the least size of the read quorum, including this node.
   bool needs_confirming(uint32_t r) const;
   // Returns whether enough replicas have confirmed the epoch in this round or a later one.
   bool is_confirmed(uint64_t round, uint32_t r) const;
   // Returns whether this node and `other` are enough to confirm a read.
   bool is_confirmed_by(NodeNumber other, uint32_t r) const;
-  // Returns the replicas to ask: all of them, or as many as needed, preferring the latest to have answered.
+  // Returns the replicas to ask for a confirmation: all, or just enough, preferring those that answered last.
   std::vector<NodeNumber> confirmers(uint32_t r, bool everybody) const;
 
   // -- Reachability
@@ -109,16 +110,16 @@ class Quorum {
   bool may_be_passed_over() const;
 
   // -- Ring changes
-  // Returns how many replicas of the ring may not have voted for this epoch under `revision` or a later one.
+  // Counts the ring's replicas that are not known to have voted for this epoch under `revision` or later.
   uint32_t left_without(const RingMembers& ring, uint64_t revision) const;
   // Returns whether W replicas of this ring have all these updates in their logs.
   bool is_in(const RingMembers& ring, const crdt::DotSet& dots) const;
-  // Returns whether so many replicas of this ring have logged that the epoch has entered that every election
-  // in the ring learns of it before giving verdicts. Requires: this node has logged it.
+  // Returns whether enough replicas of the ring have logged that this epoch serves, so that every election in
+  // the ring learns of that before it decides conditional writes. Requires: this node has logged it, too.
   bool has_entered_in(const RingMembers& ring) const;
 
  private:
-  using Counts = std::array<uint32_t, 2>;  // by ring
+  using Counts = std::array<uint32_t, 2>;  // one count for each ring
   // Counts the voting replicas for which `has` is true, and this node if `own` is set.
   template <typename Has>
   Counts count(bool own, const Has& has) const {
@@ -144,7 +145,7 @@ class Quorum {
   const Members members_;
   uint8_t own_counts_ = 0;
   std::vector<Follower> followers_;
-  crdt::DotSet own_;  // what this node's log holds durably, counted under this epoch
+  crdt::DotSet own_;  // the updates in this node's synced log that count under this epoch
   bool own_promise_ = false;
 };
 

@@ -11,12 +11,13 @@ namespace {
 constexpr uint64_t kHandoverEntriesMax = 4096, kHandoverBytesMax = 4U << 20;
 constexpr Duration kStreamPatience = Duration::seconds(2), kAskForSyncEvery = Duration::seconds(1);
 constexpr size_t kPumpBytes = 512U << 10;
-constexpr size_t kAppendFixedBytes = 80;  // An append has so many bytes beside its request id and its delta.
+constexpr size_t kAppendFixedBytes = 80;  // an Append's size without its request id and its delta
 constexpr size_t kSharedAppendBytesMax = 1024;
 }  // namespace
 
 void Replicator::send_newest(const Entry& entry, const SetHints& hints) {
-  if (!term_.active) return;  // A lone write leaves when the election has ended.
+  // A candidate's writes with W = 1 (rule 35) are sent only after it has won the election.
+  if (!term_.active) return;
   Newest newest{entry, hints};
   for (Follower& follower : term_.quorum.followers()) pump(follower, &newest);
 }
@@ -33,7 +34,7 @@ void Replicator::send(NodeNumber to, Newest& newest) {
   }
   const size_t bytes =
       kAppendFixedBytes + newest.entry.request_id.size() + append.entries.front().delta.size();
-  // Copying a large update twice takes longer than encoding the few fields around it again.
+  // A large update is encoded for each follower, because sharing one encoding would copy it a second time.
   if (has_value || bytes >= kSharedAppendBytesMax) return out.send(to, append, bytes);
   newest.append.reserve(bytes);
   encode(append, newest.append);
@@ -58,10 +59,11 @@ void Replicator::pump(Follower& follower, Newest* newest) {
     if (auto sendable = backlog.read(backlog.at(sequence)))
       read.push_back(std::move(*sendable));
     else
-      backlog.lose(backlog.at(sequence));  // Its log segment is gone, so a sync has to bring the update.
+      backlog.lose(backlog.at(sequence));  // The log no longer has the update, so only a sync can send it.
   }
   Append append{term_.partition.id, term_.epoch, {}};
-  size_t bytes = 0;  // A replica may serve its clients between two messages, but not within one.
+  // The updates are split into several messages, because a replica serves its clients only between messages.
+  size_t bytes = 0;
   for (const auto& sendable : read) {
     append.entries.push_back(sendable.entry(term_.epoch));
     bytes += sendable.record.delta.size();
@@ -73,8 +75,8 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   if (!append.entries.empty()) term_.work.out.send(follower.node, append);
 }
 
-// A full disk accepts only removals. If no write can be committed without such a replica, the writes that it
-// has refused must not keep the removals behind them out of its stream's window.
+// A replica with a full disk accepts only removals. If no write can commit without that replica, its stream's
+// window is opened fully, so that the writes that it has refused do not block the removals behind them.
 void Replicator::tick(Follower& follower) {
   const NodeState& node = term_.node;
   const auto is_full = [&](const Follower& one) { return node.peers.find(one.node)->full; };
@@ -90,7 +92,8 @@ void Replicator::tick(Follower& follower) {
 }
 
 void Replicator::ask_for_sync(Follower& follower) {
-  // A promise that names late updates counts only after the closed phase, which may need this sync.
+  // A promise that names updates missing here counts only once W replicas have the election's decisions on
+  // conditional writes (rule 12). That may take this sync, so the sync does not wait for the promise.
   const bool has_promised =
       follower.promise_counts || (follower.open_promise && term_.verdicts.waits_for_exchange());
   if (!has_promised || term_.now() - follower.exchange_asked < kAskForSyncEvery) return;
@@ -109,8 +112,8 @@ bool Replicator::nearly_has_all(NodeNumber node) const {
   if (behind > kHandoverEntriesMax ||
       backlog.bytes_between(backlog.end() - behind, backlog.end()) > kHandoverBytesMax)
     return false;
-  // No reply depends on updates that this log has not synced. On a full disk, they may stay unsynced for
-  // long.
+  // The replica needs only the updates that this node has synced, because no reply depends on the other
+  // updates. On a full disk, those may stay unsynced for a long time.
   const crdt::DotSet& acked = follower->stream.acked();
   const crdt::DotSet& needed = term_.quorum.own_durable();
   return acked.covers(needed) || backlog.can_deliver(crdt::minus(needed, acked));

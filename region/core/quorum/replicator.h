@@ -4,8 +4,8 @@
 //
 // Invariants:
 // - Only an active coordinator sends updates.
-// - A future replica receives only committed updates. It could otherwise keep an increment that all voting
-//   replicas have lost, and that its client has therefore repeated.
+// - A future replica (a learner) receives only committed updates. Otherwise it could keep an increment that
+//   all voting replicas have lost and that the client has retried, so the increment would count twice.
 
 #include <vector>
 
@@ -13,11 +13,11 @@
 
 namespace atolldb::region {
 
-// Hints that the messages of a plain SET carry beside the update, so that replicas have less to do.
+// Extra information that the Append of a plain SET carries, so that replicas can merge it with less work.
 struct SetHints {
   Append::Over over = Append::Over::unsaid;
   crdt::Digest replaced = {};
-  // The node that has forwarded the SET still has the value, which is the last `value_bytes` of the delta.
+  // The node that forwarded the SET still has the value, so its Append omits the delta's last `value_bytes`.
   const ReplyTo* forward = nullptr;
   size_t value_bytes = 0;
 };
@@ -32,7 +32,7 @@ class Replicator {
   void pump(Follower& follower) { pump(follower, nullptr); }
   // Restarts a stalled stream, and asks for a sync if the backlog no longer has what the follower lacks.
   void tick(Follower& follower);
-  // Returns whether the replica lacks only what can be sent in a moment.
+  // Returns whether the replica lacks so few updates that the stream can deliver them almost at once.
   bool nearly_has_all(NodeNumber node) const;
 
  private:

@@ -11,8 +11,8 @@ namespace {
 constexpr Duration kAskForVotesEvery = Duration::millis(500);
 }  // namespace
 
-// Returns whether so many replicas of the ring have voted here, under that revision or a later one, that the
-// remaining replicas can do nothing by themselves.
+// Returns whether so many replicas of the ring have voted for this epoch, under `revision` or a later one,
+// that the remaining replicas cannot form a read, write or election quorum.
 bool RingChange::has_left_behind(const RingMembers& ring, uint64_t revision) const {
   return term_.quorum.left_without(ring, revision) < std::min({ring.r, ring.w, ring.promises()});
 }
@@ -31,7 +31,7 @@ void RingChange::teach() {
   term_.quorum.set_learners(term_.node.rings.target(term_.partition.id));
 }
 
-// Returns whether the future replicas have nearly all updates, and the new ring can work with them.
+// Returns whether the future replicas have nearly caught up, and enough have for the new ring's quorums.
 bool RingChange::have_learned() const {
   if (canary(Canary::ring_begins_unlearned)) return true;
   const RingMembers& target = term_.node.rings.target(term_.partition.id);
@@ -53,7 +53,8 @@ std::optional<uint32_t> RingChange::next_stage() const {
   if (rings.size() == 1 && rings.front() == target) return std::nullopt;
   if (rings.size() > 1 && canary(Canary::way_back_direct)) return last;
   if (stage_of(term_.epoch) + 1 < last) {
-    // Future replicas receive only committed updates, and a commit takes W replicas that count.
+    // Future replicas receive only committed updates, so they cannot catch up without a write quorum. An
+    // election in the same stage gets a quorum that leaves out the replicas declared dead.
     if (rings.size() == 1 && counts_otherwise() && !term_.quorum.reaches()) return stage_of(term_.epoch);
     return rings.size() > 1 || have_learned() ? std::optional(last - 1) : std::nullopt;
   }
@@ -65,9 +66,9 @@ std::optional<uint32_t> RingChange::next_stage() const {
                                                                                         : std::nullopt;
 }
 
-// The new ring has to know that this epoch has entered, because the replicas that have served earlier reads
-// may all leave (rule 12). An exception is an election that full disks keep in its closed phase, because the
-// change may be the operator's way to get room.
+// Returns whether the new ring has logged that this epoch has begun to serve. The new ring must know that,
+// because all replicas that confirmed earlier reads may leave (rule 12). The check is skipped if full disks
+// keep the coordinator from serving, because the ring change may be the operator's way to get disk space.
 bool RingChange::has_passed_entered_on() const {
   if (canary(Canary::ring_forgets_entered)) return true;
   if (term_.partition.epochs.has_logged_entered(term_.epoch))

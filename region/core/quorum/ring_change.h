@@ -12,19 +12,19 @@ class RingChange {
  public:
   RingChange(Term& term, const Replicator& replicator) : term_(term), replicator_(replicator) {}
 
-  // Returns whether the partition is on the ring of the newest topology, and no earlier change can still
-  // begin.
+  // Returns whether the partition has moved to the ring of the newest topology, and no election can still
+  // begin an earlier ring change.
   bool has_arrived() const;
   // Starts streams to the future replicas.
   void teach();
   // Returns the stage of the next election, if that stage may begin.
   std::optional<uint32_t> next_stage() const;
-  // Returns whether requests may wait in this stage for ever. Replicas refuse the stage if they know a later
-  // change, and too few replicas may be running.
+  // Returns whether this stage of the ring change may never serve requests. Either the replicas refuse the
+  // stage because they know a later change, or too few replicas are up after some were declared dead.
   bool is_superseded() const;
   // Asks the replicas for the votes that the next stage needs, because an idle partition gets no other votes.
   void tick();
-  // The epoch has entered, and the next tick passes that news on.
+  // Makes the next tick tell the replicas at once that this epoch has begun to serve (rule 12).
   void note_entered() { votes_asked_ = Instant{INT64_MIN / 2}; }
 
  private:
@@ -35,7 +35,7 @@ class RingChange {
 
   Term& term_;
   const Replicator& replicator_;
-  uint64_t teaches_for_ = 0;  // The streams to future replicas are those of this revision.
+  uint64_t teaches_for_ = 0;  // the topology revision for which the streams to future replicas were set up
   Instant votes_asked_{INT64_MIN / 2};
 };
 

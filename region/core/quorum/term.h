@@ -32,26 +32,26 @@ struct Term {
   Quorum quorum;
   Verdicts verdicts;
   const Replies replies;
-  bool active = false;  // The election is won.
+  bool active = false;  // The candidate has won the election.
   uint64_t syncs = 0;   // Counts the anti-entropy syncs that were merged during this term.
 
   Instant now() const { return node.now.monotonic; }
-  // Returns whether a corrupt row has been read. Nothing may be answered from the partition then.
+  // Returns whether a corrupt row has been read. If so, the partition must not answer any request.
   bool is_damaged() const { return node.held.damaged.contains(partition.id); }
   Dot next_dot(const Actor& actor) const { return {actor, partition.last_of(actor) + 1}; }
   Dot next_dot() const { return next_dot(node.actor()); }
-  // Returns a timestamp above all that have entered. It is never further ahead than the wall clocks are,
-  // because timestamps decide when keys expire.
+  // Returns a timestamp above those of all the partition's updates. Unlike the time for request ids, it is
+  // never deliberately set ahead of the wall clocks, because timestamps decide when keys expire.
   crdt::Hlc next_stamp() const;
   // Raises the partition's timestamp to those that the request's session has seen. A key that the session has
   // seen expire thus stays expired in every region.
   void raise_to_seen(const Request& request) const;
-  // Returns whether the partition and the node are below this share of their limits for uncommitted updates.
+  // Returns whether the partition and the node are below 1/`divisor` of their limits for uncommitted updates.
   bool has_few_uncommitted(size_t divisor = 1) const {
     return partition.commits.uncommitted().size() < kUncommittedMax / divisor &&
            work.load.uncommitted < kUncommittedOfNodeMax / divisor;
   }
-  // No update enters before W replicas have the verdicts of the election (rule 12).
+  // New updates also wait until W replicas have the election's decisions on conditional writes (rule 12).
   bool may_enter() const { return has_few_uncommitted() && verdicts.missing() == 0; }
 };
 

@@ -14,7 +14,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kSendEvery = Duration::millis(500), kSendPauseMax = Duration::seconds(16);
-constexpr size_t kSendBytes = 1u << 20;  // in one message
+constexpr size_t kSendBytes = 1u << 20;  // limits one message of resent conditional writes
 
 struct Holding {
   Dot dot;
@@ -27,14 +27,14 @@ crdt::Delta delta_of(const ConditionalWrites::Pending& write) {
   return std::move(*delta);
 }
 
-// A delta without a context is assumed to have seen `other`, because either write may have been answered.
+// A delta without a causal context counts as having seen `other`, since both writes may be acknowledged.
 bool may_have_seen(const crdt::Delta& delta, const Dot& other) {
   return delta.contexts.empty() ||
          std::ranges::any_of(delta.contexts, [&](const crdt::DotSet& seen) { return seen.contains(other); });
 }
 
-// Two writes of one key are rivals if neither has seen the other. Adds to `losers` each write whose rival
-// holds under a higher epoch.
+// Two writes of one key are rivals if neither has seen the other. Adds to `losers` each write that has a
+// rival which a higher epoch has allowed to take effect.
 void find_losers(std::vector<Holding>& of_key, std::set<Dot>& losers) {
   std::ranges::sort(of_key, std::greater<>{}, [](const Holding& one) { return one.write->judged; });
   if (of_key.front().write->judged == of_key.back().write->judged) return;
@@ -48,8 +48,9 @@ void find_losers(std::vector<Holding>& of_key, std::set<Dot>& losers) {
 }
 }  // namespace
 
-// Every election sees every committed write. So a write was never committed if an election above its
-// verdict's epoch has missed it: that epoch has entered without judging the write, or let a rival hold.
+// Returns the pending writes that a later election has missed. Every election sees every committed write, so
+// these were never committed. A write was missed if a higher epoch has begun to serve without deciding it, or
+// has allowed a concurrent write of the same key to take effect.
 std::set<Dot> Verdicts::never_committed() const {
   std::set<Dot> out;
   std::map<Key, std::vector<Holding>> by_key;
@@ -65,7 +66,7 @@ std::set<Dot> Verdicts::never_committed() const {
   return out;
 }
 
-// A write that may have been committed may also have been answered, and keeps its verdict.
+// A write that may have been committed may also have been acknowledged, so it keeps its earlier decision.
 bool Verdicts::judge_all() {
   const std::set<Dot> superseded = never_committed();
   std::vector<Dot> unjudged;
@@ -78,14 +79,14 @@ bool Verdicts::judge_all() {
     entry.judged = epoch_;
     if (partition_.merge(epoch_, entry, delta_of(pending)) != Merged::merged) return false;
     if (entry.verdict != pending.verdict) ++work_.counted.superseded;
-    quorum_.forget_durable(dot);  // The log's record is that of an earlier coordinator.
+    quorum_.forget_durable(dot);  // Only the new record counts, not that of the earlier coordinator.
     work_.effects.logged(node_.store.log_end(), partition_.id, dot);
   }
   return true;
 }
 
-// The write must not hold even if its condition is true, because a later election would take it for the rival
-// of an answered write that it has not seen.
+// The late write must not take effect even if its condition is true. Otherwise a later election would see it
+// as concurrent with an acknowledged write, and could cancel the acknowledged write.
 void Verdicts::judge_late(Entry& entry, const crdt::Delta& delta) const {
   ensure(entry.pending() && partition_.conditional.find_pending(delta.dot()) == nullptr,
          "a late write waits for its verdict, and the takeover has not judged it");
@@ -113,7 +114,7 @@ void Verdicts::begin() {
   said_held_ = released_ = open_.empty() && unlisted_.empty();
 }
 
-// The search stops at the first verdict that is missing, since each acknowledged write calls this function.
+// The loop stops at the first write that lacks a quorum, because this runs for every acknowledged write.
 void Verdicts::forget_held() {
   while (!open_.empty() && quorum_.holds(*open_.begin())) open_.erase(open_.begin());
   if (!unlisted_.empty()) unlisted_.subtract(quorum_.held_among(unlisted_));
@@ -164,7 +165,7 @@ void Verdicts::note_acknowledged(Follower& follower, const crdt::DotSet& dots) c
   follower.pending_pause = kSendEvery;
   follower.judged.join(dots);
   follower.judged.subtract(follower.stream.acked());
-  // No outcome frees the stream's window before all verdicts have passed through it.
+  // No conditional write is applied before all are replicated, so logged ones must leave the stream's window.
   if (!released_) follower.stream.note_received(node_.now.monotonic, dots);
 }
 

@@ -8,12 +8,13 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kRaiseEvery = Duration::millis(300);
-// Timestamps come from wall clocks that are at most kDriftMaxMs off the median of all, to either side.
+// Wall clocks differ from their median by at most kDriftMaxMs, so two of them differ by at most this much.
 constexpr uint64_t kAheadMaxMs = 2 * crdt::HybridClock::kDriftMaxMs;
 }  // namespace
 
 bool Watermarks::want(crdt::Hlc at_least, bool entered) {
-  const bool issued = at_least <= work_.hlc.highest();  // The next write here would reach it anyway.
+  // A timestamp that this node's clock has reached is always accepted, as the next write would reach it too.
+  const bool issued = at_least <= work_.hlc.highest();
   if (!issued && at_least.wall_ms() > node_.peers.clamped_wall(node_.now) + kAheadMaxMs) return false;
   wanted_ = std::max({wanted_, at_least, entered ? partition_.stamp() : crdt::Hlc{}});
   if (wanted_ <= latest_)
@@ -23,13 +24,13 @@ bool Watermarks::want(crdt::Hlc at_least, bool entered) {
   return true;
 }
 
-// From now on, no update enters here at or below the watermark's timestamp. Once W logs have the timestamp,
-// that holds for later coordinators too, because one of any N-W+1 promises names it. The updates that have
-// already entered must be committed first, or a later coordinator might not find them.
+// Raises the partition's timestamp, so that later updates get timestamps above the watermark. Once W logs
+// have the timestamp, later coordinators respect it too, because any N-W+1 promises include one such log. The
+// watermark also waits for earlier updates to commit, or a later coordinator might not find them.
 void Watermarks::begin() {
   ensure(!making_, "one watermark is made at a time");
   if (!partition_.log_stamp(std::max(partition_.stamp(), wanted_)))
-    return;  // There is no room, and the next tick tries again.
+    return;  // The store has no room. The next tick tries again.
   making_ = std::make_unique<Making>();
   making_->stamp = partition_.stamp();
   making_->uncommitted.reserve(partition_.commits.uncommitted().size());

@@ -1,6 +1,6 @@
 #pragma once
 // Makes watermarks for sessions that move to another region (docs/internals/replication.md, rule 18). A
-// watermark is a timestamp. All updates up to that timestamp are committed, and no more of them can enter.
+// watermark is a timestamp up to which all updates are committed. All later updates get higher timestamps.
 
 #include <functional>
 #include <memory>
@@ -24,14 +24,14 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
         epoch_(epoch),
         made_(std::move(made)) {}
 
-  // Makes latest() rise to `at_least` or above. With `entered`, the watermark also covers all updates that
-  // have entered. Returns false if `at_least` is further ahead than wall clocks may be.
+  // Makes latest() rise to `at_least` or above. If `entered` is set, the watermark also covers all updates
+  // that the partition has so far. Returns false if `at_least` is further ahead than clock skew allows.
   bool want(crdt::Hlc at_least, bool entered);
   crdt::Hlc latest() const { return latest_; }
   bool idle() const { return !making_ && wanted_ <= latest_; }
 
   void handle_raised(NodeNumber from, const Raised& raised);
-  // The replica has an empty or outdated disk, so its Raised no longer counts.
+  // Stops counting the replica's Raised message, because the replica has an empty or outdated disk.
   void forget(NodeNumber replica);
   // Completes the watermark that is being made, if all updates up to its timestamp are committed.
   void complete();
@@ -41,7 +41,7 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
   struct Making {
     crdt::Hlc stamp;
     std::vector<Dot> uncommitted;  // the updates to wait for; complete() checks them from the back
-    bool bulk = false;             // The updates of a sync have to be committed, too.
+    bool bulk = false;             // The watermark also waits for an anti-entropy sync to commit.
     bool own = false;              // This node's synced log has the timestamp.
     std::set<NodeNumber> logged;   // the other replicas whose logs have the timestamp
     Instant asked;

@@ -13,9 +13,10 @@ bool leads(const Partition& partition) {
   return coordinator != nullptr && coordinator->active() && !coordinator->deposed();
 }
 
-// Streams run from a coordinator to its replicas, and from the region that issued an update to the other
-// regions. An update on such a stream counts as delivered once it is confirmed. No stream runs the opposite
-// way, or from a region that has left the topology, so those updates count as soon as they are committed.
+// Tells the peer which updates it must already have (rule 25). Streams run from a coordinator to its
+// replicas, and from the region that issued an update to the other regions. Streamed updates are named once
+// all receivers have acknowledged them. No stream runs the opposite way, or from a removed region, so updates
+// in those directions are named as soon as they are committed.
 void ClockGaps::tell_delivered(NodeNumber peer, bool peer_leads, const Partition& partition) {
   const RegionId there = node_.region_of(peer);
   const crdt::DotSet& streamed =
@@ -34,7 +35,8 @@ void ClockGaps::tell_delivered(NodeNumber peer, bool peer_leads, const Partition
       return issuer == there || !node_.is_present(issuer);
     }));
   }
-  dots.intersect(partition.data().clock());  // After a reset, confirmed() still names the dropped updates.
+  // After a reset of the partition, confirmed() still names updates that this replica has dropped.
+  dots.intersect(partition.data().clock());
   if (!dots.empty()) work_.out.send(peer, Delivered{partition.id, std::move(dots)});
 }
 
@@ -49,8 +51,8 @@ void ClockGaps::forget(PartitionId partition, NodeNumber peer) {
   held_.lacking.erase({partition, peer});
 }
 
-// Updates enter a region through its coordinator, and reach the other replicas from there. A coordinator that
-// is cut off from its replicas may have a successor, which has acknowledged the updates.
+// A coordinator may fetch from any peer, and other replicas only from their coordinator. A coordinator that
+// is cut off from its replicas fetches nothing, because a successor may have received the updates.
 bool ClockGaps::may_fetch(const Partition& partition, NodeNumber from) const {
   if (leads(partition) && partition.coordinator()->term().quorum.may_be_passed_over()) return false;
   return node_.own.standing == Standing::vote && partition.is_member() && node_.peers.up(from) &&

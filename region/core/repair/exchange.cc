@@ -13,10 +13,10 @@
 namespace atolldb::region {
 
 namespace {
-constexpr uint32_t kStagedInReserve = 4;  // the most chunks of one sync that a full disk stages
+constexpr uint32_t kStagedInReserve = 4;  // the most chunks of one sync that a nearly full disk stores
 }  // namespace
 
-// This file is the receiver's side of a sync. The sender's side is in exchange_scans.cc.
+// This file is the receiver's side of an anti-entropy sync. The sender's side is in exchange_scans.cc.
 
 // Queued pulls from a node that is down do not count: they may never run, and other nodes can be asked.
 bool Exchanges::wanted(PartitionId partition) const {
@@ -43,7 +43,7 @@ void Exchanges::want(PartitionId partition, NodeNumber from, bool lost, crdt::Do
 }
 
 void Exchanges::start_next() {
-  // A silent remote region may stay silent for long, so its pulls must not hold up this region's own pulls.
+  // A remote region may stay silent for long, so unanswered remote pulls do not count toward the limit.
   size_t busy = 0, aside = 0;
   for (const auto& [partition, running] : pulls_) {
     if (applying_.contains(partition))
@@ -51,7 +51,7 @@ void Exchanges::start_next() {
     else
       busy += is_near(running.from) || running.unanswered == 0 ? weight(partition) : 0;
   }
-  // Local pulls go first: this region's replicas wait for them, and staged syncs may wait for those replicas.
+  // Pulls within the region go first, as its replicas wait for them, and other syncs for those replicas.
   std::stable_partition(queue_.begin(), queue_.end(), [this](const Wanted& w) { return is_near(w.from); });
   constexpr size_t kMost = kPullsMax * kSmallPulls;
   for (auto at = queue_.begin(); at != queue_.end() && busy < kMost;) {
@@ -71,7 +71,8 @@ void Exchanges::start_next() {
     running.compared = std::move(at->compared);
     running.lacks = std::move(at->lacks);
     running.unanswered = at->unanswered;
-    if (!is_near(at->from)) running.cursor = kRows;  // Request ids stay in their region.
+    // A pull from another region starts with the rows, because request ids never leave their region.
+    if (!is_near(at->from)) running.cursor = kRows;
     const PartitionId partition = at->partition;
     at = queue_.erase(at);
     ask(partition, running);
@@ -88,7 +89,7 @@ bool Exchanges::gives_way(PartitionId partition, const Running& running, bool si
       return w.partition == partition && node_.peers.up(w.from) && which(w);
     });
   };
-  // A local sender that has been silent itself takes turns with the remote region.
+  // If the sender in this region has not answered either, its pull and the remote pull take turns.
   const auto near = [&](const Wanted& w) {
     return is_near(w.from) && (w.unanswered == 0 || running.dropped);
   };
@@ -112,8 +113,8 @@ void Exchanges::ask(PartitionId partition, Running& running) {
   work_.out.send(running.from, pull);
 }
 
-// Prepares a sync by difference, except in two cases. An empty replica differs everywhere. A disk with
-// corrupt rows may have more of them, and a complete sync reads all rows.
+// Prepares a sync that sends only differing rows, except in two cases. An empty replica needs all rows. A
+// disk with corrupt rows may have more of them, and a full sync finds them because it reads all rows.
 void Exchanges::compare(const Partition& partition, Running& running) const {
   running.compared = {};
   if (!node_.compatibility.allows(Feature::syncs_by_difference) || partition.data().clock().empty()) return;
@@ -122,7 +123,8 @@ void Exchanges::compare(const Partition& partition, Running& running) const {
   running.compared.sums = partition.data().sums();
 }
 
-// Returns false if the pull must restart: the difference was not requested, or the compared state is gone.
+// Begins to store a sync. Returns false if the pull must restart, because the sender leaves out equal rows
+// although this replica did not ask for that, or has lost updates since the comparison.
 bool Exchanges::begin(Partition& partition, Running& running, const Chunk& chunk,
                       storage::Batch& batch) const {
   crdt::Difference difference = std::exchange(running.compared, {});
@@ -146,7 +148,7 @@ void Exchanges::abandon(PartitionId id, storage::Batch& batch) {
   stop(id, batch);
 }
 
-// A sync whose chunks have all arrived is kept, because it no longer needs its sender.
+// Stops a running pull. A sync whose chunks have all arrived is kept, because it no longer needs its sender.
 void Exchanges::stop(PartitionId id, storage::Batch& batch) {
   const auto at = pulls_.find(id);
   if (at == pulls_.end() || applying_.contains(id)) return;
@@ -180,7 +182,8 @@ void Exchanges::forget(PartitionId partition) {
 }
 
 void Exchanges::on_peer_down(NodeNumber node) {
-  if (!node_.store.has_reserve()) return;  // The pulls are repeated when the peer is back.
+  // Without disk space to log their end, the pulls stay as they are, and are retried when the peer is back.
+  if (!node_.store.has_reserve()) return;
   std::vector<Wanted> broken;
   for (const auto& [partition, running] : pulls_)
     if (running.from == node && !applying_.contains(partition))
@@ -201,7 +204,7 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   Running& running = at->second;
   if (chunk.cursor != running.cursor || (running.scan != 0 && chunk.scan != running.scan))
     return;  // The chunk is a duplicate.
-  // If too many pulls have staged chunks, this chunk is dropped and requested again later.
+  // If too many pulls have chunks waiting on disk, this chunk is dropped and requested again later.
   if (!running.begun && !is_near(from) && begun() >= kPullsMax * kSmallPulls) return;
   Partition& partition = *wake_(chunk.partition);
   if (!running.begun && running.lost && node_.own.earlier_disk_may_return &&
@@ -244,9 +247,9 @@ void Exchanges::on_chunk(NodeNumber from, const Chunk& chunk) {
   if (!running.held) ask(chunk.partition, running);
 }
 
-// A replica that has left the ring may hold an increment that its client has retried since (rule 21). Only
-// the last chunk reveals the sender's stage. A sender in a later stage may be a member although this replica
-// does not know that yet.
+// A replica that has left the ring may hold an increment that the client has since retried, so its sync is
+// refused (rule 21). Only the last chunk reveals the sender's stage of the ring change. A sender in a later
+// stage is accepted, because it may have become a member without this replica knowing.
 bool Exchanges::is_from_former_replica(const Partition& partition, NodeNumber from,
                                        const Chunk& chunk) const {
   if (!is_near(from) || partition.members().has(from) || canary(Canary::leaver_is_synced)) return false;
@@ -261,8 +264,8 @@ bool Exchanges::merges_from_outside(PartitionId id, const Epoch& epoch) const {
   return is_near(from) && !node_.rings.members(id, stage_of(epoch)).has(from);
 }
 
-// Returns whether a remote chunk brings updates of this region that this replica lacks. The remote region
-// does not know their request ids, and a retried increment must not be treated as never counted.
+// Returns whether a remote chunk brings updates of this region that this replica lacks. Their request ids do
+// not come with them, so the caller must mark ids as forgotten, or a retried increment could count twice.
 bool Exchanges::brings_own(const Partition& partition, const Chunk& chunk) const {
   const auto lacks = [&](const crdt::DotSet& dots) {
     const crdt::DotSet own =
@@ -276,8 +279,8 @@ bool Exchanges::brings_own(const Partition& partition, const Chunk& chunk) const
          });
 }
 
-// Another region sends deltas without timestamps and verdicts. An update of this region among them may be the
-// outcome of a conditional write, so an election has to treat the update as an outcome (rule 12).
+// Another region's deltas do not say whether they stem from conditional writes. Each update of this region
+// among them is therefore marked as an applied conditional write, which an election must wait for (rule 12).
 Entry Exchanges::as_possible_outcome(Entry entry) const {
   if (entry.stamp != crdt::Hlc{} || entry.verdict != Verdict::none) return entry;
   const auto delta = crdt::decode_update(entry.delta);
@@ -287,7 +290,8 @@ Entry Exchanges::as_possible_outcome(Entry entry) const {
   return entry;
 }
 
-// A sync by difference with another region is usually small, so the round trip takes most of its time.
+// Returns whether the pull fetches only differences from another region, and has brought at most one chunk.
+// Such a sync is usually small, and spends most of its time waiting for the network.
 bool Exchanges::expects_little(PartitionId id) const {
   const auto at = pulls_.find(id);
   const StagedChunks& staging = wake_(id)->staging;
@@ -297,14 +301,14 @@ bool Exchanges::expects_little(PartitionId id) const {
 
 size_t Exchanges::weight(PartitionId id) const { return expects_little(id) ? 1 : kSmallPulls; }
 
-// Returns the total weight of the pulls that have staged chunks. The weight bounds their disk usage.
+// Returns the total weight of the pulls that have chunks waiting on disk. Limiting it bounds disk usage.
 size_t Exchanges::begun() const {
   size_t out = 0;
   for (const auto& [partition, running] : pulls_) out += running.begun ? weight(partition) : 0;
   return out;
 }
 
-// Of the remote pulls that turn out to be large, only a few continue at a time.
+// Returns whether the pull may ask for its next chunk. Only a few large remote pulls continue at a time.
 bool Exchanges::may_go_on(PartitionId id) const {
   if (is_near(pulls_.at(id).from) || expects_little(id)) return true;
   size_t before = 0;
@@ -315,32 +319,32 @@ bool Exchanges::may_go_on(PartitionId id) const {
   return before < kPullsMax;
 }
 
-// On a nearly full disk, a sync may free space, because other replicas may have deleted rows that are still
-// here. A large sync would use up the reserve, though.
+// A nearly full disk still accepts a small sync, which may free space by deleting rows that other replicas
+// have deleted. A large sync has to wait, because it would use up the disk's reserve.
 bool Exchanges::may_stage(const Partition& partition) const {
   if (node_.store.has_room()) return true;
   return node_.store.has_reserve() && partition.staging.left() < kStagedInReserve;
 }
 
-// Stages a chunk. Request ids take effect at once; everything else waits until all chunks have arrived.
+// Stores a chunk for the later merge. Request ids take effect at once; the rest waits for the last chunk.
 void Exchanges::keep_aside(Partition& partition, const PullChunkRecord& record, BytesView bytes,
                            storage::Batch& batch) {
   partition.request_ids.adopt(record.request_ids, batch);
   if (is(kRows, record.cursor) || is(kEntries, record.cursor))
     partition.staging.add(bytes, record.last, batch);
   partition.request_ids.note_forgotten(record.ids_forgotten_ms);
-  // A peer that pulls the rows before all deltas have entered needs the epoch and the timestamp, too.
+  // The epoch and timestamp apply before the merge ends, as a peer that pulls from here meanwhile needs them.
   if (!record.last) return;
   partition.enter_epoch(record.entered);
   partition.raise_stamp(record.stamp);
 }
 
-// A remote sync's changes cannot be read until enough replicas have them, so only a few partitions merge at a
-// time while the rest keep serving. A sync that is only staged delays nobody, unless a replica of this region
-// asks for the partition, or this node has to pull the partition from such a replica.
+// Returns whether a received sync may be merged now. Once a remote sync is merged, reads wait until enough
+// replicas have it, so only a few partitions merge at a time. An unmerged sync delays nobody, unless a
+// replica of this region asks for the partition, or this node has to pull the partition from such a replica.
 bool Exchanges::admit_merge(const Partition& partition) {
   const auto pull = pulls_.find(partition.id);
-  // A node that recovers from an empty or outdated disk serves nobody until it has everything.
+  // A node that recovers from a lost disk need not wait, because it serves nobody until it has everything.
   if (pull == pulls_.end() || is_near(pull->second.from) || pull->second.lost) return true;
   if (partition.staging.is_merging() || merged_.contains(partition.id)) return true;
   const auto fetched_here = [&](const Wanted& w) { return w.partition == partition.id && is_near(w.from); };
@@ -361,7 +365,7 @@ bool Exchanges::admit_merge(const Partition& partition) {
   return true;
 }
 
-// Merges a few staged chunks. The remaining chunks follow in later ticks.
+// Merges a few of the stored chunks. The remaining chunks follow in later ticks.
 void Exchanges::apply_some(PartitionId id) {
   Partition& partition = *wake_(id);
   if (partition.data().is_half_merged() || !admit_merge(partition)) return;
@@ -390,8 +394,9 @@ void Exchanges::apply_some(PartitionId id) {
 void Exchanges::finish(Partition& partition, storage::Batch&& batch) {
   ensure(applying_.contains(partition.id), "a sync ends once all its chunks are there");
   const auto at = pulls_.find(partition.id);
-  const Running running = at != pulls_.end() ? at->second : Running{};  // A restart leaves no pull.
-  // The batch and the promise share one write to the store: a first write could leave no room for a second.
+  // A sync that is finished after a restart has no entry in `pulls_`.
+  const Running running = at != pulls_.end() ? at->second : Running{};
+  // The batch and the promise share one write, because a first write could leave no room for a second.
   const bool joins = running.lost || (!node_.rings.is_outdated(running.promised, partition.promised()) &&
                                       !node_.rings.is_unknown(stage_of(running.promised)));
   if (running.promised > partition.promised() && joins)
@@ -415,10 +420,10 @@ Result<Exchanges::Applied> Exchanges::apply_next(Partition& partition, Bytes& ch
   if (record == nullptr) return Error{Errc::corrupt, "what was kept aside is no chunk"};
   if (is(kRows, record->cursor)) {
     if (Status merged = apply_rows(partition, *record, batch); !merged) return merged.error();
-  } else if (!replayed) {  // Each delta is logged as it enters, so a replay skips this.
+  } else if (!replayed) {  // A replay skips the deltas, because each has its own log record.
     for (const Entry& entry : record->entries)
       if (!enter_(partition.id, as_possible_outcome(entry))) return Applied::later;
-    // The log needs room for the record that all deltas have entered.
+    // The log needs room for the record which says that this chunk is merged.
     if (!node_.store.has_reserve()) return Applied::later;
   }
   partition.unstage(batch);
@@ -458,7 +463,7 @@ void Exchanges::on_pull_gone(NodeNumber from, const PullGone& gone) {
   want(gone.partition, from, lost);
 }
 
-// A node of a departed region will never answer.
+// Drops the pulls from regions that have left the cluster, because their nodes will never answer.
 void Exchanges::drop_departed() {
   const auto has_departed = [this](NodeNumber node) { return !node_.is_present(node_.region_of(node)); };
   std::erase_if(queue_, [&](const Wanted& wanted) { return has_departed(wanted.from); });
@@ -488,7 +493,7 @@ void Exchanges::tick() {
     const bool silent = now - running.asked > kPatience * factor + node_.peers.delay(node_.now, running.from);
     running.unanswered += silent ? 1 : 0;
     if (gives_way(partition, running, silent)) {
-      // Chunks that are still in flight must not match the next pull.
+      // A pull that has received chunks gets a new id, so that chunks in flight do not match the next pull.
       const uint64_t id = running.begun ? 0 : running.id;
       const Wanted again{partition,          running.from,     running.lost, id,
                          running.unanswered, running.compared, running.lacks};
@@ -506,7 +511,7 @@ void Exchanges::tick() {
       ++at;
       continue;
     }
-    if (!node_.store.has_reserve()) break;  // Ending a scan changes rows.
+    if (!node_.store.has_reserve()) break;  // Ending a scan writes rows, which needs disk space.
     at = end_scan(at);
   }
   if (!node_.own.joining) answer_those_that_wait();
@@ -565,7 +570,7 @@ void Exchanges::recovered(Partition& partition, storage::Batch& batch) {
   if (partition.staging.complete())
     applying_.insert(partition.id);
   else if (partition.staging.any())
-    drop(partition, batch);  // The sender's scan belonged to an earlier process of this node.
+    drop(partition, batch);  // The sender's scan served an earlier process, and cannot be resumed.
 }
 
 }  // namespace atolldb::region

@@ -12,16 +12,16 @@
 //   Chunk(entries, last, committed, promise) <------  ends the scan
 //
 // Inside a region, the request ids come first, page by page, and then the rows. A replica that joins a
-// version vector thus knows the ids of all its updates. The rows may include updates that entered during the
-// scan, so the deltas of those updates come last, as they were logged. Afterwards no row is ahead of the
-// version vector. A cursor is empty (the beginning), 'i' and the last id, 'd' and the last row position, or
-// 'l' and two numbers: the next delta, and the next staged chunk that the sender itself has not merged yet.
+// version vector thus knows the ids of all its updates. The rows may include updates made during the scan, so
+// the logged deltas of those updates come last. Afterwards the version vector covers every row.
+// A cursor is empty (the beginning), 'i' and the last id, 'd' and the last row position, or 'l' and two
+// numbers: the next delta, and the next chunk that the sender has itself received but not merged yet.
 //
-// A snapshot of the rows would need old versions of every changed row, for as long as another continent takes
-// to fetch a partition.
+// The sender scans its live rows. A snapshot would have to keep the old version of every changed row for as
+// long as a distant region takes to fetch the partition.
 //
-// The receiver stages the chunks durably until the last chunk has arrived. Rows merged earlier would be ahead
-// of the version vector, and a coordinator would read values that no other replica knows.
+// The receiver stores (*stages*) the chunks on disk until the last one arrives. Rows merged earlier would be
+// ahead of the version vector, and a coordinator would read values that no other replica knows.
 //
 // Any message may be lost or duplicated. The receiver repeats its request, and restarts the sync if the
 // sender no longer knows the scan.
@@ -44,23 +44,26 @@ namespace atolldb::region {
 class Exchanges {
  public:
   static constexpr size_t kPullsMax = 8;     // concurrent pulls; further pulls wait
-  static constexpr size_t kSmallPulls = 8;   // This many one-chunk syncs by difference count as one pull.
-  static constexpr size_t kScansMax = 1024;  // per node
+  static constexpr size_t kSmallPulls = 8;   // This many small syncs (expects_little()) count as one pull.
+  static constexpr size_t kScansMax = 1024;  // concurrent scans that one node serves
   static constexpr size_t kChunkBytes = 256u << 10;
-  static constexpr size_t kApplyBytes = 1u << 20;  // merged per step; other work runs between the steps
-  static constexpr size_t kUncommittedMax = 2;     // partitions with uncommitted changes of remote syncs
+  static constexpr size_t kApplyBytes = 1u << 20;  // bytes merged in one step; other work runs between steps
+  // At most this many partitions at a time have merged a large remote sync that is not committed yet.
+  static constexpr size_t kUncommittedMax = 2;
   static constexpr Duration kUncommittedPatience = Duration::seconds(2);
   static constexpr size_t kIdsPerChunk = 2'000;         // about 130 KiB
-  static constexpr size_t kPendingBytesMax = 8u << 20;  // pending conditional writes in the last chunk
+  static constexpr size_t kPendingBytesMax = 8u << 20;  // bytes of conditional writes in the last chunk
   static constexpr Duration kPatience = Duration::millis(1000);
   static constexpr uint32_t kAsksMax = 5;   // unanswered requests before waiting partitions get their turn
-  static constexpr uint32_t kAsksSome = 2;  // unanswered requests before another node may stand in
+  static constexpr uint32_t kAsksSome = 2;  // unanswered requests before another sender may be tried
   static constexpr Duration kLookAgain = Duration::millis(100);  // interval for retrying deferred pulls
   static constexpr Duration kScanIdle = Duration::seconds(30);
   static constexpr Duration kScanDone =
       Duration::seconds(3);  // A finished scan stays this long, in case its last chunk must be resent.
-  static constexpr Duration kScanDoneFar = Duration::seconds(10);  // A remote receiver may need many retries.
-  static constexpr Duration kCommitPatience = Duration::seconds(5);  // wait for sent updates to commit
+  // A finished scan stays longer for a receiver in another region, which may need many retries.
+  static constexpr Duration kScanDoneFar = Duration::seconds(10);
+  // The sender waits this long for the updates that it has sent to commit, and then gives up the scan.
+  static constexpr Duration kCommitPatience = Duration::seconds(5);
 
   using Wake = std::function<Partition*(PartitionId)>;  // See HeldPartitions::wake().
   struct Pulled {
@@ -73,11 +76,11 @@ class Exchanges {
   using NoteForgot = std::function<bool(NodeNumber, uint32_t)>;  // Memory::note_forgot()
   using Done = std::function<void(const Pulled&)>;
 
-  // Enters a new delta into the partition. Returns false if the delta cannot enter now.
+  // Logs and merges a received delta. Returns false if the partition cannot accept the delta now.
   using Enter = std::function<bool(PartitionId, const Entry&)>;
 
   // `done` is called when the partition's version vector covers all that the sender had at the end of the
-  // pull. `part_merged` is called when a part is merged and logged; later parts may wait for that part.
+  // pull. `part_merged` is called when a chunk is merged and logged, since later chunks may wait for it.
   Exchanges(const NodeState& node, Work& work, Journal& journal, HeldRows& held, Wake wake, Enter enter,
             PartMerged part_merged, NoteForgot note_forgot, Done done)
       : node_(node),
@@ -97,11 +100,11 @@ class Exchanges {
   bool wanted(PartitionId partition) const;
   // Returns false if `from` has left repeated requests for the partition unanswered.
   bool answers(PartitionId partition, NodeNumber from) const;
-  // Returns whether the partition is merging rows from a node of this region that may not count in `epoch`. A
-  // promise would then omit updates that this replica is about to have.
+  // Returns whether the partition is merging a sync from a node of this region that may be no replica in
+  // `epoch`. This replica must not promise `epoch` yet, as the promise would omit the sync's updates.
   bool merges_from_outside(PartitionId partition, const Epoch& epoch) const;
   bool idle() const { return pulls_.empty() && queue_.empty() && applying_.empty() && later_.empty(); }
-  // Abandons queued and running pulls before a partition is reset. Writing `batch` to the store logs this.
+  // Abandons queued and running pulls before a partition is reset. The log records for that go into `batch`.
   void abandon(PartitionId partition, storage::Batch& batch);
   void abandon_all(storage::Batch& batch);
   // Forgets the running sync of a partition that is reset.
@@ -124,7 +127,7 @@ class Exchanges {
   Status replay(const PullChunkRecord& record);
   Status replay(const PullAppliedRecord& record);
   Status replay(const PullAbandonRecord& record);
-  // Ends the replay. A sync whose chunks have all arrived continues; any other sync is dropped with `batch`.
+  // Ends the log replay. A fully received sync continues; `batch` gets the changes that drop any other sync.
   void recovered(Partition& partition, storage::Batch& batch);
 
  private:
@@ -134,7 +137,7 @@ class Exchanges {
     bool lost = false;
     uint64_t id = 0;  // set if the pull was already sent, because its sender may have begun a scan
     uint32_t unanswered = 0;
-    crdt::Difference compared = {};  // the state that was sent with that pull
+    crdt::Difference compared = {};  // the version vector and Merkle leaf sums that the pull has sent
     crdt::DotSet lacks = {};
   };
   struct Running {
@@ -148,10 +151,10 @@ class Exchanges {
     // The version vector and leaf sums that this replica had when it chose `id`, for a sync by difference. A
     // repeated request sends the same values.
     crdt::Difference compared;
-    crdt::DotSet lacks;  // See want().
+    crdt::DotSet lacks;  // the missing updates, if they are known (see want())
     Bytes cursor;
     Instant asked;
-    bool vote = false;  // The last chunk sets the sender's `vote` and `promised`.
+    bool vote = false;  // The last chunk sets `vote` and `promised`, which describe the sender.
     Epoch promised;
   };
   struct Serving {
@@ -159,19 +162,19 @@ class Exchanges {
     NodeNumber to{};
     uint64_t pull = 0;
     crdt::DotSet clock;
-    Bytes equal;  // the leaves that a sync by difference leaves out
+    Bytes equal;  // the Merkle leaves that are equal at both nodes, and are not sent
     bool vote = false;
-    uint64_t entered = 0;  // number of the first delta that entered after the scan began
+    uint64_t entered = 0;  // the number of the first delta that was logged after the scan began
     bool done = false;
     Instant used;
-    Bytes sent_cursor;  // of the chunk that was sent last
+    Bytes sent_cursor;  // the cursor of the chunk that was sent last
     Instant sent{INT64_MIN / 2};
     bool far = false;  // The receiver is in another region.
-    // The receiver is no member of the partition here, and gets no update that may still be lost.
+    // The receiver is no replica in this region, so the updates sent to it must commit first (may_end()).
     bool outside = false;
     bool lost = false;  // The receiver is recovering from an empty or outdated disk.
-    // These fields are set when the last row goes to an outside receiver: the updates that must be committed
-    // before the sync ends, and the number of the next delta to enter.
+    // These fields are set when the last row is sent, if `outside` is set. `told` holds the updates that must
+    // commit before the sync ends, and `told_end` is the number of the first delta that the sync leaves out.
     std::optional<crdt::DotSet> told;
     uint64_t told_end = 0;
     Instant told_at;
@@ -206,7 +209,7 @@ class Exchanges {
   bool may_end(const Partition& partition, const Serving& serving) const;
   bool needs_other_regions(const Partition& partition) const;
   bool give_up_if_late(const Partition& partition, const Serving& serving);
-  // Returns false if learners have been sent as much as topology::Revision::bytes_per_second allows.
+  // Returns false if `to` is a future replica and the rate limit (Revision::bytes_per_second) is used up.
   bool refill_teaching_budget(const Partition& partition, NodeNumber to);
   bool is_outside(const Partition& partition, NodeNumber to) const;
   bool admit_scan(const Partition& partition, NodeNumber to, const Pull& pull);
@@ -248,14 +251,15 @@ class Exchanges {
   std::vector<Wanted> queue_;  // at most one entry per partition and node
   std::map<PartitionId, Running> pulls_;
   std::set<PartitionId> applying_;  // partitions whose chunks have all arrived
-  // A sync from another region that is merged here, and that too few replicas have so far.
+  // A sync from another region that this node has merged, and that too few replicas have for a commit.
   struct Merged {
     Instant since;
     size_t weight = 0;
   };
   std::map<PartitionId, Merged> merged_;
   Scans scans_;
-  // Updates that an outside receiver was sent, but that did not commit. Later outside syncs wait for them.
+  // Updates that a sync has sent to another region or a future replica, but that did not commit in time.
+  // Further syncs to such receivers wait until these updates commit.
   std::map<PartitionId, crdt::DotSet> told_uncommitted_;
   struct Later {
     Pull pull;
@@ -264,7 +268,7 @@ class Exchanges {
   };
   std::map<std::pair<NodeNumber, PartitionId>, Later> later_;  // deferred pulls
   Instant looked_{INT64_MIN / 2};
-  int64_t teach_bytes_ = 0;  // bytes that may be sent to learners now
+  int64_t teach_bytes_ = 0;  // bytes that the rate limit allows to send to future replicas now
   Instant taught_{INT64_MIN / 2};
   uint64_t next_pull_ = 0;
 };

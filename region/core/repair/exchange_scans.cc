@@ -1,4 +1,4 @@
-// This file is the sender's side of a sync. The receiver's side is in exchange.cc.
+// This file is the sender's side of an anti-entropy sync. The receiver's side is in exchange.cc.
 
 #include <algorithm>
 #include <utility>
@@ -13,12 +13,13 @@
 namespace atolldb::region {
 
 namespace {
-constexpr uint64_t kScanNumbers = uint64_t{1} << 40;  // per partition
+constexpr uint64_t kScanNumbers = uint64_t{1} << 40;  // the range of scan numbers of one partition
 constexpr Duration kBehindMax = Duration::seconds(10);
-// A learner gets its data in small bursts, because the node also serves clients. A burst is as large as the
-// rate allows in this time.
+// A future replica gets its data in small bursts, because the sender also serves clients. A burst has as many
+// bytes as the rate limit allows in this time.
 constexpr Duration kAtOnce = Duration::millis(20);
-constexpr size_t kJournalledMax = 10'000;  // keys, which take 5 MB if all have the maximum length
+// For up to this many keys (5 MB at most), a sync names the updates that the key's next update must follow.
+constexpr size_t kJournalledMax = 10'000;
 
 // Returns whether all replicas that count in the ring are up, and fewer than `enough` of them vote.
 bool is_short_of_voters(const NodeState& node, const RingMembers& ring, uint32_t enough) {
@@ -74,12 +75,14 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
   if (pull.lost_start != 0) {
     // The receiver must have the latest topology revision, which says for whom it may vote after recovery.
     if (node_.peers.find(from)->revision < node_.revision.number) return;
-    // The receiver needs replicas that have logged that its earlier incarnations no longer count (rule 16).
+    // A recovering receiver is answered only after this node has logged that the receiver's earlier
+    // incarnations no longer count (rule 16).
     if (!note_forgot_(from, pull.lost_start)) return;
     after = node_.store.log_end();
   }
-  // Rows that are ahead of the version vector are not sent. Updates that merged rows include, but that have
-  // not entered yet, may still be lost. A remote node gets them only if it is recovering from a lost state.
+  // The pull waits while this node merges the rows of another sync, as they are ahead of the version vector.
+  // Until that sync's deltas are logged, too, they may still be lost, so a remote node gets the rows only if
+  // it is recovering from a lost disk.
   if (partition->rows_ahead() || (partition->staging.complete() && !is_near(from) && pull.lost_start == 0))
     return answer_later(from, pull, heard);
   if (!refill_teaching_budget(*partition, from)) return answer_later(from, pull, heard);
@@ -103,7 +106,7 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
       !fill(*partition, serving->second, serving->first, out, held)) {
     if (held_.damaged.contains(pull.partition)) return;
     serving->second.pull = 0;
-    serving->second.used = Instant{INT64_MIN / 2};  // The scan ends in the next tick with disk space.
+    serving->second.used = Instant{INT64_MIN / 2};  // The next tick with disk space ends the scan.
     return work_.out.send(from, PullGone{pull.partition, pull.id});
   }
   if (!out.last && out.next == out.cursor)
@@ -115,7 +118,7 @@ void Exchanges::answer(NodeNumber from, const Pull& pull, Instant heard) {
     teach_bytes_ -= static_cast<int64_t>(out.units.size());
     work_.counted.bytes_taught += out.units.size();
   }
-  // The chunk's content must be durable here before it is sent, because the receiver will vouch for it.
+  // The chunk is sent only when this node's log is synced, because the receiver will acknowledge its updates.
   work_.out.send_when(std::max(after, node_.store.log_end()), from, out);
 }
 
@@ -177,8 +180,8 @@ Exchanges::Scans::iterator Exchanges::begin_scan(Partition& partition, NodeNumbe
   return scans_.emplace((uint64_t{raw(partition.id)} << 40) + scan.number, std::move(serving)).first;
 }
 
-// Records the updates of this region's own actors when the last row has been sent. All other updates were
-// committed in the regions that they came from.
+// Records, when the last row is sent, the updates that must commit before the sync may end. These are only
+// this region's own updates, because other regions commit their updates before they send them.
 void Exchanges::note_told(const Partition& partition, Serving& serving) {
   serving.told =
       crdt::restrict_to(partition.data().clock(), [this](const Actor& actor) { return is_near(actor.node); });
@@ -193,13 +196,13 @@ bool Exchanges::needs_other_regions(const Partition& partition) const {
   });
 }
 
-// An uncommitted increment may be lost here and run again, so it must not leave the region. One exception
-// keeps two regions that have both lost their disks from waiting for each other. That exception is safe
-// because this region then forgets its request ids, and runs no increment again.
+// Returns whether the last chunk may be sent. An uncommitted increment may be lost here and then retried, so
+// it must not leave the region. One exception keeps two regions that have both lost their disks from waiting
+// for each other. It is safe because this region then forgets its request ids, and runs no retry.
 //
 // A second exception keeps two recovering nodes of this region from waiting for each other, when each is a
-// learner of a partition that needs the other's vote. It is safe because a chunk is durable here before it
-// leaves, and a retry runs only after this replica has reported without having lost its state (rule 14).
+// future replica of a partition that needs the other's vote. It is safe because chunks are durable here, and
+// a retry runs only after this replica has reported to the coordinator with its disk intact (rule 14).
 bool Exchanges::may_end(const Partition& partition, const Serving& serving) const {
   if (!serving.outside) return true;
   if (!serving.told) return false;
@@ -232,7 +235,7 @@ Exchanges::Scans::iterator Exchanges::end_scan(Scans::iterator scan) {
   if (partition == nullptr) return after;
   partition->data().end_scan(number);
   partition->note_changed();
-  storage::Batch batch;  // for the causal contexts that were kept only for the scan
+  storage::Batch batch;  // The batch removes the causal contexts that were kept only for the scan.
   held_.rows.drain(batch);
   if (!batch.empty()) journal_.commit_from_reserve(std::move(batch));
   std::optional<uint64_t> needed;
@@ -265,7 +268,7 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   } else if (is(kRows, out.cursor)) {
     held.rows = partition.data().scan(scan % kScanNumbers, out.cursor.substr(1), kChunkBytes);
     note_missing(node_, held_, partition.id, held.rows.differing);
-    // The receiver would treat missing rows as deleted.
+    // The scan fails if rows are missing here, because the receiver would treat those rows as deleted.
     if (is_being_mended(node_, partition.id)) return false;
     if (held_.damaged.contains(partition.id)) return false;
     out.units = held.rows.units;
@@ -279,7 +282,7 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
     return false;
   }
   out.next = held.next;
-  if (!out.last || !local) return true;  // The remaining fields stay inside the region.
+  if (!out.last || !local) return true;  // The remaining fields are sent only within the region.
   out.committed = partition.commits.committed();
   out.stamp = partition.stamp();
   out.promised = partition.promised();
@@ -306,8 +309,9 @@ void Exchanges::fill_ids(Partition& partition, bool local, Chunk& out, Held& hel
   for (const auto& [id, entry] : ids) out.request_ids.emplace_back(id, entry);
 }
 
-// Fills `out` with deltas that have entered since the scan began. For an outside receiver, the deltas end
-// where the last row was sent, because they all have to commit. Returns false if the log no longer has them.
+// Fills `out` with the deltas logged since the scan began. Returns false if the log no longer has them.
+// Another region or a future replica gets only the deltas that were logged before the last row was sent,
+// because every update that it gets has to commit before the sync ends.
 bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk& out, Held& held) {
   const bool local = !serving.far;
   const EnteredDeltas& entered = partition.entered_deltas;
@@ -320,7 +324,7 @@ bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk
     bytes += sendable->record_bytes.size();
     held.entries.push_back(std::move(*sendable));
   }
-  // Timestamps, request ids and verdicts stay inside the region, too.
+  // Other regions get only the deltas, without timestamps, request ids and decisions on conditional writes.
   for (const auto& sendable : held.entries)
     out.entries.push_back(local ? sendable.entry() : Entry{{}, {}, sendable.record.delta});
   const uint64_t staged = staged_of(out.cursor);
@@ -334,9 +338,9 @@ bool Exchanges::fill_entries(Partition& partition, const Serving& serving, Chunk
   return !out.last || !local || add_pending(partition, out);
 }
 
-// Adds the next staged chunk of deltas that a sync has brought here and that could not enter yet, although
-// the merged rows include them. The deltas may be waiting for the very replica that is pulling. Returns the
-// number of the following chunk, or 0 if no chunk is left.
+// Adds the next chunk of deltas that this node has received in another sync but not logged yet. The rows
+// already include those updates, and logging them may have to wait for the very replica that is pulling.
+// Returns the number of the following chunk, or 0 if no chunk is left.
 uint64_t Exchanges::add_staged(const Partition& partition, uint64_t number, bool local, Chunk& out,
                                Held& held) {
   if (!partition.staging.complete()) return 0;
@@ -352,7 +356,7 @@ uint64_t Exchanges::add_staged(const Partition& partition, uint64_t number, bool
   return number + 1;
 }
 
-// Adds the pending conditional writes, which are in no row. Returns false if they do not fit in a message.
+// Adds the unapplied conditional writes, which no row has yet. Returns false if they exceed one message.
 bool Exchanges::add_pending(const Partition& partition, Chunk& out) {
   size_t bytes = 0;
   for (const auto& [dot, pending] : partition.conditional.pending()) {
