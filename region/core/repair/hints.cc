@@ -11,7 +11,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kAskForHandoffEvery = Duration::seconds(1);
-constexpr Duration kLeavingRest = Duration::seconds(5);  // Hints wait while their partition is being left.
+constexpr Duration kLeavingRest = Duration::seconds(5);  // Delays handoff while this replica leaves.
 constexpr size_t kHandoffBytes = 512U << 10;             // per tick
 constexpr size_t kLeavingUpdatesAtOnce = 4096;
 constexpr uint64_t kCommittedWithinMs = 1'000;  // A partition with a quorum commits a write in this time.
@@ -43,9 +43,9 @@ void Hints::on_hint(NodeNumber from, const Hint& m) {
 }
 
 namespace {
-// Returns whether the partition still needs the effect of an uncommitted update. A conditional write or an
-// ordinary increment is not needed, because nobody has acknowledged it. An increment that this replica has
-// deleted is left out, because it could arrive after the partition has forgotten the delete.
+// Returns whether the partition still needs the effect of an uncommitted update. Conditional writes and
+// increments with W > 1 are not needed, because they were never acknowledged. An increment that this replica
+// has deleted is left out, because the increment could arrive after the partition has forgotten the delete.
 bool is_worth_handing_off(const crdt::Replica& data, const DeltaRecord& record, crdt::Delta& delta) {
   if (record.verdict != Verdict::none) return false;
   const auto increment = record.weak() ? LateIncrement::of(delta) : std::nullopt;
@@ -55,9 +55,9 @@ bool is_worth_handing_off(const crdt::Replica& data, const DeltaRecord& record, 
 }
 }  // namespace
 
-// An update of this node that is not handed off is replaced by a *filler*, which has its dot and no effect.
+// An update of this node that is not handed off is replaced by a *filler*: an empty update with the same dot.
 // Otherwise every version vector of the partition would keep a gap. `coming` holds the updates that are
-// committed or handed off. A hint follows only updates in `coming`, because all other updates may be lost.
+// committed or handed off. A hint may depend only on those updates, because all other updates may be lost.
 bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, crdt::DotSet& coming) {
   auto delta = crdt::decode_update(record.delta);
   if (!delta) return true;
@@ -66,7 +66,7 @@ bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, 
   const bool keeps_effect =
       (is_own || !record.weak()) && is_worth_handing_off(partition.data(), record, *delta);
   if (!keeps_effect && !is_own) return true;
-  // Before format 7, a lone candidate logged increments without their previous sums.
+  // Before format 7, increments made without a quorum lacked their previous sums, so they cannot be hints.
   if (!keeps_effect && !record.weak() && record.epoch == kLoneEpoch) note_dropped(partition.id, 1);
   Entry entry{crdt::Hlc::from_wall(node_.now.wall_ms), {}, record.delta, kLoneEpoch};
   if (record.weak()) entry.request_id = record.request_id;
@@ -85,8 +85,8 @@ bool Hints::keep_leaving(const Partition& partition, const DeltaRecord& record, 
   return store_.keep(HintRecord{partition.id, entry, 0}, dot);
 }
 
-// A write can be handed off only while the replication backlog has it. The backlog of a node that reaches no
-// quorum grows only by weak writes, so weak writes are refused before the backlog overflows.
+// A write can be handed off only while it is in the replication backlog. Without a quorum, only weak writes
+// (rules 35 and 36) add to the backlog, so the node refuses them before the backlog overflows.
 void Hints::watch_weak_writes(const Partitions& partitions) {
   const auto has_waiting_writes = [this](const auto& one) {
     return one.second->weak_writes().oldest_ms < node_.now.wall_ms - kCommittedWithinMs;
@@ -96,14 +96,14 @@ void Hints::watch_weak_writes(const Partitions& partitions) {
   work_.weak_writes_fill_log = end > *all_committed_at_ + node_.topology.outbox_bytes_max / 2;
 }
 
-// These hints may exceed HintStore::kBytesMax. The limit on uncommitted updates bounds the hints, and their
-// data is already on this disk.
+// The hints of a replica that leaves the ring may exceed HintStore::kBytesMax, because the limit on
+// uncommitted updates bounds their size, and their data is already on this disk.
 bool Hints::keep_weak_writes(const Partition& partition) {
   const crdt::DotSet weak = partition.weak_writes().dots;
   if (weak.empty() || canary(Canary::weak_writes_left_behind)) return true;
   deliveries_[partition.id] = {node_.now.monotonic + kLeavingRest, {}, {}};
   crdt::DotSet coming = partition.commits.committed();
-  crdt::DotSet followed;  // The weak writes may have to follow these updates of other nodes.
+  crdt::DotSet followed;  // Weak writes may depend on these updates of other nodes (journalled.h).
   for (const auto& [key, dots] : partition.backlog.journalled.all()) followed.join(dots);
   const size_t hints_max = store_.count(partition.id) + kLeavingUpdatesAtOnce;
   for (uint64_t sequence = partition.backlog.begin(); sequence < partition.backlog.end(); ++sequence) {
@@ -140,7 +140,7 @@ void Hints::send(NodeNumber to, const Handoff& m) {
     work_.out.send(to, m);
 }
 
-// Every replica is asked, and only a coordinator with a quorum replies.
+// Asks all replicas which hints the partition lacks. Only a coordinator with a quorum replies.
 void Hints::ask(PartitionId partition, Delivery& delivery) {
   delivery.next_question = node_.now.monotonic + kAskForHandoffEvery;
   const HintStore::OfPartition& held = store_.all().at(partition);
@@ -148,7 +148,7 @@ void Hints::ask(PartitionId partition, Delivery& delivery) {
   for (const NodeNumber replica : node_.replicas(partition)) send(replica, question);
 }
 
-// Returns the number of bytes sent. The reply to the next ask() shows which hints have not entered.
+// Returns the number of bytes sent. The reply to the next ask() shows which hints are still missing.
 size_t Hints::send_some(PartitionId partition, Delivery& delivery) {
   std::vector<Bytes> records;
   crdt::DotSet taken;

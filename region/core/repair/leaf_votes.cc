@@ -83,7 +83,7 @@ void LeafVotes::tick() {
   if (!poll.source && poll.next_leaf == kTreeLeaves) poll_.reset();
 }
 
-// Begins a poll. The partitions that differ between replicas take turns.
+// Begins a vote on the leaf digests of the next partition that differs between replicas (round robin).
 void LeafVotes::begin() {
   if (held_.differing.empty() || node_.now.monotonic < paused_until_) return;
   const auto next = held_.differing.lower_bound({next_partition_, NodeNumber{}});
@@ -133,7 +133,7 @@ void LeafVotes::look_at_next_dispute(Poll& poll) {
   while (poll.next_leaf < kTreeLeaves && !is_disputed(poll.next_leaf)) ++poll.next_leaf;
   if (poll.next_leaf == kTreeLeaves) return;
   const uint32_t leaf = poll.next_leaf++;
-  // The local digest itself may be wrong. The scrub repairs that fault, but would not notice it for hours.
+  // The local digest may not match the local rows. The scrub repairs that, but could take hours to notice.
   const auto rows = read_leaf_and_clear_damage(*partitions_.at(poll.partition), leaf);
   if (rows && !rows->whole) note_missing(node_, held_, poll.partition, {leaf});
 
@@ -151,7 +151,7 @@ void LeafVotes::look_at_next_dispute(Poll& poll) {
   work_.out.send(*poll.source, AskLeaf{poll.partition, leaf});
 }
 
-// As in the scrub, a corrupt row counts as missing and does not reset the partition.
+// Reads a leaf's rows. As in the scrub, a corrupt row counts as missing and does not reset the partition.
 std::optional<crdt::Replica::LeafRows> LeafVotes::read_leaf_and_clear_damage(const Partition& partition,
                                                                              uint32_t leaf) {
   auto rows = partition.data().leaf_rows(leaf, Scrub::kLeafBytesMax);

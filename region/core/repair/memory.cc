@@ -63,12 +63,13 @@ void Memory::on_hello(NodeNumber from, const Hello& hello) {
     answer.has_data =
         std::ranges::any_of(partitions_(), [](Partition* one) { return !one->data().clock().empty(); });
   }
-  // The configuration goes first, because the answer counts only if both configurations agree.
+  // The configuration is sent first, because the answer counts only if both nodes' configurations agree.
   work_.out.send(from, node_.configuration());
   work_.out.send(from, answer);
 }
 
-// Peers forget a node that has left, and that node may return under its number.
+// Returns the node's highest incarnation number in any version vector. Peers keep no other record of a node
+// that has left the cluster, and that node may return under the same node number.
 uint32_t Memory::highest_start_in_clocks(NodeNumber node) const {
   uint32_t highest = 0;
   if (canary(Canary::starts_in_clocks_unsaid)) return highest;
@@ -78,8 +79,9 @@ uint32_t Memory::highest_start_in_clocks(NodeNumber node) const {
   return highest;
 }
 
-// A region whose disks are all outdated cannot detect that by itself. A node's next incarnation could lie
-// beneath a floor in the other regions, which would then ignore the node's writes (rule 39).
+// Chooses an incarnation number above all that other regions may have folded, that is, declared finished.
+// Those regions would ignore the writes of a folded incarnation (rule 39). A region whose disks are all
+// outdated cannot detect that by itself, so a node with an unconfirmed disk takes the number from the time.
 void Memory::start_above_floors() {
   own_.start = std::max(own_.start, highest_start_in_clocks(node_.self) + 1);
   const bool is_confirmed = is_vouched_for_ || regions_answered();
@@ -152,13 +154,13 @@ void Memory::on_position(NodeNumber from, const Position& position) {
                    " known_position=" + std::to_string(position.known_position.value) + " disk_start=" +
                    std::to_string(disk_start_) + " disk_position=" + std::to_string(disk_position_.value));
   }
-  // An old node with a new disk may have had unheard incarnations shortly before its region went down.
+  // A node that has lost its disk may have restarted, unseen by its peers, just before its region went down.
   const uint32_t beyond = disk_start_ == 0 && position.highest_start > 0 ? kStartsUnheard : 1;
   own_.start = std::max(own_.start, position.highest_start + beyond);
   agreed_.insert(from);
   const Peer& peer = *peers_.find(from);
   regions_.insert(peer.region);
-  // No floors exist while any node runs a version that cannot read them.
+  // A peer too old to read folded version vectors (rule 38) proves that no incarnation has been folded.
   if (peer.local && (position.vouches || !has_feature(peer, Feature::floors))) is_vouched_for_ = true;
   // Older versions do not say whether they have data.
   if (position.has_data || (!peer.local && peer.vote && !has_feature(peer, Feature::region_changes)))
@@ -184,17 +186,17 @@ crdt::Hlc Memory::lowest_next_stamp() const {
   return std::max(work_.hlc.highest(), crdt::Hlc::from_wall(peers_.clamped_wall(node_.now)));
 }
 
-// Returns whether a peer whose topology file places partitions differently keeps this node from joining. A
-// node with a new disk yields to any peer that has joined. A node with a used disk yields only to peers that
-// are running in its region.
+// Returns whether a peer whose topology file places partitions differently keeps this node from joining. Any
+// such peer that has joined blocks a node with a new disk. A node with a used disk is blocked only by such
+// peers that are running in its region.
 bool Memory::gives_way_to(const Peer& peer) const {
   if (peer.joining || !node_.configurations.disagrees(peer.node)) return false;
-  if (node_.revision.number > 0 && !peer.up) return false;  // The revision that the cluster agreed on counts.
+  if (node_.revision.number > 0 && !peer.up) return false;  // An agreed topology overrules a down peer.
   return disk_start_ == 0 || (peer.local && peer.up);
 }
 
-// At a node's first start, returns the nodes of its region that have not answered, if they are at least N. An
-// older cluster may be among those nodes, and hold partitions that this topology file gives to new nodes.
+// On a node's first run, returns the nodes of its region that have not answered, if there are at least N.
+// Those nodes may form an older cluster that holds partitions which this topology file gives to new nodes.
 std::vector<NodeNumber> Memory::missing_at_first_start() const {
   std::vector<NodeNumber> missing;
   if (disk_start_ != 0 || lost_) return missing;
@@ -207,8 +209,8 @@ bool Memory::is_to_be_told() const {
   return node_.host.awaits_file && disk_start_ == 0 && node_.revision.number == 0;
 }
 
-// Returns whether the node is new, and its region may ask it for data that it has never had. That cannot
-// happen if a ring change brings the node its data, or if each partition has a voting replica.
+// Returns whether the node is new, and could be asked for data that it has never had. That cannot happen if a
+// ring change brings the node its data, or if each of its partitions has a voting replica.
 bool Memory::may_be_of_new_region() const {
   if (disk_start_ != 0 || lost_ || canary(Canary::new_region_votes_empty)) return false;
   if (node_.revision.moves() && node_.revision.other.find(node_.self) == nullptr) return false;
@@ -217,14 +219,16 @@ bool Memory::may_be_of_new_region() const {
       partitions_(), [&](const Partition* one) { return std::ranges::none_of(one->members().all(), votes); });
 }
 
-// All remote voters are awaited, because the first node that answers may hold only empty partitions.
+// Returns whether a voting node of another region has yet to say whether it has data. One "no" is not enough,
+// because the first node that answers may hold only empty partitions.
 bool Memory::awaits_word_of_data() const {
   return !others_have_data_ && std::ranges::any_of(peers_.all(), [this](const auto& one) {
     return !one.second.local && one.second.up && one.second.vote && !agreed_.contains(one.first);
   });
 }
 
-// Two nodes that have lost their disks together would otherwise convince each other that the region is new.
+// Returns whether this node seems new, and a node of its region has yet to answer. Without this wait, two
+// nodes that have lost their disks together would convince each other that the region is new.
 bool Memory::awaits_word_of_history() const {
   if (disk_start_ != 0 || lost_ || canary(Canary::empty_disks_vouch)) return false;
   return std::ranges::any_of(
@@ -256,7 +260,8 @@ void Memory::tell_if_waiting() {
   node_.note(LogLevel::warn, "this node does not join: " + why);
 }
 
-// A node that is out of the ring is not awaited: the new replicas have since heard all that it witnessed.
+// Returns whether a starting node waits for `node`, which is down. A node that is out of the ring is not
+// needed, because the new ring's replicas have heard every log position that covers a committed update.
 bool Memory::is_awaited_when_down(NodeNumber node) const {
   const topology::Revision& now = node_.revision;
   const bool has_gone_out = now.is_out(node) && (!now.moves() || find_out(now.other_out, node) != nullptr);
@@ -266,7 +271,7 @@ bool Memory::is_awaited_when_down(NodeNumber node) const {
 void Memory::try_join() {
   if (!own_.joining || joined_) return;
   const Duration since = node_.now.monotonic - std::exchange(looked_, node_.now.monotonic);
-  if (since > kAsleepAfter) began_ = began_ + since;  // The process was suspended and heard nothing.
+  if (since > kAsleepAfter) began_ = began_ + since;  // Time spent suspended does not count as waiting.
   if (!node_.store.has_reserve() || is_to_be_told()) return;
   const Duration age = node_.now.monotonic - began_;
   size_t witnesses = 0, against = 0;
@@ -301,8 +306,8 @@ void Memory::try_join() {
   join(std::exchange(on_joining_, {}));
 }
 
-// The StandingRecord comes first. A power cut may keep only the beginning of a batch, and the other records
-// alone would make an empty or outdated disk look current.
+// The record of the node state (StandingRecord) comes first. A power cut may keep only the beginning of a
+// batch, and the other records alone would make an empty or outdated disk look current.
 void Memory::join(storage::Batch&& batch) {
   ensure(own_.joining, "a node joins once for each start");
   joined_ = true;
@@ -364,8 +369,8 @@ std::vector<NodeNumber> Memory::witnesses(const Partition& partition) const {
   return out;
 }
 
-// Returns one replica per other region: a replica already pulled, or else the first that is up and answers. A
-// node that is still fetching the data is no witness, or two new regions would wait for each other.
+// Returns one replica per other region to recover from: one that was already pulled, or else the first that
+// is up and answers. Nodes still fetching data are skipped, or two new regions would wait for each other.
 std::vector<NodeNumber> Memory::far_witnesses(const Partition& partition) const {
   const auto done = exchanged_.find(partition.id);
   const auto gave = [&](NodeNumber n) { return done != exchanged_.end() && done->second.any.contains(n); };
@@ -405,15 +410,15 @@ bool Memory::has_enough(const Partition& partition, const std::set<NodeNumber>& 
   const Members& members = partition.members();
   if (!is_alone(partition)) return std::ranges::all_of(members.rings(), is_given_back);
   const auto far = far_witnesses(partition);
-  // With no data of its own and no source, the node would answer that existing keys are absent.
+  // A node without data needs a source to recover from, or it would report existing keys as absent.
   const bool may_do_without = !node_.has_other_regions() || !partition.data().clock().empty();
   return (far.empty() ? may_do_without : std::ranges::any_of(far, has)) &&
          (!node_.rings.moves(partition.id) || is_given_back(node_.rings.target(partition.id)));
 }
 
-// Returns whether all other replicas are up, but too few of them vote for an ordinary recovery. Updates that
-// only W lost disks had are gone, and waiting brings nothing back. Only the data of the remaining replicas
-// and of the other regions can be recovered (docs/internals/replication.md, rule 16).
+// Returns whether all other replicas are up, but too few of them vote for an ordinary recovery. An update
+// that was only on W lost disks is gone, and waiting does not bring it back. Only the data of the remaining
+// replicas and of the other regions can be recovered (docs/internals/replication.md, rule 16).
 //
 // A node of a new region has never acknowledged anything, so it needs only W replicas to be up. The other
 // replicas will start as voters without data, and are too few to elect a coordinator among themselves.
@@ -439,7 +444,7 @@ std::set<NodeNumber> Memory::voting_replicas(const Partition& partition) const {
 }
 
 // Any N-W+1 voting replicas together hold every committed update. Other regions then have nothing to add, and
-// waiting for them could deadlock, because they may be waiting for this node's vote.
+// waiting for those regions could deadlock, because they may be waiting for this node to vote again.
 bool Memory::hold_all_committed(const Partition& partition, const std::set<NodeNumber>& voters) const {
   const auto is_covered = [&](const RingMembers& ring) {
     const auto counts = [&ring](NodeNumber node) { return ring.counts(node); };
@@ -472,7 +477,7 @@ void Memory::regain() {
   uint64_t ids_forgotten_ms = 0;
   for (Partition* partition : partitions_()) {
     const bool last_resort = too_few_kept_theirs(*partition);
-    if (last_resort || is_alone(*partition))  // Nobody can tell which increments have been counted.
+    if (last_resort || is_alone(*partition))  // The request ids of increments may be lost.
       ids_forgotten_ms =
           std::max(work_.hlc.highest().wall_ms(), node_.now.wall_ms) + crdt::HybridClock::kDriftMaxMs;
     const bool is_new = is_of_new_region_ || node_.step == topology::RegionStep::arriving;
@@ -492,7 +497,7 @@ void Memory::regain() {
       }
     };
     want(witnesses(*partition), !last_resort);
-    // A replica that has gained its vote since it was pulled may have been empty then.
+    // A replica that was pulled before it became a voter may have been empty then, so it is pulled again.
     if (last_resort) want(needs_far ? far_witnesses(*partition) : witnesses(*partition), true);
   }
   if (!all || regaining_done_ || !node_.held.damaged.empty()) return;
@@ -535,7 +540,8 @@ void Memory::tick() {
     try_join();
     if (!joined_) tell_if_waiting();
   }
-  // A wall clock that was ahead when the disk was new must not put new sessions into the history gap.
+  // The history gap (rule 18) is the time span whose writes the region may have lost. If the wall clock was
+  // ahead when the disk was new, the gap is shortened, so that it does not include new sessions.
   if (joined_ && work_.hlc.highest() < own_.gap.before && lowest_next_stamp() < own_.gap.before)
     set_gap({own_.gap.after, lowest_next_stamp()});
   if (!own_.joining && own_.standing == Standing::lost && node_.store.has_room()) regain();

@@ -57,7 +57,7 @@ Error would_move(const std::string& what) {
 }  // namespace
 
 Status NodeDisk::check_placement(const topology::RegionPlacements& kept) {
-  if (node_.revision.number > 0) return ok();  // Partitions may be anywhere between two rings.
+  if (node_.revision.number > 0) return ok();  // Ring changes may have moved the partitions.
   const topology::RegionPlacements& own = node_.configurations.own().placement;
   const std::string moved = topology::difference(own, topology::without_removed(kept, own));
   if (!moved.empty()) return would_move(moved);
@@ -65,7 +65,7 @@ Status NodeDisk::check_placement(const topology::RegionPlacements& kept) {
   return ok();
 }
 
-// Returns the partitions with a stored state. A checkpoint stores the state of every held partition.
+// Returns the partitions with a stored state. A checkpoint stores the state of each partition of this node.
 std::set<PartitionId> NodeDisk::kept_states() const {
   std::set<PartitionId> kept;
   journal_.store.walk_meta("p", "q", [&](BytesView key, BytesView) {
@@ -94,7 +94,7 @@ Status NodeDisk::check_states() const {
                     std::to_string(come) + " come");
 }
 
-// Checks a log that does not record its placement: the last coordinator of each partition must be a replica.
+// For a log that does not record its placement, checks that each partition's last coordinator is a replica.
 Status NodeDisk::check_epochs() const {
   if (!own_.logged.placement.empty() || node_.revision.number > 0) return ok();
   for (const auto& [id, partition] : partitions_.all()) {
@@ -145,7 +145,7 @@ Status NodeDisk::recover() {
         return failed.has_value();
       },
       known);
-  if (!recovered) return failed ? recovered : failed;  // If the replay stopped the store, its error wins.
+  if (!recovered) return failed ? recovered : failed;  // An error of the replay takes precedence.
   if (!load_up_to(known.end)) return failed;
   if (auto same = check_epochs(); !same) return same;
   storage::Batch dropped;
@@ -159,8 +159,8 @@ Status NodeDisk::recover() {
   // Partitions that the replay found corrupt are reset once this incarnation has joined (Node::check_news).
   const bool lost = standing_ == Standing::lost || node_.store.log_damaged() || !held_.damaged.empty();
   own_.logged.start = start_;
-  own_.logged.standing = lost ? Standing::lost : standing_;  // A checkpoint would hide the corruption.
-  // The disk is judged by where its log ends (rule 15), so nothing is written to the log until then.
+  own_.logged.standing = lost ? Standing::lost : standing_;  // A checkpoint must not hide the corruption.
+  // Peers detect an outdated disk by where its log ends (rule 15), so nothing is logged before joining.
   storage::Batch on_joining;
   on_joining.records = std::exchange(dropped.records, {});
   memory_.begin(start_, node_.store.log_end(), lost, std::move(on_joining));
@@ -327,7 +327,7 @@ Status NodeDisk::replay(storage::LogPosition, const WeakRecord& r) {
 
 bool NodeDisk::checkpoint() {
   if (checkpoint_runs_ || !node_.store.wants_checkpoint()) return false;
-  // A restart has to replay a half-merged update from the log.
+  // The checkpoint waits while a large update is partly merged, because a restart must replay that update.
   if (!node_.held.half_merged.empty() && checkpoints_await_merges()) return false;
   std::vector<storage::Batch::Change> meta;
   meta.push_back({kNodeKey, encode_node()});
@@ -348,7 +348,7 @@ bool NodeDisk::checkpoint() {
   return true;
 }
 
-// Indexes the backlog entries that a restart would have to read from the log, if there are enough.
+// Indexes the backlog, so that a restart reads less of the log, once a segment's worth of log is unindexed.
 std::optional<storage::LogRange> NodeDisk::index_outboxes(std::vector<storage::Batch::Change>& meta) const {
   const auto range = outbox_index_.due([this](storage::LogPosition from) {
     std::optional<storage::LogPosition> lowest;

@@ -44,7 +44,7 @@ void Scrub::tick() {
   }
   const auto at = partitions_.find(*at_);
   const crdt::LeafDigests::Checked checked = at->second->data().check(kRowsAStep, kBytesAStep);
-  held_.damaged.erase(*at_);  // Corrupt rows count as missing from their leaf; no request has read them.
+  held_.damaged.erase(*at_);  // No request has read the corrupt rows, so they only count as missing.
   work_.counted.rows_checked += checked.rows;
   note_missing(node_, held_, *at_, checked.differing);
   if (!checked.all) return;
@@ -52,8 +52,8 @@ void Scrub::tick() {
   at_ = !is_round_ || next == partitions_.end() ? std::nullopt : std::optional(next->first);
 }
 
-// Requests the missing leaves in turn, each time from another replica. Writes in flight may keep two replicas
-// different, or both replicas may lack the same rows.
+// Requests the rows of the next leaf with missing rows. Each attempt asks another replica, because writes in
+// flight may keep two replicas different, or both replicas may lack the same rows.
 void Scrub::ask() {
   const Instant now = node_.now.monotonic;
   const auto is_due = [&](const auto& one) { return one.second.next <= now; };
@@ -94,7 +94,7 @@ bool Scrub::is_exhausted(const Search& search, const LeafName& leaf, const Parti
 
 void Scrub::recount(const LeafName& leaf, Partition& partition) {
   if (!node_.store.has_room() || partition.data().is_half_merged()) return;
-  // An unreadable row is still corrupt, whatever the digest says.
+  // The leaf is read first, because a new digest would not repair a row that is unreadable.
   partition.data().leaf_rows(leaf.second, kLeafBytesMax);
   if (held_.damaged.erase(leaf.first) > 0) return;
   partition.data().recount(leaf.second);
@@ -130,7 +130,7 @@ void Scrub::on_leaf(NodeNumber from, const Leaf& m, Partition& partition) {
   answer_by_ = Instant{INT64_MIN};
   const LeafName leaf{m.partition, m.leaf};
   if (!held_.missing.contains(leaf) || held_.damaged.contains(m.partition) || !node_.store.has_room()) return;
-  if (partition.data().is_half_merged()) return;  // The leaf is asked for again.
+  if (partition.data().is_half_merged()) return;  // The scrub requests the leaf again later.
   const bool mended = partition.data().repair_leaf(m.leaf, m.clock, m.whole, m.rows);
   const bool in_vain = !mended && !partition.data().may_lack(m.clock, m.rows);
   held_.damaged.erase(m.partition);

@@ -17,7 +17,8 @@ bool Acceptor::refuse_if_outdated(NodeNumber from, const Epoch& epoch) {
   return true;
 }
 
-// The append of a plain SET says which row its coordinator has replaced, so that this replica need not look.
+// Merges a simple SET or increment on the fast path, or returns nothing. The Append of a SET names the row
+// that the coordinator has replaced, so that this replica need not read the row.
 std::optional<Dot> Acceptor::merge_plain(const Append& m, const Entry& entry) {
   const auto merge = [&](auto&& prepared) -> std::optional<Dot> {
     if (!prepared) return std::nullopt;
@@ -42,13 +43,13 @@ void Acceptor::append(NodeNumber from, const Append& m) {
     if (!delta || entry.epoch > m.epoch) break;
     const Merged merged = partition_.merge(m.epoch, entry, *delta);
     if (merged == Merged::damaged && delta->fold) return;
-    if (merged == Merged::no_room) {  // A later removal may still find room.
+    if (merged == Merged::no_room) {  // A later delete may still fit into the reserved space.
       missed_.dropped(partition_, {m.epoch, delta->dot()});
       continue;
     }
     if (merged == Merged::not_ready) {
       missed_.out_of_order(partition_, {m.epoch, delta->dot()});
-      // The sender may have logged a conditional write before the update that its outcome has to follow.
+      // A conditional write may precede an update that it depends on (rule 13), so later entries are tried.
       if (entry.verdict != Verdict::none) continue;
       break;
     }
@@ -58,14 +59,14 @@ void Acceptor::append(NodeNumber from, const Append& m) {
   if (damaged_.contains(partition_.id)) return;
   partition_.epochs.hear(m.epoch);
   if (partition_.promised() < m.epoch && store_.has_reserve()) partition_.promise(m.epoch);
-  // A node that is not a voting member sends no Ack, which could be counted once it votes again (rule 16).
+  // A non-voting node sends no Ack, because a delayed Ack could be counted once it votes again (rule 16).
   if (standing_ == Standing::vote && partition_.promised() == m.epoch)
     acknowledge(from, m.epoch, std::move(dots));
 }
 
-// An acknowledgement names all updates of an actor that the version vector has, so a lost acknowledgement
-// need not be resent. A conditional write is not in the version vector until its verdict is committed. If the
-// verdict is of this epoch, the write is acknowledged separately.
+// An Ack is cumulative: it names all of an actor's updates in the version vector, so a lost Ack need not be
+// resent. A conditional write is not in the version vector until its verdict (whether it takes effect) is
+// committed. If this epoch gave the verdict, the Ack lists the write separately.
 void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dots) {
   crdt::DotSet judged = partition_.conditional.judged_by(epoch, dots);
   crdt::DotSet whole;
@@ -74,7 +75,7 @@ void Acceptor::acknowledge(NodeNumber to, const Epoch& epoch, crdt::DotSet&& dot
     if (entry != nullptr && (whole.empty() || whole.entries().back().actor != entry->actor))
       whole.append(crdt::DotSet::Entry(*entry));
   }
-  // No append names the fillers of a fold.
+  // Folded version vector entries (rule 38) cover dots that no Append carries, so the Ack adds those entries.
   if (!partition_.commits.bulk().empty()) whole.join(crdt::floors_of(partition_.data().clock()));
   if (!whole.empty() || !judged.empty())
     out_.ack_when(store_.log_end(), to, partition_.id, epoch, std::move(whole), std::move(judged));
@@ -86,7 +87,7 @@ void Acceptor::acknowledge_all() {
                   crdt::DotSet(partition_.data().clock()));
 }
 
-// Updates that the candidate lacks go ahead of the promise.
+// The replica sends the updates that the candidate lacks before it sends the Promise.
 void Acceptor::prepare(NodeNumber from, const Prepare& m) {
   if (standing_ != Standing::vote) return;
   if (refuse_if_outdated(from, m.epoch)) return;
@@ -116,7 +117,7 @@ void Acceptor::prepare(NodeNumber from, const Prepare& m) {
   out_.send_when(after, from, promise);
 }
 
-// Sends the missing updates that the backlog has, a bounded portion at a time. The candidate then asks again
+// Sends a bounded portion of the backlog's updates that the candidate lacks. The candidate then asks again
 // with its new version vector.
 void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::LogPosition after) {
   std::vector<Backlog::Sendable> read;
@@ -146,7 +147,7 @@ void Acceptor::send_lacking(NodeNumber to, const crdt::DotSet& clock, storage::L
     if (bytes >= kLateBytes || read.size() == kLateEntries) flush();
   }
   flush();
-  for (const auto& entry : unreadable) partition_.backlog.lose(entry);  // A sync has to bring it.
+  for (const auto& entry : unreadable) partition_.backlog.lose(entry);  // Only a sync can deliver it.
 }
 
 bool Acceptor::confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after) {
@@ -161,7 +162,7 @@ bool Acceptor::log_entered(const Epoch& epoch, storage::LogPosition& after) {
   return true;
 }
 
-// These are the conditions under which a Confirm for reads would be answered at once.
+// Returns the promised epoch only if this replica would answer a Confirm for reads without waiting.
 Epoch Acceptor::promise_for(NodeNumber coordinator, storage::LogPosition durable) const {
   const bool counts = standing_ == Standing::vote && partition_.promised().node == coordinator &&
                       partition_.highest() == partition_.promised() &&
@@ -175,8 +176,8 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
   if (m.epoch < partition_.promised()) return;
   if (!partition_.progress_order.take(m.epoch, m.number, m.whole))
     out_.send(from, ProgressLost{partition_.id, m.epoch});
-  // Updates of this epoch may still arrive, and have not seen what is committed now. Logging the epoch here
-  // spares its first read the wait for a disk sync.
+  // The epoch is recorded before the commits, because its updates in flight may conflict with the updates
+  // that commit now (Partition::enter_epoch()). Logging the epoch here also saves its first read a disk sync.
   partition_.log_entered(m.epoch);
   if (!partition_.conditional.pending().empty()) carry_out(from, m);
   partition_.mark_committed(m.committed);
@@ -193,9 +194,9 @@ void Acceptor::progress(NodeNumber from, const Progress& m) {
   partition_.note_confirmed(confirmed);
 }
 
-// Rule 12: a conditional write is logged with its coordinator's verdict, and is pending until W logs have
-// both. The write then takes effect, or is dropped. A Progress that lists the write as committed proves that
-// point only if the same coordinator gave the verdict.
+// Rule 12: a conditional write is logged with its verdict, the decision whether it takes effect. The verdict
+// is applied once W logs have both. A Progress that lists the write as committed proves that W logs have this
+// verdict only if the sender of the Progress also gave the verdict.
 void Acceptor::carry_out(NodeNumber from, const Progress& m) {
   crdt::DotSet dots, late;
   partition_.conditional.judged_by(m.epoch, m.committed).each([&](const Dot& dot) {
@@ -204,13 +205,12 @@ void Acceptor::carry_out(NodeNumber from, const Progress& m) {
   });
   if (damaged_.contains(partition_.id)) return;
   late.each([&](const Dot& dot) {
-    missed_.dropped(partition_, {m.epoch, dot, true});  // It is requested again when there is room.
+    missed_.dropped(partition_, {m.epoch, dot, true});  // The write is requested again when there is room.
     return true;
   });
   if (standing_ == Standing::vote) acknowledge(from, m.epoch, std::move(dots));
 }
 
-// Promises the epoch as an append does.
 void Acceptor::raise(NodeNumber from, const Raise& m) {
   if (standing_ != Standing::vote) return;
   if (refuse_if_outdated(from, m.epoch)) return;
@@ -249,8 +249,8 @@ void Acceptor::ask_what_is_committed() {
 }
 
 // Tells the coordinator which updates are uncommitted here, since it may never have heard of them. They may
-// come from a sync with another region that ended after this node was deposed, and that region may be gone. A
-// busy partition always has uncommitted updates, and its coordinator then finds that it has them all.
+// come from a sync that ended after this node was deposed, with a region that has since failed. A busy
+// partition always has uncommitted updates; its coordinator then finds that it already has them all.
 void Acceptor::offer_uncommitted() {
   const bool any = partition_.commits.any_uncommitted();
   if (!partition_.uncommitted_watch.tick_offer(any) || standing_ != Standing::vote ||
@@ -259,7 +259,7 @@ void Acceptor::offer_uncommitted() {
   crdt::DotSet dots = partition_.commits.bulk();
   for (const auto& [dot, uncommitted] : partition_.commits.uncommitted())
     if (partition_.conditional.find_pending(dot) == nullptr)
-      dots.insert(dot);  // The verdict of a pending write is on its way.
+      dots.insert(dot);  // Pending conditional writes are left out, since their verdicts are on the way.
   if (dots.empty()) return;
   out_.send(partition_.promised().node, Offer{partition_.id, partition_.promised(), std::move(dots)});
 }

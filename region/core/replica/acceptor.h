@@ -2,15 +2,15 @@
 // The follower's side of the replication protocol for one partition (docs/internals/replication.md): it
 // promises, logs and acknowledges. The leader's side is coordinator.h. These are the requests and replies:
 //
-//   Prepare   Late..., Promise   here is what you lack; nobody of a lower epoch is obeyed any more
-//   Append    Ack                the updates are in this log, and it is synced
-//   Confirm   Stands             no higher epoch has been promised here, and this one is logged as entered
-//   Progress  -                  what W logs have is committed, and takes effect here too
-//   Raise     Raised             later updates get higher timestamps
+//   Prepare   Late..., Promise   The replica sends what the candidate lacks, and rejects lower epochs.
+//   Append    Ack                The replica has logged the updates and synced its log.
+//   Confirm   Stands             The replica has promised no higher epoch, and logged that this one serves.
+//   Progress  (no reply)         The replica learns which updates are committed.
+//   Raise     Raised             The replica has logged a timestamp that later updates will exceed.
 //
-// A coordinator below the promised epoch gets Fenced instead, except that its Progress is ignored.
+// A request with an epoch below the promised epoch gets the reply Fenced, except that a Progress is ignored.
 // HeldPartitions owns the acceptors. Inbox passes on only the messages that come from a replica of the
-// partition, under an epoch that can exist.
+// partition and name a valid epoch.
 
 #include "region/core/formats/message.h"
 #include "region/core/replica/missed_updates.h"
@@ -37,12 +37,12 @@ class Acceptor {
   void append(NodeNumber from, const Append& m);
   // Rule 9: returns whether no higher epoch is promised. Raises `after` to the promise's log position.
   bool confirm(NodeNumber from, const Epoch& epoch, storage::LogPosition& after);
-  // Rule 12: a confirmation for reads also needs the log to say that the epoch has entered. Raises `after`
-  // to that record. Returns false if there is no room for the record.
+  // Rule 12: logs that the epoch has begun to serve ("entered"), which must be durable before a read is
+  // confirmed. Raises `after` to the log position of that record. Returns false if there is no room for it.
   bool log_entered(const Epoch& epoch, storage::LogPosition& after);
-  // Rule 37: returns the epoch that a read confirms if it is forwarded to `coordinator` now, or Epoch{}.
+  // Rule 37: returns the promise to attach to a read that is forwarded to `coordinator` now, or Epoch{}.
   Epoch promise_for(NodeNumber coordinator, storage::LogPosition durable) const;
-  // Rules 7 and 12: learns which updates are committed, and applies their verdicts.
+  // Rules 7 and 12: learns which updates are committed, and applies the conditional writes among them.
   void progress(NodeNumber from, const Progress& m);
   // Rule 18: logs the timestamp of a watermark, and promises the epoch.
   void raise(NodeNumber from, const Raise& m);
@@ -51,12 +51,12 @@ class Acceptor {
 
   // Returns whether the coordinator has reported committed updates that this replica lacks.
   bool is_behind() const { return !lacking_.empty() && !partition_.data().clock().covers(lacking_); }
-  // Asks the coordinator to resend those updates, unless they are arriving.
+  // Asks the coordinator to resend the committed updates that this replica lacks, unless they are arriving.
   void ask_for_lacking(Instant now);
 
   // -- Messages that the replica sends unasked
 
-  // Acknowledges all updates here, after a sync or when the node becomes a voting member again.
+  // Acknowledges all of this replica's updates, after a sync or when the node becomes a voting member again.
   void acknowledge_all();
   // Reminds the coordinator of updates that stay uncommitted. It is called once a second.
   void look_for_uncommitted();
@@ -77,7 +77,7 @@ class Acceptor {
   const Standing& standing_;
   const std::set<PartitionId>& damaged_;  // Partitions with a corrupt row acknowledge nothing.
   crdt::DotSet lacking_;
-  Dot awaited_;  // the first update of `lacking_`, as a read has found it
+  Dot awaited_;  // the first update in `lacking_` when a read last checked
   Instant awaited_since_;
 };
 

@@ -8,7 +8,8 @@
 
 namespace atolldb::region {
 
-// The coordinator that gave the verdict applied nothing before W replicas had all its verdicts (rule 12).
+// An outcome proves that the epoch which decided the write (`judged`) has begun to serve, because that
+// epoch's coordinator applied no decision before W replicas had all its decisions (rule 12).
 Epoch epoch_of_outcome(const Epoch& written, const Epoch& judged) {
   return canary(Canary::outcome_enters_no_epoch) ? written : judged;
 }
@@ -21,14 +22,15 @@ std::optional<Backlog::Sendable> Backlog::read(storage::LogPosition at) const {
   auto record = decode_record(out.record_bytes);
   if (!record || !std::holds_alternative<DeltaRecord>(*record)) return std::nullopt;
   out.record = std::get<DeltaRecord>(*record);
-  if (out.record.delta.size() >= LargeUpdates::kBytesMin)  // The receiver is about to merge the update.
+  if (out.record.delta.size() >= LargeUpdates::kBytesMin)  // The receiver's merge will be slow.
     if (const auto head = crdt::decode_head(out.record.delta))
       work_.large_updates.note(node_.now.monotonic, head->rows);
   if (out.record.verdict == Verdict::none) return out;
   return with_verdict(std::move(out), at);
 }
 
-// Returns nothing if a sync has brought the outcome as rows, because the log then lacks the outcome.
+// Returns a conditional write in its latest state. Returns nothing if a sync has brought the write's result
+// as rows, because the log then lacks that result.
 std::optional<Backlog::Sendable> Backlog::with_verdict(Sendable&& out, storage::LogPosition at) const {
   const auto head = crdt::decode_head(out.record.delta);
   if (!head) return std::nullopt;
@@ -50,8 +52,8 @@ std::optional<Backlog::Sendable> Backlog::with_verdict(Sendable&& out, storage::
   return std::move(out);
 }
 
-// Only updates of this region are noted. An update of another region is on W disks there, and third regions
-// may lack it for a long time.
+// Only updates of this region are tracked. An update of another region is already on W disks in that region,
+// and a third region may lack it for a long time.
 void Backlog::note_journalled(const crdt::Delta& delta) {
   if (node_.region_of(delta.dot().actor.node) == node_.region && crdt::journals(delta))
     journalled.note(delta.key, delta.dot(), delta.after, dots());
@@ -64,14 +66,14 @@ bool Backlog::note_ages() {
   crdt::DotSet waiting = crdt::restrict_to(
       data_.clock(), [this](const Actor& actor) { return node_.region_of(actor.node) == node_.region; });
   waiting.subtract(confirmed_);
-  // The updates that were replayed from the log entered before this process started.
+  // Updates replayed from the log are older than this process, so the first call looks up their time.
   const uint64_t now_ms = node_.now.wall_ms;
   return ages.note(waiting, is_first ? oldest_ms(waiting).value_or(now_ms) : now_ms);
 }
 
-// The log has the exact time for as long as it holds the update.
+// The time is exact while the log still has the update. Otherwise `ages` gives an estimate.
 std::optional<uint64_t> Backlog::oldest_ms(const crdt::DotSet& among) const {
-  constexpr uint64_t kLookedAtMax = 1'000;  // Entries that all regions have soon leave the front.
+  constexpr uint64_t kLookedAtMax = 1'000;  // Enough, since entries that all regions have are soon dropped.
   const std::optional<uint64_t> noted = ages.oldest_ms(among);
   const uint64_t last = std::min(end(), begin() + kLookedAtMax);
   for (uint64_t sequence = begin(); sequence < last; ++sequence) {

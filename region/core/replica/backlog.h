@@ -1,11 +1,12 @@
 #pragma once
 // The replication backlog of one partition: the logged updates that some replica or region may still lack.
-// storage::Outbox is their index in the log. This class adds what needs the records themselves.
+// The base class storage::Outbox indexes their log positions. This class also reads their log records.
 //
 // Invariants:
-// - An update is *confirmed* once all replicas and all regions have it. Confirmed updates leave the index
-//   from its front.
-// - read() returns a conditional write with its newest verdict, or its outcome once the verdict is applied.
+// - An update is *confirmed* once all replicas and all regions have it. Confirmed updates are removed from
+//   the index in log order.
+// - read() returns a conditional write with its newest verdict (the decision whether it takes effect), or,
+//   once that verdict is applied, the resulting update (its *outcome*).
 
 #include <memory>
 #include <optional>
@@ -21,17 +22,17 @@
 
 namespace atolldb::region {
 
-// Returns the epoch under which the outcome of a conditional write enters.
+// Returns the epoch that labels the result of a conditional write, once epoch `judged` has decided the write.
 Epoch epoch_of_outcome(const Epoch& written, const Epoch& judged);
 
 class Backlog : public storage::Outbox {
  public:
-  // An update as its newest log record has it. The record's views point into the two other fields.
+  // An update as read from its newest log record. The views in `record` point into the two other fields.
   struct Sendable {
     Bytes record_bytes;
     std::unique_ptr<Bytes> outcome;
     DeltaRecord record;
-    // Returns the entry for a message to a replica of this region. It omits an epoch that the message has.
+    // Returns the entry to send to a replica of this region. The epoch is omitted if `message` implies it.
     region::Entry entry(const Epoch& message = {}) const {
       const bool is_implied = record.epoch == message && record.verdict == Verdict::none;
       return {record.stamp,   record.request_id, record.delta, is_implied ? Epoch{} : record.epoch,
@@ -53,16 +54,16 @@ class Backlog : public storage::Outbox {
     confirm(confirmed_);
   }
 
-  // Returns the unconfirmed updates that the key's next update has to follow (journalled.h).
+  // Returns the updates that replicas must merge before the key's next update (journalled.h).
   crdt::DotSet journalled_of(KeyView key) const { return journalled.unconfirmed(key, confirmed_); }
-  // Does the same, and forgets the key's confirmed updates. Returns nullptr if no update remains.
+  // Like journalled_of(), but also forgets the key's confirmed updates. Returns nullptr if none remains.
   const crdt::DotSet* prune_journalled(KeyView key) { return journalled.prune(key, confirmed_); }
-  // Adds a merged update to `journalled` if later updates of its key have to follow it.
+  // Adds a merged update to `journalled` if it writes to the conflict journal, so later updates depend on it.
   void note_journalled(const crdt::Delta& delta);
 
-  // Records the time for this region's unconfirmed updates, once a second. Returns whether any is new.
+  // Called once a second to record the age of this region's unconfirmed updates. Returns whether any is new.
   bool note_ages();
-  // Returns the wall time at which the oldest of these unconfirmed updates of this region entered.
+  // Returns the wall time of the oldest update in `among`, a set of unconfirmed updates of this region.
   std::optional<uint64_t> oldest_ms(const crdt::DotSet& among) const;
 
   Journalled journalled;

@@ -16,7 +16,7 @@ void KeyUncommitted::add(uint64_t number) {
     more_.push_back(number);
 }
 
-// Updates mostly commit in their order, so the erased number is usually the first.
+// Updates mostly commit in the order of their numbers, so the erased number is usually the first.
 void KeyUncommitted::erase(uint64_t number) {
   const auto begin = more_.begin() + static_cast<ptrdiff_t>(gone_);
   if (number != first_) {
@@ -98,7 +98,7 @@ Commits::Place Commits::remove(Place at) {
   updates->erase(gone.mapped().number);
   if (updates->empty()) {
     ByKey::node_type key = by_key_.extract(updates->key());
-    const bool held_by_nobody = updates.use_count() == 2;  // Only `updates` and `key` refer to it.
+    const bool held_by_nobody = updates.use_count() == 2;  // Only `updates` and `key` own the object.
     if (held_by_nobody && spare_keys_.size() < kSparesMax) spare_keys_.push_back(std::move(key));
   }
   if (spare_.size() < kSparesMax) spare_.push_back(std::move(gone));

@@ -1,8 +1,8 @@
 #pragma once
-// Tracks which updates of a partition are committed (docs/internals/replication.md, rule 7), and which have
-// entered and are still uncommitted, so that reads wait for them. The key of an update is known if the update
-// entered as a delta. A sync brings rows and only the dots of their updates, so those updates are committed
-// in bulk. Owned by Partition.
+// Tracks which updates of a partition are committed (docs/internals/replication.md, rule 7), and which are
+// logged here (have *entered*) but uncommitted, so that reads can wait for them. An update that arrives as a
+// delta has a known key. An anti-entropy sync brings rows and dots without saying which dot belongs to which
+// key, so its updates are committed in bulk. Owned by Partition.
 
 #include <map>
 #include <memory>
@@ -18,7 +18,7 @@
 
 namespace atolldb::region {
 
-// The uncommitted updates of one key, by their numbers in the order in which they entered.
+// The uncommitted updates of one key, each identified by its sequence number in the order of arrival.
 class KeyUncommitted {
  public:
   explicit KeyUncommitted(KeyView key) : key_(key) {}
@@ -46,8 +46,8 @@ class Commits {
   struct Uncommitted {
     uint64_t number = 0;
     std::shared_ptr<KeyUncommitted> of_key;
-    crdt::Hlc stamp;    // the timestamp with which the update entered here
-    bool weak = false;  // This process has acknowledged the update before its commit (rules 35 and 36).
+    crdt::Hlc stamp;    // the timestamp with which this replica logged the update
+    bool weak = false;  // This process has told the client OK before the commit (rules 35 and 36).
   };
 
   // `node_count` counts the uncommitted updates with known keys in all partitions of the node.
@@ -62,16 +62,16 @@ class Commits {
   bool is_uncommitted(const Dot& dot) const { return uncommitted().contains(dot); }
   // Returns the uncommitted updates that a sync has brought. Their keys are unknown.
   const crdt::DotSet& bulk() const { return bulk_; }
-  // Returns the uncommitted updates of a key, or nullptr. A waiting reader keeps the object, which loses its
-  // updates as they commit. Once the object is empty, the key's next update gets a new object.
+  // Returns the uncommitted updates of a key, or nullptr. A waiting reader keeps the object, from which
+  // updates are removed as they commit. Once the object is empty, the key's next update gets a new object.
   std::shared_ptr<const KeyUncommitted> uncommitted_of(KeyView key) const;
-  // Returns the number of the update that entered last.
+  // Returns the sequence number of the update that arrived last.
   uint64_t last_entered() const { return last_entered_; }
 
-  // Records that an update has entered. Does nothing if the update is committed or known already.
+  // Records a newly logged update as uncommitted. Does nothing if the update is committed or known already.
   void enter(const Dot& dot, KeyView key, crdt::Hlc stamp);
-  // Like enter(), for a replica that does not coordinate. Such a replica rarely looks its uncommitted updates
-  // up, so they are indexed only when it does.
+  // Like enter(), for a follower. A follower rarely looks up its uncommitted updates, so they are indexed
+  // only at the next lookup.
   void enter_unindexed(const Dot& dot, KeyView key, crdt::Hlc stamp);
   void mark_weak(const Dot& dot) {
     index();
@@ -88,8 +88,8 @@ class Commits {
   void recount(const crdt::DotSet& clock);
   void clear();
 
-  // Returns the unconfirmed updates of this region that have taken effect in the synced logs of W replicas. A
-  // committed conditional write is among them only when W replicas have applied its verdict (rule 12).
+  // Returns this region's updates that W replicas have durably applied, and that some replica or region may
+  // still lack. A conditional write is included only once W replicas have applied its result (rule 12).
   const crdt::DotSet& applied_by_quorum() const { return applied_by_quorum_; }
   void note_applied_by_quorum(const crdt::DotSet& dots) {
     if (applied_by_quorum_.covers(dots)) return;
@@ -123,9 +123,9 @@ class Commits {
   using All = std::map<Dot, Uncommitted>;
   using ByKey = std::unordered_map<KeyView, std::shared_ptr<KeyUncommitted>, KeyHash, KeyEqual>;
   All uncommitted_;
-  std::vector<Unindexed> unindexed_;  // They have entered after all that are in `uncommitted_`.
+  std::vector<Unindexed> unindexed_;  // These updates arrived after all those in `uncommitted_`.
   ByKey by_key_;                      // Its keys are views into the KeyUncommitted objects.
-  // The nodes that leave the two maps are reused, because allocation is most of what an update costs here.
+  // Erased map nodes are reused, because allocation is most of the cost of tracking an update.
   static constexpr size_t kSparesMax = 64, kUnindexedKeptMax = 128;
   std::vector<All::node_type> spare_;
   std::vector<ByKey::node_type> spare_keys_;

@@ -1,8 +1,8 @@
 #pragma once
-// The conditional writes of one partition (docs/internals/replication.md, rule 12). A pending write is
-// logged, but is in no version vector and has no effect yet. Once its verdict is committed, the write is
-// applied ("carried out"). The log then has the original delta, and a record that the verdict was applied.
-// Partition owns this object, and logs and merges the writes.
+// The conditional writes of one partition (docs/internals/replication.md, rule 12). A write's *verdict* is
+// the decision whether it takes effect. Until the verdict is committed, the write is *pending*: it is logged,
+// but is in no version vector and has no effect. The verdict is then applied ("carried out"), and a second
+// log record says so. Partition owns this object, and logs and merges the writes.
 
 #include <deque>
 #include <map>
@@ -26,9 +26,9 @@ class ConditionalWrites {
     Bytes delta;
     Epoch epoch;
     Verdict verdict{};
-    Epoch judged;             // the epoch that gave the verdict
+    Epoch judged;             // the epoch that decided whether the write takes effect
     storage::LogPosition at;  // the position of the write's newest record
-    // The record may stand ahead of an update that the write has to follow (rule 13).
+    // The write may have been logged before an update that must be merged first (rule 13).
     bool logged_early = true;
   };
   using AllPending = std::map<Dot, Pending>;
@@ -40,7 +40,7 @@ class ConditionalWrites {
   // Returns end() if the write is not pending.
   Place find(const Dot& dot) const { return pending_.empty() ? pending_.end() : pending_.find(dot); }
   Place end() const { return pending_.end(); }
-  // Returns nullptr if the write does not await a verdict.
+  // Returns nullptr if the write is not pending.
   const Pending* find_pending(const Dot& dot) const {
     const auto at = find(dot);
     return at == end() ? nullptr : &at->second;
@@ -49,19 +49,19 @@ class ConditionalWrites {
   bool waits_for(KeyView key) const { return !pending_.empty() && of_key_.contains(key); }
   // Returns the total size of the pending deltas.
   size_t pending_bytes() const { return pending_bytes_; }
-  // Returns the writes of `among` that are pending with a verdict of this epoch.
+  // Returns the pending writes in `among` that the coordinator of `epoch` has decided.
   crdt::DotSet judged_by(const Epoch& epoch, const crdt::DotSet& among) const;
-  // Returns the highest counter of the actor's pending writes, or 0.
+  // Returns the highest dot counter among the actor's pending writes, or 0.
   uint64_t last_of(const Actor& actor) const;
 
-  // Adds a pending write, or replaces it with a version that has a new verdict.
+  // Adds a pending write, or replaces the write's entry when a later epoch has decided it again.
   void add(const Dot& dot, Pending&& pending);
   // Removes a pending write whose outcome is known.
   void remove(Place place);
   // Removes the pending writes that the version vector has, because a sync has brought their outcomes.
   void remove_known(const crdt::DotSet& clock);
 
-  // -- Applied writes, which are tracked for as long as somebody may need their deltas
+  // -- Applied writes, which are tracked for as long as a replica or region may need their deltas
 
   // `at` is the position of the record which says that the write was applied.
   void note_carried_out(const Dot& dot, storage::LogPosition at);
@@ -70,9 +70,9 @@ class ConditionalWrites {
   bool carried_out(const Dot& dot) const { return carried_out_.contains(dot); }
   // Returns the writes whose outcome was logged within `range`, so that a checkpoint can keep them.
   crdt::DotSet carried_out_in(storage::LogRange range) const;
-  // Forgets the log positions before `end`, because a checkpoint has kept those writes.
+  // Forgets the log positions before `end`, because a checkpoint has saved the writes applied there.
   void forget_places_before(storage::LogPosition end);
-  // Forgets the writes in `confirmed`, whose deltas nobody needs any more.
+  // Forgets the writes in `confirmed`, which all replicas and all regions have.
   void confirm(const crdt::DotSet& confirmed);
 
   void clear() { *this = {}; }
@@ -82,7 +82,7 @@ class ConditionalWrites {
   std::unordered_map<Key, uint32_t, KeyHash, KeyEqual> of_key_;  // the number of pending writes of each key
   size_t pending_bytes_ = 0;
   crdt::DotSet carried_out_;
-  // The positions of the records of `carried_out_`, in log order, except those that a checkpoint has kept.
+  // The log positions at which writes were applied, in log order, except those that a checkpoint has saved.
   std::deque<std::pair<storage::LogPosition, Dot>> carried_out_at_;
 };
 

@@ -16,7 +16,7 @@ namespace {
 constexpr size_t kBeforeHash = 3, kBeforeKey = kBeforeHash + 8 + 1 + sizeof(crdt::RowId);
 
 constexpr size_t kCountOfReadsBytes = 2 * sizeof(uint64_t);
-constexpr size_t kNamesMax = 100;  // A conflict with more values counts as not read at all.
+constexpr size_t kNamesMax = 100;  // A conflict with more values is treated as never read by a client.
 
 constexpr char kVersion = 2;  // Version 1 had no version byte, and kept the entries of deleted hashes.
 
@@ -25,8 +25,8 @@ bool clears_items(const crdt::Delta& delta) {
   return !delta.parts.empty() && delta.parts.front().name.tag == crdt::RowTag::header;
 }
 
-// Returns whether the update is a SET with a context, whose value may leave siblings or hide increments.
-// Every other write of a value clears the key, or has seen its field's row with a whole version vector.
+// Returns whether the update is a SET with a client's context, which may leave siblings or hide increments.
+// Every other write of a value replaces all that its coordinator has seen of the key or field.
 bool may_leave_values(const crdt::Delta& delta) {
   const auto is_value = [](const crdt::Live& l) { return !l.standing && !l.is_total(); };
   return std::ranges::any_of(delta.parts, [&](const crdt::Part& part) {
@@ -142,7 +142,7 @@ std::vector<crdt::RowName> ConflictIndex::note_merged(const crdt::Delta& delta, 
   return out;
 }
 
-// A delete names no fields, so all listed fields of the key are checked.
+// A delete of a whole key names no fields, so all of the key's fields in the index are checked.
 void ConflictIndex::look_at_others(const KeyPlace& at, const crdt::Delta& delta, storage::Batch& batch) {
   for (const crdt::RowName& place : places_of(delta.key))
     if (crdt::is_item_with_value(place.tag) &&
@@ -187,7 +187,7 @@ size_t ConflictIndex::build(uint32_t start, size_t rows_max, storage::Batch& bat
   return looked_at;
 }
 
-// Each call works on the first run of adjacent unread leaves.
+// Each call scans rows in the first range of adjacent Merkle tree leaves that are still unread.
 size_t ConflictIndex::build_from_rows(size_t rows_max, storage::Batch& batch, const Found& on_found) {
   const auto begin_of = [this](uint32_t leaf) {
     return leaf == kTreeLeaves ? Bytes() : crdt::leaf_begin(placement_, data_.partition(), leaf);

@@ -1,20 +1,20 @@
 #pragma once
-// Lists the keys of a partition that are in conflict (crdt/deltas/conflict.h), so that a listing reads only
-// their rows. The index costs nothing if there are no conflicts. An update can cause a conflict only if it
-// writes a journal record, or if it is not *fresh*: its coordinator may not have seen all that this replica
-// has. Only an update of a listed key can end a conflict.
+// Indexes the keys of a partition that are in conflict (crdt/deltas/conflict.h), so that listing conflicts
+// reads only their rows. The index costs nothing if there are no conflicts. An update can cause a conflict
+// only if it writes to the conflict journal, or if it is not *fresh*. An update is fresh if its coordinator
+// had seen all that this replica has. Only an update of an indexed key can end a conflict.
 //
-// An entry may be outdated, so its reader checks the key. No entry is missing, except while the index is
-// being built: after a sync, and at the first start of a version that has the index.
+// An entry may be outdated, so callers check the key's rows. No entry is missing, except while the index is
+// being built: after an anti-entropy sync, and when a version with the index first runs.
 //
-// The entry of an open conflict also names the values that the conflict had when somebody may first have read
-// it. A resolution without a context journals all other values that it replaces. Only the coordinator knows
-// whether anybody has read a conflict, so other replicas keep the values with which the conflict opened.
+// The entry of a key or field with siblings also names the values that it had when a client may first have
+// read them. A resolution without a context saves all other values that it replaces in the conflict journal.
+// Only the coordinator knows about reads, so other replicas keep the values with which the conflict began.
 //
-// Meta keys: 'c' partition | hash 8 | database and tag 1 | id 16 | key, where tag and id are those of a place
-// (crdt::in_conflict), and the database has the upper 4 bits. The value is empty, or the count of
-// reads (16 bytes) and an encoded context. 'c' partition holds the incarnation number of the process that
-// last kept the index complete, and a version.
+// An entry's meta key is 'c' partition | hash 8 | database and tag 1 | id 16 | key, with sizes in bytes. The
+// database has the upper 4 bits. Tag and id name the *place*: the key's value, an item or the journal. The
+// value is empty, or the count of reads (16 bytes) and an encoded context. The key 'c' partition holds the
+// incarnation number of the process that last kept the index complete, and a version.
 
 #include <bitset>
 #include <optional>
@@ -33,28 +33,28 @@ class ConflictIndex {
   ConflictIndex(storage::Store& store, const Placement& placement, crdt::Replica& data)
       : store_(store), placement_(placement), data_(data) {}
 
-  // The update was merged into the rows. Returns the places that are newly in conflict.
+  // Updates the index after `delta` was merged. Returns the key's rows ("places") that are newly in conflict.
   std::vector<crdt::RowName> note_merged(const crdt::Delta& delta, bool fresh, storage::Batch& batch);
   // Returns the number of keys and fields that have siblings.
   size_t open() const { return open_; }
-  // Returns whether even a fresh update of the key has to be checked.
+  // Returns whether every update of the key has to be checked, even one that can cause no new conflict.
   bool is_watched(KeyView key) const { return watches_any() && watches(placement_.place(key).hash); }
-  // Watches the key until forget_expected(), because a fresh update may not have seen what the key has now.
+  // Checks all updates of the key until forget_expected(), since the coordinator may lack the key's updates.
   void expect(KeyView key) { expected_.add(placement_.place(key).hash); }
   void forget_expected() { expected_ = {}; }
-  // Schedules these leaves to be read again, because their rows have changed without note_merged().
+  // Schedules a new scan of these Merkle tree leaves, because their rows have changed without note_merged().
   void begin_again(const crdt::Leaves& leaves, storage::Batch& batch);
 
-  // Reads are counted while this node coordinates the partition. `epoch` is the epoch's number, or else 0.
+  // Reads are counted only while this node coordinates. `epoch` is its epoch's number then, and 0 otherwise.
   void count_reads_in(uint64_t epoch) { counting_in_ = epoch; }
   void note_read() { ++reads_; }
-  // Returns the values that the conflict had when it may first have been read, or nothing without a conflict.
+  // Returns the conflict's values when a client may first have read it, or nothing if there is no conflict.
   std::optional<crdt::NamedContext> first_read(KeyView key, const crdt::RowName& place) const;
 
   // Recovers the index from a checkpoint. `start` is the incarnation number of the process that wrote it.
   void restore(uint32_t start);
-  // Checks about `rows_max` further rows and entries, and returns their number, or 0 if the index is
-  // complete. `found` is called for each place that was not listed, such as a conflict from a sync.
+  // Continues to build the index. Checks about `rows_max` rows and entries, and returns their number, or 0 if
+  // the index is complete. `found` is called for each newly indexed conflict, such as one from a sync.
   using Found = std::function<void(KeyView key, const crdt::RowName& place)>;
   size_t build(uint32_t start, size_t rows_max, storage::Batch& batch, const Found& found = {});
   bool whole() const { return step_ == Step::none; }
@@ -108,8 +108,8 @@ class ConflictIndex {
   size_t open_ = 0;         // the number of entries, without those of journals
   Step step_ = Step::none;  // An empty partition has no conflicts.
   crdt::Leaves unread_;     // leaves whose rows have yet to be read
-  Bytes cursor_;            // how far the present step has got
-  uint32_t noted_ = 0;      // the incarnation number in the stored entry of the whole index
+  Bytes cursor_;            // the position that `step_` has reached
+  uint32_t noted_ = 0;      // the stored incarnation number of the last process with a complete index
   uint64_t counting_in_ = 0, reads_ = 0;
 };
 

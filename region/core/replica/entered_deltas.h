@@ -1,6 +1,6 @@
 #pragma once
-// The log positions of the deltas that have entered a partition since its oldest running scan began. A sync
-// sends these deltas after the rows (exchange.h). Partition owns this object; Exchanges reports the scans.
+// An anti-entropy sync scans a partition's rows, and then sends the deltas that were merged meanwhile
+// (exchange.h). This class keeps their log positions. Partition owns it, and Exchanges reports the scans.
 
 #include <algorithm>
 #include <deque>
@@ -13,7 +13,7 @@ namespace atolldb::region {
 
 class EnteredDeltas {
  public:
-  // A scan begins, so every delta is noted from now on. Returns the number that the next delta gets.
+  // Starts recording deltas for a new scan. Returns the sequence number that the next delta gets.
   uint64_t begin_scan() {
     scanning_ = true;
     return end();
@@ -24,7 +24,7 @@ class EnteredDeltas {
     const uint64_t needed = std::min(first.value_or(end()), end());
     for (; first_ < needed && !at_.empty(); ++first_) at_.pop_front();
   }
-  // A delta has entered; the log has it at `at`.
+  // Records the log position of a merged delta, if a scan is running.
   void note(storage::LogPosition at) {
     if (scanning_) at_.push_back(at);
   }

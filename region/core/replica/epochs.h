@@ -10,22 +10,22 @@
 
 namespace atolldb::region {
 
-// Elections cannot have counted up to a higher epoch number.
+// A higher epoch number is invalid, because no cluster can hold that many elections.
 inline constexpr uint64_t kEpochNumberMax = uint64_t{1} << 60;
 
 class Epochs {
  public:
   // The replica logs nothing for a coordinator with a lower epoch.
   const Epoch& promised() const { return promised_; }
-  // The promise is durable once the log is synced up to here.
+  // The promise is durable once the log is synced up to this position.
   storage::LogPosition promised_at() const { return promised_at_; }
-  // Returns the highest epoch that was promised or heard of. A coordinator on this node gives way to it.
+  // Returns the highest epoch that was promised or heard of. A local coordinator with a lower epoch resigns.
   const Epoch& highest() const { return std::max(promised_, heard_); }
-  // Returns the highest epoch that is known to have left its closed phase, because an update, an outcome, a
-  // Progress or a read came under it (rule 12).
+  // Returns the highest epoch that is known to have *entered*, that is, begun to serve. The proof is an
+  // update, an applied conditional write, a Progress message or a read under that epoch (rule 12).
   const Epoch& entered() const { return entered_; }
-  // Returns whether this process has logged that the epoch has entered. The record is durable once the log is
-  // synced up to entered_at(), and the replica answers for no read before that.
+  // Returns whether this process has logged that the epoch has begun to serve. The record is durable once the
+  // log is synced up to entered_at(), and the replica confirms no read before then.
   bool has_logged_entered(const Epoch& epoch) const { return epoch <= logged_entered_; }
   storage::LogPosition entered_at() const { return entered_at_; }
 
@@ -39,10 +39,10 @@ class Epochs {
     promised_ = epoch;
     return true;
   }
-  // The log has the promise, up to `log_end`.
+  // Records that the promise is in the log, before position `log_end`.
   void note_promise_logged(storage::LogPosition log_end) { promised_at_ = log_end; }
 
-  // Another node named this epoch. The replica may have had no room to log a promise of it.
+  // Records an epoch that another node has named, even if the replica had no room to log a promise of it.
   void hear(const Epoch& epoch) { heard_ = std::max(heard_, epoch); }
   void enter(const Epoch& epoch) { entered_ = std::max(entered_, epoch); }
   void note_entered_logged(const Epoch& epoch, storage::LogPosition log_end) {

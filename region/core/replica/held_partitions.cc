@@ -25,7 +25,7 @@ Partition& HeldPartitions::hold(PartitionId id) {
   return *held;
 }
 
-// A partition that this node has left stays, without data, because its promises still hold.
+// A partition that has moved to other nodes is kept without data, because this node's promises still apply.
 void HeldPartitions::hold_own() {
   for (uint32_t p = 0; p < by_number_.size(); ++p) {
     const PartitionId id{static_cast<uint16_t>(p)};

@@ -17,22 +17,22 @@ namespace atolldb::region {
 
 class HeldPartitions {
  public:
-  // `hurry` is called whenever a resting partition wakes.
+  // `hurry` is called whenever an idle partition gets work, and so needs a tick.
   HeldPartitions(const NodeState& node, Work& work, Journal& journal, HeldRows& held,
                  std::function<void()> hurry);
 
-  // Changes nothing. Returns nullptr if the partition is not held here.
+  // Returns the partition without scheduling it for a tick, or nullptr if this node has no replica of it.
   const Partition* peek(PartitionId id) const { return at(id); }
-  // Requires: the partition is held here.
+  // Requires: this node has a replica of the partition.
   Acceptor& acceptor(PartitionId id) const { return *acceptors_[raw(id)]; }
   const Partitions& all() const { return all_; }
 
   Partition& hold(PartitionId id);
-  // Holds the partitions of which this node is a replica or a future replica.
+  // Creates the missing Partition objects for the partitions of which this node is or will be a replica.
   void hold_own();
 
   // Schedules the partition for the next tick, and returns it so that an event can change it. Returns nullptr
-  // if the partition is not held here.
+  // if this node has no replica of the partition.
   Partition* wake(PartitionId id);
   void wake(Partition& partition);
   void wake_all();
@@ -51,7 +51,7 @@ class HeldPartitions {
   const std::function<void()> hurry_;
   MissedUpdates missed_;
   Partitions all_;
-  std::vector<Partition*> by_number_;  // nullptr for a partition that is not held here
+  std::vector<Partition*> by_number_;  // nullptr if this node has no replica of the partition
   std::vector<std::unique_ptr<Acceptor>> acceptors_;
   std::vector<Partition*> awake_;
 };

@@ -1,11 +1,12 @@
 #pragma once
-// The updates that a key's next update has to name and follow (docs/internals/data-model.md, rule 14). These
-// are the updates of this region that journal the values which they overwrite unseen, for as long as a
-// replica or a region may lack them. The next update removes the same values without a record. A replica that
-// got only that update, and could no longer get the earlier ones, would have lost the values silently.
+// Tracks the updates that every replica must merge before a key's next update (docs/internals/data-model.md,
+// rule 14). These are the updates of this region that save overwritten siblings in the conflict journal, for
+// as long as a replica or region may lack them. The next update removes the same siblings without saving
+// them. A replica that got only that update, and could no longer get the earlier ones, would lose the
+// siblings silently.
 //
-// Not all updates of an actor are ordered, because a replica that was away for longer than the log reaches
-// could then acknowledge nothing before a complete sync has ended.
+// Ordering all updates of an actor would be too strict: a replica whose missed updates have left the log
+// could then acknowledge nothing until a full anti-entropy sync has ended.
 
 #include <algorithm>
 #include <functional>
@@ -21,9 +22,9 @@ namespace atolldb::region {
 
 class Journalled {
  public:
-  // Adds an update. It replaces the updates in `after`, which it names itself. `sendable` has the updates
-  // that can still be sent as deltas. Any other unconfirmed update travels with a complete sync, and is kept
-  // here only while there are few keys.
+  // Adds an update, and drops the updates in `after`, because the new update already depends on them.
+  // `sendable` has the updates that can still be sent as deltas. Any other update can only travel with a full
+  // sync, and is kept here only while there are few keys.
   void note(KeyView key, const Dot& dot, const crdt::DotSet& after, const crdt::DotSet& sendable) {
     if (of_key_.size() >= look_at_) {
       std::erase_if(of_key_, [&](const auto& one) { return !sendable.intersects(one.second); });
@@ -34,7 +35,7 @@ class Journalled {
     if (!after.empty()) at->second.subtract(after);
     at->second.insert(dot);
   }
-  // Adds what another replica has listed, for a bounded number of keys. The backlog here lacks these updates.
+  // Adds updates that a sync has listed, for a bounded number of keys. The local backlog lacks them.
   void join(KeyView key, const crdt::DotSet& dots) {
     auto at = of_key_.find(key);
     if (at == of_key_.end()) at = of_key_.emplace(Key(key), crdt::DotSet()).first;
@@ -47,7 +48,7 @@ class Journalled {
     if (const auto at = of_key_.find(key); at != of_key_.end()) (dots = at->second).subtract(confirmed);
     return dots;
   }
-  // Forgets the key's confirmed updates. Returns the remaining updates, or nullptr if none remain.
+  // Forgets the key's updates that all replicas and regions have. Returns the rest, or nullptr if none.
   const crdt::DotSet* prune(KeyView key, const crdt::DotSet& confirmed) {
     const auto at = of_key_.empty() ? of_key_.end() : of_key_.find(key);
     if (at == of_key_.end()) return nullptr;

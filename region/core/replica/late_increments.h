@@ -1,7 +1,7 @@
 #pragma once
-// Increments with W = 1 that a replica hands off when it has left the ring (docs/internals/replication.md,
-// rule 41). Such an increment keeps its dot and its running total. The running total contains the earlier
-// increments of its actor, which the partition may have deleted meanwhile, and then forgotten.
+// An increment with W = 1 that a replica hands off as a hint after leaving the ring (rule 41 of
+// docs/internals/replication.md). The increment keeps its dot and its running total, which includes its
+// actor's earlier increments. The partition may meanwhile have deleted those, and forgotten the delete.
 
 #include <algorithm>
 #include <optional>
@@ -13,7 +13,7 @@ namespace atolldb::region {
 
 class LateIncrement {
  public:
-  // Returns nothing if the update is no increment. `delta` outlives the object.
+  // Returns nothing if the update is not an increment. `delta` must outlive the returned object.
   static std::optional<LateIncrement> of(crdt::Delta& delta) {
     for (crdt::Part& part : delta.parts)
       if (const auto total = std::ranges::find_if(part.live, &crdt::Live::is_total); total != part.live.end())
@@ -25,14 +25,14 @@ class LateIncrement {
   bool is_deleted_at(const crdt::Replica& data) const { return !counts_at(data, total_.dot.counter); }
 
   // Returns whether the running total contains increments that the replica has deleted. Requires: the replica
-  // is ready for the increment.
+  // has all updates that the increment depends on.
   bool contains_deleted(const crdt::Replica& data) const {
     return previous() != 0 && !counts_at(data, previous());
   }
 
-  // Returns the running total's sum before this increment, as 16 bytes. The sum cannot be computed from the
-  // amount, because decimal sums are rounded. Requires: the replica has made the increment, and not merged
-  // it.
+  // Returns the running total before this increment, as 16 bytes. Subtracting the amount would not do,
+  // because decimal sums are rounded. Requires: the replica has created the increment, but has not merged it
+  // yet.
   Bytes sum_before_at(const crdt::Replica& data) const {
     Uint128 sum = 0;
     const crdt::Row row = previous() == 0 ? crdt::Row() : crdt::KeyRows(data, key_).stored(part_.name);
@@ -43,7 +43,7 @@ class LateIncrement {
     return out;
   }
 
-  // Adds the baseline of the delete to the update, so that only this increment counts.
+  // Marks the earlier increments as deleted (adds their baseline), so that only this increment counts.
   void exclude_earlier(BytesView sum_before) {
     Uint128 sum = 0;
     for (const char byte : sum_before) sum = sum << 8 | static_cast<unsigned char>(byte);
@@ -58,7 +58,7 @@ class LateIncrement {
   LateIncrement(KeyView key, crdt::Part& part, const crdt::Live& total)
       : key_(key), part_(part), total_(total) {}
 
-  // Returns the counter of the increment before this one in its running total, or 0.
+  // Returns the dot counter of the previous increment in the same running total, or 0.
   uint64_t previous() const { return part_.after.empty() ? part_.after_add : part_.after.front().counter; }
 
   bool counts_at(const crdt::Replica& data, uint64_t counter) const {

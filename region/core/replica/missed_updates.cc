@@ -24,7 +24,7 @@ const MissedUpdates::First* MissedUpdates::on_its_way(const Partition& partition
   return &asked;
 }
 
-// An outstanding request keeps its update as the first, because the update that is dropped now may be newer.
+// If a resend is outstanding, its update remains the first missed one, since the dropped update may be newer.
 void MissedUpdates::dropped(const Partition& partition, const Missed& what) {
   const First* earlier = on_its_way(partition, what.epoch);
   const First first = earlier != nullptr ? *earlier : First{&partition, what, {}, 0};
@@ -43,8 +43,8 @@ void MissedUpdates::ask_where_there_is_room() {
   ask_for_all();
 }
 
-// The dropped updates may include removals, which a full disk accepts. But the sender rereads and resends
-// everything from the first dropped update on, so the interval doubles while no update is merged.
+// The dropped updates may include deletes, which a full disk accepts. But each request makes the sender
+// resend everything from the first dropped update on, so the interval doubles while no update is merged.
 void MissedUpdates::ask_for_removes() {
   if (missed_.empty() || now_.monotonic - removes_asked_ < removes_every_) return;
   removes_every_ =

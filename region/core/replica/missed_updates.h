@@ -18,26 +18,26 @@ class MissedUpdates {
   struct Missed {
     Epoch epoch;  // the epoch of the coordinator that sent the update
     Dot dot;
-    bool carried_out = false;  // The update is pending here, and only its verdict remains to be applied.
+    bool carried_out = false;  // The conditional write is logged here, and only remains to be applied.
   };
 
   MissedUpdates(const storage::Store& store, Outgoing& out, const Now& now)
       : store_(store), out_(out), now_(now) {}
 
-  // There was no room for the update.
+  // Records an update that was dropped because the store had no room.
   void dropped(const Partition& partition, const Missed& what);
-  // An earlier frame was lost, or the news that a verdict is committed is still on its way.
+  // Records an update whose predecessor is missing: it was lost, or is a conditional write not yet applied.
   void out_of_order(const Partition& partition, const Missed& what);
-  // An update has been merged. On a full disk, that update is a removal.
+  // Records that an update was merged. On a full disk, that shows that deletes are still arriving.
   void note_taken() { taken_ = true; }
 
   // Requests the missed updates if the store has room. It is called after anything that may have made room.
   void ask_where_there_is_room();
-  // The partition's half-merged key takes updates again.
+  // Repeats the partition's request at once, after the merge of a large update has stopped blocking a key.
   void ask_again(PartitionId id);
   // Repeats the requests that have had no effect. It is called in each tick.
   void repeat();
-  // Requests the missed updates although the disk is full. It is called once a second.
+  // Requests the missed updates although the disk is full, as deletes still fit. It is called once a second.
   void ask_for_removes();
   bool none() const { return missed_.empty() && asked_.empty(); }
 
@@ -60,7 +60,7 @@ class MissedUpdates {
   const Now& now_;
   std::map<PartitionId, First> missed_, asked_;
   bool taken_ = false;                             // An update was merged since the last ask_for_removes().
-  Duration removes_every_ = Duration::seconds(1);  // the interval while the disk is full
+  Duration removes_every_ = Duration::seconds(1);  // the time between requests while the disk is full
   Instant removes_asked_;
 };
 

@@ -23,8 +23,8 @@ void fields(Io& io, OutboxImage& i) {
 namespace {
 constexpr uint8_t kRowVersion = 2;
 constexpr char kRowTag = 'o';
-// A row covers at least one log segment, so that there are not many small rows. If a long log has no index
-// yet, this limit keeps each row from getting large.
+// An index row covers at least one log segment, so that there are not many small rows. If a long log has no
+// index yet, this limit on the segments per row keeps each row from getting large.
 constexpr uint64_t kSegmentsMax = 4;
 
 struct Row {
@@ -55,7 +55,7 @@ bool of_this_version(BytesView value) {
 }
 }  // namespace
 
-// The walk skips a row that fails its checksum, so the next row begins a new chain.
+// Only the last contiguous run of rows is used. walk_meta() skips a corrupt row, which therefore ends a run.
 void OutboxIndex::find() {
   const Bytes begin(1, kRowTag), end(1, kRowTag + 1);
   store_.walk_meta(begin, end, [this](BytesView key, BytesView value) {

@@ -59,7 +59,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   batch.records.emplace_back().reserve(kRecordFixedBytes + entry.request_id.size() + entry.delta.size());
   encode(record, batch.records.back());
   const auto bytes = static_cast<uint32_t>(batch.records.back().size());
-  // Only a new write of this node's own can be refused for good. Any other update will be sent again.
+  // Without disk space, only a new write of this node is refused. Any other update waits, as it is resent.
   const bool own = delta.dot().actor == node_.actor() && !is_held;
   if (!journal_.store.secure_space(bytes, own ? storage::IfNoSpace::refuse : storage::IfNoSpace::wait))
     return Merged::no_room;
@@ -70,7 +70,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   if (!waits) {
     if (is_held) conditional.remove(held);
     apply(delta, entry.stamp, entry.request_id, fresh, batch, entry.delta);
-    if (held_.damaged.contains(id)) return Merged::damaged;  // The partition is reset, so nothing is stored.
+    if (held_.damaged.contains(id)) return Merged::damaged;  // The partition will be reset; store nothing.
   }
   const storage::LogPosition at = journal_.commit(std::move(batch));
   logged_stamp_ = std::max(logged_stamp_, entry.stamp);
@@ -118,15 +118,16 @@ bool Partition::log_entered(const Epoch& epoch) {
   return true;
 }
 
-// Returns whether the update is its coordinator's own write, and so has seen all that had entered before it.
-// Updates of other regions and late updates were made elsewhere. An update of an earlier epoch has not seen
-// what has entered since, even if the same process coordinates again.
+// Returns whether the update is *fresh*: the current coordinator made it, and so had seen all earlier updates
+// here. Updates from other regions or former coordinators are not fresh. An update of an earlier epoch has
+// not seen the updates since that epoch, even if the same process coordinates again.
 bool Partition::is_fresh(const Dot& dot, const Epoch& epoch, crdt::Hlc entry_stamp) const {
   return entry_stamp >= stamp_ && epoch == epochs.entered() && epoch.made(dot) && commits.bulk().empty();
 }
 
-// The next coordinator has all that is committed. An uncommitted update may be here alone, so the fresh
-// writes of another process may conflict with it. Updates of earlier epochs are no longer fresh.
+// A new coordinator has every committed update, but may lack updates that are uncommitted here. Its writes
+// may conflict with those updates, so their keys are watched for conflicts, unless the coordinator is this
+// process. Updates of earlier epochs no longer pass is_fresh().
 void Partition::enter_epoch(const Epoch& epoch) {
   if (epoch <= epochs.entered()) return;
   epochs.enter(epoch);
@@ -135,8 +136,9 @@ void Partition::enter_epoch(const Epoch& epoch) {
   for (const auto& [dot, uncommitted] : commits.uncommitted()) conflicts.expect(uncommitted.of_key->key());
 }
 
-// The coordinator's next write of the key has not seen a lone write. It may not have seen an update of an
-// earlier epoch either: a Progress enters its epoch without deposing the coordinator on this node.
+// Watches the key for conflicts if the coordinator's next write may not have seen this update. That is true
+// of a write made without a quorum (rule 35), and of a write of an earlier epoch. The latter can still be
+// made here, because a Progress of a later epoch does not depose the coordinator on this node.
 bool Partition::follow_epoch(const Epoch& epoch, KeyView key) {
   if (epoch == kLoneEpoch || (epoch < epochs.entered() && !canary(Canary::deposed_write_unexpected)))
     conflicts.expect(key);
@@ -168,14 +170,14 @@ void Partition::apply(const crdt::Delta& delta, crdt::Hlc entry_stamp, BytesView
   commits.enter(dot, delta.key, entry_stamp);
   backlog.note_journalled(delta);
   if (!delta.fold) return;
-  // The fillers of a fold have no keys, so they are committed in bulk, like the updates of a sync.
+  // A fold (rule 38) adds unused dots to the version vector. They have no keys, so they commit in bulk.
   backlog.note_fold(dot, crdt::minus(delta.fold->floors, delta.fold->issued));
   conditional.remove_known(data_.clock());
   commits.recount(data_.clock());
   check_own_start();
 }
 
-// -- Verdicts (rule 12)
+// -- Verdicts: the decisions whether conditional writes take effect (rule 12)
 
 void Partition::keep(const Dot& dot, ConditionalWrites::Pending&& pending) {
   ensure(is_pending(pending.verdict, pending.judged), "only an undecided write waits for its verdict");
@@ -209,9 +211,9 @@ bool Partition::carry_out(const Dot& dot_in) {
   return true;
 }
 
-// Logs the outcome of a write as a delta, if a record of the verdict alone is not enough. If the log has lost
-// the write, each replica that lacks it would need a sync of the whole partition. If the write stands ahead
-// of a predecessor, a stream could fill its window with outcomes that cannot be merged.
+// Logs the result of a conditional write as a new delta, in two cases. If the log no longer has the write,
+// each replica that lacks it would otherwise need a sync of the whole partition. If the write was logged
+// before an update that it depends on, a stream could otherwise fill its window with unmergeable deltas.
 bool Partition::log_outcome(const ConditionalWrites::Pending& pending, const crdt::Delta& delta) {
   Entry outcome = pending.entry();
   outcome.epoch = epoch_of_outcome(pending.epoch, pending.judged);
@@ -262,7 +264,7 @@ bool Partition::drop_baselines(const std::vector<OldBaselines::One>& rows) {
   return store_rows();
 }
 
-// A staged sync may bring updates that the coordinator has not heard of.
+// Nothing is retired during an incoming sync, which may bring updates that the coordinator has not heard of.
 void Partition::retire_given_up(uint64_t revision, const crdt::DotSet& issued) {
   if (revision != 0 && !staging.any()) data_.retire(node_.revision.given_up_nodes(revision), issued);
 }
@@ -293,7 +295,7 @@ void Partition::erase_all(storage::Batch& batch) {
   commits.clear();
   conditional.clear();
   backlog.journalled.clear();
-  backlog.clear();  // It would go on sending erased updates, and wait for their commit.
+  backlog.clear();  // Otherwise the backlog would keep sending erased updates, and wait for their commit.
   progress_order.restart();
   remote.forget_watermarks();
 }

@@ -1,13 +1,13 @@
 #pragma once
-// One replica of one partition: its rows, and the parts that hold what the replication protocol knows about
-// them. Callers use the parts directly. The methods of Partition are the changes that span several parts or
-// write the log.
+// One replica of one partition: its rows, and the public members ("parts") that hold its replication state.
+// Callers use the parts directly. The methods of Partition make the changes that span several parts or write
+// the log.
 //
 // Invariants:
-// - Every update enters through merge(), whether a client, another replica or another region brings it.
+// - Every update passes through merge(), whether a client, another replica or another region brings it.
 //   merge() logs the update, and changes the rows and all parts together.
 // - The version vector of data() contains exactly the merged updates. A conditional write is merged only when
-//   its verdict is committed.
+//   its *verdict*, the decision whether it takes effect, is committed.
 // - Replaying the log from the last checkpoint restores everything that this replica has acknowledged.
 
 #include <algorithm>
@@ -41,23 +41,23 @@
 
 namespace atolldb::region {
 
-// The following functions return their usual value unless a canary is active.
+// The following functions return a constant, unless a test has activated a canary (a seeded bug).
 bool rivals_are_judged();
-// Under the canaries of verdicts, reads enter no epoch, because that would hide the seeded faults.
+// With a seeded bug in conditional writes, reads do not record their epoch, because that would hide the bug.
 bool verdicts_are_faulty();
-// A checkpoint has to wait while a key is half merged.
+// Returns whether a checkpoint has to wait while a large update is partly merged.
 bool checkpoints_await_merges();
 
 enum class Merged : uint8_t {
   merged,
   known,      // The version vector has the update already.
-  not_ready,  // An earlier increment is missing (rule 13), or the key is half merged.
+  not_ready,  // An earlier increment is missing (rule 13), or a large update of the key is being merged.
   no_room,    // The store accepts no writes now.
   broken,     // The bytes are not a delta.
   damaged,    // A corrupt row was read. Nothing was stored, and the partition will be reset.
 };
 
-// A plain SET that has been checked against the replica. It is valid until the replica changes.
+// A SET that has passed the checks for the fast path. The object is valid until the replica changes.
 struct PlainSet {
   crdt::PlainHead head;
   crdt::strings::PlainPlace place;
@@ -71,7 +71,7 @@ class Partition {
   Work& work_;
   Journal& journal_;
   HeldRows& held_;
-  crdt::Replica data_;  // Several parts refer to it, so it is constructed first.
+  crdt::Replica data_;  // Several members refer to `data_`, so it is constructed first.
 
  public:
   Partition(const NodeState& node, Work& work, Journal& journal, HeldRows& held, PartitionId id);
@@ -91,12 +91,12 @@ class Partition {
 
   // -- Membership
 
-  // Returns the replicas that count under the highest known epoch.
+  // Returns the replicas that count toward quorums under the highest known epoch.
   const Members& members() const;
   // A node that is not a member is a future replica or a former one.
   bool is_member() const { return members().has(node_.self); }
-  // Returns whether this replica has been empty at the start of `stage`. A future replica must erase older
-  // data, because clients may have repeated those writes in the ring without it.
+  // Returns whether this future replica began empty in `stage` of a ring change (rule 21). It must erase
+  // older data, because clients may have retried those writes while this node was out of the ring.
   bool learns_in(uint32_t stage) const { return learns_in_ == stage + 1; }
   void begin_to_learn(uint32_t stage) {
     learns_in_ = stage + 1;
@@ -109,7 +109,7 @@ class Partition {
   bool may_count() const;
   // Returns whether `node` is a member, or will be one when the present change of the ring has ended.
   bool listens_to(NodeNumber node) const { return members().has(node) || node_.rings.target(id).has(node); }
-  // Returns whether `node` counts in an epoch of a later stage. This replica may have missed two changes.
+  // Returns whether `node` is a replica in the later ring of `epoch`. This node may be two changes behind.
   bool counts_in(const Epoch& epoch, NodeNumber node) const {
     return stage_of(epoch) > stage_of(promised()) && !node_.rings.is_unknown(stage_of(epoch)) &&
            node_.rings.members(id, stage_of(epoch)).has(node);
@@ -121,32 +121,32 @@ class Partition {
   const crdt::Replica& data() const { return data_; }
   // Returns the rows of all partitions of the node.
   StoreRows& rows() { return held_.rows; }
-  // Logs and merges an update, and promises its epoch. That is `epoch` unless the entry names its own. A
-  // conditional write that awaits its verdict is only logged, and carry_out() merges it later.
+  // Logs and merges an update, and promises the entry's epoch, or `epoch` if the entry names none. A
+  // conditional write that is not committed yet is only logged, and carry_out() merges it later.
   Merged merge(const Epoch& epoch, const Entry& entry, const crdt::Delta& delta);
-  // Decodes an update for merge(). A large update is returned as an outline.
+  // Decodes an update for merge(). Of a large update, only some rows are decoded (see Delta::omitted).
   Result<crdt::Delta> decode(BytesView update) const;
-  // A large update leaves its key half merged. This takes the next step of that merge.
+  // A large update is merged in steps, and its key is *half merged* meanwhile. This takes the next step.
   void merge_on();
-  // Takes all remaining steps at once, for the rare readers that cannot wait.
+  // Takes all remaining steps of a large merge at once, for the rare readers that cannot wait.
   void finish_merge();
-  // Returns whether the request has to wait because it would see a half-merged key.
+  // Returns whether the request has to wait because it would see a partly merged update.
   bool awaits_merge(const Request& request) const {
     return data_.is_half_merged() && needs_half_merged(request);
   }
   // Reserves log space for a write of about `bytes`. Returns false if the disk has no space.
   bool secure_space(size_t bytes);
-  // Applies the committed verdict of a conditional write. Returns false if there is no room, or if an earlier
-  // increment is missing (rule 13).
+  // Applies a committed conditional write, or drops it if it was superseded. Returns false if there is no
+  // room, or if an earlier increment is missing (rule 13).
   bool carry_out(const Dot& dot);
   void mark_committed(const Dot& dot) { commits.mark_committed(dot); }
   // Dots that the version vector lacks are ignored.
   void mark_committed(const crdt::DotSet& dots) { commits.mark_committed(dots, data_.clock()); }
   // Records that all replicas and all regions have these updates.
   void note_confirmed(const crdt::DotSet& dots);
-  // Brings the parts up to date after a recovery or a sync has changed the version vector.
+  // Updates the commit state and pending writes after a recovery or a sync has changed the version vector.
   void recount();
-  // Returns the actor's highest known counter, including those of pending conditional writes.
+  // Returns the actor's highest known dot counter, including those of pending conditional writes.
   uint64_t last_of(const Actor& actor) const {
     uint64_t forgotten = 0;
     for (const Dot& last : last_forgotten_)
@@ -154,7 +154,7 @@ class Partition {
     return std::max({data_.clock().last_of(actor), conditional.last_of(actor), forgotten});
   }
 
-  // -- The short paths of SET and INCR (partition_plain.cc)
+  // -- The fast paths of SET and INCR (partition_plain.cc)
   // Each prepare function returns nothing if the update has to take the general path.
 
   // The coordinator prepares its own writes with these two functions. The first one encodes into `delta`.
@@ -166,7 +166,7 @@ class Partition {
   std::optional<PlainSet> prepare_set(const Epoch& epoch, const Entry& entry,
                                       const std::optional<crdt::Digest>& before);
   std::optional<crdt::counters::PlainAdd> prepare_add(const Epoch& epoch, const Entry& entry) const;
-  // A prepared update always merges. The merge consumes it, except for its `head`.
+  // Merging a prepared update cannot fail. Afterwards, only the `head` of `set` or `add` is still valid.
   Merged merge(const Epoch& epoch, const Entry& entry, PlainSet& set);
   Merged merge(const Epoch& epoch, const Entry& entry, crdt::counters::PlainAdd& add);
 
@@ -178,8 +178,8 @@ class Partition {
   bool note_horizon(const crdt::DotSet& seen, const crdt::DotSet& issued, const crdt::DotSet& clock) const {
     return held_.old_baselines.note_horizon(id, seen, issued, clock);
   }
-  // Retires the nodes of the regions that `revision` or an earlier one has given up (rule 30). `issued` has
-  // all their updates that exist anywhere.
+  // Stops tracking the dots of nodes in regions that were declared dead by topology `revision` or earlier
+  // (rule 30). `issued` has all updates of those nodes that exist anywhere.
   void retire_given_up(uint64_t revision, const crdt::DotSet& issued);
   bool strip_retired(size_t rows_max);
   // Takes the next step of ConflictIndex::build().
@@ -193,16 +193,16 @@ class Partition {
   bool follows_another() const { return promised().number > 0 && promised().node != node_.self; }
   // Promises a higher epoch, and logs the promise together with `batch`.
   void promise(const Epoch& epoch, storage::Batch&& batch = {});
-  // Records that updates enter under this epoch from now on (rule 12).
+  // Records that the epoch has *entered*: its coordinator has begun to serve (rule 12).
   void enter_epoch(const Epoch& epoch);
-  // Logs that the epoch has entered, unless that is logged already. Returns false if there is no room.
+  // Logs that the epoch has begun to serve, unless that is logged already. Returns false if there is no room.
   bool log_entered(const Epoch& epoch);
 
   // -- Timestamps
 
-  // Returns the highest timestamp that an update has entered with, or that any reply has named.
+  // Returns the highest timestamp of any update of this replica, or of any reply.
   crdt::Hlc stamp() const { return stamp_; }
-  // Returns the partition's timestamp after raising it.
+  // Raises the partition's timestamp to at least `to`, and returns the result.
   crdt::Hlc raise_stamp(crdt::Hlc to) { return stamp_ = std::max(stamp_, to); }
   // Raises the timestamp to a value that the log has, or gets with the caller's next batch.
   void note_logged_stamp(crdt::Hlc to) {
@@ -213,43 +213,44 @@ class Partition {
   bool log_stamp(crdt::Hlc to);
   // Sets the time by which the next reads and writes judge whether a key has expired.
   void tell_time() { data_.set_time(std::max(stamp_.wall_ms(), node_.peers.clamped_wall(node_.now))); }
-  // Returns the time for new request ids, which lies above all forgotten ids. After a loss of disks, that
-  // time is a minute ahead, so it must not be used to expire keys.
+  // Returns the time for new request ids, which is later than all forgotten ids. After a loss of disks, that
+  // time is a minute ahead of the wall clock, so it must not be used to expire keys.
   uint64_t present_ms() const { return std::max(stamp_.wall_ms(), request_ids.forgotten_ms() + 1); }
 
   // -- Weak writes (partition_weak.cc)
 
   // Records that this node is about to acknowledge the update before its commit.
   void note_weak(const Dot& dot);
-  // Returns the actor of the increments that this node acknowledges alone. Its running totals contain no
-  // other increments, and a reset retires the actor, so those totals can be handed off (rule 41).
+  // Returns the actor for this node's increments with W = 1. Its running totals contain no other increments,
+  // and it is never reused after a reset, so those totals can be handed off as hints (rule 41).
   Actor weak_actor() const { return {node_.self, node_.own.start, node_.own.random + 4 * (resets_ + 1)}; }
   struct WeakWrites {
     crdt::DotSet dots;
     uint64_t oldest_ms = UINT64_MAX;  // wall time
   };
-  // Returns the uncommitted updates that this node has acknowledged, or may have before a restart.
+  // Returns the uncommitted writes that this node has acknowledged to clients, or may have before a restart.
   WeakWrites weak_writes() const;
 
   // -- Resets (partition_folds.cc)
 
   // Empties the partition so that it is fetched again. The rows are erased when the caller stores `batch`.
   void reset(storage::Batch& batch);
-  // These two return true if an outdated disk may have spoiled the partition, and schedule its reset. The
-  // caller must then ignore the sync with `clock`, or the message under the epoch `heard`.
+  // These two return true, and schedule a reset, if an outdated disk may have brought back invalid updates.
+  // The caller must then ignore the sync with version vector `clock`, or the message of epoch `heard`.
   bool reset_if_outdated(const crdt::DotSet& clock);
   bool reset_if_ring_has_changed(const Epoch& heard);
-  // Stops the node if a floor covers its incarnation, because other replicas would ignore its writes.
+  // Stops the node if the cluster has declared its incarnation finished (rule 39), since other replicas would
+  // ignore its writes.
   void check_own_start();
 
   // -- Anti-entropy syncs that this replica receives (exchange.h)
 
   // Removes the staged chunk that has just been merged.
   void unstage(storage::Batch& batch);
-  // Returns whether the key may show a part of an update. That happens while a sync is being merged, if the
-  // key's rows lie in several chunks, which were scanned at different times.
+  // Returns whether a read of the key may see only a part of an update. That happens while a sync is being
+  // merged, if the key's rows lie in several chunks, which the sender scanned at different times.
   bool may_show_part(KeyView key) const;
-  // Returns whether rows of a complete sync remain to be merged. Only deltas follow the rows.
+  // Returns whether a fully received sync still has rows to merge, and not only the deltas that follow them.
   bool rows_ahead() const { return staging.complete() && (staging.merged() == 0 || data_.pulling()); }
 
   // -- Checkpoints and recovery (partition_recovery.cc)
@@ -259,17 +260,17 @@ class Partition {
   void note_changed() { dirty_ = true; }
   // Returns the state that a checkpoint keeps beside the rows.
   Bytes encode_state() const;
-  // Returns what a checkpoint keeps of the backlog for a range of the log that no earlier image covers.
+  // Returns the backlog entries that a checkpoint saves for a range of the log that is not indexed yet.
   OutboxImage outbox_image(storage::LogRange range) const;
-  // Records that a checkpoint has taken the state, and the backlog's image for `imaged` if that is given.
+  // Records that a checkpoint has saved the state, and also the backlog of the log range `imaged`, if given.
   void note_checkpoint(const std::optional<storage::LogRange>& imaged);
   // `start` is the incarnation number of the process that wrote the checkpoint.
   Status restore(BytesView state, uint32_t start);
-  // These two take records from before the checkpoint. The rows have their effects, but other nodes may still
-  // need their deltas.
+  // These two restore the backlog from before the checkpoint. The rows already contain these updates, but
+  // other nodes may still need their deltas.
   Status remember(const DeltaRecord& record, storage::LogPosition at);
   Status remember(const OutboxImage& image);
-  // These three repeat records from after the checkpoint, and log nothing.
+  // These three replay log records from after the checkpoint, and log nothing.
   Status replay(const DeltaRecord& record, storage::LogPosition at);
   Status replay(const VerdictRecord& record, storage::LogPosition at);
   Status replay_reset();
@@ -311,7 +312,7 @@ class Partition {
     uint64_t rings_version = UINT64_MAX;
   };
   mutable KnownMembers known_;  // This caches the result of members().
-  uint32_t learns_in_ = 0;      // The stage in which the replica began to learn, plus one; 0 if it never did.
+  uint32_t learns_in_ = 0;      // One plus the stage that was passed to begin_to_learn(), or 0.
   // The last dots that this process had issued before its latest reset. They are never issued again.
   std::array<Dot, 2> last_forgotten_;
   uint32_t resets_ = 0;  // Counts the resets by this process.

@@ -1,5 +1,5 @@
-// A replica empties a partition that an outdated disk may have spoiled (rules 21, 38 and 39 of
-// docs/internals/replication.md).
+// A replica empties a partition, and fetches it again, if an outdated disk may have brought back updates that
+// the cluster has discarded (rules 21, 38 and 39 of docs/internals/replication.md).
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/floors.h"
@@ -7,8 +7,9 @@
 
 namespace atolldb::region {
 
-// A stray is an update of an outdated disk that a fold takes for a filler. It has overwritten values that all
-// other replicas keep, and a merge would spread their removal.
+// A *stray* is an update on an outdated disk whose dot the cluster has since declared unused (by a fold,
+// rule 38). The stray may have overwritten values that all other replicas keep, and a sync would spread the
+// removal of those values.
 bool Partition::reset_for_strays(const crdt::DotSet& strays) {
   if (strays.empty() || canary(Canary::strays_stay)) return false;
   if (held_.damaged.insert(id).second)
@@ -19,14 +20,16 @@ bool Partition::reset_for_strays(const crdt::DotSet& strays) {
   return true;
 }
 
-// A sync does not say which dots of a floor were issued. The dots that were committed here certainly were.
+// A sync does not say which dots of its folded version vector entries were real updates. The dots that are
+// committed here certainly were, so only the uncommitted dots count as strays.
 bool Partition::reset_if_outdated(const crdt::DotSet& clock) {
   return resets_ == 0 &&
          reset_for_strays(crdt::strays_of(data_.clock(), {crdt::floors_of(clock), commits.committed()}));
 }
 
 // The node may have left the ring, erased the partition and returned since this copy of its disk was made.
-// The ring without the node may have run the retry of an increment that only the copy holds (rule 21).
+// Meanwhile the other replicas may have counted the retry of an increment that only this copy holds, so the
+// increment would count twice (rule 21).
 bool Partition::reset_if_ring_has_changed(const Epoch& heard) {
   if (node_.own.standing != Standing::lost || !node_.own.earlier_disk_may_return || resets_ > 0) return false;
   if (change_of(heard) <= change_of(promised()) || canary(Canary::old_disk_of_leaver_stays)) return false;

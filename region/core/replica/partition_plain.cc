@@ -1,12 +1,12 @@
-// The short paths of a plain SET and a plain increment. They leave the same log records, rows and state as
-// Partition::merge().
+// The fast paths of a simple SET and a simple increment. They leave the same log records, rows and state as
+// the general Partition::merge().
 
 #include "region/core/replica/partition.h"
 
 namespace atolldb::region {
 
-// Returns whether an update of the key needs no new promise or epoch, and has no conflict to end. If the
-// update is fresh, it cannot cause a conflict either.
+// Returns whether the fast path is open: the epoch is already promised and serving, and the key has no
+// conflict that an update could end. An update that passes is_fresh() cannot cause a conflict either.
 bool Partition::takes_plain(const Epoch& epoch, KeyView key) const {
   return promised() == epoch && epochs.entered() == epoch && conditional.pending().empty() &&
          !conflicts.is_watched(key) && node_.store.has_room() && !held_.damaged.contains(id);
@@ -66,8 +66,8 @@ std::optional<crdt::counters::PlainAdd> Partition::prepare_add(const Epoch& epoc
   return add;
 }
 
-// An increment that continues a live total cannot cause a conflict, whatever it has seen: a value that hides
-// the increment has hidden the total before. Most increments of other regions are of this kind.
+// An increment that adds to an existing running total cannot cause a new conflict: any value that hides the
+// increment already hid the total. Most increments from other regions are of this kind.
 std::optional<crdt::counters::PlainAdd> Partition::prepare_add(const Epoch& epoch, const Entry& entry) const {
   if (entry.epoch != Epoch{} || entry.verdict != Verdict::none || !entry.sum_before.empty())
     return std::nullopt;

@@ -7,7 +7,8 @@
 namespace atolldb::region {
 
 namespace {
-// In version 2, a sync of differences is staged, which version 1 would take for a complete sync.
+// Version 2 is written while a sync of only the differing leaves is staged. A reader of version 1 would
+// mistake that sync for a full one.
 constexpr uint8_t kStateVersionPlain = 1, kStateVersion = 2;
 
 struct PendingImage {
@@ -32,21 +33,21 @@ struct State {
   uint64_t lost_epoch = 0;
   uint64_t ids_forgotten_ms = 0;
   uint64_t ids = 0;
-  bool exchanging = false;  // The next four fields describe a staged sync.
+  bool exchanging = false;  // If true, the next four fields describe an incoming sync.
   crdt::DotSet staging_clock;
   uint32_t staged = 0, applied = 0;
   bool complete = false;
   Bytes data;
   Epoch entered;
   std::vector<PendingImage> pending;
-  std::vector<std::pair<Key, crdt::DotSet>> journalled;  // those from a sync, which no backlog has
+  std::vector<std::pair<Key, crdt::DotSet>> journalled;  // only those that the backlog lacks (journalled.h)
   uint32_t learns_in = 0;
   Bytes idle_sums;
-  Bytes equal;       // the leaves that the staged sync leaves out
+  Bytes equal;       // the Merkle tree leaves that the incoming sync leaves out
   crdt::DotSet had;  // see crdt::Difference
   crdt::DotSet applied_by_quorum;
   UpdateAges::Groups ages;
-  // An older version skips the counts, and leaves them out when it writes the state of changed rows.
+  // The item counts of large collections. An older version that changes rows writes the state without them.
   Bytes counts;
 };
 template <typename Io>
@@ -127,8 +128,8 @@ Status Partition::remember(const DeltaRecord& record, storage::LogPosition at) {
   return ok();
 }
 
-// The coordinating process knows its own updates. Any other update may have entered under an earlier epoch,
-// and only this replica may have it.
+// Restores an update as uncommitted. Unless the latest coordinator made the update, that coordinator may lack
+// it and write a conflicting value, so the key is watched for conflicts.
 void Partition::enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp) {
   commits.enter(dot, key, stamp);
   if (!epochs.entered().made(dot)) conflicts.expect(key);
@@ -205,7 +206,7 @@ Bytes Partition::encode_state() const {
   for (const auto& [dot, p] : conditional.pending())
     state.pending.push_back({dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at.value});
   for (const auto& [key, dots] : backlog.journalled.all()) {
-    if (backlog.dots().covers(dots)) continue;  // This is true of nearly all keys.
+    if (backlog.dots().covers(dots)) continue;  // The backlog covers nearly every key.
     if (crdt::DotSet rest = minus(minus(dots, backlog.dots()), backlog.confirmed()); !rest.empty())
       state.journalled.emplace_back(key, std::move(rest));
   }

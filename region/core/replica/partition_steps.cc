@@ -1,5 +1,5 @@
 // A partition merges a large update in steps (rule 31 of docs/internals/replication.md). The update is logged
-// and acknowledged like any other. Only the items of its key follow later, and nobody sees them meanwhile.
+// and acknowledged like any other, but its items are merged later. No request sees the key until then.
 
 #include <algorithm>
 
@@ -9,7 +9,7 @@
 namespace atolldb::region {
 
 namespace {
-// Each half-merged key holds its encoded update in memory. Further large updates are merged at once.
+// Each merge in steps keeps its encoded update in memory. Beyond this limit, updates are merged at once.
 constexpr size_t kHalfMergedMax = 16;
 
 bool reads_other_keys(const Request& request) { return info_of(request.op).site == OpSite::partition; }

@@ -1,4 +1,4 @@
-// The writes of a partition that this node has acknowledged before their commit (rules 35 and 36).
+// Tracks *weak* writes, which this node has acknowledged to clients before their commit (rules 35 and 36).
 
 #include <algorithm>
 #include <utility>
@@ -8,7 +8,7 @@
 
 namespace atolldb::region {
 
-// Individual weak writes are marked in memory only. The log names the last process that has acknowledged any.
+// Weak writes are marked in memory only. The log records just the last incarnation that has acknowledged one.
 void Partition::note_weak(const Dot& dot) {
   commits.mark_weak(dot);
   if (work_.weak_start == node_.own.start || !node_.store.has_reserve()) return;

@@ -1,6 +1,6 @@
 #pragma once
-// Notices that a Progress message was lost. A coordinator reports only what has changed since its last
-// Progress, so a message is reliable only if the previous message has arrived. Owned by Partition.
+// Detects lost Progress messages, which tell a replica what is committed. A Progress lists only the changes
+// since the previous Progress, so a gap leaves the replica's knowledge incomplete. Owned by Partition.
 
 #include <algorithm>
 #include <cstdint>
@@ -11,8 +11,8 @@ namespace atolldb::region {
 
 class ProgressOrder {
  public:
-  // Takes message `number` of the coordinator with `epoch`. A `whole` message repeats everything. Returns
-  // false if an earlier message is missing, so that the coordinator has to repeat everything.
+  // Records the arrival of message `number` under `epoch`. A `whole` message has the full state, not only
+  // changes. Returns false if an earlier message is missing, so that the coordinator must send a `whole` one.
   bool take(const Epoch& epoch, uint64_t number, bool whole) {
     const bool follows = epoch == epoch_ && number <= number_ + 1;
     if (!whole && !follows) return false;
@@ -21,8 +21,7 @@ class ProgressOrder {
     number_ = std::max(number_, number);
     return true;
   }
-  // Accepts only a whole message next, because earlier messages may have named updates that were missing
-  // here.
+  // Requires the full state next, because earlier messages may have named updates that this replica lacked.
   void restart() { epoch_ = {}; }
 
  private:

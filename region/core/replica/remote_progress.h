@@ -1,6 +1,6 @@
 #pragma once
-// How far replication between this partition and the other regions has got, as wan/core reports it. None of
-// this is stored, because the other regions report it again.
+// Holds the progress of replication between this partition and the other regions, as wan/core reports it.
+// None of this is stored on disk, because the other regions report it again.
 
 #include <algorithm>
 #include <map>
@@ -14,7 +14,7 @@ namespace atolldb::region {
 
 class RemoteProgress {
  public:
-  // Returns each region's watermark. All updates that entered there up to it are committed here.
+  // Returns each region's watermark: all updates of that region up to this timestamp are committed here.
   const std::map<RegionId, crdt::Hlc>& covered() const { return covered_; }
   crdt::Hlc covered_of(RegionId region) const {
     const auto at = covered_.find(region);

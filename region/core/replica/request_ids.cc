@@ -8,8 +8,8 @@
 namespace atolldb::region {
 
 namespace {
-// Meta keys: 'r' partition id → entry. Numbers are big-endian, so that keys sort numerically. An id begins
-// with the timestamp at which it was made.
+// An id's meta key is 'r', the partition number and the request id. Numbers are big-endian, so that keys sort
+// numerically. A request id begins with the timestamp at which it was made.
 constexpr size_t kIdAt = 1 + 2;
 
 void put_be(Bytes& out, uint64_t value, int width) {
@@ -121,8 +121,8 @@ uint64_t RequestIds::forget_oldest(size_t count_max, storage::Batch& batch) {
   return forget(UINT64_MAX, count_max, batch);
 }
 
-// Erases the oldest ids up to a timestamp. The walk begins after the ids that were erased before, because the
-// store may still have to step over those entries.
+// Erases the oldest ids up to a timestamp. The scan begins after the ids that were erased earlier, because
+// the store may otherwise have to step over those deleted entries.
 uint64_t RequestIds::forget(uint64_t up_to_ms, size_t count_max, storage::Batch& batch) {
   uint64_t count = 0, erased_ms = 0;
   Bytes from;

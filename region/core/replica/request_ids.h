@@ -1,8 +1,8 @@
 #pragma once
-// The request ids of a partition's increments (rule 14). Every replica of the region stores an id together
-// with its increment, and keeps the id for ten minutes, up to a million ids per node. The store has one meta
-// entry for each id, ordered by the ids' timestamps, and the oldest ids are forgotten first. Owned by
-// Partition.
+// The request ids that make a retried increment count only once (rule 14). Every replica of the region stores
+// an id together with its increment, and keeps the id for 10 to 20 minutes, up to a million ids per node. The
+// store has one meta entry for each id, ordered by the ids' timestamps, and the oldest ids are forgotten
+// first. Owned by Partition.
 
 #include <algorithm>
 #include <functional>
@@ -20,7 +20,7 @@ namespace atolldb::region {
 
 class RequestIds {
  public:
-  // This is process time, so that no wall clock decides what is forgotten.
+  // An id is kept at least this long. The time is monotonic, so that a wrong wall clock cannot expire ids.
   static constexpr Duration kKept = Duration::seconds(600);
   static constexpr uint64_t kCountMax = 1'000'000;  // per node
 
@@ -44,10 +44,10 @@ class RequestIds {
   // Adds the entries that a sync has brought from another replica's walk().
   void adopt(const std::vector<std::pair<BytesView, BytesView>>& entries, storage::Batch& batch);
 
-  // Forgets ids kKept after they were made. `highest` is the partition's timestamp. Puts the erasures of at
+  // Forgets ids that are at least kKept old. `highest` is the partition's timestamp. Puts the erasures of at
   // most `count_max` ids into the batch, and returns their number. It is called once a second.
   uint64_t forget_old(Instant now, crdt::Hlc highest, size_t count_max, storage::Batch& batch);
-  // Does the same for the oldest ids, however young they are.
+  // Like forget_old(), but forgets the oldest ids regardless of their age.
   uint64_t forget_oldest(size_t count_max, storage::Batch& batch);
   // Records that other replicas have forgotten, or never knew, ids up to this timestamp.
   void note_forgotten(uint64_t up_to_ms) {
@@ -61,7 +61,7 @@ class RequestIds {
     lost_epoch_ = lost_epoch;
     note_forgotten(forgotten_ms);
   }
-  // Restores what a checkpoint says about the entries in the store.
+  // Restores forgotten_ms() and count() from a checkpoint. The ids themselves are already in the store.
   void restore(uint64_t forgotten_ms, uint64_t count);
 
   // Visits the entries after `cursor` in order, for a complete sync, until `visit` returns false. The cursor
@@ -85,7 +85,7 @@ class RequestIds {
   uint64_t forgotten_ms_ = 0;
   uint64_t erased_ms_ = 0;  // The ids up to this timestamp are erased. It is 0 after a restart.
   uint64_t due_ms_ = 0;     // The ids up to this timestamp are old enough to be forgotten.
-  // The partition's timestamp at `noted_`. The ids up to that timestamp are due kKept later.
+  // The partition's timestamp at the time `noted_`. The ids up to it may be forgotten at `noted_` + kKept.
   uint64_t mark_ms_ = 0;
   Instant noted_{INT64_MIN / 2};
   bool adopted_ = false;  // A sync has brought ids, so a delta may bring an id that is stored already.

@@ -6,7 +6,7 @@
 
 namespace atolldb::region {
 
-// Meta key: 's', partition, number of the chunk → the chunk's record.
+// A chunk's record is stored under a meta key that consists of 's', the partition and the chunk's number.
 Bytes StagedChunks::key(uint32_t number) const {
   Bytes key = "s";
   for (const int shift : {8, 0}) key.push_back(static_cast<char>(raw(partition_) >> shift));

@@ -1,7 +1,7 @@
 #pragma once
-// The chunks of a complete anti-entropy sync that a partition receives (exchange.h). The chunks are staged
-// durably until all have arrived, and are then merged one by one. During the merge, the rows are ahead of the
-// version vector, and nothing is answered from them. Owned by Partition.
+// The chunks of an anti-entropy sync that a partition receives (exchange.h). The chunks are stored durably
+// ("staged") until all have arrived, and are then merged one by one. During the merge, the rows are ahead of
+// the version vector, so the coordinator takes no requests. Owned by Partition.
 
 #include "crdt/base/ids.h"
 #include "crdt/causality/dot_set.h"
@@ -12,7 +12,7 @@ namespace atolldb::region {
 
 class StagedChunks {
  public:
-  // What a checkpoint keeps.
+  // The state of the sync that a checkpoint saves.
   struct Image {
     crdt::DotSet clock;
     uint32_t staged = 0, merged = 0;
@@ -30,7 +30,7 @@ class StagedChunks {
   bool is_merging() const { return complete() && merged() > 0; }
   // Returns the sender's version vector from before its scan.
   const crdt::DotSet& clock() const { return image_.clock; }
-  // Returns what the sync leaves out.
+  // Returns the Merkle tree leaves that the sync leaves out because both replicas agree on them.
   const crdt::Difference& difference() const { return image_.difference; }
   // These three count the chunks that have arrived, that are merged, and that remain to be merged.
   uint32_t staged() const { return image_.staged; }
@@ -42,8 +42,7 @@ class StagedChunks {
   void begin(const crdt::DotSet& clock, crdt::Difference&& difference = {});
   // Adds a chunk's record to `batch`. Requires: a sync has begun.
   void add(BytesView chunk_record, bool last, storage::Batch& batch);
-  // Erases the chunk that has just been merged, in `batch`. The last chunk ends the sync. Requires: left() >
-  // 0.
+  // Erases the chunk that was just merged, in `batch`. The last chunk ends the sync. Requires: left() > 0.
   void remove_merged(storage::Batch& batch);
   // Gives up the sync, and erases all its chunks in `batch`.
   void drop(storage::Batch& batch);

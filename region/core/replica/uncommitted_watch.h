@@ -11,17 +11,17 @@ namespace atolldb::region {
 
 class UncommittedWatch {
  public:
-  // Returns whether to ask now what is committed: 1, 2, 4, 8... seconds after update number `last_entered`
-  // entered. The pauses grow because too few replicas may be up to commit anything.
+  // Returns whether to ask the coordinator now what is committed: 1, 2, 4, 8... seconds after update number
+  // `last_entered` arrived. The pauses grow because too few replicas may be up to commit anything.
   bool tick_ask(uint64_t last_entered) {
     if (std::exchange(last_entered_, last_entered) != last_entered) quiet_seconds_ = 0;
     return std::has_single_bit(++quiet_seconds_);
   }
-  // Begins again with the short pauses, because a sync has brought updates.
+  // Resets the pauses of tick_ask() to one second, because a sync has brought updates.
   void restart() { quiet_seconds_ = 0; }
 
-  // Returns whether to offer the uncommitted updates to the coordinator now. That is due when there have been
-  // some (`any`) for 4 seconds without a break, and then every 16 seconds.
+  // Returns whether to offer the uncommitted updates to the coordinator now. The first offer is due when
+  // `any` has been true for 4 seconds in a row, and further offers every 16 seconds.
   bool tick_offer(bool any) {
     uncommitted_seconds_ = any ? uncommitted_seconds_ + 1 : 0;
     return uncommitted_seconds_ % kOfferSeconds == kOfferSeconds / 4;
@@ -31,7 +31,7 @@ class UncommittedWatch {
   static constexpr uint32_t kOfferSeconds = 16;
 
   uint64_t last_entered_ = 0;
-  uint32_t quiet_seconds_ = 0;        // seconds since the last update entered
+  uint32_t quiet_seconds_ = 0;        // seconds since the last update arrived
   uint32_t uncommitted_seconds_ = 0;  // consecutive seconds with an uncommitted update
 };
 

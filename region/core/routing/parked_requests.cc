@@ -9,7 +9,8 @@
 namespace atolldb::region {
 
 namespace {
-// Its client tries another node after a second, and would have it here twice.
+// Limits a read's wait for large replies to be sent. After a second, the client retries at another node, and
+// the read would then be queued here twice.
 constexpr Duration kAnswersAwaitedMax = Duration::millis(700);
 }  // namespace
 
@@ -52,19 +53,19 @@ void ParkedRequests::retry(PartitionId partition, bool weak, const Place& place)
   while (retry_first({partition, {NodeNumber{}, weak}}, place)) continue;
 }
 
-// False: the lane is empty or blocked.
+// Retries the oldest request of one queue ("lane"). Returns false if the queue is empty or still blocked.
 bool ParkedRequests::retry_first(const Lane& lane, const Place& place) {
   const auto of = lanes_.find(lane);
   if (of == lanes_.end()) return false;
   auto taken = of->second.extract(of->second.begin());
   if (of->second.empty()) lanes_.erase(of);
   Job& job = taken.mapped();
-  forget_waiting(work_, job);  // a job that is placed may be parked anew in there, behind its likes
+  forget_waiting(work_, job);  // This comes first, because place() may queue and count the job again.
   --size_;
   const uint64_t turn = taken.key();
   const Placed placed = place(job);
   if (placed == Placed::yes) {
-    const auto again = lanes_.find(lane);  // it came back at once, for lack of room
+    const auto again = lanes_.find(lane);  // The job may be back already, if the store had no room.
     return again == lanes_.end() || !again->second.contains(turn);
   }
   set_reason(job, placed);
@@ -107,7 +108,7 @@ void ParkedRequests::reject_late(const Job& job, Placed why) const {
 
 void ParkedRequests::expire() {
   for (auto of = lanes_.begin(); of != lanes_.end();) {
-    const Placed why = of->second.begin()->second.parked_for;  // all others wait for the first
+    const Placed why = of->second.begin()->second.parked_for;  // The first request blocks the whole queue.
     if (why == Placed::nobody && !of->first.second.weak && is_cut_off(node_, of->first.first))
       for (auto& [turn, job] : of->second) job.deadline = shortened(job.deadline, node_.now.monotonic);
     size_ -= std::erase_if(of->second, [&](const auto& parked) {

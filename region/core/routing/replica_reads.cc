@@ -13,7 +13,7 @@
 namespace atolldb::region {
 
 namespace {
-// A replica that takes longer may be frozen. The time doubles on each retry, since large values are slow.
+// A replica that is slower than this may be frozen. The timeout doubles per retry, as large values are slow.
 constexpr Duration kReplicaPatience = Duration::millis(250);
 constexpr uint32_t kPatienceDoublingsMax = 4;
 
@@ -24,13 +24,13 @@ bool may_succeed_elsewhere(const Response& response) {
 }
 }  // namespace
 
-// -- this node's replica
+// -- Reading from this node's replica
 
 std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partition* partition,
                                                                   const Request& request) const {
   // A partition that has moved away stays here without rows, and an arriving partition has only some rows.
   if (partition == nullptr || !partition->is_member()) {
-    // C++ clients compute the ring from the file alone, and turn to the next replica after this error.
+    // C++ clients compute the ring from the topology file alone, and try the next replica after this error.
     if (node_.revision.is_excluded(node_.self))
       return Refusal{Errc::unavailable, "this node is out of the ring; ask another node"};
     return Refusal{Errc::refused, "this node holds no replica of the key"};
@@ -44,14 +44,14 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::why_unreadable(const Partitio
   if (partition->may_show_part(request.key))
     return Refusal{Errc::unavailable,
                    "this node is merging the key from an anti-entropy sync; retry, or ask another node"};
-  // The read would finish the merge in one event. Only a client that asked for this very node may cause that.
+  // The read would block the event loop to finish the merge. Only a client's own `local` read may do that.
   if (partition->awaits_merge(request) && (!request.local || request.forwarded))
     return Refusal{Errc::unavailable, "this node is merging a large update of the key"};
   return std::nullopt;
 }
 
-// Returns the live coordinator if this replica knows that the coordinator has newer data. A conditional write
-// that still waits here may have been acknowledged.
+// Returns the coordinator if it is up and may have newer data: this replica lacks committed updates, or has
+// not yet applied a conditional write of the key, which the coordinator may already have acknowledged.
 std::optional<NodeNumber> ReplicaReads::better_source(const Partition& partition, KeyView key) const {
   const bool is_behind =
       partitions_.acceptor(partition.id).is_behind() || partition.conditional.waits_for(key);
@@ -89,7 +89,7 @@ void ReplicaReads::answer_local(const Job& job) {
   reject(node_, work_, job.to, refusal->code, refusal->why, refusal->coordinator);
 }
 
-// -- the search for a replica
+// -- Finding a replica
 
 // Returns the replicas that may answer. This node comes first if it is a replica.
 std::vector<NodeNumber> ReplicaReads::sources(PartitionId partition) const {
@@ -143,7 +143,7 @@ void ReplicaReads::ask(Read&& read, NodeNumber preferred) {
 void ReplicaReads::send(Read&& read, NodeNumber to, bool insists) {
   Job& job = read.job;
   job.request.local = job.request.forwarded = true;
-  job.request.attempt = 2;  // A repeated request takes no part in the order of forwarded requests.
+  job.request.attempt = 2;  // Retries are exempt from the ordering of forwarded requests.
   const Request* const one[] = {&job.request};
   const Bytes bytes = encode_requests(one);
   work_.out.send(to, Forward{++last_token_, bytes, 0, insists});

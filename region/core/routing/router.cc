@@ -26,7 +26,7 @@ bool may_pass(Errc code) {
          code == Errc::timeout;
 }
 
-// Returns the beginning of a refusal if the request needs a feature that the cluster has not agreed on.
+// Returns a phrase for the error message if the request needs a feature that the cluster has not agreed on.
 const char* awaits_agreement(const NodeState& node, const Request& request) {
   const OpInfo& info = info_of(request.op);
   if (info.feature != nullptr && node.compatibility.agreed < info.form &&
@@ -44,7 +44,7 @@ constexpr bool has_usable_form(const OpInfo& row) {
 static_assert(std::ranges::all_of(kOperations, has_usable_form),
               "a row names a form that forms.h lacks, or does not name its feature");
 
-// The hash is 0 for a request that is routed by its cursor.
+// Returns the request's partition and key hash. The hash is 0 for a request that is routed by its cursor.
 KeyPlace locate_request(const Placement& placement, const Request& request) {
   const bool by_cursor = has_trait(request.op, op_table::kByCursor) ||
                          (has_trait(request.op, op_table::kByCursorWithoutKey) && request.key.empty());
@@ -62,8 +62,8 @@ std::string why_closed(const NodeState& node) {
                   : " is being removed from the cluster; use another region");
 }
 
-// Returns whether the requests that the node has accepted from its own clients have to wait. A starting node
-// accepts requests before its peers have told it which protection the cluster requires.
+// Returns whether the requests of this node's own clients have to wait for the security check (protection.h).
+// A starting node accepts requests before its peers have told it which protections the cluster requires.
 bool awaits_protection(const NodeState& node) {
   const Protection& protection = node.configurations.protection();
   return protection.refuses_clients() || (node.own.joining && protection.is_unproven());
@@ -110,9 +110,10 @@ void Router::handle(const ReplyTo& to, Request&& request) {
 }
 
 void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place) {
-  take_returned();  // This request must not overtake the requests that waited at a coordinator.
+  take_returned();  // Requests that a coordinator has handed back are older, so they are queued first.
   if (refuse_if_unacceptable(to, request)) return;
-  // A later timestamp in the token would hide from the session's next request that it has lost writes.
+  // If the region has lost its disks since the session saw it, the session token is not advanced. A later
+  // timestamp would hide the lost writes from the session's next request.
   for (const SeenIn& seen : request.seen)
     if (seen.region == node_.region && node_.predates_disks(seen)) request.session = false;
   const uint32_t deadline_ms =
@@ -123,7 +124,8 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
           .partition = place.partition,
           .key_hash = place.hash};
   job.to.turn = ++turns_;
-  if (job.request.by_user && is_ordered(job)) mark_as_patient(job.request);  // It came from the Redis port.
+  // A Redis client names no timeout, so the coordinator may extend the timeout (patience.h).
+  if (job.request.by_user && is_ordered(job)) mark_as_patient(job.request);
   // Only the coordinator can tell whether this region has everything that the session has seen.
   if (job.request.local && !job.request.seen.empty() && job.request.on_behind != OnBehind::stale)
     job.request.local = false;
@@ -148,10 +150,10 @@ void Router::start(Job&& job, Way way, NodeNumber served_by) {
   place_or_park(std::move(job));
 }
 
-// -- on the way to the coordinator
+// -- Sending requests to the coordinator
 
-// No request overtakes a parked request, so a connection's commands for a key stay in order. The
-// exception is a transaction that a handover waits for, because the parked requests wait for that handover.
+// No request overtakes a queued ("parked") request, so a connection's commands for a key stay in order. The
+// exception is a transaction that delays a coordinator's handover, because the queue waits for the handover.
 void Router::place_or_park(Job&& job) {
   if (const auto ahead = parked_.blocked_by(job)) {
     const Coordinator* coordinator = coordinators_.peek(job.partition);
@@ -189,7 +191,7 @@ void Router::take_returned() {
 }
 
 Placed Router::place(Job& job) {
-  // The request may have been parked since before the region closed.
+  // The region may have closed to clients while the request was queued.
   if (std::string why = why_closed(node_); !why.empty()) {
     if (job.unsure)
       unsure_.answer_unknown(job);
@@ -199,7 +201,7 @@ Placed Router::place(Job& job) {
   }
   if (!job.request.forwarded && awaits_protection(node_)) return Placed::nobody;
   if (Coordinator* coordinator = coordinators_.wake(job.partition)) return place_here(job, *coordinator);
-  partitions_.wake(job.partition);  // The next tick decides whether this node takes the partition over.
+  partitions_.wake(job.partition);  // The next tick decides whether this node starts an election.
   if (job.to.weak && (!job.request.forwarded || job.to.nobody_else))
     if (Coordinator* candidate = coordinators_.stand_alone(job.partition)) return place_here(job, *candidate);
   if (job.request.forwarded) {
@@ -236,14 +238,14 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
     return Placed::nobody;
   // With N = 1, programs may rely on the order of writes across keys, so writes do not wait for a prefetch.
   if ((reads || node_.home().n > 1) && prefetch_rows(node_, job)) return Placed::on_disk;
-  if (job.unsure) unsure_.note_decided(job);  // If the coordinator hands it back, it is undecided again.
+  if (job.unsure) unsure_.note_decided(job);  // take_returned() undoes this if the job comes back.
   job.to.unsure = job.unsure;
   coordinator.execute(job.request, job.to, job.deadline);
   take_returned();
   return Placed::yes;
 }
 
-// Places a parked request, which may have to wait behind an increment by now.
+// Retries a queued request, which may by now have to wait behind an increment with an unknown outcome.
 Placed Router::place_again(Job& job) {
   if (items_retried_ >= kItemsOfTurnMax) return Placed::next_turn;
   if (unsure_.holds_back(job)) {
@@ -293,8 +295,8 @@ const Bytes* Router::forwarded_value(NodeNumber to, uint64_t token) const {
   return at != forwarded_.end() && at->second.sent_to == to ? &at->second.request.value : nullptr;
 }
 
-// Returns whether no replica other than `to` would serve the request. Only then does a replica take a weak
-// write without its quorum, since the other replicas may have a coordinator.
+// Returns whether no replica other than `to` would serve the request. Only then may `to` take a weak write
+// (rules 35 and 36) without a quorum, since the other replicas may otherwise have a coordinator.
 bool Router::has_nobody_else(const Job& job, NodeNumber to) const {
   const auto replicas = node_.replicas(job.partition);
   const auto is_up = [&](NodeNumber node) {
@@ -326,12 +328,12 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
   if (forward.promised.node == node_.self && forward.promised.start == node_.own.start)
     to.promised_epoch = forward.promised.number;
   if (const Peer* sender = node_.peers.find(from)) to.promised_in_start = sender->start;
-  to.in_order = request.attempt <= 1;  // The sender of a retry holds later requests back by itself.
+  to.in_order = request.attempt <= 1;  // For a retry, the sender itself holds later requests back.
   to.heard = forward.refused;
   to.nobody_else = forward.nobody_else;
   to.weak = forward.weak && can_be_weak(request);
   if (work_.out.refused_forwards().overtakes(to)) {
-    // This refusal names the coordinator, too, because the sender believes the latest reply.
+    // Even this refusal names the coordinator, because the sender routes by the latest reply.
     partitions_.wake(to.partition);
     coordinators_.retire_if_deposed(to.partition);
     const Coordinator* mine = coordinators_.peek(to.partition);
@@ -343,13 +345,13 @@ void Router::on_forward(NodeNumber from, uint32_t process, const Forward& forwar
   accept(to, std::move(request), place);
 }
 
-// -- answers of other nodes
+// -- Replies to forwarded requests
 
 void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
   const auto at = forwarded_.find(reply.token);
   if (at == forwarded_.end()) return replica_reads_.on_reply(from, reply);
   if (at->second.sent_to != from) return;
-  if (reply.response.empty()) {  // The request is patient, and still waits for its key.
+  if (reply.response.empty()) {  // The coordinator has extended the request's timeout (patience.h).
     const Duration extension =
         Duration::millis(kDeadlineDefaultMs + kPatienceStepMs) + node_.peers.merge_pause(node_.now);
     at->second.deadline = std::max(at->second.deadline, node_.now.monotonic + extension);
@@ -387,7 +389,7 @@ void Router::heard(Job&& job, Response&& response) {
     return park_or_hold(std::move(job));  // The request certainly had no effect.
   }
   if (job.unsure && response.outcome == Outcome::rejected && !tells_that_it_never_ran(response.code))
-    return unsure_.answer_unknown(job);  // The rejection applies only to this attempt.
+    return unsure_.answer_unknown(job);  // This attempt was rejected, but an earlier one may have counted.
   if (runs_script(job.request.op) && is_unknown_operation(response)) {
     response.code = Errc::unavailable;
     response.message =
@@ -397,11 +399,11 @@ void Router::heard(Job&& job, Response&& response) {
   if (job.unsure) unsure_.note_decided(job);
 }
 
-// Returns true if the response is not to be passed on, as when the increment is going to be retried.
+// Returns true if the client must not get this response, for example because the increment will be retried.
 bool Router::ask_again(Job& job, const Response& response) {
   known_.note_term(job.partition, response);
   if (response.outcome == Outcome::done) return false;
-  // Only an active coordinator names its epoch.
+  // Only an elected coordinator names its epoch, so a higher epoch means that a successor is serving.
   const bool successor_cannot_tell =
       job.unsure && response.outcome == Outcome::unknown && response.epoch > job.request.id->epoch;
   if (successor_cannot_tell && unsure_.give_up_if_hopeless(job)) return true;
@@ -411,7 +413,7 @@ bool Router::ask_again(Job& job, const Response& response) {
     unsure_.wait(std::move(job));
     return true;
   }
-  // A first attempt whose request id names another epoch than the coordinator's had no effect.
+  // A first attempt had no effect if its request id names the wrong epoch, so it is retried with a new id.
   if (response.code != Errc::behind || response.behind || job.unsure) return false;
   job.request.id.reset();
   job.named = false;
@@ -446,7 +448,7 @@ Response Router::read_again() const {
   return response;
 }
 
-// Rejects returned reads that would now see a later write of their own connection.
+// Rejects the reads that were sent back unanswered and would now see a later write of their own connection.
 void Router::reject_overtaken(PartitionId partition, const std::map<ConnectionKey, uint64_t>& written) {
   if (written.empty()) return;
   const auto is_overtaken = [&](const Job& job) {
@@ -502,7 +504,7 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
   }
 }
 
-// -- time
+// -- Retries and timeouts
 
 // There may be room for only some requests. The oldest requests go first, whatever their partition.
 void Router::retry_parked() {

@@ -1,8 +1,8 @@
 #pragma once
 // Routes client requests to their partition's coordinator, on this node or one hop away (never two). A
-// request that certainly had no effect may be retried until its timeout. If it may have had an effect, its
-// outcome is unknown. An increment without a request id gets an id before it is forwarded (rule 14), so it
-// can be retried. Requests that ask for less than a quorum take other ways (ways.h).
+// request that certainly had no effect may be retried until its timeout. A request that may have had an
+// effect gets the outcome *unknown*. An increment gets a request id before it is forwarded (rule 14), so it
+// can be retried. Requests that ask for less than a quorum are routed differently (ways.h).
 
 #include <functional>
 #include <map>
@@ -24,7 +24,7 @@ namespace atolldb::region {
 
 class Router {
  public:
-  // Limits the requests that are parked, forwarded, undecided or waiting at coordinators. The rest get BUSY.
+  // Limits the requests in flight: queued, forwarded, being retried or at a coordinator. The rest get BUSY.
   static constexpr size_t kInWorkMax = 65'536;
 
   Router(const NodeState& node, Work& work, HeldPartitions& partitions, Coordinators& coordinators)
@@ -55,10 +55,11 @@ class Router {
   void on_peer_down(NodeNumber node);
   // Gives up on the requests that were forwarded to `node`, since they may never arrive.
   void on_connection_lost(NodeNumber node);
-  // Retries the parked requests, for example after a partition has got a coordinator or a peer has come up.
+  // Retries the queued requests, for example after a partition has got a coordinator or a peer has come up.
   void retry_parked();
   void tick();
-  // Returns whether parked requests wait only for the next iteration, or for large replies that have left.
+  // Returns whether queued requests can be retried now, because they waited only for the next iteration of
+  // the event loop, or for large replies that have since been sent.
   bool may_go_on() const {
     return items_retried_ >= kItemsOfTurnMax || key_order_.may_release() ||
            ((reads_wait_ || replica_reads_.waits_for_replies()) &&
@@ -76,7 +77,7 @@ class Router {
   void choose_way(Job&& job);
   void start(Job&& job, Way way, NodeNumber served_by);
 
-  // -- on the way to the coordinator
+  // -- Sending requests to the coordinator
   void place_or_park(Job&& job);
   void park_or_hold(Job&& job);
   Placed place(Job& job);
@@ -86,8 +87,8 @@ class Router {
   bool has_nobody_else(const Job& job, NodeNumber to) const;
   void release_held();
 
-  // -- answers of other nodes
-  // A channel is a partition and a flag for weak writes, which may go to another node than other requests.
+  // -- Replies to forwarded requests
+  // Each partition has two channels, since weak writes (`true`) may go to another node than other requests.
   using Channel = std::pair<PartitionId, bool>;
   static Channel channel_of(const Job& job) { return {job.partition, job.to.weak}; }
   static size_t index_of(const Channel& channel) {
@@ -99,7 +100,7 @@ class Router {
   void note_answered(const Channel& channel, uint64_t token);
   void reject_overtaken(PartitionId partition, const std::map<ConnectionKey, uint64_t>& written);
   Response read_again() const;
-  // Stops waiting for answers to the requests for which `which` holds.
+  // Stops waiting for replies to the forwarded requests that match the predicate `which`.
   void give_up(const std::function<bool(const Job&)>& which, const std::string& why);
   void expire_forwarded();
 
@@ -113,8 +114,8 @@ class Router {
   std::vector<std::unique_ptr<ForwardWindow>> windows_;  // by channel; nullptr until the first forward
   std::map<uint64_t, Job> forwarded_;                    // by token
   std::map<NodeNumber, SeenTokens> seen_;                // by forwarding node
-  bool reads_wait_ = false;                              // Reads wait for large replies to leave.
-  size_t items_retried_ = 0;                             // members and fields, since retry_parked() began
+  bool reads_wait_ = false;                              // Reads wait until large replies have been sent.
+  size_t items_retried_ = 0;                             // arguments retried since retry_parked() began
   uint64_t turns_ = 0;
   uint64_t next_token_;  // Starts at random, so that replies to an earlier process match no request.
   ReplicaReads replica_reads_;

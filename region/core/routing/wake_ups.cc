@@ -21,7 +21,7 @@ void WakeUps::on(NodeNumber from, const ItemWait& wait) {
     work_.awaited.add(wait.key, place, node_.now.monotonic + kKeptFor);
 }
 
-// A key that cannot be read now is looked at again when its waits are repeated.
+// Wakes blocked pops of changed keys. A key that cannot be read now is checked when its waits are renewed.
 void WakeUps::run(const std::function<void(NodeNumber to, const ItemWait& ready)>& send) {
   while (const std::optional<Key> key = work_.awaited.take_changed()) {
     const PartitionId id = node_.topology.placement.place(*key).partition;
@@ -38,7 +38,7 @@ void WakeUps::run(const std::function<void(NodeNumber to, const ItemWait& ready)
       if (place.node == node_.self || (peer != nullptr && peer->up))
         send(place.node, {ItemWait::Step::ready, *key, place.connection, place.since_us, is_sorted_set});
       else
-        work_.awaited.note_change(*key);  // The item is for the next wait.
+        work_.awaited.note_change(*key);  // The waiter's node is down, so the next waiter is woken.
     }
   }
 }

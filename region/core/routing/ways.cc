@@ -13,8 +13,8 @@ bool keeps_session(const Request& request) {
   return !request.seen.empty() && request.on_behind != OnBehind::stale;
 }
 
-// Tools rely on complete lists of keys and conflicts, so only a request that names R = 1 gets them from any
-// replica. A dump always needs the coordinator.
+// Tools rely on complete lists of keys and conflicts, so a single replica returns such a list only if the
+// request itself asks for R = 1. A dump always needs the coordinator.
 bool may_read_one_replica(const topology::Region& region, const Request& request) {
   const uint32_t r = request.r != 0 ? request.r : region.r;
   if (r != 1 || (region.r == 1 && !has_loose_quorums(region))) return false;

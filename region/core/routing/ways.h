@@ -1,7 +1,7 @@
 #pragma once
-// Decides whether a request takes the ordinary way to a quorum, or has asked for less than a quorum
-// (docs/internals/replication.md, rules 34 to 36). The node that receives the request from its client makes
-// this decision, once.
+// Decides whether a request goes to the coordinator and its quorum as usual, or has asked for less than a
+// quorum (docs/internals/replication.md, rules 34 to 36). The node that receives the request from its client
+// makes this decision, once.
 
 #include <cstdint>
 
@@ -16,10 +16,10 @@ enum class Way : uint8_t {
   weak_write,   // a write with W = 1, or with a sloppy quorum
 };
 
-// Returns whether the region's quorums need not overlap. Its R = 1 or W = 1 then applies to every request.
+// Returns whether the region's quorums need not overlap. A configured R = 1 or W = 1 is then the default.
 inline bool has_loose_quorums(const topology::Region& region) { return region.r + region.w <= region.n; }
 
-// Returns whether a request with these quorums may take another way than the ordinary way.
+// Returns whether the request's or the region's quorums may allow another route than Way::quorum.
 inline bool has_weak_quorums(const NodeState& node, const Request& request) {
   return request.r == 1 || request.w == 1 || is_sloppy(request) || has_loose_quorums(node.home());
 }
