@@ -13,7 +13,8 @@ constexpr size_t kForgetATick = 2'000;
 constexpr size_t kIndexLooksATick = 64, kIndexRowsATick = 512;
 constexpr size_t kCountedAStep = 1024;  // rows
 constexpr Duration kCountEvery = Duration::millis(4);
-// While a checkpoint runs, clears leave most of the other memtable to requests.
+// While a checkpoint runs, deleting large collections may erase only this many rows, so that most of the
+// active memtable stays free for requests.
 constexpr size_t kSweptInCheckpointMax = 4000;
 }  // namespace
 
@@ -33,14 +34,15 @@ void Upkeep::tick() {
   if (next_removal_ == Instant::never()) remove_expired();
 }
 
-// Finds the clears that have begun since the last tick, or were under way when this process started.
+// Finds the partitions that are deleting a large collection in steps, also if that began before a restart.
 void Upkeep::look_for_sweeps() {
   for (const auto& [id, partition] : partitions_)
     if (partition->data().sweeping()) sweeping_.insert(id);
   if (!sweeping_.empty()) next_sweep_ = std::min(next_sweep_, node_.now.monotonic);
 }
 
-// Runs one step of one clear; partitions take turns. Erasures fill the memtable, so checkpoints set the pace.
+// Erases one batch of rows of a deleted collection, and serves the partitions round robin. Erasures fill the
+// memtable, so the speed of checkpoints limits the speed of the deletion.
 void Upkeep::sweep() {
   next_sweep_ = sweeping_.empty() ? Instant::never() : node_.now.monotonic + kSweepEvery;
   if (sweeping_.empty() || !knows_its_data() || !node_.store.has_reserve()) return;
@@ -54,7 +56,8 @@ void Upkeep::sweep() {
   if (!partition.data().sweeping()) sweeping_.erase(swept_);
 }
 
-// Once nothing is due, the next tick looks again. Timers are up to a millisecond late, which must not add up.
+// Runs one step of removing expired data. If nothing was due, the next tick checks again. The next step is
+// timed from when this step was due, so that timer delays of up to a millisecond do not add up.
 void Upkeep::remove_expired() {
   const Instant now = node_.now.monotonic,
                 due = std::min(std::exchange(next_removal_, Instant::never()), now);
@@ -83,7 +86,8 @@ void Upkeep::index_conflicts() {
   }
 }
 
-// The partitions take turns. A damaged row is left to the scrub, since no client has asked for that row.
+// Counts the items of large collections, round robin by partition. A damaged row that the count finds is left
+// to the scrub, because no client has asked for that row.
 void Upkeep::count_items() {
   next_count_ = Instant::never();
   if (!knows_its_data()) return;
@@ -108,7 +112,7 @@ void Upkeep::forget_old_ids(storage::Batch& batch) {
     left -= partition->request_ids.forget_old(node_.now.monotonic, partition->stamp(), left, batch);
 }
 
-// Above a million ids, the partition with the most ids forgets its oldest, faster than new ids can arrive.
+// Above a million request ids, the partition with the most drops its oldest ids faster than new ids arrive.
 void Upkeep::forget_surplus_ids() {
   if (work_.load.ids <= RequestIds::kCountMax || node_.own.joining || !node_.store.has_room()) return;
   const auto most =

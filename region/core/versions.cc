@@ -9,10 +9,11 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kTellConfigurationEvery = Duration::seconds(30);
-// For this long after a peer came up, the peer gets the configuration more often, because frames may be lost.
-// A peer that has sent no configuration by then runs a version without that message.
+// For this long after a peer comes up, this node sends it the configuration more often, because frames may be
+// lost. A peer that has sent no configuration by then runs a version without that message.
 constexpr Duration kConfigurationWithin = Duration::seconds(3), kTellNewPeerEvery = Duration::millis(800);
-// A starting node may hear of a protected peer a moment before it hears of an unprotected peer.
+// The error is logged late, because a starting node may refuse clients for only a moment: it may hear from a
+// protected peer just before it hears from an unprotected peer.
 constexpr Duration kLogRefusalAfter = Duration::seconds(1);
 
 bool is_new(const Peer& peer, Instant now) { return now - peer.up_since <= kConfigurationWithin; }
@@ -64,8 +65,8 @@ void Versions::make_final() {
   compatibility_.required = form;
 }
 
-// Logs each new agreed format once. The format comes from the reports of all nodes, or from a node that knows
-// the agreement. The peers hear of the format ahead of the first key that this node may now accept.
+// Logs each newly agreed data format once. The format is the newest that all nodes can read, or comes from a
+// peer that knows the agreement. Peers are notified before this node sends them any key in the new format.
 void Versions::agree() {
   look_who_is_older();
   make_final();
@@ -80,7 +81,7 @@ void Versions::agree() {
   tell_again();
 }
 
-// Logs why some keys are refused. A new cluster reaches its agreement before the warning is due.
+// Warns if TTLs and databases other than 0 stay refused. The delay lets a new cluster agree on a format.
 void Versions::tell_if_some_wait() {
   constexpr uint32_t kSeconds = 10;
   if (node_.own.joining) return;
@@ -138,7 +139,7 @@ void Versions::on_configuration(NodeNumber from, uint32_t process, const Configu
   const auto news = configurations_.hear(from, process, m, same);
   judge_protection();
   compatibility_.agreed = std::max(compatibility_.agreed, m.common);
-  agree();  // This must happen before the node receives a key of that format.
+  agree();  // The format must be logged before the node receives a key in that format.
   const std::string who = " peer=" + node_.name_of(from);
   if (news.version)
     node_.note(LogLevel::info, "a peer runs version " + m.version + ", this node " + own.version + who);
@@ -158,8 +159,8 @@ bool Versions::refuse_if_too_old(NodeNumber from, const FrameHeader& header) {
                                     node_.name_of(from) + " remedy=\"install version " +
                                     configurations_.own().version + " on that node, and restart it\"");
   work_.out.send(from, node_.configuration());
-  // Versions up to 0.3 exit only when they are told that another process has their node's number. The message
-  // names the sender's own incarnation, so a late frame cannot make an upgraded successor exit.
+  // Versions up to 0.3 exit only when they are told that another process has their node's number. Refuse
+  // names the old process's incarnation, so a delayed Refuse cannot make its upgraded successor exit.
   if (!header.joining && compatibility_.required > 0)
     work_.out.send(from, Refuse{header.start, ~header.random});
   return true;

@@ -1,6 +1,6 @@
 #pragma once
-// Reports this node's program version, topology file and protection to its peers, and handles their reports.
-// Also tracks which data format the cluster has agreed to write (rule 9 of tests/model/EXPIRY.md).
+// Reports this node's program version, topology file and client port protection to its peers, and handles
+// their reports. Also tracks the data format that the cluster has agreed on (tests/model/EXPIRY.md, rule 9).
 
 #include <cstdint>
 #include <optional>
@@ -24,14 +24,15 @@ class Versions {
 
   // Sends this node's configuration to the peers for which it is due. Runs in each tick.
   void tell();
-  // Logs a warning if the first agreement keeps waiting for a node. Runs once a second.
+  // Logs a warning if the cluster's first agreement on a format keeps waiting for a node. Runs once a second.
   void tell_if_some_wait();
-  // Runs once a second, and whenever something has changed that Protection depends on.
+  // Decides whether this node is protected well enough to serve clients. Runs once a second, and whenever an
+  // input of Protection has changed.
   void judge_protection();
 
   void on_configuration(NodeNumber from, uint32_t process, const Configuration& m);
-  // Returns whether the frame comes from a program that cannot read the format that the cluster has made
-  // final. Such a process is ignored, and is told to exit if it has joined.
+  // Returns whether the frame comes from a version that cannot read the data format that the cluster
+  // requires. Such a process is ignored, and is told to exit if it has joined.
   bool refuse_if_too_old(NodeNumber from, const FrameHeader& header);
   // Records that the peer's topology file places partitions differently.
   void disagree(NodeNumber peer, const std::string& why);
@@ -51,7 +52,7 @@ class Versions {
   Work& work_;
   Journal& journal_;
   Peers& peers_;
-  uint32_t told_as_ = 0;  // the process that has sent its configuration; a loss of state makes a new process
+  uint32_t told_as_ = 0;  // OwnStart::random when the configuration was last sent; data loss changes it
   uint32_t wait_seconds_ = 0;
   DeclaredProtection told_protection_;
   std::optional<ProtectionMemory> kept_protection_;

@@ -14,13 +14,13 @@ namespace {
 
 constexpr int64_t kClockOffMs = 10'000;
 constexpr uint64_t kAloneForMs = 10'000;
-constexpr uint64_t kExpiredMany = 1'000, kExpiredCountedMax = 10'000;  // the nodes count no further
+constexpr uint64_t kExpiredMany = 1'000, kExpiredCountedMax = 10'000;  // Nodes stop counting at the maximum.
 
-// The names that any report lists in `field`, as "eu-3, us-1"; empty if there are none.
+// Returns the names that any report lists in `field`, as "eu-3, us-1", or an empty string.
 std::string find_names(const std::vector<nlohmann::ordered_json>& nodes, const char* field) {
   std::set<std::string> names;
   for (const auto& node : nodes) {
-    if (node.value("standing", "") == "joining") continue;  // it has not heard the others yet
+    if (node.value("standing", "") == "joining") continue;  // It has not heard from its peers yet.
     for (const auto& name : node.value(field, nlohmann::ordered_json::array()))
       names.insert(name.get<std::string>());
   }
@@ -31,7 +31,7 @@ struct Alone {
   uint64_t count = 0, ms = 0;
 };
 
-// Sums the nodes of each region up, and leaves regions out whose writes are younger than kAloneForMs.
+// Counts each region's writes that no other region has, if the oldest of them is at least kAloneForMs old.
 std::map<std::string, Alone> find_alone(const std::vector<nlohmann::ordered_json>& nodes) {
   std::map<std::string, Alone> out;
   for (const auto& node : nodes) {
@@ -43,7 +43,7 @@ std::map<std::string, Alone> find_alone(const std::vector<nlohmann::ordered_json
   return out;
 }
 
-// How many partitions two nodes hold different rows in. Either of them may have noticed it.
+// Counts, for each pair of nodes, the partitions whose rows differ. Either node may have reported them.
 std::map<std::pair<std::string, std::string>, size_t> find_damaged(
     const std::vector<nlohmann::ordered_json>& nodes) {
   std::map<std::pair<std::string, std::string>, size_t> out;
@@ -62,8 +62,8 @@ std::string partitions_text(size_t count) {
   return std::to_string(count) + (count == 1 ? " partition" : " partitions");
 }
 
-// Names the nodes without a token secret, and all nodes if their secrets differ. Older versions do not report
-// their secret.
+// Returns a remark if no node has a secret for session tokens, or if the nodes' secrets differ. Nodes of
+// older versions do not report their secret, and are skipped.
 std::string find_token_keys(const std::vector<nlohmann::ordered_json>& nodes) {
   std::map<std::string, std::string> names;  // by secret
   const std::string none = "no token.key";

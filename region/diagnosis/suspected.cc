@@ -11,7 +11,7 @@ namespace atolldb::diagnosis {
 namespace {
 
 constexpr size_t kSuspectersNamed = 4;
-// The nodes of a cluster do not start at the same moment.
+// Nodes do not start at the same moment, so a peer that was never heard is not reported for this long.
 constexpr int64_t kStartsWithinMs = 10'000;
 
 std::string strength_of(const nlohmann::ordered_json& suspicion) {

@@ -26,7 +26,8 @@ std::map<std::string, Answer> by_node(const std::vector<Json>& nodes) {
   std::map<std::string, Answer> out;
   for (const Json& node : nodes) {
     const std::string standing = node.value("standing", "vote");
-    if (node.contains("forbidden")) out[node.value("node", "")].votes = true;  // as far as anybody may know
+    // A node that refuses this user's request is up, so it is assumed to be a voting member.
+    if (node.contains("forbidden")) out[node.value("node", "")].votes = true;
     if (node.value("votes", false)) out[node.value("node", "")] = {true, false, {}, {}};
     if (!node.contains("unserved_partitions") || standing == "joining") continue;
     Answer& answer = out[node.value("node", "")];
@@ -39,7 +40,7 @@ std::map<std::string, Answer> by_node(const std::vector<Json>& nodes) {
   return out;
 }
 
-// Where partitions lie is known only by the file that the nodes go by.
+// Returns whether all nodes use this topology file. Otherwise the file may place the partitions wrongly.
 bool is_theirs(const topology::Topology& topology, const std::vector<Json>& nodes) {
   const std::string own = topology.file_digest();
   return std::ranges::all_of(nodes, [&](const Json& node) { return node.value("topology", own) == own; });

@@ -8,7 +8,7 @@
 namespace atolldb::diagnosis {
 namespace {
 
-// A healthy partition commits a weak write within milliseconds.
+// A healthy partition commits a weak write within milliseconds, so a wait this long is reported.
 constexpr uint64_t kWeakWriteWaitsMs = 1'000;
 
 std::string counted_with_age(uint64_t count, const char* noun, uint64_t oldest_ms) {

@@ -16,7 +16,7 @@ uint64_t process_name(uint32_t start, uint32_t random) {
 }
 }  // namespace
 
-// Returns 0 until the node has joined, and the agreed format shows that all nodes have pub/sub.
+// Returns this process's id, or 0 until the node has joined and all nodes are known to support pub/sub.
 uint64_t BrokerPort::process() const {
   const region::NodeState& state = node_.state();
   if (state.own.joining || !state.compatibility.has_agreed_on(region::Feature::pubsub)) return 0;

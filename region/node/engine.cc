@@ -25,13 +25,14 @@ namespace atolldb::node {
 namespace {
 constexpr size_t kScanKeys = 1000;
 constexpr size_t kEntriesOfRead = 16;  // Reading a key takes as long as walking past this many entries.
-constexpr size_t kWalksOfScan = 8;     // Scans come from tools, which want large portions.
+constexpr size_t kWalksOfScan = 8;     // Scans come from tools, so they get this many times the usual steps.
 constexpr size_t kMuchOutput = 4u << 20;
 constexpr Duration kKeysEvery = Duration::seconds(1);
 constexpr const char* kHasLeft =
     "this node has left the cluster: use another one, and the topology file that the others have";
 
-// The parts of a node's state that its heartbeats declare, and that an older heartbeat must not take back.
+// Returns the state that heartbeats declare. When it changes, the keepalive thread needs a new heartbeat,
+// because an outdated heartbeat would revert the change at the peers.
 auto declared_state(const region::NodeState& state) {
   return std::tuple(state.own.start, state.own.standing, state.own.joining, state.leaving, state.unneeded,
                     state.full, state.revision.number);
@@ -85,7 +86,7 @@ class Engine::Impl {
     node.host().token_key = config.token_key;
   }
 
-  // `direct` is true if the frame came on the link from its sender, and not on a detour.
+  // `direct` is true if the frame came straight from its sender, and was not relayed through a third region.
   void handle_frame(Now now, NodeNumber from, BytesView frame, bool direct, size_t* done = nullptr) {
     const auto process = listens(from);
     for (const auto& message : node.handle_frame(now, from, frame, done)) {
@@ -116,7 +117,7 @@ class Engine::Impl {
 
   void handle_wan_message(Now now, const region::Node::WanMessage& message) {
     if (wan::is_unheard(message.bytes)) {
-      // A node's second process hears nobody, because its peers are connected to the first process.
+      // Ignore a node's duplicate process: it hears nobody, because peers are connected to the first one.
       if (!node.runs_beside_another(message.from)) reach.handle_unheard(now, message.from);
       return;
     }
@@ -143,7 +144,7 @@ class Engine::Impl {
     const auto unheard = reach.handle_tick(now, [&](NodeNumber number) {
       const region::Peer* peer = node.state().peers.find(number);
       if (peer == nullptr) return wan::Reach::Signs{};
-      // Frames that take a detour prove nothing about the direct connections.
+      // Frames that are relayed through a third region prove nothing about the direct connections.
       const bool heard = peer->up || peer->delay.is_receiving(now.monotonic);
       return wan::Reach::Signs{heard && !detours.is_silent(number),
                                peer->delay.is_sending(now.monotonic) && !detours.forwarder_of(number)};
@@ -159,8 +160,8 @@ class Engine::Impl {
     }
   }
 
-  // Wraps the frames for peers that have a route. The frames of detours come first, because their headers may
-  // be older.
+  // Wraps each frame that a third region has to relay, and addresses it to the relaying node. The frames of
+  // `detour_port` are sent first, because their headers may be older than those of the other frames.
   std::vector<PeerFrame> route(std::vector<std::pair<NodeNumber, Bytes>>&& frames) {
     if (detours.has_routes())
       std::erase_if(frames, [this](const auto& frame) {
@@ -174,7 +175,7 @@ class Engine::Impl {
     return out;
   }
 
-  // Passes one kind of the region's news to the streams to other regions. Returns false if there is no news.
+  // Passes one kind of pending event to the streams to other regions. Returns false if no event is pending.
   bool tell_streams() {
     const Now now = node.state().now;
     region::Effects::StreamNews& news = node.work().effects.for_streams();
@@ -217,7 +218,7 @@ class Engine::Impl {
     return response;
   }
 
-  // The handlers of the operations whose site is `engine` (region/request/operations.def), with take_file().
+  // These functions and take_file() handle the operations marked `engine` in region/request/operations.def.
   static void answer_ping(const region::Request& /*request*/, region::Response& /*response*/) {}
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status_json(node, streams, reach, detours, health, departures, cuts, broker);
@@ -249,13 +250,13 @@ class Engine::Impl {
     set_cut(request, false, response);
   }
 
-  // Returns the node's process if it accepts messages between regions. A joining process drops them.
+  // Returns the id of the peer's process, unless the peer is down, or is joining and so drops WAN messages.
   std::optional<uint32_t> listens(NodeNumber number) {
     const region::Peer* peer = node.state().peers.find(number);
     return peer != nullptr && peer->up && !peer->joining ? std::optional(peer->random) : std::nullopt;
   }
 
-  // After a damaged row was found, neither that row nor the rows beside it may be returned.
+  // Replaces the response with an error while any partition is damaged, because its rows cannot be trusted.
   void refuse_if_damaged(region::Response& response) {
     if (node.state().held.damaged.empty()) return;
     response = {};
@@ -351,7 +352,7 @@ class Engine::Impl {
   WanPort port;
   wan::Streams streams;
   wan::Reach reach;
-  std::set<NodeNumber> renewed;  // peers to which another connection is being opened
+  std::set<NodeNumber> renewed;  // peers whose connection is being replaced by a new one
   decltype(declared_state(node.state())) declared;
   Cuts cuts;
   DetourPort detour_port;

@@ -25,20 +25,20 @@ using nlohmann::json;
 namespace {
 constexpr size_t kExpiredCountedMax = 10'000;
 constexpr size_t kUnservedMax = 16;
-constexpr Duration kSaysItsVersionWithin = Duration::seconds(5);  // Older versions never report theirs.
+constexpr Duration kSaysItsVersionWithin = Duration::seconds(5);  // Older versions never report a version.
 
 // How much of a key an inspection shows. `item_bytes` limits members, fields and their values.
 struct InspectLimits {
   size_t items = 0, value_bytes = 0, item_bytes = 0;
-  // Replicas differ in the rows of removed items that they keep. They still report the same count, because
-  // this limit is well below the number of rows in `budget`.
+  // The reported item count stops here. Replicas keep different numbers of rows for removed items, but still
+  // report the same count, because this limit is well below the number of rows that `budget` allows.
   uint64_t counted = UINT64_MAX;
   crdt::InspectionBudget budget = {};
 };
 constexpr InspectLimits kWholeValues{1000, SIZE_MAX, SIZE_MAX};
 constexpr InspectLimits kShortValues{100, 4096, 512, 1000, {2000, 16u << 20}};
 
-// Shortened bytes come with the size and a hash of the whole, so that replicas can still be compared.
+// A value that is cut short comes with its full size and hash, so that replicas can still be compared.
 void put_bytes(json& object, const std::string& name, BytesView bytes, size_t bytes_max) {
   if (bytes.size() > bytes_max) {
     object[name + "_bytes"] = bytes.size();
@@ -139,12 +139,12 @@ json partitions_by_node(const region::NodeState& state,
   return out;
 }
 
-// Returns the names of the third regions that carry this node's frames to nodes of `region`.
+// Returns the names of the third regions that relay this node's frames to nodes of `region`.
 json via_of(const region::NodeState& state, const wan::Detours& detours, const topology::Region& region) {
   std::set<std::string> names;
   for (const NodeNumber node : region.nodes) {
     const auto forwarder = detours.forwarder_of(node);
-    // A route may briefly outlive a forwarder that has left the topology.
+    // A detour may briefly name a relaying node that has left the topology.
     const topology::Node* present = forwarder ? state.topology.find(*forwarder) : nullptr;
     if (present != nullptr) names.insert(state.topology.region(present->region).name);
   }
@@ -281,14 +281,14 @@ std::string status_json(region::Node& node, const wan::Streams& streams, const w
       {"regions_apart", state.host.regions_apart()},
       {"why_joining", node.why_joining()},
       {"start", state.own.start},
-      // These say whether the node serves requests. `atoll dev up` waits for that.
+      // These fields say whether the node serves requests. `atoll dev up` waits until the node does.
       {"standing", state.own.joining ? "joining" : region::to_string(state.own.standing)},
       {"ready", unserved == 0 && !state.own.joining && !is_leaving && state.region_serves() &&
                     state.own.standing == region::Standing::vote && !protection.refuses_clients()},
       {"leaving", is_leaving},
       {"epochs_held", coordinated},
       {"partitions", held},
-      // These describe the file from `atoll topology apply`, and the partitions that move to its ring.
+      // These fields describe the file from `atoll topology apply`, and the partitions that move to its ring.
       {"file_number", state.revision.number},
       {"file_moves", state.revision.moves()},
       {"awaits_restart", self != nullptr && topology::has_moved(state.started_as, *self)},
@@ -367,7 +367,7 @@ std::string digest_json(region::Node& node) {
     Bytes clock;
     crdt::encode(partition->data().clock(), clock);
     for (const auto& [dot, pending] : partition->conditional.pending())
-      clock += to_string(dot);  // Pending writes are in no row yet.
+      clock += to_string(dot);  // Undecided conditional writes are in no row yet, so they are added here.
     const crdt::Digest clock_hash = crdt::hash_of(std::to_string(raw(id)), clock);
     clocks += clock_hash;
     partition_clocks[std::to_string(raw(id))] = crdt::to_hex(clock_hash);

@@ -80,7 +80,8 @@ bool WanPort::may_enter(PartitionId id) const {
          !coordinator->incoming().has_deferred();
 }
 
-// For a row that the receiver has seen, a sync sends little more than the name and the dots.
+// Estimates what an anti-entropy sync would send for one leaf of the hash tree. For a row that the receiver
+// has seen, a sync sends little more than the row's name and dots.
 wan::LeafWeight WanPort::weigh_leaf(PartitionId id, uint32_t leaf, const crdt::DotSet& lacks,
                                     size_t rows_max) {
   constexpr size_t kNameBytes = 24, kSeenRowBytes = 32;

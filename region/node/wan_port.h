@@ -1,5 +1,5 @@
 #pragma once
-// Implements wan::Port on top of region::Node, which connects the streams between regions to their node.
+// Implements wan::Port, through which the replication streams between regions use their region::Node.
 
 #include "region/core/node.h"
 #include "wan/core/port.h"
@@ -71,7 +71,7 @@ class WanPort final : public wan::Port {
     node_.exchanges().want(partition, from, false, std::move(lacks));
   }
   bool pulls(PartitionId partition) const override { return node_.exchanges().wanted(partition); }
-  // Without syncs by difference, the whole partition would travel.
+  // Returns 0, which disables backlog syncs, if a sync would have to send the whole partition (rule 42).
   uint64_t backlog_sync_bytes() const override {
     return node_.state().compatibility.allows(region::Feature::syncs_by_difference) ? backlog_sync_bytes_ : 0;
   }

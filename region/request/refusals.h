@@ -9,19 +9,19 @@ namespace atolldb::region {
 
 inline constexpr const char* kTooManyLargeReplies =
     "this node has too many large replies in flight; try again soon";
-// This follows the number of the operation.
+// In the error message, this text follows the number of the operation.
 inline constexpr const char* kUnknownOperation = " is not one that this node knows";
 inline constexpr const char* kUnknownRight = "this node does not know who may do that";
 
-// Returns whether a read has waited in vain for other large replies to leave a coordinator. A client port may
-// send such a read again, unlike one that is refused because the node is overloaded with requests. Version
-// 0.3 words the refusal differently, but also says "too many large".
+// Returns whether a coordinator refused a read because too many other large replies stayed in flight. A
+// client port may retry such a read, unlike a read that is refused because the node is overloaded with
+// requests. Version 0.3 words the refusal differently, but also says "too many large".
 inline bool is_refused_for_large_replies(const Response& response) {
   return response.outcome == Outcome::rejected && response.code == Errc::busy &&
          response.message.find("too many large") != std::string::npos;
 }
 
-// Returns whether the node does not know the operation. A node with users notices that when it checks rights.
+// Returns whether the node does not know the operation. A node with a users file says so with kUnknownRight.
 inline bool is_unknown_operation(const Response& response) {
   return response.outcome == Outcome::rejected &&
          (response.message.find(kUnknownOperation) != std::string::npos ||

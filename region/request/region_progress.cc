@@ -27,7 +27,8 @@ namespace {
 
 constexpr uint8_t kReportVersion = 1;
 
-// Departed regions are levelled first, because the other steps compare the remaining regions.
+// Picks the region whose step is checked next. A departed region whose writes are still being spread
+// (`levelling`) comes first, because the other steps compare the remaining regions.
 const RegionState& next_to_step(const topology::Revision& now) {
   const auto levelling = std::ranges::find(now.regions, RegionStep::levelling, &RegionState::step);
   if (levelling != now.regions.end()) return *levelling;
@@ -69,8 +70,8 @@ class RegionProgress::View {
     const auto at = replicas_.find({region, partition});
     return at == replicas_.end() ? none_ : at->second;
   }
-  // Returns the coordinator under the highest epoch that any reporting replica has promised, or nullptr. So
-  // many replicas must report that the others cannot have elected a successor and committed its writes.
+  // Returns the coordinator of the highest epoch that any reporting replica has promised, or nullptr. Enough
+  // replicas must report to rule out that the silent replicas have elected a successor and committed writes.
   const ReplicaReport* leader(RegionId region, PartitionId partition) const {
     const Replicas& all = replicas(region, partition);
     const topology::Region& quorums = now.file.region(region);
@@ -89,7 +90,7 @@ class RegionProgress::View {
     return crdt::restrict_to(dots, [&](const Actor& actor) { return region_of(actor.node) == region; });
   }
   std::string name(RegionId region) const { return "region " + now.file.region(region).name; }
-  // Says which of the region's nodes keep it from reporting a partition.
+  // Explains why a partition of the region has no usable report, and names the nodes that do not answer.
   std::string trouble(RegionId region) const {
     std::string silent;
     size_t count = 0;
@@ -135,7 +136,7 @@ bool RegionProgress::has_given_notice(const View& view, RegionId region) {
   return wait(view.trouble(region));
 }
 
-// The nodes of a new region fetch their partitions by rule 16. A node that stops afterwards holds up nothing.
+// A new region's nodes fetch their partitions (rule 16). A node that stops later does not block the step.
 bool RegionProgress::has_fetched(const View& view, RegionId region) {
   uint64_t held = 0, fetched = 0;
   for (const NodeNumber node : view.now.file.region(region).nodes) {
@@ -164,7 +165,7 @@ bool RegionProgress::covers(const View& view, RegionId region, PartitionId parti
               " lacks updates of other regions; `atoll status` shows whether they are connected");
 }
 
-// Returns what the other regions had committed when all their coordinators first used the revision.
+// Returns what the other regions had committed when all their coordinators first reported this revision.
 const RegionProgress::Snapshot* RegionProgress::snapshot_of_leaders(const View& view, RegionId region,
                                                                     PartitionId partition) {
   if (const auto at = snapshots_.find(partition); at != snapshots_.end()) return &at->second;
@@ -190,8 +191,8 @@ bool RegionProgress::has_arrived(const View& view, RegionId region, PartitionId 
                 canary(Canary::region_opens_behind) ? crdt::DotSet() : snapshot->dots);
 }
 
-// The nodes do not report at the same moment. A hint that is gone from one report is therefore certain to be
-// in the replicas' version vectors only when the nodes report again.
+// Returns whether two consecutive rounds of reports show no requests and no hints. Nodes report at different
+// moments, so a hint that was just handed off may appear in its replicas' reports only in the next round.
 bool RegionProgress::has_come_to_rest(const View& view, RegionId region) {
   if (canary(Canary::region_leaves_hints)) return true;
   for (const NodeNumber node : view.now.file.region(region).nodes) {
@@ -205,7 +206,8 @@ bool RegionProgress::has_come_to_rest(const View& view, RegionId region) {
   return std::exchange(was_at_rest_, true);
 }
 
-// Every acknowledged write is on one of N-W+1 closed replicas, and they let no coordinator add another.
+// Returns whether all other regions have the leaving region's writes. Any N-W+1 of its closed replicas
+// together hold every acknowledged write, and they let no coordinator commit a further write.
 bool RegionProgress::has_handed_over(const View& view, RegionId region, PartitionId partition) {
   const topology::Region& leaving = view.now.file.region(region);
   const View::Replicas& replicas = view.replicas(region, partition);
@@ -215,7 +217,7 @@ bool RegionProgress::has_handed_over(const View& view, RegionId region, Partitio
     return wait(view.name(region) + " is finishing its last requests");
   crdt::DotSet held;
   for (const ReplicaReport* one : replicas) held.join(one->clock);
-  // The region goes on receiving the updates of others, but its sessions have seen only those up to now.
+  // Other regions' updates keep arriving, but the closed region's sessions saw only those in the snapshot.
   crdt::DotSet needed = snapshots_.try_emplace(partition, Snapshot{held, {}}).first->second.dots;
   needed.subtract(view.issued_in(region, needed));
   needed.join(view.issued_in(region, held));

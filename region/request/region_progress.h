@@ -1,8 +1,8 @@
 #pragma once
-// Decides when a region has completed a step of its arrival or departure (docs/internals/replication.md,
-// rules 27 to 29). `atoll topology apply` and the simulator ask all nodes for a RegionReport, and feed the
-// answers to RegionProgress. Nothing here is durable: a command that starts again merely takes a later
-// snapshot.
+// Decides when a region has completed a step of joining or leaving the cluster
+// (docs/internals/replication.md, rules 27 to 29). `atoll topology apply` and the simulator ask all nodes for
+// a RegionReport, and feed the answers to RegionProgress. Nothing here is durable: a restarted command merely
+// takes a later snapshot of the version vectors.
 
 #include <cstdint>
 #include <map>
@@ -36,11 +36,11 @@ struct RegionReport {
   bool votes = false;
   bool has_given_notice = false;
   bool is_idle = false;            // The node has no request in flight and no hint.
-  uint32_t held = 0, fetched = 0;  // its partitions, and how many of them it need not fetch
-  // All replicas of the node. A replica that neither leads nor belongs to a closed region reports only its
-  // promise. Nodes of version 0.4 omit such replicas.
+  uint32_t held = 0, fetched = 0;  // the node's partitions, and how many of them need no more fetching
+  // All replicas on the node. A replica that is no coordinator, and whose region is not closed for removal,
+  // reports only its promised epoch. Nodes of version 0.4 omit such replicas.
   std::vector<ReplicaReport> replicas;
-  // For each other region, the time before which this node's region has all its writes; see wan::Shipments.
+  // For each other region, a time before which all its writes have reached this region (wan::Shipments).
   std::vector<std::pair<RegionId, uint64_t>> shipped_ms;
 };
 using RegionReports = std::map<NodeNumber, RegionReport>;
@@ -49,7 +49,7 @@ Bytes encode_report(const RegionReport& report);
 // Fails with Errc::corrupt or Errc::version.
 Result<RegionReport> decode_report(BytesView bytes);
 
-// Returns the time before which another region is known to have all writes of `region`, or 0.
+// Returns the latest time before which all writes of `region` are known to be in another region, or 0.
 uint64_t shipped_until_ms(const RegionReports& reports, RegionId region);
 
 class RegionProgress {
@@ -66,8 +66,8 @@ class RegionProgress {
  private:
   class View;
   struct Snapshot {
-    crdt::DotSet dots;  // what the regions must have before the step ends
-    crdt::Hlc covered;  // A departed region's sessions up to this timestamp have seen no more than `dots`.
+    crdt::DotSet dots;  // the updates that the regions must have before the step ends
+    crdt::Hlc covered;  // `dots` has all that sessions saw in the departed region up to this timestamp.
   };
 
   bool has_given_notice(const View& view, RegionId region);
@@ -83,7 +83,7 @@ class RegionProgress {
 
   std::optional<uint64_t> number_;  // the revision that the snapshots belong to
   std::map<PartitionId, Snapshot> snapshots_;
-  bool was_at_rest_ = false;  // The previous reports showed the closed region at rest.
+  bool was_at_rest_ = false;  // The previous reports showed no requests or hints in the leaving region.
   uint64_t done_ = 0, all_ = 1;
   std::string subject_, waits_;
 };

@@ -14,8 +14,8 @@ namespace atolldb::region {
 
 namespace {
 
-// A place among the conflicts has the key's hash, a byte for the database and the kind of row, and the row's
-// id. The key's name follows (region/core/replica/conflict_index.h).
+// A cursor into the list of conflicts starts with the key's hash, a byte for the database and the kind of
+// row, and the row's id. The key's name follows these bytes (region/core/replica/conflict_index.h).
 constexpr size_t kConflictPlaceBytes = sizeof(uint64_t) + 1 + sizeof(crdt::RowId);
 
 bool any_matches(const std::vector<KeyPattern>& patterns, BytesView key) {
@@ -32,13 +32,13 @@ bool covers(const std::vector<KeyPattern>& patterns, BytesView prefix) {
 
 bool all(const std::vector<KeyPattern>& patterns) { return covers(patterns, {}); }
 
-// The right that an operation on one key takes.
+// Returns the right that an operation on one key needs. The cluster's own keys have special rules.
 Need of_key(const Request& request, Need need) {
   if (!is_own(request.key)) return need;
-  return need == Need::write ? Need::operate : Need::user;  // clients read the topology there
+  return need == Need::write ? Need::operate : Need::user;  // Any user may read the topology from them.
 }
 
-// With an argument it votes on the next file, or asks for the vote that was given.
+// Returns whether an Op::file request votes on the next topology file. Ballot 0 only reads the node's vote.
 bool votes(const Request& request) {
   if (request.args.empty()) return false;
   const auto ballot = decode_ballot(request.args.front());
@@ -206,7 +206,7 @@ Result<Admitted> Access::admit(Who who, Request& request) const {
   return Admitted(request);
 }
 
-// The rates of partitions include other users' requests, so they count as the state of the nodes.
+// Removes the keys that the user may not read. Totals include other users' requests, so they need `status`.
 void Access::hide_hot_keys(Who who, Response& response) const {
   auto report = decode_hot_report(std::exchange(response.value, {}));
   if (!report) return;
@@ -240,7 +240,7 @@ void Access::hide(Who who, Op op, Response& response) const {
   response.values = std::move(shown);
   if (op != Op::conflicts || response.value.size() <= kConflictPlaceBytes) return;
   // The cursor names the first conflict of the next page. If the user may not read that key, the cursor moves
-  // past all conflicts of the key's hash, which takes neither the key's name nor a field's.
+  // past all conflicts with the key's hash, because such a cursor reveals no key name or field name.
   if (may(who, Need::read, BytesView(response.value).substr(kConflictPlaceBytes))) return;
   response.value.resize(sizeof(uint64_t));
   response.value.push_back('\xff');

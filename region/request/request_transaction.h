@@ -1,11 +1,13 @@
 #pragma once
 // The requests that EXEC and WATCH send to a key's coordinator (docs/internals/formats/client.md).
 //
-// Op::transaction and Op::transaction_read. value: the commands, in the Redis protocol; amount: kScriptResp3
-// and TransactionFlag; args[0]: a watch token that has to hold, or empty; args[1]: the name of the
-// transaction's claims and holds, or empty; further args: the sources of the scripts that the commands name
-// by their digests. Response::found: the token held and the commands ran; values: their replies; number: 1 if
-// they have written.
+// Op::transaction and Op::transaction_read:
+// - value: the commands, in the Redis protocol. amount: kScriptResp3 and TransactionFlag.
+// - args[0]: a watch token that must still be valid, or empty.
+// - args[1]: the name under which the transaction claims watched keys and holds (locks) keys, or empty.
+// - Further args: the sources of the scripts that the commands name by their digests.
+// - Response::found: the token was valid, and the commands ran.
+// - Response::values: their replies. Response::number: 1 if the commands have written.
 //
 // Scripts that may publish add a flag and an argument, and their replies may begin with their messages
 // (region/pubsub/script_messages.h).
@@ -13,9 +15,9 @@
 // Many or large replies come in portions. Response::value is then a cursor for Op::transaction_replies, and
 // the first value of the next portion continues the last value of this portion.
 //
-// A command whose name is empty carries one encoded Request in its second word. Its reply is the encoded
-// Response. Version 0.4 may add a third word. Such a command has no reply, and the transaction fails with
-// Errc::busy unless that word is the SHA-1 digest of the encoded Response.
+// A command whose name is empty carries one encoded Request as its first argument, and its reply is the
+// encoded Response. Version 0.4 may add a second argument. The command then has no reply, and the transaction
+// fails with Errc::busy unless that argument is the SHA-1 digest of the encoded Response.
 //
 // Op::watch. args[0]: a watch token; args[1]: the name of a claim. See WatchAction.
 
@@ -26,10 +28,10 @@
 
 namespace atolldb::region {
 
-// On the wire: never renumber.
+// These numbers are sent between nodes, so they must never change.
 enum class WatchAction : uint8_t {
-  begin = 0,    // Response::value: a token, which holds until the key changes
-  check = 1,    // Response::found: the token holds, and no transaction has claimed the key
+  begin = 0,    // Response::value: a token, which is valid until the key changes
+  check = 1,    // Response::found: the token is valid, and no transaction has claimed the key
   claim = 2,    // like `check`; on success, other transactions' checks fail until the release
   release = 3,  // ends the claim
 };
@@ -39,25 +41,25 @@ inline std::optional<WatchAction> watch_action_of(const Request& watch) {
   return is_known ? std::optional(static_cast<WatchAction>(watch.amount)) : std::nullopt;
 }
 
-// On the wire: never renumber.
+// These numbers are sent between nodes, so they must never change.
 enum class TransactionFlag : uint8_t {
-  // Earlier versions drop the writes of such a request. It accompanies `stays_open`, so that they commit
-  // nothing.
+  // Earlier versions drop the writes of a request with this flag. It accompanies `stays_open`, so that a
+  // version which does not know `stays_open` commits nothing.
   uncommitted = 4,
-  // The sender cannot pass the replies on yet, and asks for a small first portion.
+  // The sender cannot pass the replies to its client yet, and asks for a small first portion of them.
   replies_later = 8,
-  // The commands are committed, and further commands on the key follow. Until then, the key is held against
-  // writes and reads.
+  // The commands are committed, and further commands on the key follow. Until they arrive, the key is locked
+  // against other writes and reads.
   goes_on = 16,
-  // The request follows one with `goes_on` or `stays_open`. It fails with Errc::busy if the hold has ended.
+  // The request follows one with `goes_on` or `stays_open`. It fails with Errc::busy if the lock was lost.
   continues = 32,
-  // The request belongs to a single command outside MULTI. While it waits, other requests of its key may pass
-  // it. Version 0.4 ignores this flag.
+  // The request belongs to a single command outside MULTI. While it waits, other requests for its key may
+  // overtake it. Version 0.4 ignores this flag.
   yields = 64,
-  // The draft stays open at the coordinator, and holds the key against writes. The response has only the
-  // replies to encoded requests, and kDraftIsOpen as its number. A request with `continues` and without this
-  // flag commits the draft, and gets the replies to all other commands. Any other request of the same name
-  // drops the draft.
+  // The draft (the key's write buffer) stays open at the coordinator, and locks the key against writes. The
+  // response has only the replies to encoded requests, and kDraftIsOpen as its number. A request with
+  // `continues` and without this flag commits the draft, and gets the replies to all other commands. Any
+  // other request with the same transaction name drops the draft.
   stays_open = 128,
 };
 inline constexpr int64_t kDraftIsOpen = 1;
@@ -68,7 +70,7 @@ inline bool has_flag(const Request& request, TransactionFlag flag) {
 inline void set_flag(Request& transaction, TransactionFlag flag, bool is_set = true) {
   if (is_set) transaction.amount |= static_cast<int64_t>(flag);
 }
-// The upper half of `amount` counts the earlier requests that have run commands on the open draft.
+// The upper 32 bits of `amount` count the earlier requests that have run commands on the open draft.
 inline uint32_t parts_before(const Request& request) {
   return is_transaction(request.op) ? static_cast<uint32_t>(request.amount >> 32) : 0;
 }
@@ -76,48 +78,48 @@ inline void set_parts_before(Request& transaction, uint32_t parts) {
   transaction.amount |= int64_t{parts} << 32;
 }
 inline bool stays_open(const Request& request) { return has_flag(request, TransactionFlag::stays_open); }
-// Returns whether the request may run beside another transaction's open draft. A read that begins a hold of
-// its own may not.
+// Returns whether the request may run while another transaction has uncommitted writes (an open draft) on the
+// key. A read that locks the key itself may not.
 inline bool is_plain_read(const Request& request) {
   return reads_key(request.op) && !has_flag(request, TransactionFlag::goes_on);
 }
 inline bool is_yielding(const Request& request) { return has_flag(request, TransactionFlag::yields); }
 
-inline constexpr size_t kTransactionTextsFrom = 2;  // in args
+inline constexpr size_t kTransactionTextsFrom = 2;  // the index of the first script source in `args`
 // This limits the total size of the replies to the commands of one key.
 inline constexpr size_t kTransactionReplyBytesMax = 1U << 30;
-// A reply of at least kLargeReplyBytes that equals the previous such reply is sent as an empty one.
+// A reply of at least this size that equals the previous large reply is sent as an empty string.
 inline constexpr size_t kLargeReplyBytes = 16u << 10;
 
-// A coordinator refuses commands that it can only run one after the other with Errc::refused. Version 0.4
-// recognizes that refusal by this message.
+// A coordinator refuses commands that cannot form one update with Errc::refused. Version 0.4 recognizes that
+// refusal by this message.
 inline constexpr const char* kNeedsSeveralUpdates =
     "a command on siblings cannot share an update with the transaction's other writes; nothing was done";
 
-// Returns the watch token that has to hold, or an empty view.
+// Returns the watch token that must still be valid, or an empty view.
 inline BytesView watch_token_of(const Request& request) {
   return request.args.empty() ? BytesView() : BytesView(request.args[0]);
 }
 
-// Returns the name of a transaction's claims and holds, or an empty view.
+// Returns the name under which the transaction claims and locks keys, or an empty view.
 inline BytesView name_of_transaction(const Request& request) {
   return request.args.size() > 1 ? BytesView(request.args[1]) : BytesView();
 }
 
-// The commands of a transaction request, turned into requests on its key one by one. The caller may pause
-// between any two requests, so a large transaction can take several turns of the loop.
+// Turns the commands of a transaction request into requests on its key, one at a time. The caller may pause
+// between any two requests, so a large transaction can span several iterations of the event loop.
 class TransactionCommands {
  public:
   virtual ~TransactionCommands() = default;
-  // Returns the next request, and the same one until answer() is called, or nullptr if all commands have
-  // their replies. `transaction` is the same in all calls until end_part(). After an error, nothing of the
-  // transaction may take effect.
+  // Returns the next request, or nullptr if all commands have their replies. It returns the same request
+  // until answer() is called. `transaction` must be the same in all calls until end_part(). After an error,
+  // nothing of the transaction may take effect.
   virtual Result<const Request*> next(const Request& transaction) = 0;
   // Requires: next() has returned a request.
   virtual void answer(Response&& response) = 0;
   virtual size_t reply_bytes() const = 0;
   virtual std::vector<Bytes> take_replies() = 0;
-  // Ends a request that stays open, and returns the replies to its encoded requests.
+  // Ends a transaction request with `stays_open`, and returns the replies to the encoded requests in it.
   virtual std::vector<Bytes> end_part() = 0;
 };
 

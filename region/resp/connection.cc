@@ -14,18 +14,18 @@
 namespace atolldb::resp {
 
 namespace {
-constexpr size_t kInputKept = 16u << 10;  // memory of an input buffer that has run empty
+constexpr size_t kInputKept = 16u << 10;  // An empty input buffer keeps at most this much memory.
 constexpr size_t kRoutineWordsMax = 128u << 10;
 constexpr Duration kGuessEvery = Duration::seconds(1);
-// Under a high limit, commands then begin in batches, and the loop is not woken for each of them.
+// A minimum wait makes commands under a high rate limit begin in batches, instead of each waking the loop.
 constexpr Duration kSlowedAtLeast = Duration::millis(1);
-// Of a connection that has not signed in: what AUTH and HELLO need.
+// Before authentication, a command may only be as large as AUTH and HELLO need.
 constexpr ParserLimits kBeforeSignIn{10, 16u << 10, 16u << 10, 160u << 10};
 constexpr size_t kUnreadBeforeSignIn = 64u << 10;
 
 std::string no_room() { return std::string("BUSY ") + kNoRoomForCommands; }
 
-// A routine has its words, and makes requests of them whose answers come back together.
+// Estimates the memory of a multi-request command: its arguments, and a request and a response for each.
 size_t routine_bytes(const std::vector<BytesView>& words) {
   size_t bytes = words.size() * (sizeof(Bytes) + sizeof(region::Request) + sizeof(region::Response));
   for (const BytesView word : words) bytes += 2 * word.size();
@@ -37,8 +37,8 @@ size_t portions_bytes(const std::vector<BytesView>& words) {
   for (const BytesView word : words) bytes += 2 * (sizeof(Bytes) + word.size());
   return bytes;
 }
-// A token of this region lets the coordinator notice that the region has lost the session's history. The
-// token also forces a quorum, so a request that may use a small quorum goes without it.
+// Sending the session's timestamp for this region lets the coordinator notice that the region has lost the
+// session's history. It also forces a quorum, so a request that may use a smaller quorum omits it.
 void add_own_region(region::Request& request, const Session& session, const Node& node) {
   if (!session.continued || !request.seen.empty()) return;
   const bool is_loose = node.r + node.w <= node.n;
@@ -64,14 +64,14 @@ Connection::Connection(uint64_t id, Endpoint&& endpoint, const Node& node, Prng&
 Connection::Connection(Connection&&) noexcept = default;
 Connection::~Connection() = default;
 
-// If the user has no connection left, the first command gets the error.
+// If the user is at its limit of connections, the error is sent in reply to the first command.
 void Connection::sign_in(region::Who who) {
   session_.who = session_.shown = who;
   session_.seat.take(node_.access->allowance_of(who));
 }
 
-// While a command is incomplete, as much as it needs; else what may wait behind those in work. Many clients
-// send all that they have before they read: where nothing goes on until they do, the rest is taken, too.
+// Returns how much input to buffer: enough for an incomplete command, or else the limit for waiting commands.
+// Many clients send everything before they read, so more is buffered while unread replies block progress.
 size_t Connection::input_wanted() const {
   if (is_unread()) return is_known() ? limits_.input_bytes_unread_max : 0;
   return blocked() ? limits_.input_bytes_max : std::max(limits_.input_bytes_max, parser_.size_at_least() + 1);
@@ -93,7 +93,7 @@ size_t Connection::pipeline_max() const {
   return std::max<size_t>(1, std::min({limits_.pipeline_max, limits_.pipeline_first + answered_, fit}));
 }
 
-// The largest one fades, so that one large value among many small ones slows a pipeline for a while only.
+// Tracks the largest recent reply. The figure decays, so one large value slows a pipeline only for a while.
 void Connection::note_reply(size_t bytes) {
   answered_ = std::min(answered_ + 1, limits_.pipeline_max);
   reply_bytes_ = std::max({size_t{1}, bytes, reply_bytes_ - reply_bytes_ / 16});
@@ -101,7 +101,7 @@ void Connection::note_reply(size_t bytes) {
 
 void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
   if (closing()) return;
-  if (input_.size() == read_) {  // mostly all of it is begun where it lies
+  if (input_.size() == read_) {  // Nothing is buffered, so commands are parsed in place without a copy.
     bytes.remove_prefix(begin_commands(bytes, asked));
     input_.assign(bytes);
     read_ = 0;
@@ -149,7 +149,7 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
       const Command* command = find_command(words.front());
       awaits_all_ = !slots_.empty() && follows_all(command, words);
       if (awaits_all_ || (!node_.access->is_open() && !admit(command, words))) {
-        parser_.next();  // The command is parsed again when its turn has come.
+        parser_.next();  // The command is parsed again when it may begin.
         break;
       }
       begin_command(command, words, asked);
@@ -161,8 +161,8 @@ size_t Connection::begin_commands(BytesView bytes, std::vector<Asked>& asked) {
   return closing() ? bytes.size() : begun;
 }
 
-// Applies the user's limits to the next command. False: the command has to wait, or the connection has ended.
-// AUTH is free, so the limits of the user `default` keep nobody from authenticating as another user.
+// Applies the user's limits to the next command. Returns false if it has to wait, or the connection has
+// ended. AUTH is exempt, so the limits of `default` keep nobody from authenticating as another user.
 bool Connection::admit(const Command* command, const std::vector<BytesView>& words) {
   const auto& allowance = node_.access->allowance_of(session_.who);
   if (std::exchange(paid_bytes_, std::nullopt) || !allowance) return true;
@@ -172,8 +172,8 @@ bool Connection::admit(const Command* command, const std::vector<BytesView>& wor
     return false;
   }
   if (!allowance->has_limits()) return true;
-  // Without an advance for the replies in work, a pipeline of small reads could run up minutes of debt at
-  // once.
+  // The expected replies of the commands in flight are charged in advance. Otherwise a pipeline of small
+  // reads could exceed the byte rate limit by minutes' worth at once.
   const size_t advance = std::max(prepaid_bytes_, reply_bytes_ * slots_.size()) - prepaid_bytes_;
   prepaid_bytes_ += advance;
   const Instant now = node_.statistics->now(), begins = allowance->reserve(now, parser_.size() + advance);
@@ -188,20 +188,20 @@ void Connection::resume(std::vector<Asked>& asked) {
   go_on(asked);
 }
 
-// A command about all keys sees what the commands before it did, whichever keys those were about. So does a
-// transaction. Requests with other quorums take other ways, and could overtake each other.
+// Returns whether the command must wait for all earlier commands. EXEC and commands on all keys must see
+// their effects. After a change of quorum, requests take other paths and could overtake earlier requests.
 bool Connection::follows_all(const Command* command, const std::vector<BytesView>& words) const {
   if (session_.queued) return equals(words.front(), "exec");
   return command != nullptr && (looks_at_all_keys(*command) || (command->flags & Command::kSetsQuorum) != 0 ||
                                 follows_for_messages(*command));
 }
 
-// Replies go straight to the output where nothing is before them.
+// A reply goes straight to the output if no earlier reply is pending. Otherwise it waits in its slot.
 Output& Connection::output_for_new_slot(Slot& slot) {
   return slots_.empty() && !execution_ ? output_ : slot.reply;
 }
 
-// A command that is answered already, where output_for_new_slot() said.
+// Records a finished command, whose reply has already been written to output_for_new_slot().
 void Connection::push_done(Slot&& slot) {
   slot.reply_bytes = slot.reply.size();
   note_done(slot);
@@ -209,13 +209,12 @@ void Connection::push_done(Slot&& slot) {
   finish_slots();
 }
 
-// Its reply is there.
 void Connection::note_done(Slot& slot) {
   slot.done = true;
   ahead_bytes_ += slot.reply_bytes;
 }
 
-// The command cannot be carried out, nor queued.
+// Rejects a command that can be neither run nor queued. Inside MULTI, this also makes EXEC fail.
 void Connection::refuse(BytesView text) {
   if (session_.queued) session_.queued->refuse();
   reply_error(text);
@@ -241,7 +240,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
   ++commands_;
   if (session_.subscriber) release_messages();  // The command may end the subscriptions.
   if (command == nullptr) {
-    // A web page that posts to this port: what follows its head would be taken for commands.
+    // These words reveal a web page's HTTP request, whose body would otherwise be run as commands.
     if (equals(words.front(), "post") || equals(words.front(), "host:")) session_.closing = true;
     return refuse(unknown_command(words));
   }
@@ -273,7 +272,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
   run_command(*command, words, session_.who, asked);
 }
 
-// The command has passed all checks. `who` signs its requests.
+// Runs a command that has passed all checks. Its requests are made with the rights of `who`.
 void Connection::run_command(const Command& command, const std::vector<BytesView>& words, region::Who who,
                              std::vector<Asked>& asked) {
   if (command.routine != nullptr || comes_in_portions(words))
@@ -316,7 +315,7 @@ void Connection::run_command(const Command& command, const std::vector<BytesView
   slots_.push_back(std::move(slot));
 }
 
-// Behind a wrong password nothing begins for a second, and the connection alone waits.
+// After a wrong password, this connection begins no command for a second. Other connections do not wait.
 void Connection::refuse_late(Slot&& slot) {
   slot.protocol = session_.protocol;
   wrong_slot_ = first_slot_ + static_cast<uint32_t>(slots_.size());
@@ -346,7 +345,7 @@ void Connection::tick(Instant now, std::vector<Asked>& asked) {
   go_on(asked);
 }
 
-// A routine of the command's own, or one that sends a large write in portions.
+// Starts the coroutine of a command that needs several requests, or that sends a large write in portions.
 void Connection::begin_routine(const Command& command, const std::vector<BytesView>& words, region::Who who,
                                std::vector<Asked>& asked) {
   const bool sends_portions = command.routine == nullptr || (command.flags & Command::kPortions) != 0;
@@ -372,7 +371,7 @@ void Connection::begin_routine(const Command& command, const std::vector<BytesVi
   if ((command.flags & Command::kScript) != 0) let_publish(conversation);
   Routine routine = (command.routine != nullptr ? command.routine : in_portions)(conversation, node_);
   if (!converse(std::move(slot), std::move(routine), asked)) return;
-  // What it has not asked yet would be overtaken.
+  // Later commands must wait, or they would overtake the requests that this command has yet to send.
   if ((command.flags & Command::kOneStep) == 0 || conversation.has_more_to_ask() || conversation.asks_again) {
     barrier_ = &conversation;
     barrier_writes_ = (command.flags & Command::kWrite) != 0;
@@ -413,7 +412,7 @@ bool Connection::converse(Slot&& slot, Routine&& routine, std::vector<Asked>& as
   return true;
 }
 
-// A command on many keys counts against the user's limit once for each key. The first key is paid already.
+// A command on many keys counts against the user's rate limit once per key. admit() has charged the first.
 void Connection::take_asked(uint32_t slot, Conversation& conversation, std::vector<Asked>& asked) {
   region::Allowance* limits = session_.seat.limits();
   for (Conversation::Asked& one : conversation.take_asked()) {
@@ -446,14 +445,15 @@ void Connection::heard(Slot& slot, const region::Response& response) {
     slot.behind = response.behind;
 }
 
-// Replies that wait behind the oldest command do not count against it: they cannot leave before it does.
+// Returns whether a read's reply fits into the node's memory for unread replies. For the oldest command, the
+// replies queued behind it are not counted, because they cannot be sent before its own reply.
 bool Connection::fits(const Slot& slot, const region::Response& response) const {
   const size_t own = &slot == &slots_.front() && !is_backed_up() ? 0 : output_bytes() + unwritten_;
   return !slot.read || node_.room->fits_unread(response.value.size(), own);
 }
 
-// The oldest command of a client that has read everything has nothing to wait for: other clients hold the
-// room.
+// Returns whether the reply is dropped so that the read is repeated later. The oldest command of a client
+// that keeps reading never waits for memory, because other clients are the ones that occupy it.
 bool Connection::postpones(uint32_t number, const region::Response& response) {
   using Reply = PostponedReads::Reply;
   const bool can_wait = number != first_slot_ || is_backed_up();
@@ -561,7 +561,8 @@ void Connection::end_input() {
   if (barrier_ != nullptr && !execution_) barrier_->blocking.is_abandoned = true;
 }
 
-// No slot awaits the answer to this request. The command goes on with the answer to its wait.
+// Cancels an abandoned wait of a blocking pop. The response to this request is dropped, and the pop continues
+// when the response to its own wait arrives.
 void Connection::end_abandoned_wait(std::vector<Asked>& asked) {
   if (!barrier_->blocking.is_abandoned) return;
   barrier_->blocking.is_waiting = false;

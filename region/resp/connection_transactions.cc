@@ -1,4 +1,4 @@
-// A connection's part in transactions: it drives the execution of EXEC, or of a lone command.
+// Drives a connection's transactions: EXEC, and single commands that run as a transaction (lone_command.h).
 
 #include <utility>
 
@@ -8,8 +8,8 @@
 
 namespace atolldb::resp {
 
-// Writes what is known of the reply, and begins the steps that may begin. A client that does not read holds
-// up both, until its connection is closed and its output is dropped. Only the steps that end holds go on.
+// Writes the known part of the reply, and begins the steps that are ready. A client that does not read stalls
+// both until its connection is closed. Steps still run while keys are locked, so that the locks end.
 void Connection::run_transaction(std::vector<Asked>& asked) {
   while (is_in_transaction() && (!is_unread() || (execution_ && execution_->holds_keys()))) {
     if (!execution_) {
@@ -31,8 +31,8 @@ void Connection::run_transaction(std::vector<Asked>& asked) {
   }
 }
 
-// EXEC has checked the rights to all keys, and they hold to its end even if the user is removed. Commands
-// that look up the keys by themselves still show only what the user may see now.
+// EXEC has checked the rights to all named keys. These rights last until EXEC ends, even if the user is
+// removed. Commands that list keys by themselves still show only the keys that the user may currently read.
 void Connection::begin_step(std::vector<Asked>& asked) {
   static const Command& exec = *find_command("exec");
   if (const QueuedCommand* queued = execution_->begin_step()) {
@@ -57,8 +57,8 @@ void Connection::end_execution() {
   if (!last_error_.empty()) reply_error(std::exchange(last_error_, {}));
 }
 
-// Returns false if the command has to run as its ordinary routine. Otherwise it has become the lone command,
-// or has been refused in `error`.
+// Tries to run the command as a transaction of its own. Returns false if it has to run as its ordinary
+// coroutine instead. Otherwise it has become `lone_`, or a refusal has been written to `error`.
 bool Connection::try_make_lone(const Command& command, const std::vector<BytesView>& words, Output& error) {
   if (!node_.takes_transactions() || prefers_availability(command, words, session_, node_) ||
       Transaction::bytes_of(words) > Transaction::kBytesMax)
@@ -73,8 +73,8 @@ bool Connection::try_make_lone(const Command& command, const std::vector<BytesVi
   return true;
 }
 
-// Returns true if the slot's routine is to be dropped. Only a barrier can begin again, because no later
-// command has begun.
+// Restarts the slot's command as a transaction if needed, and then returns true so that its coroutine is
+// dropped. Only a command that blocks later commands (`barrier_`) can restart, since none of those has begun.
 bool Connection::try_restart(Slot& slot) {
   Conversation& conversation = *slot.conversation;
   if (!conversation.is_past_first_question() || barrier_ != &conversation ||
@@ -85,7 +85,8 @@ bool Connection::try_restart(Slot& slot) {
   return restarts_as_transaction(command, words) && try_make_lone(command, words, conversation.output);
 }
 
-// The requests name a slot that has ended, so their responses are dropped.
+// Renews the locks of a running SMOVE or transaction. The renewals use the pipeline slot number of a command
+// that has finished, so answer() drops their responses.
 void Connection::renew_holds(std::vector<Asked>& asked) {
   const auto send = [&](region::Request renewal, bool names_database) {
     prepare(renewal, names_database);

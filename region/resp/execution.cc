@@ -24,7 +24,7 @@ constexpr const char* kWatchNeedsOneUpdate =
 constexpr size_t kHeldReplyBytesMax = 32U << 20;
 constexpr int kCombiningsRepeatedMax = 3;
 
-// After a harmless command, EXEC may still return null, because repeating the command does no damage.
+// Returns false for commands that are safe to repeat. EXEC may still reply with null after such commands.
 bool may_change_something(const Command& command) {
   constexpr std::array<BytesView, 7> kHarmless = {"atoll.quorum", "atoll.token", "echo",   "ping",
                                                   "script",       "time",        "unwatch"};
@@ -48,7 +48,7 @@ region::Response not_carried_out(region::Outcome outcome, Errc code, const std::
   return response;
 }
 
-// The error is counted later, once for each command that gets it.
+// The statistics count this error later, once for each command that gets it as its reply.
 Bytes error_reply(const region::Response& response) {
   Bytes text = failure_text(response);
   std::ranges::replace_if(
@@ -83,7 +83,7 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
 
 // -- Steps
 
-// Replaces the steps that have not begun. If the planner has refused, stops instead and returns false.
+// Replaces the steps that have not begun. If planning has failed, this stops the execution and returns false.
 bool Execution::adopt(Result<std::deque<Step>>&& steps) {
   if (!steps) {
     stopped_by_ = steps.error().message;
@@ -98,12 +98,12 @@ bool Execution::adopt(Result<std::deque<Step>>&& steps) {
   return true;
 }
 
-// Until something has changed, a group on a watched key checks its watch again within its update.
+// Until the transaction has changed something, the commands on a watched key recheck the watch atomically.
 bool Execution::is_guarded(const Step& step) const {
   return step.kind == Step::Kind::group && !has_changed_ && watched_.tokens.contains(step.key);
 }
 
-// Replies are fetched only when the client can get them, so a client that reads slowly needs no memory here.
+// Further replies are fetched only when they are next to be sent, so a slow reader costs this node no memory.
 bool Execution::is_fetch_due() const {
   return (has_head_ || plan_.is_lone()) && !incomplete_.empty() &&
          incomplete_.begin()->first == replies_.written();
@@ -176,8 +176,8 @@ std::vector<region::Request> Execution::renewals() const {
 
 void Execution::end_combining(const Step& step) {
   HeldKeys::Outcome outcome = held_keys_.take_outcome();
-  // Nothing is committed yet, so the step can begin again if a hold was lost. A lone command has its own
-  // attempts.
+  // Nothing is committed yet, so the step can be repeated if the lock on a key was lost. A single command
+  // outside MULTI is not repeated here, because LoneCommand retries it.
   if (outcome.failure && outcome.failure->code == Errc::busy && !plan_.is_lone() &&
       ++combinings_repeated_ <= kCombiningsRepeatedMax) {
     steps_.push_front(step);
@@ -213,7 +213,7 @@ void Execution::stop(BytesView why) {
   if (stopped_by_.empty()) stopped_by_ = why.substr(1, why.find('\r') - 1);
 }
 
-// Answers the commands that have not begun. The release of holds and claims is still to come.
+// Gives an error to each command that has not begun. The steps that release locked and claimed keys remain.
 void Execution::skip_steps() {
   const auto reply = std::make_shared<const Bytes>(
       "-EXECABORT not begun, because one before it was not carried out: " + stopped_by_ + "\r\n");
@@ -225,7 +225,7 @@ void Execution::skip_steps() {
   if (watch_failed_) messages_.take();
 }
 
-// A script has its reply already, so only PUBLISH reports a failure.
+// Publishes the queued messages. Only PUBLISH reports a failure, because a script already has its reply.
 Routine Execution::publish_messages(Conversation& c) {
   TransactionMessages::Batch batch = messages_.take();
   std::vector<region::Response> responses = co_await c.ask_all(std::move(batch.requests));
@@ -249,7 +249,7 @@ bool Execution::write_next(Output& output) {
   if (plan_.is_lone()) return write_lone_reply(output);
   if (!has_head_) return has_head_ = write_head(output);
   const size_t left = transaction_->commands().size() - replies_.written();
-  // Whoever has the whole reply may tell other clients, and those must find the claims released.
+  // The last reply waits until the watched keys are released, because the client may then notify others.
   if (left <= 1 && !has_ended()) return false;
   if (left > 0 && !replies_.has_next()) return false;
   if (left > 0) replies_.write_next(output);
@@ -278,7 +278,7 @@ bool Execution::write_lone_reply(Output& output) {
   return is_written_;
 }
 
-// -- Groups
+// -- Groups: the commands of one key, which run as one update
 
 Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   if (region::Request lookup = lookup_of_texts(plan_, step, node_); !lookup.args.empty())
@@ -309,8 +309,8 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   }
 }
 
-// The parts hold their key against all other clients. They are not all or nothing, so the group of a client
-// that watches keys is refused instead.
+// Splits a key's commands into several updates, which lock the key against all other clients. The parts can
+// fail separately, so a transaction that watches keys is refused instead.
 void Execution::split_group(const Step& step, GroupReplies& replies) {
   if (!watched_.tokens.empty()) {
     stop(kWatchNeedsOneUpdate);
@@ -326,7 +326,7 @@ void Execution::keep_if_incomplete(GroupReplies&& replies) {
   incomplete_.emplace(command, std::move(replies));
 }
 
-// The group has been carried out, so the transaction goes on even if the replies are lost.
+// The key's commands have taken effect, so the transaction continues even if their replies are lost.
 Routine Execution::fetch_replies(Conversation& c) {
   GroupReplies replies = std::move(incomplete_.extract(incomplete_.begin()).mapped());
   region::Response response = co_await c.ask(replies.request_for_more());
@@ -359,8 +359,8 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
   return request;
 }
 
-// Each command of the group gets the error. A key that no command can use is the commands' own fault, and the
-// transaction goes on as in Redis.
+// Gives the error to each command of the group. An invalid key is the fault of the commands and not of the
+// region, so the transaction then continues, as in Redis.
 void Execution::fail_group(const Step& step, GroupReplies& replies, const region::Response& response) {
   const Bytes reply = error_reply(response);
   const bool is_unfit_key = step.key.size() > kKeyBytesMax || response.code == Errc::refused;
@@ -382,7 +382,7 @@ region::Request Execution::watch_request(const Key& key, region::WatchAction act
   return request;
 }
 
-// The lowest key is claimed before the others, so that of two transactions that watch the same keys one wins.
+// The lowest key is claimed first, so that two transactions with the same watched keys cannot both fail.
 Routine Execution::check_watches(Conversation& c, bool claims) {
   const auto action = claims ? region::WatchAction::claim : region::WatchAction::check;
   auto key = watched_.tokens.begin();
@@ -403,7 +403,7 @@ Routine Execution::check_watches(Conversation& c, bool claims) {
   }
 }
 
-// A claim whose release fails ends by itself.
+// A failed release is ignored, because a claim on a watched key expires by itself.
 Routine Execution::release_watches(Conversation& c) {
   std::vector<region::Request> requests;
   requests.reserve(claimed_.size());

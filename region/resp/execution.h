@@ -1,14 +1,14 @@
 #pragma once
-// One EXEC from its first step to its last reply (transaction_plan.h has the steps). The connection begins
-// the steps and carries their requests. It takes every step even if its client is gone or the node is
+// Runs one EXEC from its first step to its last reply (transaction_plan.h defines the steps). The connection
+// begins the steps and sends their requests. It runs every step even if its client is gone or the node is
 // stopping.
 //
-// Only the region can end an execution early: if a step cannot be carried out, no further step begins. The
-// reply to EXEC is held back for as long as it may still become an error (nothing was done) or null (a
-// watched key has changed).
+// Only a failure in the region ends an execution early: if a step cannot be carried out, no further step
+// begins. The reply to EXEC is held back for as long as it may still become an error (nothing was done) or
+// null (a watched key has changed).
 //
-// An execution can also be one attempt of a lone command (lone_command.h). Its reply is then that command's
-// own, and it writes no reply if it has failed without an effect.
+// An execution can also be one attempt of a lone command, which is a command outside MULTI that runs as a
+// transaction (lone_command.h). It then writes that command's reply, or none if it failed without an effect.
 
 #include <deque>
 #include <map>
@@ -30,30 +30,31 @@ class Execution {
  public:
   // Takes the session's queued commands and watched keys. `node` outlives the execution.
   Execution(Session& session, const Node& node, Prng& random);
-  // An attempt of a lone command. It leaves the session's watches alone.
+  // Makes one attempt of a command outside MULTI. The session's watched keys are not affected.
   Execution(std::shared_ptr<const Transaction> lone, Grouping grouping, const Session& session,
             const Node& node, Prng& random);
   Execution(const Execution&) = delete;
   Execution& operator=(const Execution&) = delete;
 
-  // Returns whether a step can begin beside the steps that are running.
+  // Returns whether the next step can begin, given the steps that are still running.
   bool can_begin() const;
   // Requires: can_begin(). Returns the command that the connection is to run, or nullptr if the step is
   // carried out by routine().
   const QueuedCommand* begin_step();
   Routine routine(Conversation& conversation);
-  // Returns the sorted keys that the latest step's command has to leave out. They last until that step ends.
+  // Returns the sorted keys that the latest step's command on all keys, such as DBSIZE, must skip because
+  // other steps handle them (left_out.h). The span is valid until that step ends.
   std::span<const KeyView> keys_left_out() const { return running_.back().left_out; }
-  // Returns where the transaction's scripts may publish.
+  // Returns the channels on which the transaction's scripts may publish.
   const pubsub::Grant& grant() const { return grant_; }
-  // Ends the oldest running step. `reply` is that of a command. A script's reply may be any error.
+  // Ends the oldest running step with its command's reply. An error from a script never stops the execution.
   void end_step(Output&& reply, bool of_script);
-  // Returns whether drafts wait for their commits. The steps then go on even if the client does not read.
+  // Returns whether locked keys wait for their commits. Steps then continue even if the client does not read.
   bool holds_keys() const;
-  // Returns the requests that keep those drafts open. Their responses do not matter.
+  // Returns the requests that renew the locks on those keys. Their responses are ignored.
   std::vector<region::Request> renewals() const;
 
-  // Writes the next piece of EXEC's reply. Returns false if that piece is not known yet, or all is written.
+  // Writes the next part of EXEC's reply. Returns false if that part is not known yet, or all is written.
   bool write_next(Output& output);
   bool is_written() const { return is_written_; }
   // Returns whether the execution was stopped before it had changed anything. error() then says why.
@@ -98,15 +99,15 @@ class Execution {
   TransactionReplies replies_;
   TransactionMessages messages_;
   const pubsub::Grant grant_;
-  // The groups whose further replies wait at their coordinators, by the next command that they answer.
+  // The keys that have further replies waiting at their coordinators, by the next command that they answer.
   std::multimap<uint32_t, GroupReplies> incomplete_;
-  Bytes name_;  // the name of this transaction's claims and holds
+  Bytes name_;  // the name under which this transaction claims watched keys and locks keys
   HeldKeys held_keys_;
   int combinings_repeated_ = 0;
   std::vector<Key> claimed_;
-  bool runs_guarded_ = false;  // The running step may yet find that a watch does not hold.
+  bool runs_guarded_ = false;  // The running step may yet find that a watched key has changed.
   bool any_done_ = false;      // A command was carried out, or may have been.
-  bool has_changed_ = false;   // Such a command has changed something, so the reply cannot be null.
+  bool has_changed_ = false;   // A command may have changed something, so the reply cannot be null.
   bool watch_failed_ = false;
   std::string stopped_by_;  // the error of the first step that was not carried out
   bool has_head_ = false, is_written_ = false;

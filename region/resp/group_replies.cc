@@ -5,7 +5,7 @@
 namespace atolldb::resp {
 
 namespace {
-// A portion has up to 24 MiB, and its timeout loses the replies of commands that have taken effect.
+// The timeout is long, because a portion has up to 24 MiB, and a timeout loses replies of executed commands.
 constexpr uint32_t kPortionDeadlineMs = 30'000;
 }  // namespace
 

@@ -1,6 +1,6 @@
 #pragma once
-// Hands the replies of one group to the pieces that they answer. Many or large replies arrive in several
-// portions (request_transaction.h).
+// Distributes the replies of one group (a transaction's commands on one key) to its pieces, which are
+// commands or their parts for that key. Many or large replies arrive in portions (request_transaction.h).
 
 #include <memory>
 #include <vector>
@@ -18,9 +18,9 @@ class GroupReplies {
   GroupReplies(const Step& group, const TransactionPlan& plan, Statistics& statistics,
                TransactionReplies& replies, TransactionMessages& messages);
 
-  // Takes the next portion. Returns false, and takes nothing, if it has too many or too few replies.
+  // Takes the next portion of replies. Returns false, and takes nothing, if their number is wrong.
   bool take(region::Response&& portion);
-  // Gives the error to all pieces that have no reply yet. It is counted only if it reaches the client.
+  // Gives the error to all pieces without a reply. The statistics count it only if it reaches the client.
   void fail(const Bytes& error, bool reaches_client = true);
 
   bool is_complete() const { return next_ == pieces_.size(); }
@@ -38,11 +38,11 @@ class GroupReplies {
   TransactionMessages& messages_;
   KeyView key_;
   std::vector<Piece> pieces_;    // the pieces that get a reply from the coordinator
-  std::vector<Piece> combined_;  // The combined pieces wait here until the group is known to have run.
-  size_t next_ = 0;              // an index into `pieces_`
-  Bytes begun_;                  // the beginning of that piece's reply
+  std::vector<Piece> combined_;  // pieces of commands like SMOVE, kept until the group is known to have run
+  size_t next_ = 0;              // the index in `pieces_` of the next piece to get a reply
+  Bytes begun_;                  // the beginning of that reply, if the last portion ended inside it
   Bytes cursor_;
-  std::shared_ptr<const Bytes> large_;  // An empty reply repeats this one.
+  std::shared_ptr<const Bytes> large_;  // the latest large reply, which an empty reply stands for
 };
 
 }  // namespace atolldb::resp

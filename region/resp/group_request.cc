@@ -16,11 +16,11 @@ namespace {
 constexpr size_t kWordsInMillisecond = 4;
 constexpr size_t kCommandMs = 10;             // Any command may have to copy a large value.
 constexpr size_t kWholeCollectionMs = 2'000;  // A command may walk or pop many members that it does not name.
-// A busy node needs this long to put the largest value into a reply. The number of such replies is limited.
+// A busy node needs this long to put the largest value into a reply. Only kLargeValuesMax such replies fit.
 constexpr size_t kLargeValueMs = 500;
 constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / (16U << 20);
 
-// The deletion of a hash reads all of its values.
+// DEL and UNLINK are listed, because the deletion of a hash reads all of its values.
 bool reads_values(const Command& command) {
   constexpr std::array<BytesView, 10> kNames = {"del",      "unlink", "get",  "getdel", "getex",
                                                 "getrange", "getset", "hget", "hmget",  "mget"};
@@ -38,7 +38,7 @@ bool walks_collection(const Command& command, const std::vector<BytesView>& word
   return command.routine != nullptr && (command.flags & (Command::kOneStep | Command::kScript)) == 0;
 }
 
-// Removing a popped member takes as long as removing a member that the command names.
+// Returns a pop's count. Removing a popped member takes as long as removing a member that the command names.
 size_t members_popped(const std::vector<BytesView>& words) {
   constexpr std::array kPops = {"spop", "zpopmin", "zpopmax", "lpop", "rpop"};
   const auto is_named = [&](const char* name) { return equals(words.front(), name); };

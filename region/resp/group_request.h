@@ -17,17 +17,17 @@ struct GroupCommands {
   size_t value_reads = 0;  // the commands that may read large values
 
   void add(const QueuedCommand& queued, const Piece& piece, KeyView key);
-  // Adds a request of a command on several keys.
+  // Adds one internal request of a command on several keys, such as SMOVE.
   void add(const region::Request& request);
 };
 
-// `name` names the transaction's claims and holds.
+// `name` is the name under which the transaction claims watched keys and locks keys.
 region::Request request_of_group(KeyView key, bool writes, GroupCommands&& commands, BytesView name);
 
-// Remembers the sources of the group's scripts, as EVAL does. The returned request names the digests that are
-// unknown here, and need not be sent if it names none.
+// Caches the sources of the scripts among one key's commands, as EVAL does. Returns a request that looks up
+// the script digests which this node does not know. The request need not be sent if it has no arguments.
 region::Request lookup_of_texts(const TransactionPlan& plan, const Step& group, const Node& node);
-// Adds the sources of the scripts that the pieces name by their digests, and lets the scripts publish.
+// Adds the sources of the scripts that the commands name by digest, and the scripts' permission to publish.
 // Requires: the request has all its other arguments.
 void add_scripts(region::Request& request, const TransactionPlan& plan, std::span<const Piece> pieces,
                  const Node& node, const pubsub::Grant& grant);

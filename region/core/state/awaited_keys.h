@@ -1,9 +1,9 @@
 #pragma once
-// Tracks the keys for which blocked clients of this region wait at this node's coordinators
-// (docs/internals/replication.md, rule 43). Each key has a queue of waits, the oldest first.
+// Tracks the keys on which blocking pops of this region's clients wait, in the partitions that this node
+// coordinates (docs/internals/replication.md, rule 43). Each key has a queue of waits, the oldest first.
 //
-// The clients' nodes bound their waits, and repeat them every second. Forgetting a wait therefore only delays
-// its client, and a wait that is not repeated ends by itself.
+// A client's own node limits the duration of the wait, and renews the wait here every second. Forgetting a
+// wait therefore only delays its client, and a wait that is not renewed expires.
 
 #include <cstdint>
 #include <map>
@@ -28,10 +28,10 @@ class AwaitedKeys {
     friend auto operator<=>(const Place&, const Place&) = default;
   };
 
-  // Adds or renews a wait. The key counts as changed, since it may have items already.
+  // Adds or renews a wait. The key is marked as changed, because it may already have items to pop.
   void add(const Key& key, const Place& place, Instant until);
   void remove(const Key& key, const Place& place);
-  // Removes the first `count` waits for that type, and returns them.
+  // Removes and returns the key's `count` oldest waits for a sorted set, or else for a list.
   std::vector<Place> take_first(const Key& key, bool for_sorted_set, uint64_t count);
   void expire(Instant now);
 
@@ -44,7 +44,7 @@ class AwaitedKeys {
   std::optional<Key> take_changed();
 
  private:
-  std::map<Key, std::map<Place, Instant>, KeyLess> lines_;  // No line is empty.
+  std::map<Key, std::map<Place, Instant>, KeyLess> lines_;  // No key has an empty queue.
   std::set<Key> changed_;
 };
 

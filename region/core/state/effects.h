@@ -3,11 +3,11 @@
 // parts record effects here instead of calling each other. Node and Engine apply the effects, each kind in
 // one place, in this order:
 //
-//   forgot     as soon as a frame's header is read, before anything in the frame counts
-//   logged     when the log is synced (Node::handle_storage)
-//   returned   before the next request is placed (Router::take_returned)
-//   confirm    when frames are taken (Coordinators::ask_for_confirmations)
-//   streams    last, until nothing new is noted (Engine::take_output)
+//   forgot     a peer's disk is outdated: once a frame's header is read, before the frame's messages
+//   logged     an update is in this node's log: when the log is synced (Node::handle_storage)
+//   returned   a coordinator gave a request back: before the next request is routed (Router::take_returned)
+//   confirm    reads need confirmations: when frames are collected (Coordinators::ask_for_confirmations)
+//   streams    news for other regions: last, and repeated until no news is left (Engine::take_output)
 
 #include <algorithm>
 #include <deque>
@@ -33,19 +33,19 @@ class Effects {
     PartitionId partition{};
     Dot dot;
   };
-  // A request that a local coordinator had to hand back before the request had begun.
+  // A request that a coordinator on this node gave back to the router without having begun it.
   struct Returned {
     ReplyTo to;
     Request request;
     Instant deadline;
   };
-  // News for the streams to other regions.
+  // Events that the replication streams to other regions have to act on.
   struct StreamNews {
     // Updates of these regions were committed in these partitions.
     std::set<std::pair<PartitionId, RegionId>> committed;
     std::set<PartitionId> marked;                                  // These partitions have a new watermark.
     std::map<std::pair<PartitionId, RegionId>, crdt::Hlc> wanted;  // watermarks that local sessions wait for
-    bool sessions = false;                                         // Sessions were answered in this region.
+    bool sessions = false;                                         // Replies went to sessions in this region.
   };
 
   void forgot(NodeNumber node) { forgot_.insert(node); }
@@ -71,7 +71,7 @@ class Effects {
   bool any_returned() const { return !returned_.empty(); }
   std::vector<Returned> take_returned() { return std::exchange(returned_, {}); }
 
-  // Records that reads of this partition wait for a round of confirmations.
+  // Records that reads of this partition wait for replicas to confirm that this node still coordinates it.
   void want_confirmation(PartitionId partition) {
     if (confirm_.empty() || confirm_.back() != partition) confirm_.push_back(partition);
   }

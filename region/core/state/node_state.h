@@ -34,7 +34,7 @@ namespace atolldb::region {
 enum class Standing : uint8_t {
   unsure = 0,  // No peer has confirmed yet that this disk is current (rule 15).
   vote = 1,
-  lost = 2,  // The disk is outdated. The node votes again once syncs have restored its state (rule 16).
+  lost = 2,  // The disk is outdated. The node votes again after anti-entropy has restored it (rule 16).
 };
 
 inline const char* to_string(Standing standing) {
@@ -51,17 +51,18 @@ inline const char* to_string(Standing standing) {
 
 using LeafName = std::pair<PartitionId, uint32_t>;
 
-// This process's incarnation and node state, as Memory has determined them (rules 15 and 16).
+// This process's incarnation number and node state, as the class Memory has determined them (rules 15, 16).
 struct OwnStart {
   uint32_t start = 0, random = 0;
   Standing standing = Standing::unsure;
   bool joining = true;  // This process has not chosen its incarnation number yet.
-  // Every other region, or a node that vouches, has confirmed that this disk is current. This node therefore
-  // knows all incarnations that a floor can cover (rule 39).
+  // Every other region, or a local peer with this flag, has confirmed that this disk is current. This node
+  // thus knows all incarnations that a floor, a merged version vector entry, can cover (rule 39).
   bool vouches = false;
-  bool earlier_disk_may_return = false;  // Nothing is folded until an operator rules that out (rule 39).
-  HistoryGap gap;                        // the history gap of this region
-  // This node's incarnation, node state, gap and placement, as recorded in its log.
+  // This node's earlier disk may come back, so the node lets no version vector entries be merged (rule 39).
+  bool earlier_disk_may_return = false;
+  HistoryGap gap;  // timestamps that this region may have issued on disks since lost
+  // This node's incarnation number, node state, history gap and placement, as recorded in its log.
   struct Logged {
     uint32_t start = 0;
     Standing standing = Standing::unsure;
@@ -77,30 +78,30 @@ struct Host {
   FoldPace folds;
   // The node joins a running cluster, and does nothing until a topology file that lists it is applied.
   bool awaits_file = false;
-  // Makes a topology file durable. After Errc::full, the file has to be offered again.
+  // Stores a topology file durably. If this returns Errc::full, the caller has to try again later.
   std::function<Status(const topology::Revision&)> keep_file = [](const topology::Revision&) { return ok(); };
-  // Makes programs that cannot read this format refuse the node's data directory.
+  // Marks the node's data directory, so that versions which cannot read format `form` refuse to open it.
   std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
-  // Makes durable what the node remembers of its cluster's protections.
+  // Durably records which client port protections, such as TLS, are required or waived (protection.h).
   std::function<Status(const ProtectionMemory&)> keep_protection = [](const ProtectionMemory&) {
     return ok();
   };
   // Returns what is wrong with the node's TLS certificate, or an empty string.
   std::function<std::string()> certificate_fault = [] { return std::string(); };
-  // Names the regions that run as a separate cluster since one side gave the other up.
+  // Names the regions that run as a separate cluster, because one side has declared the other dead.
   std::function<std::vector<std::string>()> regions_apart = [] { return std::vector<std::string>(); };
-  // These write the JSON that ClusterReports passes on: the node's status, and the node's copy of a key.
+  // These return the JSON that ClusterReports passes on: the node's status, and the node's copy of a key.
   std::function<Bytes()> status_report = [] { return Bytes("{}"); };
   std::function<Bytes(KeyView)> key_report = [](KeyView) { return Bytes("{}"); };
   std::shared_ptr<Interpreter> interpreter;  // Scripts are refused if this is nullptr.
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
-  // The process warns its clients when the node is not needed any more, and begins the drain by itself.
+  // Once the node is no longer needed, the process warns its clients first, and starts the drain itself.
   bool gives_notice = false;
   std::string token_key;         // the fingerprint of the token secret, or empty without a secret
   bool stopping = false;         // The process was told to stop, but still serves for a moment.
   std::string access;            // the digest of the users file, or empty without a file
   std::string access_fault;      // the reason why the present users file is not used
-  bool admits_everybody = true;  // Everybody may do everything.
+  bool admits_everybody = true;  // Any client may write any key, without authentication.
 };
 
 // The rows of all partitions, and what is known about those rows.
@@ -110,8 +111,8 @@ struct HeldRows {
 
   // Partitions with a damaged row refuse reads until they are reset (docs/internals/hazards.md, 30, 38).
   std::set<PartitionId> damaged;
-  // Partitions that merge a large update in steps, or have just ended that (partition_steps.cc). The
-  // oldest update comes first, so that later updates cannot starve it.
+  // Partitions that are merging a large update in steps, or have just finished one (partition_steps.cc). The
+  // partition with the oldest update comes first, so that later updates cannot starve it.
   std::vector<PartitionId> half_merged;
   DeadlineIndex deadlines;
   OldBaselines old_baselines;
@@ -148,7 +149,7 @@ struct NodeState {
         held(store_in) {
     note_regions();
   }
-  // Switches to another topology file. Whoever has derived anything from the previous file must refresh it.
+  // Switches to another topology file. The caller must refresh any state derived from the previous file.
   void adopt(const topology::Revision& next) {
     const bool was_to_leave = revision.file.find(self) == nullptr;
     revision = next;
@@ -162,7 +163,7 @@ struct NodeState {
   }
 
   topology::Revision revision;
-  topology::Topology topology;  // the file's topology, plus the nodes that partitions are about to leave
+  topology::Topology topology;  // the file's topology, plus the removed nodes that partitions are leaving
   const NodeNumber self;
   const RegionId region;
   const topology::Node started_as;  // The node keeps listening on these addresses, even if the file changes.
@@ -174,9 +175,9 @@ struct NodeState {
   Now now;  // the time of the event that is being handled
   Instant joined_at{INT64_MIN};
   std::vector<RegionId> present;  // the regions that have nodes, including this one
-  topology::RegionStep step = topology::RegionStep::serving;  // this region's step
-  bool has_given_notice = false;  // The region is being removed, and this node's clients have been let go.
-  bool unneeded = false;          // The topology file does not list this node, and no partition counts it.
+  topology::RegionStep step = topology::RegionStep::serving;  // this region's stage of joining or leaving
+  bool has_given_notice = false;  // The region is being removed, and this node has disconnected its clients.
+  bool unneeded = false;          // The topology file does not list this node, and no quorum includes it.
   bool leaving = false;
   bool full = false;  // The node has had no room for writes for some seconds.
 
@@ -195,8 +196,8 @@ struct NodeState {
     return step == topology::RegionStep::serving || step == topology::RegionStep::giving_notice;
   }
   Actor actor() const { return {self, own.start, own.random}; }
-  // Returns the actor of the sloppy writes that go to stand-ins. With a separate actor, the loss of this disk
-  // leaves no gaps between the dots of those writes (rule 36).
+  // Returns the actor (the issuer of dots) for sloppy writes that are stored as hints on other nodes. With a
+  // separate actor, the loss of this disk leaves no gaps between the dots of those writes (rule 36).
   Actor hinting_actor() const { return {self, own.start, own.random ^ 2U}; }
   // Returns the configuration that this node reports to its peers.
   Configuration configuration() const {
@@ -206,12 +207,12 @@ struct NodeState {
     mine.protection = configurations.protection().declared();
     return mine;
   }
-  // Returns whether the session saw the region before that region lost all of its disks.
+  // Returns whether the session's timestamp for a region dates from before that region lost all its disks.
   bool predates_disks(const SeenIn& seen) const {
     return (seen.region == region ? own.gap : work.sessions.gap(seen.region)).contains({seen.stamp});
   }
   bool takes_transactions() const { return compatibility.takes_transactions(peers, own.joining); }
-  // Completes the refusal of a request that the cluster has not agreed on. `what` begins the sentence.
+  // Builds the error text for a feature that not every node supports yet. `what` begins the sentence.
   std::string why_not_agreed(const char* what) const {
     const std::vector<NodeNumber>& awaited = compatibility.awaited;
     return std::string(what) + " once every node of all regions runs a version that supports them" +
@@ -244,7 +245,7 @@ struct NodeState {
     has_given_notice = has_given_notice && revision.is_leaving(region);
   }
   static constexpr RegionId kNowhere = topology::kNoRegion;
-  std::vector<RegionId> regions_;  // by node number, since every actor of a version vector is looked up
+  std::vector<RegionId> regions_;  // the region by node number; every version vector entry is looked up here
 };
 
 }  // namespace atolldb::region

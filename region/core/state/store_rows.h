@@ -1,6 +1,6 @@
 #pragma once
-// Gives the data types their rows on top of the store. The changes of one update are gathered here, and are
-// written to the store in one batch with the update's log record. Until then, reads see the gathered changes.
+// Lets the data types read and write their rows in the store. One update's changes are buffered here, and are
+// written in one batch with the update's log record. Until then, reads see the buffered changes.
 
 #include <algorithm>
 #include <map>
@@ -43,7 +43,7 @@ class StoreRows final : public crdt::IndexedRows {
 
   DumpSnapshots& snapshots() { return snapshots_; }
 
-  // Moves the gathered changes into `batch`.
+  // Moves the buffered changes into `batch`.
   void drain(storage::Batch& batch);
 
  private:

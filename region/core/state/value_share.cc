@@ -8,7 +8,8 @@
 namespace atolldb::region {
 
 namespace {
-// The last writes of a departed region are concurrent with all others until they have been levelled.
+// A departed region still counts, because its last writes can be concurrent with any other write until they
+// have reached all remaining regions (the step `levelling`).
 size_t writing_regions(const NodeState& node) {
   const auto levelling = std::ranges::count(node.revision.regions, topology::RegionStep::levelling,
                                             &topology::RegionState::step);
@@ -22,7 +23,7 @@ size_t value_share(const NodeState& node) {
 
 Status check_value_share(const NodeState& node, const crdt::Replica& data, const crdt::Delta& delta) {
   const size_t share = value_share(node);
-  if (share == crdt::kSiblingsBytesMax) return ok();  // the data types enforce this bound
+  if (share == crdt::kSiblingsBytesMax) return ok();  // The data types already enforce this limit.
   const size_t held = crdt::largest_register(data, delta);
   if (held <= share) return ok();
   const std::string bytes = std::to_string(held), limit = std::to_string(share),

@@ -1,5 +1,5 @@
 #pragma once
-// Holds what the handling of events produces in a node, apart from log records, and the work under way. All
+// Holds a node's work in flight, and everything that handling an event produces, apart from log records. All
 // parts of the protocol add to this state, and no part bases a decision on what other parts have added.
 
 #include <cstdint>
@@ -30,16 +30,16 @@ struct Work {
   // These counts cover all partitions of the node. The code that raises a count also enforces its limit.
   struct Load {
     uint64_t waiting = 0;         // requests that wait at coordinators of this node
-    uint64_t uncommitted = 0;     // uncommitted updates whose keys are known
-    size_t arriving_bytes = 0;    // other regions' updates that are not committed here (arrivals.h)
+    uint64_t uncommitted = 0;     // uncommitted updates, except those that an anti-entropy sync brought
+    size_t arriving_bytes = 0;    // other regions' updates that are not yet committed here (arrivals.h)
     size_t behind_bytes = 0;      // requests that wait for other regions
     size_t blocked_bytes = 0;     // requests that wait behind other requests for their key
-    size_t open_draft_bytes = 0;  // requests that have run on drafts which are still open
-    size_t parked_bytes = 0;      // requests that wait for their coordinator, or behind undecided increments
-    uint64_t ids = 0;             // request ids that are kept
+    size_t open_draft_bytes = 0;  // requests whose writes are buffered in uncommitted transactions
+    size_t parked_bytes = 0;      // requests that wait for a coordinator or for an increment's outcome
+    uint64_t ids = 0;             // request ids that are kept to recognize retries
     size_t busy_partitions = 0;   // partitions that had work under way in the last tick
   };
-  // These counts begin with the process, and serve status and metrics.
+  // These counters start at 0 with the process, and are reported in the status and the metrics.
   struct Counted {
     uint64_t expired = 0;              // keys that this node has removed, wholly or in part
     uint64_t superseded = 0;           // conditional writes whose condition no longer held
@@ -51,8 +51,8 @@ struct Work {
     uint64_t leaves_mended = 0;        // leaves of the hash tree whose missing rows were repaired
     uint64_t differences = 0;          // lasting differences from other replicas (comparisons.h)
     uint64_t rows_checked = 0;         // rows that the scrub has checked (scrub.h)
-    uint64_t partitions_lost = 0;      // partitions that began again after a damaged row
-    uint64_t bytes_taught = 0;         // bytes of rows that were sent to learners
+    uint64_t partitions_lost = 0;      // partitions that were reset and fetched again after a damaged row
+    uint64_t bytes_taught = 0;         // bytes of rows that were sent to new replicas during ring changes
   };
 
   Outgoing out;     // messages to other nodes, and replies to clients
@@ -65,8 +65,8 @@ struct Work {
   AwaitedKeys awaited;
   KeptReplies kept_replies;
   LargeUpdates large_updates;  // the large updates that this node holds
-  std::weak_ptr<const KeyBatch>
-      large_draft;  // The one transaction whose draft may grow although it is large.
+  // Only one transaction at a time may let its draft (its write buffer) grow large. This is that transaction.
+  std::weak_ptr<const KeyBatch> large_draft;
   SessionStamps sessions;
   uint32_t weak_start = 0;            // this node's latest incarnation that has acknowledged a weak write
   bool weak_writes_fill_log = false;  // Further writes could push uncommitted weak writes out of the backlog.
@@ -74,7 +74,7 @@ struct Work {
   crdt::HybridClock hlc;
   Prng prng;
   std::optional<std::string> fatal;  // If this is set, the node must stop.
-  bool starts_again = false;         // see node::Output
+  bool starts_again = false;         // The engine must be rebuilt; see node::Output.
 };
 
 }  // namespace atolldb::region

@@ -20,7 +20,7 @@ Result<Gathered> gathered_of(const region::Response& response) {
     const auto report = region::decode_node_report(value);
     if (!report) return report.error();
     const topology::Node* place = out.topology.find(report->node);
-    if (place == nullptr) continue;  // It has left the cluster since it was asked.
+    if (place == nullptr) continue;  // The node has left the cluster since it was asked for its report.
     Gathered::Node node{*place,        out.topology.region(place->region).name,
                         report->state, report->ms,
                         report->votes, report->version,
@@ -37,7 +37,7 @@ Result<Gathered> gathered_of(const region::Response& response) {
 
 }  // namespace
 
-// A dead node and a broken link look alike from here, so the texts name the observer.
+// The observing node cannot tell a dead node from a broken link, so the texts name the observer.
 std::string Gathered::why_missing(const Node& node) const {
   using State = region::NodeReport::State;
   switch (node.state) {

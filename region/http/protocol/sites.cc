@@ -8,7 +8,7 @@
 namespace atolldb::http {
 namespace {
 
-// "name:8001", "[::1]:8001": without the port.
+// Returns the host of a header value such as "name:8001" or "[::1]:8001", in lower case and without the port.
 std::string name_of_host(BytesView host) {
   const size_t port = host.rfind(':');
   if (port != BytesView::npos && host.find(']', port) == BytesView::npos) host = host.substr(0, port);
@@ -16,7 +16,7 @@ std::string name_of_host(BytesView host) {
   return lowercase(host);
 }
 
-// Addresses, and names that no domain of the Internet has: nobody can point them at this node from outside.
+// Accepts IP addresses and names outside the public DNS, because no outsider can point those at this node.
 bool is_private(BytesView name) {
   if (name.starts_with('[') || name.find_first_not_of("0123456789.") == BytesView::npos) return true;
   const size_t dot = name.rfind('.');
@@ -34,11 +34,11 @@ bool writes(const Call& call) {
   return call.method != "GET" && call.method != "HEAD" && call.method != "OPTIONS";
 }
 
-// Whether a page of another site calls. Browsers that send Sec-Fetch-Site know it best: a proxy may have
-// changed the Host.
+// Returns whether this is a cross-site request from a browser. Sec-Fetch-Site is preferred to comparing
+// Origin with Host, because a proxy may have changed the Host header.
 bool is_foreign(const Call& call) {
   if (call.fetch_site) {
-    // A sibling host may be somebody else's, and the browser adds the password that it knows for this one.
+    // Another host of the same domain may have another owner, and browsers add this host's saved password.
     return *call.fetch_site == "cross-site" || (call.authorization && *call.fetch_site == "same-site");
   }
   if (!call.origin) return false;

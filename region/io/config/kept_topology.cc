@@ -79,8 +79,8 @@ Result<std::optional<Bytes>> read_whole(const std::string& path, const char* rem
 }
 
 Status write_topology(const std::string& data_directory, const KeptTopology& kept) {
-  // Version 0.1 would not know the epochs that follow, and version 0.3 would not know the regions' states
-  // or the nodes that are out.
+  // Raising the directory's format locks out older versions. Version 0.1 would not understand the epochs that
+  // follow this file, and version 0.3 would not understand region states or nodes that are out of the ring.
   unsigned format = kept.revision.regions.empty() ? 2 : format_of(Feature::region_changes);
   if (kept.revision.excludes_nodes()) format = format_of(Feature::self_healing);
   if (Status raised = storage::raise_directory_format(data_directory, format); !raised) return raised;

@@ -43,7 +43,7 @@ bool is_host_name(const std::string& text) {
   return !text.empty() && text.find_first_of(":/ ") == std::string::npos;
 }
 
-// "https://app.example.com", as browsers write it: nothing behind the host but a port.
+// Accepts an origin as browsers write it, such as "https://app.example.com". Only a port may follow the host.
 bool is_origin(const std::string& text) {
   const size_t host = text.find("://");
   return host != std::string::npos && host > 0 && text.size() > host + 3 &&
@@ -86,7 +86,7 @@ Settings::Tls read_tls(const Section& section) {
   return tls;
 }
 
-// The longest script has to end before other nodes take this one for dead.
+// The limit has a maximum, because the longest script must end before peers take this node for dead.
 uint64_t read_scripts(const Section& section) {
   section.allow({"steps_max"});
   return section.number("steps_max", {10'000, 100'000'000}).value_or(kScriptStepsDefault);
@@ -102,7 +102,6 @@ bool read_replication(const Section& section) {
   return section.flag("compression").value_or(true);
 }
 
-// Each section has a function of its own.
 Settings read_document(const Section& document) {
   Settings settings;
   document.allow({"listen", "http", "access", "tls", "scripts", "healing", "replication"});
@@ -144,9 +143,9 @@ ListenAddresses listen_addresses(const std::vector<std::string>& set, const topo
   return out;
 }
 
-// At a loopback address only programs of this machine call, and they name the topology's hosts: a browser
-// that names another one has been told by a page that the node is that page's site. Elsewhere any name may be
-// a load balancer's or the network's own, unless the settings name some.
+// A node that listens only on loopback addresses has only local callers, which use the topology's host names.
+// Any other Host header is then DNS rebinding by a web page, and is refused. On other addresses, any name may
+// belong to a load balancer or to the local network, so all are accepted unless the settings list hosts.
 http::Sites sites_of(const Settings& settings, const topology::Topology& cluster,
                      const topology::Node& self) {
   const Settings::Http& set = settings.http;

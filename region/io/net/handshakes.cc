@@ -24,10 +24,10 @@
 namespace atolldb::region {
 namespace {
 
-constexpr size_t kToEndMax = 64;  // how far a door may exceed its limit until this thread has made room
+constexpr size_t kToEndMax = 64;  // the most connections by which a port may exceed its limit for a moment
 constexpr Duration kHandshakeMax = Duration::seconds(10);
 constexpr int kExpireEveryMs = 500;
-constexpr int kNice = 10;  // whoever has a connection comes first
+constexpr int kNice = 10;  // Established connections get the processor before handshakes.
 
 std::string why_handshake_failed() {
   if (ERR_GET_REASON(ERR_peek_last_error()) != SSL_R_UNSUPPORTED_PROTOCOL) return tls_problem();
@@ -92,7 +92,7 @@ std::vector<Handshakes::Agreed> Handshakes::take() {
 
 void Handshakes::run() {
   pthread_setname_np(pthread_self(), "handshakes");
-  ::setpriority(PRIO_PROCESS, 0, kNice);  // of this thread alone, as Linux has it
+  ::setpriority(PRIO_PROCESS, 0, kNice);  // On Linux, this affects only the calling thread.
   while (true) {
     {
       const std::lock_guard lock(mutex_);
@@ -122,7 +122,7 @@ void Handshakes::take_arrived() {
     const std::shared_ptr<ssl_ctx_st> context = files_.context(door_);
     under_way_.push_back(std::make_unique<One>(
         One{one.fd, std::move(one.from), std::make_unique<TlsStream>(context.get(), TlsStream::Part::listens),
-            system_now().monotonic}));  // The time in this thread's queue is not the client's fault.
+            system_now().monotonic}));  // Time spent in this thread's queue does not count for the timeout.
     One& begun = *under_way_.back();
     if (asks) SSL_set_verify(begun.stream->session(), SSL_VERIFY_PEER, nullptr);
     go_on(begun, one.first);
@@ -145,7 +145,7 @@ void Handshakes::go_on(One& one, BytesView arrived) {
   if (one.stream->has_failed()) return end(one, problem);
   if (!written) return end(one, "it takes no answers");
   if (!agreed) return;
-  // The client's first request may wait for this: it has sent its last word, and gets no other answer to it.
+  // The client's last handshake message gets no reply, and its first request may wait for the TCP ACK.
   const int on = 1;
   ::setsockopt(one.fd, IPPROTO_TCP, TCP_QUICKACK, &on, sizeof on);
   Agreed done{one.fd, std::move(one.from), nullptr, client_certificate(one.stream->session()),
@@ -160,7 +160,7 @@ void Handshakes::go_on(One& one, BytesView arrived) {
   signal_fd(agreed_fd_);
 }
 
-// A handshake's answers have some kilobytes, which a new connection takes at once.
+// A handshake's replies are a few kilobytes, which fit into a new socket's buffer, so one send() suffices.
 bool Handshakes::write(One& one) {
   Bytes& output = one.stream->output();
   const ssize_t size = ::send(one.fd, output.data(), output.size(), MSG_DONTWAIT | MSG_NOSIGNAL);
@@ -171,7 +171,7 @@ bool Handshakes::write(One& one) {
 
 void Handshakes::end(One& one, const std::string& why) {
   if (one.fd < 0) return;
-  ::shutdown(one.fd, SHUT_WR);  // behind the reason that it was told
+  ::shutdown(one.fd, SHUT_WR);  // The end of the stream follows any TLS alert that was sent.
   ::close(std::exchange(one.fd, -1));
   --count_;
   if (const auto held_back = failed_log_.allow(now_))

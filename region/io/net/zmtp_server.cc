@@ -24,15 +24,16 @@ namespace {
 constexpr uint64_t kZmtpListenerId = 0, kZmtpWakeId = 1;  // Connections have the ids above these.
 constexpr Duration kZmtpExpireEvery = Duration::millis(250);
 constexpr size_t kZmtpAcceptsATurn = 16;
-constexpr size_t kZmtpAlwaysAdmitted = 64;  // connections, however few descriptors are left
-// Beyond the end of a frame only a little is read, because a paused connection has to keep it.
+constexpr size_t kZmtpAlwaysAdmitted = 64;  // This many clients are admitted even if descriptors are scarce.
+// Only a little is read beyond the end of a frame, because a paused connection has to buffer those bytes.
 constexpr size_t kZmtpReadAheadBytes = 16u << 10, kZmtpTransferBytes = 256u << 10;
-// A frame is charged this much more than its size, so that at most 64 frames of one connection wait.
+// Each frame counts as its size plus kZmtpFrameCharge, so at most 64 frames of one connection can wait.
 constexpr size_t kZmtpFrameCharge = 4u << 10, kZmtpConnectionBytesMax = 64 * kZmtpFrameCharge;
-// Large frames do not shut others out: a connection may always have one small frame, and medium frames have a
-// quarter of the budget on top.
+// Large frames must not starve smaller frames. A connection may therefore always have one small frame, and
+// frames up to the medium size may exceed the input budget by a quarter.
 constexpr size_t kZmtpSmallBytes = 16u << 10, kZmtpMediumBytes = 2u << 20;
-constexpr int64_t kZmtpBytesPerSecondLeast = 64 << 10;  // of a frame that holds room for which others wait
+// A large frame must arrive at least this fast while other frames wait for the memory that it reserves.
+constexpr int64_t kZmtpBytesPerSecondLeast = 64 << 10;
 
 // "[::1]:7000" becomes "::1".
 std::string without_port(const std::string& address) {
@@ -52,23 +53,23 @@ struct ZmtpServer::Connection {
   bool has_output() { return !session.output().empty() || !queued.empty(); }
 
   const uint64_t id;
-  int fd;  // -1: it has ended
+  int fd;  // -1 once the connection is closed
   const std::string address;
   ZmtpSession session;
-  std::shared_ptr<Peer> peer;  // once the session is open
+  std::shared_ptr<Peer> peer;  // null until the handshake is complete
   const std::shared_ptr<Seat> seat = std::make_shared<Seat>();
   uint32_t watched = EPOLLIN;
 
   std::shared_ptr<wan::ByteGauge> input = std::make_shared<wan::ByteGauge>();
-  Charge frame;         // of the frame that is arriving
-  bool paused = false;  // its next frame waits for room
-  Bytes unread;         // what was read behind that frame's header
+  Charge frame;         // the arriving frame's share of the input budget
+  bool paused = false;  // The next frame waits for room in the input budget.
+  Bytes unread;         // the bytes that were read after the header of the waiting frame
   Instant began, heard;
-  Instant paid_until;  // Each byte of the frame moves this on, as at the minimum rate.
+  Instant paid_until;  // The frame has kept up the minimum rate until this time.
 
   std::deque<Outgoing> queued;
-  std::vector<Charge> in_output;  // of the messages in the session's output
-  size_t sent = 0;                // of the session's output
+  std::vector<Charge> in_output;  // the charges of the messages in the session's output
+  size_t sent = 0;                // the bytes of the session's output that were sent
   bool pong_waits = false;
 };
 
@@ -100,7 +101,7 @@ ZmtpServer::~ZmtpServer() {
   for (const int fd : {epoll_, wake_fd_, arrived_fd_}) ::close(fd);
 }
 
-// -- the loop's side
+// -- Called by the event loop
 
 std::optional<ZmtpServer::Message> ZmtpServer::take() {
   std::optional<Message> message;
@@ -125,7 +126,7 @@ bool ZmtpServer::send(const Peer& to, Bytes&& message, const std::shared_ptr<wan
 
 void ZmtpServer::flush() const { signal_fd(wake_fd_); }
 
-// -- the thread
+// -- Run by the port's own thread
 
 void ZmtpServer::run() {
   pthread_setname_np(pthread_self(), "client port");
@@ -133,7 +134,7 @@ void ZmtpServer::run() {
   part();
 }
 
-// Returns false when the server is to end.
+// Runs one iteration of the thread's loop. Returns false when the thread has to exit.
 bool ZmtpServer::turn() {
   std::array<epoll_event, 64> events{};
   const bool idle = connections_.empty() && accepting_;
@@ -150,7 +151,7 @@ bool ZmtpServer::turn() {
     if ((event.events & EPOLLOUT) != 0) write(connection);
     if ((event.events & ~uint32_t{EPOLLOUT}) != 0) read(connection);
   }
-  // After a stall of the whole process, what the clients have sent meanwhile is read first.
+  // After a stall of the whole process, the input that arrived meanwhile is read before timeouts are checked.
   if (count >= 0 && now_ >= next_expiry_) expire();
   for (const uint64_t id : std::exchange(ended_, {})) connections_.erase(id);
   if (!paused_.empty()) resume();
@@ -179,7 +180,7 @@ void ZmtpServer::accept() {
     std::string from;
     const int fd = listener_.accept(from);
     if (fd < 0) {
-      // Without a free descriptor the listener stays readable, so it rests until the next expire().
+      // Without a free descriptor the listener stays readable, so it is not watched until the next expire().
       accepting_ = errno == EAGAIN || errno == EINTR || errno == ECONNABORTED;
       if (!accepting_) watch(listener_.fd(), kZmtpListenerId, EPOLL_CTL_MOD, 0);
       return;
@@ -197,8 +198,8 @@ void ZmtpServer::accept() {
           " connections=" + std::to_string(connections_.size()));
       continue;
     }
-    set_ring_socket_options(
-        fd);  // A client that stops reading is gone within seconds, and its replies with it.
+    // These options drop a client that stops reading within seconds, which frees its queued replies.
+    set_ring_socket_options(fd);
     auto& connection = connections_[last_id_];
     connection = std::make_unique<Connection>(last_id_, fd, from, security_ ? &*security_ : nullptr);
     connection->input->total = input_;
@@ -209,7 +210,7 @@ void ZmtpServer::accept() {
 
 void ZmtpServer::read(Connection& connection) {
   if (connection.fd < 0) return;
-  if (connection.paused) return end(connection, {});  // Only errors are reported for such a connection.
+  if (connection.paused) return end(connection, {});  // While it is paused, epoll reports only errors.
   const size_t wanted =
       std::clamp(connection.session.missing_bytes(), kZmtpReadAheadBytes, kZmtpTransferBytes);
   const ssize_t size = recv(connection.fd, scratch_.data(), wanted, 0);
@@ -249,7 +250,7 @@ void ZmtpServer::consume(Connection& connection, BytesView input) {
   write(connection);
 }
 
-// Charges the frame whose header has been read, if there is room for it.
+// Reserves input budget for the frame whose header has been read. Returns false if there is no room.
 bool ZmtpServer::admit(Connection& connection) {
   const size_t bytes = connection.session.frame_bytes(), own = connection.input->load();
   if (own >= kZmtpConnectionBytesMax) return false;
@@ -272,7 +273,7 @@ void ZmtpServer::answer_heartbeat(Connection& connection) {
 }
 
 void ZmtpServer::resume() {
-  some_paused_ = true;  // before the look at the budget, so that no take() goes unnoticed
+  some_paused_ = true;  // This is set before the budget is checked, so that a later take() wakes the thread.
   for (const uint64_t id : std::exchange(paused_, {})) {
     const auto at = connections_.find(id);
     if (at == connections_.end() || at->second->fd < 0) continue;
@@ -363,7 +364,7 @@ void ZmtpServer::expire(Connection& connection, bool pressed) {
                         " bytes came too slowly while others waited for its memory");
 }
 
-// The connection stays in connections_ until the end of the turn. An empty `why` is not logged.
+// The connection stays in connections_ until the end of the loop iteration. An empty `why` is not logged.
 void ZmtpServer::end(Connection& connection, const std::string& why) {
   if (connection.fd < 0) return;
   watch(connection.fd, connection.id, EPOLL_CTL_DEL, 0);

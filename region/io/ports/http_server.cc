@@ -24,11 +24,11 @@
 namespace atolldb::region {
 namespace {
 
-constexpr size_t kSmallAnswer = 64u << 10;       // told whatever waits already
+constexpr size_t kSmallAnswer = 64u << 10;       // Smaller answers skip the check that they fit the buffer.
 constexpr size_t kSmallNodeAnswer = 256u << 10;  // Monitoring must work while slow clients fill the buffer.
 constexpr Duration kLateBy = Duration::seconds(1);
-constexpr Duration kGrace =
-    Duration::seconds(1);  // the node answers at the deadline; this is for what is late
+// The node itself replies at a request's timeout. A worker waits this much longer for a late reply.
+constexpr Duration kGrace = Duration::seconds(1);
 
 Response failed(Outcome outcome, Errc code, const char* message) {
   Response response;
@@ -43,11 +43,11 @@ http::Answer unread() {
       failed(Outcome::rejected, Errc::busy, "this node's buffer for unread responses is full"));
 }
 
-// Nothing: a wrong name or password, or none that is understood.
+// Identifies the caller. Returns nothing if the name or password is wrong, or the header is malformed.
 std::optional<Who> who_calls(const Access& access, const http::Call& call,
                              const ClientCertificate& certificate) {
   constexpr BytesView kBasic = "Basic ";
-  // A proxy's certificate does not count beside the password of whoever it speaks for.
+  // A password overrides the client certificate, which may belong to a proxy that forwards the request.
   if (!call.authorization)
     return access.who_has(kCertificateSecret, certificate.digest_at(std::time(nullptr))).value_or(Who{});
   const BytesView found = *call.authorization;
@@ -167,7 +167,7 @@ void HttpServer::set_parting(bool parting) {
 
 http::DoorFigures HttpServer::door_figures() const { return {count_, opened_, refused_}; }
 
-// -- the protocol loop
+// -- Called by the event loop
 
 void HttpServer::take_requests(std::vector<ClientServer::Accepted>& requests) {
   drain_fd(asked_fd_);
@@ -182,18 +182,18 @@ void HttpServer::reply(const node::ClientId& to, Response&& response) {
   memcpy(&number, to.route.data() + 1, sizeof number);
   const std::lock_guard lock(mutex_);
   const auto at = tickets_.find(number);
-  if (at == tickets_.end()) return;  // its time was up
+  if (at == tickets_.end()) return;  // The worker has timed out and withdrawn its ticket.
   Ticket& ticket = *at->second;
   if (ticket.figures != nullptr && figures_) *ticket.figures = figures_();
   ticket.response = std::move(response);
   ticket.done = true;
   tickets_.erase(at);
-  ticket.answered.notify_one();  // under the lock: it goes when its worker wakes
+  ticket.answered.notify_one();  // This needs the lock, because the waking worker destroys the ticket.
 }
 
-// -- a worker
+// -- Run by the worker threads
 
-// As many wait here as there are workers, at most.
+// Passes a request to the event loop, and blocks until the reply. At most one request per worker waits here.
 Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
   const bool read = is_read(request.op);
   if (request.deadline_ms == 0) request.deadline_ms = default_deadline_ms(request);
@@ -258,7 +258,7 @@ void HttpServer::carry_out(Connection& connection) {
   connection.output = http::answer_bytes(answer, connection.call, connection.close, system_now().wall_ms);
 }
 
-// A wrong password is answered a second later. With a header that says who calls, nothing else counts.
+// A wrong password is answered one second late. An Authorization header overrides a client certificate.
 HttpServer::Caller HttpServer::sign_in(Connection& connection, const Access& access) {
   if (access.is_open()) return {};
   if (connection.far && !connection.tls && !access.takes_far_plain())
@@ -291,7 +291,7 @@ std::optional<http::Answer> HttpServer::apply_limits(Connection& connection, con
   return http::limited(allowance->why_limited(refusal->limit), refusal->retry_after);
 }
 
-// Before the user `default` can go, somebody has to find those who still need it.
+// Logs an unauthenticated client, because an operator must find these before removing the user `default`.
 void HttpServer::note_unknown(const Connection& connection) {
   const std::lock_guard lock(mutex_);
   if (const auto held_back = unknown_log_.allow(system_now().monotonic))
@@ -299,7 +299,7 @@ void HttpServer::note_unknown(const Connection& connection) {
                                    peer_address(connection.fd) + " held_back=" + std::to_string(*held_back));
 }
 
-// Whoever may ask for nothing shall not fill the memory for bodies either.
+// Only a known user may send a large body, so that callers without rights cannot fill the node's memory.
 bool HttpServer::may_send_much(const Connection& connection) const {
   constexpr size_t kLittle = 64u << 10;
   const http::Call* call = connection.reader.begun();
@@ -358,7 +358,7 @@ http::Answer HttpServer::answer(Connection& connection) {
   http::Answer answer = http::answer(connection.call, door);
   const size_t size = answer.body.size();
   const size_t small = is_free ? kSmallNodeAnswer : kSmallAnswer;
-  // An answer that is refused is never counted, or small answers would be refused with it.
+  // A refused answer is never added to the total, even briefly, or it could get small answers refused too.
   size_t held = output_bytes_;
   do {
     if (size > small && held + size > limits_.output_bytes_all_max) {

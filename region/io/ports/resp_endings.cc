@@ -1,7 +1,7 @@
-// How the connections of Redis clients end. A client that is gone hears no replies, but the commands that it
-// has sent whole are carried out, as in Redis, and a transaction that has begun is finished. The
-// exceptions are a command that waits for its user's limits, and a blocking pop: these are dropped with the
-// commands behind them.
+// Ends the connections of Redis clients. A client that is gone gets no replies, but the commands that it has
+// sent completely are carried out, as in Redis, and a transaction that has begun is finished. The exceptions
+// are a command that waits for its user's rate limit, and a blocking pop. These are dropped together with all
+// later commands.
 
 #include <sys/socket.h>
 
@@ -15,15 +15,16 @@ namespace atolldb::region {
 
 namespace {
 constexpr Duration kTlsRestsAfter = Duration::seconds(1);
-// A stopping node waits for transactions, and so for this long for a client that holds one up by not reading.
+// A stopping node finishes its transactions, but waits only this long for a client that does not read.
 constexpr Duration kUnreadWhileStopping = Duration::seconds(2);
-// A client that has closed its sending side may be waiting for replies, or it may have timed out and gone.
+// A rate-limited client that has closed its sending side may still wait for replies, or may have timed out
+// and gone. Its connection is ended if its next command would have to wait longer than this.
 constexpr Duration kSlowedAfterEndMax = Duration::seconds(2);
 
 std::string seconds_of(Duration duration) { return std::to_string(duration.as_millis() / 1000); }
 }  // namespace
 
-// A client that has sent everything may wait for the replies, as `printf ... | nc` does.
+// A client that has closed its sending side may still wait for the replies, as `printf ... | nc` does.
 void RespServer::end_reading(Peer& peer, ssize_t result) {
   if (result != 0 || peer.left || peer.is_deaf) return close(peer);
   peer.has_ended = true;
@@ -32,7 +33,7 @@ void RespServer::end_reading(Peer& peer, ssize_t result) {
   took(peer);
 }
 
-// The client cannot be written to. The system may still hold commands that it has sent, so reading goes on.
+// Discards the output after a failed write. Reading continues, because the kernel may still hold commands.
 void RespServer::drop_output(Peer& peer) {
   peer.is_deaf = true;
   peer.connection.take_output();
@@ -68,7 +69,7 @@ void RespServer::end(Peer& peer, const std::string& why) {
   took(peer);
 }
 
-// Closes the socket. The peer stays, without one, until its connection has finished.
+// Closes the socket. The Peer object stays until the connection has finished its commands.
 void RespServer::close(Peer& peer) {
   if (peer.is_open()) {
     peers_.close_socket(peer);
@@ -88,7 +89,7 @@ void RespServer::close(Peer& peer) {
 
 void RespServer::look_after(Peer& peer) {
   if (peer.tls && now_ - peer.heard > kTlsRestsAfter) peer.tls->rest();
-  if (!is_welcome(peer)) {  // Redis sends no error either, because libraries would misread it.
+  if (!is_welcome(peer)) {  // As in Redis, no error is sent, because client libraries would misread it.
     peer.connection.stop();
     return took(peer);
   }
@@ -110,7 +111,7 @@ void RespServer::look_after(Peer& peer) {
   } else if (peer.unwritten > 0) {
     if (now_ - peer.wrote > limits_.unread_max) peer.wrote = std::max(peer.wrote, last_transmission(peer.fd));
     if (now_ - peer.wrote <= limits_.unread_max) return;
-    // Once it has been told, it may still be sending what it has.
+    // A client whose connection is already closing gets more time as long as it is still sending.
     if (peer.connection.closing() && now_ - peer.heard <= limits_.unread_max) return;
     if (peer.connection.closing()) return close(peer);
     end(peer,

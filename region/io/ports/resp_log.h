@@ -1,6 +1,6 @@
 #pragma once
-// The log lines of the port for Redis clients. Clients cause them, so each cause has a rate limit of its own.
-// A line reports how many lines of its cause were held back before it.
+// The log lines of the port for Redis clients. Clients can cause any number of these lines, so each cause has
+// its own rate limit. A line reports how many lines with the same cause were suppressed before it.
 
 #include <string>
 

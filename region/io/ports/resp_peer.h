@@ -19,7 +19,7 @@
 namespace atolldb::region {
 
 struct RespPeer {
-  // Later connections use the same number again, with another generation. Each fits into three bytes.
+  // Identifies a connection. A number is reused with another generation. Both fields fit into three bytes.
   struct Name {
     uint32_t number, generation;
     bool operator==(const Name&) const = default;
@@ -28,7 +28,7 @@ struct RespPeer {
       return {static_cast<uint32_t>(both), static_cast<uint32_t>(both >> 32)};
     }
   };
-  // The connections that wait for their user's limits, by the time at which they may continue.
+  // The connections that wait for their user's rate limit, by the time at which they may continue.
   using Slowed = std::multimap<Instant, Name>;
 
   RespPeer(int f, const Name& n, resp::Connection&& c) : fd(f), name(n), connection(std::move(c)) {}
@@ -43,7 +43,7 @@ struct RespPeer {
     int size = 0;
     return ioctl(fd, FIONREAD, &size) == 0 ? static_cast<size_t>(size) : 0;
   }
-  // A paused socket is not read, so only the system knows whether its client has closed it.
+  // A paused socket is not read, so only poll() can tell whether its client has closed it.
   bool sends_no_more() const {
     pollfd state{fd, POLLRDHUP, 0};
     return has_ended || (paused && ::poll(&state, 1, 0) > 0);
@@ -56,11 +56,11 @@ struct RespPeer {
   const Name name;
   resp::Connection connection;
   std::vector<resp::Connection::Asked> asked;  // The engine has the first `handed` of these requests.
-  size_t handed = 0, handed_now = 0;           // `handed_now` counts those of the present round.
+  size_t handed = 0, handed_now = 0;           // `handed_now` counts those handed over in this round.
   std::vector<Bytes> writing;                  // the output that was taken from `connection`, in order
-  size_t written = 0;                          // the bytes of its first buffer that were sent
-  size_t unwritten = 0;                        // the bytes of all its buffers that remain
-  size_t input_bytes = 0, output_bytes = 0;    // as counted in the server's sums
+  size_t written = 0;                          // the sent bytes of the first buffer in `writing`
+  size_t unwritten = 0;                        // the unsent bytes of all buffers in `writing`
+  size_t input_bytes = 0, output_bytes = 0;    // this connection's share of the server's totals
   uint64_t commands = 0;
   Instant heard, wrote;
   uint32_t watched = 0;            // the events for which epoll watches the socket
@@ -70,16 +70,16 @@ struct RespPeer {
   bool begun = false;              // The first byte has arrived.
   bool has_ended = false;          // The client sends no more.
   bool is_deaf = false;            // Writing has failed, and replies are dropped.
-  std::optional<Instant> left;     // when the last output was sent
+  std::optional<Instant> left;     // when the server closed its sending side, after the last reply
   bool waiting_to_write = false, queued = false, paused = false, ready = false;
   std::optional<Slowed::iterator> slowed;  // its entry in RespServer::slowed_
 };
 
 // The table of connections, by number. A connection stays here after its socket is closed, until its work is
-// finished. Invariant: each place is counted as open or as closed, or else it is null and listed as free.
+// finished. Invariant: each entry is counted as open or as closed, or else it is null and listed in `free_`.
 class RespPeers {
  public:
-  // Iteration includes the null places.
+  // Iteration includes the null entries.
   auto begin() const { return places_.begin(); }
   auto end() const { return places_.end(); }
   size_t open_count() const { return open_; }
@@ -92,7 +92,7 @@ class RespPeers {
     return peer != nullptr && peer->name.generation == name.generation ? peer : nullptr;
   }
 
-  // `connect` returns the protocol state for the name that the new connection gets.
+  // `connect` gets the new connection's Name, and returns its resp::Connection.
   template <typename Connect>
   RespPeer& add(int fd, const Connect& connect) {
     if (free_.empty()) {

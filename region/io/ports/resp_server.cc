@@ -18,7 +18,7 @@ namespace atolldb::region {
 namespace {
 
 constexpr size_t kScratchBytes = 64u << 10;
-constexpr int kReadsATurn = 4;  // of one connection
+constexpr int kReadsATurn = 4;  // the most reads of one connection in one iteration of the event loop
 constexpr int kEventsATurn = 512, kAcceptedATurn = 64;
 constexpr Duration kTick = Duration::seconds(1);
 
@@ -86,7 +86,7 @@ void RespServer::accept() {
       welcome(fd, from, nullptr);
     } else if (errno != EINTR && errno != ECONNABORTED) {
       if (errno == EAGAIN) return;
-      // If descriptors have run out, the listener stays readable all the time. tick() watches it again.
+      // If descriptors have run out, the listener stays readable and the loop would spin. tick() re-adds it.
       accepting_ = false;
       epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd(), nullptr);
       return;
@@ -125,8 +125,8 @@ RespPeer* RespServer::welcome(int fd, const std::string& from, std::unique_ptr<T
   return &peer;
 }
 
-// epoll reports an event for as long as it lasts, so the loop would never rest if it watched unwanted events.
-// Returns false if the system's limit of watched sockets is reached.
+// Registers only the events that the connection needs, because epoll is level-triggered and the loop would
+// otherwise spin. Returns false if the system's limit of watched sockets is reached.
 bool RespServer::watch(Peer& peer) {
   const bool reads = !peer.paused && !peer.has_ended;
   const uint32_t events = (reads ? uint32_t{EPOLLIN} : 0) | (peer.waiting_to_write ? uint32_t{EPOLLOUT} : 0);
@@ -183,7 +183,7 @@ void RespServer::queue(Peer& peer) {
   if (!std::exchange(peer.queued, true)) to_write_.push_back(peer.name.number);
 }
 
-// `result` is the number of bytes in `peer.first`, or minus an errno. If that buffer is full, this reads on.
+// `result` is the number of bytes in `peer.first`, or minus an errno. If that buffer is full, more is read.
 void RespServer::take(Peer& peer, ssize_t result) {
   if (result > 0 && !std::exchange(peer.begun, true) &&
       !begins_plain(peer, BytesView{peer.first.data(), static_cast<size_t>(result)}))
@@ -217,7 +217,8 @@ void RespServer::take(Peer& peer, BytesView bytes) {
   took(peer);
 }
 
-// Updates the sums and queues after the connection has changed.
+// After a connection has changed, updates the server's byte and command totals, and its lists of connections
+// that have requests, have output, or wait for a rate limit.
 void RespServer::took(Peer& peer) {
   if (peer.connection.is_waiting()) peer.connection.end_abandoned_wait(peer.asked);
   turns_.note_requests(peer);
@@ -243,14 +244,14 @@ void RespServer::reply(const node::ClientId& to, Response&& response) {
 
 void RespServer::flush(Instant now) {
   set_now(now);
-  while (!to_write_.empty()) write();  // Room for replies lets more commands begin.
+  while (!to_write_.empty()) write();  // Sending frees room, so more commands may run and reply.
   turns_.begin_round(peers_);
   input_.resume(peers_, now_, [this](Peer& peer) {
     if (!watch(peer)) close(peer);
   });
 }
 
-// Most connections have a single buffer to send, and all of those leave in one batch.
+// Most connections have a single buffer to send. Those buffers are sent in one batch of socket operations.
 void RespServer::write() {
   operations_.clear();
   operated_.clear();
@@ -320,7 +321,7 @@ void RespServer::wrote(Peer& peer, ssize_t result) {
   peer.writing.erase(peer.writing.begin(), peer.writing.begin() + static_cast<ptrdiff_t>(done));
 }
 
-// Continues after a write that has ended with `result`.
+// Updates the connection after a write. `result` is the number of bytes that were sent, or minus an errno.
 void RespServer::go_on(Peer& peer, ssize_t result) {
   if (result < 0 && result != -EAGAIN && result != -EINTR) return drop_output(peer);
   peer.connection.set_unwritten(peer.unwritten, output_bytes_ > limits_.output_bytes_all_max, peer.asked);

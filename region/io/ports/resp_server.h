@@ -1,21 +1,19 @@
 #pragma once
 // The port for Redis clients. It serves TCP connections on the node's event loop, and each connection has its
-// own protocol state (region/resp/connection.h). The server owns the sockets. Its parts hold the connections
-// (resp_peer.h), share the node among them (resp_shares.h), and limit the log (resp_log.h).
+// own protocol state (region/resp/connection.h). The server owns the sockets. Helper classes hold the
+// connections (resp_peer.h), schedule them fairly (resp_shares.h), and rate-limit the log (resp_log.h).
 //
 // Invariants:
-// - Everything is bounded (G9): the number of connections, the memory of each, and the input and output of
-// all
-//   together. At a limit, the server stops reading from the connections that hold most. It ends a connection
-//   after a while if a command stays incomplete, if replies stay unread, or if the connection is idle.
-// - Whatever ends a connection, the earlier replies arrive as far as the client reads them. Commands that
-// have
-//   arrived whole are carried out, unless they wait for their user's limits (resp_endings.cc).
-// - Whoever changes a connection calls took(), which updates the sums and queues.
+// - Everything is bounded (guarantee G9): the number of connections, the memory of each, and the total input
+//   and output. At a limit, the server stops reading from the connections that hold most. It ends a
+//   connection after a while if a command stays incomplete, if replies stay unread, or if the client is idle.
+// - However a connection ends, its earlier replies arrive as far as the client reads them. If the client
+//   leaves, its complete commands are still carried out, with the exceptions that resp_endings.cc lists.
+// - Code that changes a connection calls took(), which updates the server's totals and lists of connections.
 //
-// The loop sends the replies itself. A sending thread saved a fifth of the loop's time, but cost a tenth of
-// the throughput on two cores shared with the clients. The loop reads from a connection again before its
-// replies have left: waiting for them would save a recv, but delay clients that keep sending.
+// The event loop sends the replies itself. A sending thread saves a fifth of the loop's time, but costs a
+// tenth of the throughput on two cores shared with the clients. The loop reads from a connection again before
+// its replies are sent: waiting for them would save a recv, but delay clients that keep sending.
 
 #include <algorithm>
 #include <cstdint>
@@ -42,7 +40,7 @@ struct RespLimits {
   size_t connections_max = 10'000;
   // This bounds the input that waits to be executed. A read that is under way may add 64 KiB.
   size_t input_bytes_all_max = 128u << 20;
-  size_t input_bytes_small = 64u << 10;            // A connection with no more than this is always read.
+  size_t input_bytes_small = 64u << 10;            // A connection with at most this much is always read.
   size_t output_bytes_all_max = 256u << 20;        // Above this, connections with much output wait.
   size_t message_bytes_all_max = 128u << 20;       // Above this, the slowest subscribers are closed.
   Duration half_sent_max = Duration::seconds(30);  // for the rest of a command to arrive
@@ -61,30 +59,30 @@ class RespServer {
   // Reads a portion of what each connection has sent. Call this when fd() is readable.
   void receive(Instant now);
   int fd() const { return epoll_; }
-  // Takes the next request, which needs exactly one reply(). Returns false if each connection has had its
-  // turn since the last flush().
+  // Takes the next request, which needs exactly one reply(). Returns false if each connection has handed over
+  // its share of requests since the last flush().
   bool take_request(ClientServer::Accepted& request) { return turns_.take(peers_, request); }
   bool has_requests() const { return !turns_.empty(); }
-  // Whether the client is one of this server's.
+  // Returns whether the reply address belongs to a connection of this server.
   static bool is_own(const node::ClientId& to) {
     return to.route.size() == RespTurns::kRouteBytes && to.route.front() == RespTurns::kPort;
   }
   // The duration of a command is measured up to the latest set_now().
   void reply(const node::ClientId& to, Response&& response);
   void set_now(Instant now);
-  // Gives the message to its subscribers, and disconnects those that have too much unread.
+  // Gives the message to its subscribers, and disconnects subscribers that have too many unread messages.
   void deliver(const pubsub::Message& message);
   // Sends the waiting output, and begins the next round of requests.
   void flush(Instant now);
-  // Resumes connections that have waited for their user's limits. Once a second, it ends stalled connections.
+  // Resumes connections whose wait for a rate limit is over. Once a second, it also ends stalled connections.
   void tick(Instant now);
   Instant next_deadline() const {
     return slowed_.empty() ? next_tick_ : std::min(next_tick_, slowed_.begin()->first);
   }
   resp::NodeFigures figures() const;
-  // Takes over the quorums of the node's region.
+  // Adopts the N, R and W of the node's region.
   void adopt(const topology::Region& region);
-  // From now on clients may begin encrypted connections.
+  // Lets clients open TLS connections on this port.
   void encrypt(TlsFiles& files);
   // Replaces the users and their permissions.
   void set_access(std::shared_ptr<const Access> access);
@@ -93,7 +91,7 @@ class RespServer {
   // Takes no more connections, and begins no more commands.
   void begin_drain();
   void end_drain() { draining_ = false; }
-  // Whether commands that have begun, such as transactions, still need the engine.
+  // Returns whether commands that have begun, such as transactions, still need the engine.
   bool is_finishing() const;
   // Lets clients read their last replies for up to this long, before the process exits.
   void part(Duration most);
@@ -101,7 +99,7 @@ class RespServer {
  private:
   using Peer = RespPeer;
   using Name = RespPeer::Name;
-  // These tags in the epoll set are no names of connections.
+  // These epoll tags stand for the listener and the handshake thread, and match no connection's Name.
   static constexpr uint64_t kListener = UINT64_MAX, kHandshakes = UINT64_MAX - 1;
 
   RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, const RespLimits& limits, EventLog& log);
@@ -163,13 +161,13 @@ class RespServer {
   RespTurns turns_;
   RespInputBudget input_;
   Peer::Slowed slowed_;
-  std::vector<uint32_t> to_write_, writing_;  // the numbers of connections
+  std::vector<uint32_t> to_write_, writing_;  // connection ids: queued for write(), and being written by it
   size_t output_bytes_ = 0;                   // the sum of `output_bytes` over all connections
-  size_t pushed_bytes_ = 0;                   // since the unread messages were last added up
+  size_t pushed_bytes_ = 0;                   // bytes published since the last bound_unread_messages()
   Instant now_, next_tick_, started_;
   bool draining_ = false, accepting_ = false;
   resp::NodeFigures counted_;     // Only its counters are kept up to date.
-  uint64_t commands_before_ = 0;  // at the last tick
+  uint64_t commands_before_ = 0;  // the number of commands at the last tick
   std::unique_ptr<char[]> scratch_;
   std::unique_ptr<Handshakes> handshakes_;  // null without TLS
 };

@@ -9,11 +9,11 @@
 namespace atolldb::region {
 namespace {
 
-constexpr size_t kRequestsATurn = 32;  // of one connection in one round
-constexpr size_t kAskedKept = 64;      // A connection keeps memory for so many requests.
+constexpr size_t kRequestsATurn = 32;  // the most requests that one connection hands over in one round
+constexpr size_t kAskedKept = 64;      // An emptied `asked` keeps its memory up to this capacity.
 constexpr Duration kFavoured = Duration::millis(200), kFavourAgain = Duration::millis(5);
 
-// The positions of the numbers in a route.
+// The offset and size of each field in a route, which is the address of a request's reply.
 struct NameField {
   size_t at, bytes;
 };
@@ -45,8 +45,8 @@ bool RespTurns::take(const RespPeers& peers, ClientServer::Accepted& request) {
   return false;
 }
 
-// Returns the next request that may be handed over, or the end of `asked`. If the output is full, only the
-// first command in flight may continue, because the replies of the others wait for it.
+// Returns the next request that may go to the engine, or the end of `asked`. If the output is full, only the
+// oldest command in flight may continue, because the replies of later commands wait for its reply.
 std::vector<resp::Connection::Asked>::iterator RespTurns::next_of(RespPeer& peer) const {
   const auto begin = peer.asked.begin() + static_cast<ptrdiff_t>(peer.handed);
   if (peer.unwritten + peer.connection.output_bytes() < output_bytes_max_) return begin;
@@ -54,7 +54,7 @@ std::vector<resp::Connection::Asked>::iterator RespTurns::next_of(RespPeer& peer
                            &resp::Connection::Asked::slot);
 }
 
-// Replies may be large, so a connection sees those of one round before it hands over more.
+// Gives one request to the engine. The number per round is limited, because the replies may be large.
 bool RespTurns::hand_over(RespPeer& peer, ClientServer::Accepted& request) const {
   if (peer.handed_now == kRequestsATurn) return false;
   const auto next = next_of(peer);
@@ -74,10 +74,10 @@ bool RespTurns::hand_over(RespPeer& peer, ClientServer::Accepted& request) const
   return true;
 }
 
-// The connections that have had their turn move to the back of the queue, if they may hand over more.
+// The connections served in the last round move to the back of the queue if they have more requests ready.
 void RespTurns::begin_round(const RespPeers& peers) {
   size_t passed = std::exchange(passed_, 0);
-  if (passed < ready_.size())  // The round may have ended during a turn.
+  if (passed < ready_.size())  // The round may have ended while a connection was being served.
     if (const RespPeer* peer = peers.find(ready_[passed]); peer != nullptr && peer->handed_now > 0) ++passed;
   for (size_t i = 0; i < passed; ++i) {
     const RespPeer::Name name = ready_[i];
@@ -98,7 +98,7 @@ void RespTurns::begin_round(const RespPeers& peers) {
   ready_.erase(ready_.begin(), ready_.begin() + static_cast<ptrdiff_t>(passed));
 }
 
-// Whether the connection's next command would have to wait for its user's limits.
+// Returns whether the connection's next command would have to wait for its user's rate limit.
 bool RespInputBudget::is_in_debt(const RespPeer& peer, Instant now) const {
   const auto& allowance = node_.access->allowance_of(peer.connection.session().who);
   return allowance && allowance->is_in_debt(now);
@@ -108,12 +108,12 @@ bool RespInputBudget::may_read(const RespPeer& peer, Instant now) const {
   if (peer.connection.closing()) return true;  // Its input is discarded.
   if (!peer.connection.takes_input()) return false;
   if (peer.input_bytes <= bytes_small_ || bytes_ <= bytes_max_ / 2) return true;
-  // The other half of the room is for commands that begin, and so free their input, once their end has come.
+  // The budget's second half is kept for incomplete commands that run, and free their input, once complete.
   if (is_in_debt(peer, now)) return false;
   return favoured_ == peer.name || (peer.connection.is_half_sent() && bytes_ <= bytes_max_);
 }
 
-// Favours, for a moment, the waiting connection whose socket has most to read.
+// Above the limit, picks the paused connection with the most bytes in its socket, to be read for a moment.
 void RespInputBudget::favour(const RespPeers& peers, Instant now) {
   const auto waits = [&](const RespPeer::Name& name) {
     const RespPeer* peer = peers.find(name);

@@ -1,6 +1,6 @@
 #pragma once
-// How the connections of Redis clients share their node: they take turns with their requests, and they have
-// one budget for their input. The lists here may name connections that have gone.
+// Shares the node fairly among the connections of Redis clients. They submit their requests round robin, and
+// share one memory budget for their input. The lists here may name connections that no longer exist.
 
 #include <optional>
 #include <utility>
@@ -11,12 +11,13 @@
 
 namespace atolldb::region {
 
-// Hands the requests of all connections to the engine in rounds, a bounded number of each in one round.
-// Invariant: a connection is in the queue once if it is marked `ready`, and otherwise not at all.
+// Hands the requests of all connections to the engine in rounds, with a limit for each connection and round.
+// Invariant: a connection is in the queue exactly once if it is marked `ready`, and otherwise not at all.
 class RespTurns {
  public:
-  // The route of a request's reply has these bytes: kPort 1, connection 3, generation 3, slot 4, part 4. It
-  // fits into a string without an allocation, and no other port has routes of this length.
+  // A route is the address of a request's reply. Its fields have these sizes in bytes: kPort 1, connection 3,
+  // generation 3, slot 4, part 4. A route fits into a string without an allocation, and no other port has
+  // routes of this length.
   static constexpr char kPort = 'r';
   static constexpr size_t kRouteBytes = 15;
   struct Route {
@@ -26,14 +27,14 @@ class RespTurns {
   // Requires: `route` has kRouteBytes.
   static Route decode(BytesView route);
 
-  // A connection with `output_bytes_max` of replies hands over only what its first command needs.
+  // A connection with `output_bytes_max` of unsent replies submits only the requests of its oldest command.
   explicit RespTurns(size_t output_bytes_max) : output_bytes_max_(output_bytes_max) {}
 
   bool empty() const { return ready_.empty(); }
   void note_requests(RespPeer& peer) {
     if (!peer.asked.empty() && !std::exchange(peer.ready, true)) ready_.push_back(peer.name);
   }
-  // Returns false if every connection has had its turn in this round.
+  // Takes the next request. Returns false if every connection has been served in this round.
   bool take(const RespPeers& peers, ClientServer::Accepted& request);
   void begin_round(const RespPeers& peers);
 
@@ -43,18 +44,18 @@ class RespTurns {
 
   const size_t output_bytes_max_;
   std::vector<RespPeer::Name> ready_;
-  size_t passed_ = 0;  // So many connections at the front have had their turn in this round.
+  size_t passed_ = 0;  // This many connections at the front of `ready_` have been served in this round.
 };
 
 // Decides which connections are read, so that the input which waits to be executed stays bounded.
 // Invariants:
 // - `bytes_` is the sum of `input_bytes` over all connections.
-// - Each paused connection is listed.
+// - Each paused connection is listed in `paused_`.
 // - Above the limit, one paused connection at a time is *favoured* and read anyway. Otherwise no command
 //   might ever become complete.
 class RespInputBudget {
  public:
-  // Connections with at most `bytes_small` are always read. `node` has the limits of the users.
+  // Connections with at most `bytes_small` of input are always read. `node` provides the users' rate limits.
   RespInputBudget(const resp::Node& node, size_t bytes_max, size_t bytes_small)
       : node_(node), bytes_max_(bytes_max), bytes_small_(bytes_small) {}
 

@@ -1,5 +1,5 @@
-// How the port for Redis clients gives published messages to its subscribers. A subscriber never misses a
-// message that has reached its node: a subscriber for which there is no room is disconnected.
+// Delivers published messages to the subscribers at the port for Redis clients. A subscriber never silently
+// misses a message that has reached its node: if the message does not fit, the subscriber is disconnected.
 
 #include <algorithm>
 #include <functional>
@@ -12,7 +12,7 @@
 namespace atolldb::region {
 
 namespace {
-// One event makes all copies of a message. They may have this many times the node's room for unread messages.
+// One event copies a message for all subscribers. The copies may total this many times message_bytes_all_max.
 constexpr size_t kCopiedByUnreadBytes = 8;
 }  // namespace
 
@@ -43,7 +43,7 @@ void RespServer::deliver(const pubsub::Message& message) {
 }
 
 void RespServer::push(Peer& peer, BytesView message) {
-  if (peer.unwritten == 0) peer.wrote = now_;  // The time in which the client has to read begins now.
+  if (peer.unwritten == 0) peer.wrote = now_;  // The timeout for unread output starts here.
   if (!peer.connection.push(message)) {
     ++node_.subscriptions->counted.disconnected;
     return disconnect_subscriber(peer, "it has too many unread messages");
@@ -54,11 +54,11 @@ void RespServer::push(Peer& peer, BytesView message) {
   if (pushed_bytes_ >= limits_.message_bytes_all_max / 8) bound_unread_messages();
 }
 
-// The sockets take what they can, and then the subscribers with the most unread messages have to go.
+// Writes to the sockets. While the total is still above the limit, the slowest subscriber is disconnected.
 void RespServer::bound_unread_messages() {
   pushed_bytes_ = 0;
   write();
-  std::vector<std::pair<size_t, uint64_t>> unread;  // bytes, and whose they are
+  std::vector<std::pair<size_t, uint64_t>> unread;  // unread bytes, and the subscriber's packed Name
   size_t total = 0;
   for (const auto& peer : peers_) {
     const size_t bytes = peer && !peer->is_deaf ? peer->connection.unread_message_bytes() : 0;
@@ -72,7 +72,7 @@ void RespServer::bound_unread_messages() {
     disconnect_subscriber(*peers_.find(Name::unpack(next->second)),
                           "unread messages fill this node's memory for them");
   }
-  write();  // frees their output
+  write();  // This frees the output of the disconnected subscribers.
 }
 
 void RespServer::dismiss_forbidden_subscribers() {
@@ -86,7 +86,7 @@ void RespServer::dismiss_subscribers(const char* why) {
     if (peer && !peer->is_deaf && peer->connection.session().subscriber) disconnect_subscriber(*peer, why);
 }
 
-// The client is not told why, since the reason would stand behind all that it has not read.
+// The client is not told why, because the error would be queued behind all the messages that it has not read.
 void RespServer::disconnect_subscriber(Peer& peer, const char* why) {
   log_.write(log_.subscriber, now_, "subscriber disconnected", [&] {
     return " client=" + peer.connection.session().endpoint.peer + log_field("reason", why) +

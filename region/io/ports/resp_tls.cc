@@ -27,11 +27,12 @@ void RespServer::encrypt(TlsFiles& files) {
   ensure(epoll_ctl(epoll_, EPOLL_CTL_ADD, handshakes_->fd(), &event) == 0, "a descriptor can be watched");
 }
 
-// Returns false if the connection was closed, because it begins a TLS handshake or may not be unencrypted.
+// Returns false if the Peer was closed, because its socket went to the TLS handshake thread, or because this
+// client may not connect without encryption.
 bool RespServer::begins_plain(Peer& peer, BytesView first) {
   const resp::Endpoint& endpoint = peer.connection.session().endpoint;
   if (handshakes_ && first.front() == kHandshakeByte) {
-    // epoll would go on reporting the events of the duplicated descriptor.
+    // Closing peer.fd does not unregister the socket while its duplicate is open, so it is removed here.
     epoll_ctl(epoll_, EPOLL_CTL_DEL, peer.fd, nullptr);
     const int fd = ::fcntl(peer.fd, F_DUPFD_CLOEXEC, 0);
     if (fd >= 0) handshakes_->begin(fd, endpoint.peer, first);
@@ -69,7 +70,7 @@ void RespServer::take_encrypted(Peer& peer, BytesView bytes) {
     size = peer.tls->read(plain.data(), plain.size());
     if (size > 0) peer.connection.receive({plain.data(), size}, peer.asked);
   }
-  if (!peer.tls->output().empty()) {  // as when the client has changed its keys
+  if (!peer.tls->output().empty()) {  // TLS has a message of its own to send, as after a key update.
     peer.unwritten += peer.tls->output().size();
     peer.writing.push_back(std::exchange(peer.tls->output(), {}));
     queue(peer);

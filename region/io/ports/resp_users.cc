@@ -16,12 +16,12 @@ constexpr Duration kSignIn = Duration::seconds(10);
 void RespServer::set_access(std::shared_ptr<const Access> access) {
   node_.access = std::move(access);
   if (handshakes_) handshakes_->ask_for_certificates(node_.access->knows_certificates());
-  resume_slowed(Instant::never());  // Their limits may have been raised.
+  resume_slowed(Instant::never());  // The new file may have raised the users' rate limits.
   dismiss_forbidden_subscribers();
 }
 
-// The waiting commands of a client that is gone are dropped. Such connections would otherwise pile up, and
-// their writes would replace newer values much later.
+// Updates the connection's entry in `slowed_`. If a rate-limited client is gone, its waiting commands are
+// dropped. Such connections would otherwise pile up, and their late writes would replace newer values.
 void RespServer::note_slowed(Peer& peer) {
   const std::optional<Instant>& until = peer.connection.slowed_until();
   if (until && peer.is_deaf) peer.connection.stop();
@@ -39,14 +39,14 @@ void RespServer::resume_slowed(Instant until) {
     Peer* peer = peers_.find(name);
     if (peer == nullptr) continue;
     peer->slowed.reset();
-    peer->heard = now_;  // The wait was not the client's silence.
+    peer->heard = now_;  // The wait for the rate limit does not count as idle time.
     peer->connection.resume(peer->asked);
     took(*peer);
   }
 }
 
-// Handshakes count as connections. At the limit, a new connection takes the place of one whose client has
-// left, then of the oldest one that has not authenticated, then of the oldest handshake.
+// TLS handshakes count as connections. At the limit, a new connection replaces a connection that is already
+// half closed, or else the oldest unauthenticated connection, or else the oldest handshake.
 bool RespServer::make_room() {
   const auto is_at_limit = [this] {
     return peers_.open_count() + (handshakes_ ? handshakes_->count() : 0) >= limits_.connections_max;
@@ -56,7 +56,7 @@ bool RespServer::make_room() {
   Peer* oldest = nullptr;
   for (const auto& peer : peers_) {
     if (!peer || !peer->is_open()) continue;
-    // A client that waits for answers with its sending side closed cannot be told from one that has gone.
+    // A half-closed connection goes first, because its client cannot be told from a client that is gone.
     if (peer->has_ended || peer->left) return close(*peer), true;
     const resp::Session& session = peer->connection.session();
     if (!node_.access->knows(session.who) &&
@@ -84,8 +84,8 @@ std::string RespServer::why_unwelcome(const Peer& peer) const {
   return now_ - session.since > kSignIn ? "the client did not authenticate within 10 s" : "";
 }
 
-// This runs once a second. It logs the clients that are dismissed, and those that still need the user
-// `default`, because an operator has to find them before removing that user.
+// Returns whether the connection may stay, and runs once a second. It logs dismissed clients, and clients
+// that still rely on the user `default`, because an operator has to find them before removing that user.
 bool RespServer::is_welcome(const Peer& peer) {
   const resp::Session& session = peer.connection.session();
   if (node_.access->is_open() || session.closing) return true;

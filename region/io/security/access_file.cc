@@ -65,7 +65,7 @@ Status AccessFile::read() {
   return ok();
 }
 
-// Makes the rights that hold at this time from the rules of the file.
+// Builds the current permissions from the file's rules, without the certificates that have expired by now_s.
 void AccessFile::publish(int64_t now_s) {
   std::vector<User> users = rules_.users;
   published_s_ = now_s;
@@ -93,7 +93,7 @@ void AccessFile::publish(int64_t now_s) {
 
 void AccessFile::look(bool changed) {
   if (changed || is_unread_) read_again(changed);
-  // A clock that was ahead and has been corrected makes certificates valid again.
+  // If the wall clock was ahead and has been set back, expired certificates may be valid again.
   const int64_t now_s = std::time(nullptr);
   if (now_s >= next_expiry_s_ || now_s < published_s_) publish(now_s);
   allowances_.log_reached(now_s, node_, log_);

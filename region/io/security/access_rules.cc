@@ -46,7 +46,7 @@ bool is_secret(const std::string& text) {
   return false;
 }
 
-// [] is what a person leaves who takes the last right away.
+// An empty list is accepted, because a person who removes a user's last right leaves `[]` behind.
 std::vector<std::string> read_rights(const Section& section, std::string_view key, std::string_view form) {
   const topology::Value* found = section.find(key);
   if (found != nullptr && found->kind == topology::Value::Kind::array && found->items.empty()) return {};
@@ -67,7 +67,7 @@ std::vector<KeyPattern> read_patterns(const Section& section, std::string_view k
   return out;
 }
 
-// Not by fail_value(): it repeats what it has found.
+// This function avoids fail_value(), because that would quote the secret in the error message.
 void read_secrets(const Section& section, User& user) {
   constexpr std::string_view kForm =
       "\"password:\" or \"certificate:\" and 64 lower-case hexadecimal digits, or \"curve:\" and a public "
@@ -119,7 +119,7 @@ AccessRules read_rules(const Section& document) {
   AccessRules out;
   out.far_plain = plain == "any";
   std::set<std::string> names;
-  std::map<std::string, std::string> owners;  // of public keys
+  std::map<std::string, std::string> owners;  // the user of each public key or certificate
   for (const Section& section : document.tables("user")) {
     out.users.push_back(read_user(section));
     const User& user = out.users.back();

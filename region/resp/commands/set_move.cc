@@ -12,14 +12,15 @@ using region::Op;
 using region::Request;
 using region::Response;
 
-// A hold lasts for 2 seconds, and the connection renews it once a second.
+// A hold (a lock on the member) lasts for 2 seconds, and the connection renews it once a second. If taking
+// the holds has lasted this long, the move first checks that it still holds the source.
 constexpr Duration kHoldTrustedFor = Duration::millis(500);
 constexpr int kMoveAttemptsMax = 12;
 constexpr const char* kSourceWasLost =
     "BUSY the command has lost its hold on the member while it waited for the destination, and nothing was "
     "done; try again";
 
-// One of the two sets, and the coordinator's answer to the move's look at the member.
+// One of the two sets, and its coordinator's answer to the move's SISMEMBER request.
 struct Side {
   BytesView key;
   Response look = {};
@@ -55,8 +56,8 @@ void reply_after_removal(Conversation& c, Response&& removal, bool was_held) {
   c.failed(removal);
 }
 
-// Takes its holds in the order of the keys, as transactions do, so that nobody waits in a cycle. The source's
-// hold is not renewed before the destination is held, so a busy destination does not block the source.
+// Locks the member in both sets, in key order as transactions do, so that no deadlock can arise. The source's
+// lock is not renewed until the destination is locked, so a busy destination does not block the source.
 Routine move_under_holds(Conversation& c, const Node& node) {
   c.may_restart = false;
   const Bytes name = random_place(c.random);
@@ -72,7 +73,7 @@ Routine move_under_holds(Conversation& c, const Node& node) {
       const bool is_in_vain = side != sides.front() && !source.look.found;
       const MoveStep step =
           side == &source ? MoveStep::hold_if_present : (is_in_vain ? MoveStep::look : MoveStep::hold);
-      // GCC 12 corrupts an aggregate temporary inside a co_await expression, so requests are made before.
+      // GCC 12 corrupts an aggregate temporary inside a co_await expression, so the request is built first.
       Request look = step_of_move(c, Op::sismember, side->key, step, name);
       side->look = co_await c.ask(std::move(look));
       if (!side->has_answered() && !side->is_other_type()) break;
@@ -98,7 +99,7 @@ Routine move_under_holds(Conversation& c, const Node& node) {
     }
     co_return;
   }
-  // A coordinator of version 0.4 holds no members. The move then goes on as it does in that version.
+  // A coordinator of version 0.4 does not lock members. The move then continues without a lock.
   if (source.is_held()) c.renewal = renewal;
   Request add = step_of_move(c, Op::sadd, destination.key, MoveStep::finish, name);
   const Response added = co_await c.ask(std::move(add));
@@ -119,7 +120,7 @@ Routine move_under_holds(Conversation& c, const Node& node) {
   reply_after_removal(c, std::move(removed), source.is_held());
 }
 
-// In a transaction, the holds on both keys make these requests one operation.
+// A transaction has already locked both keys, so inside a transaction these requests are atomic.
 Routine move_without_holds(Conversation& c) {
   std::vector<Request> looks;
   looks.push_back(request_of(Op::type, c.words[1]));
