@@ -14,15 +14,15 @@
 namespace atolldb::topology {
 namespace {
 
-// A table that no header opens (the document itself, a dotted key) has no place of its own: the file's start.
+// A table without a header (the root, or that of a dotted key) has no position, and gets the file's start.
 Place place_of(const toml::source_region& source) {
   return {std::max<uint32_t>(source.begin.line, 1), std::max<uint32_t>(source.begin.column, 1)};
 }
 
-constexpr size_t kKeyPartsMax = 16;  // in each of 256 inline tables, which toml++ allows
+constexpr size_t kKeyPartsMax = 16;  // per dotted key; toml++ also allows 256 nested inline tables
 
-// Where a key has more parts than that. toml++ makes a table of each inside of the one before, without a
-// limit, and the stack ends when they are visited or freed. Dots in comments and texts do not count.
+// Finds a dotted key with more than kKeyPartsMax parts. toml++ nests a table for each part without a limit,
+// so visiting or freeing them could overflow the stack. Dots in comments and strings do not count.
 std::optional<Place> find_long_key(std::string_view toml) {
   size_t parts = 1, line = 1, line_begin = 0;
   for (size_t at = 0; at < toml.size(); ++at) {
@@ -56,7 +56,7 @@ void read_table(const toml::table& table, Value& value) {
   value.kind = Value::Kind::table;
   for (auto&& [key, child] : table)
     value.entries.push_back({std::string(key.str()), place_of(key.source()), value_of(child)});
-  // toml++ keeps keys sorted by name; errors come in the file's order.
+  // toml++ sorts keys by name. The file's order is restored so that errors are reported in that order.
   std::ranges::stable_sort(
       value.entries, {}, [](const Entry& entry) { return std::tuple(entry.place.line, entry.place.column); });
 }
@@ -84,8 +84,8 @@ Value value_of(const toml::node& node) {
   return value;
 }
 
-// toml++ says "Error while parsing X: expected Y, saw Z" for some of what is no TOML; anything else is
-// quoted.
+// Rewrites toml++'s "Error while parsing X: expected Y, saw Z" as "found Z, expected Y". Any other message of
+// toml++ is quoted.
 Error syntax_error(std::string_view toml, std::string_view file, const toml::parse_error& error) {
   constexpr std::string_view kExpected = "expected ", kSaw = ", saw ";
   const std::string_view text = error.description();

@@ -1,5 +1,5 @@
 #pragma once
-// A TOML document as plain values that know their place in the file. toml++ is seen in document.cc only.
+// Represents a TOML document as plain values with their positions in the file. Only document.cc uses toml++.
 
 #include <cstdint>
 #include <optional>
@@ -24,28 +24,28 @@ struct Value {
 
   Kind kind = Kind::other;
   Place place;
-  std::string text;  // of a text; of another kind what to call it: "a floating-point number"
+  std::string text;  // a string's value; for Kind::other, a description such as "a floating-point number"
   int64_t integer = 0;
   bool boolean = false;
-  std::vector<Value> items;    // of an array
-  std::vector<Entry> entries;  // of a table, in file order
+  std::vector<Value> items;    // an array's elements
+  std::vector<Entry> entries;  // a table's entries, in file order
 };
 
 struct Entry {
   std::string key;
-  Place place;  // of the key
+  Place place;  // the position of the key
   Value value;
 };
 
-// Reads TOML 1.0. What is none gives Errc::invalid, "FILE:LINE:COLUMN: found ..., expected ...". The result
-// is a table.
+// Parses TOML 1.0, and returns the root table. Invalid input fails with Errc::invalid and the message
+// "FILE:LINE:COLUMN: found ..., expected ...".
 Result<Value> read_document(std::string_view toml, std::string_view file);
 
 // Reads at most one byte more than `bytes_max`, so that the caller can refuse a larger file without reading
 // all of it. If the file cannot be read, this returns nothing and errno says why.
 std::optional<std::string> read_limited_file(const std::string& path, size_t bytes_max);
 
-// "FILE:LINE:COLUMN: found ..., expected ...": the form of every error about a topology file.
+// Returns "FILE:LINE:COLUMN: found ..., expected ...", the format of every error about a topology file.
 Error error_at(std::string_view file, Place place, std::string_view found, std::string_view expected);
 
 }  // namespace atolldb::topology

@@ -7,7 +7,7 @@
 namespace atolldb::topology {
 namespace {
 
-// What of `node` belongs to `known`, in words; empty: nothing.
+// Names the public key, address or name that the two nodes share, or returns "" if they share none.
 std::string shared(const Node& known, const Node& node) {
   if (!node.public_key.empty() && known.public_key == node.public_key) return "the public key";
   if (node.peer.port != 0 && known.peer.host == node.peer.host && known.peer.port == node.peer.port)
@@ -50,7 +50,7 @@ std::vector<const Node*> nodes_moved(const Topology& before, const Topology& aft
 std::string find_mixed_up(const Topology& known, const Topology& file) {
   for (const Node& node : file.nodes) {
     const Node* owner = known.find(node.number);
-    if (owner == nullptr) continue;  // a new number, as for a machine that replaces a dead one
+    if (owner == nullptr) continue;  // The number is new, as for a machine that replaces a dead one.
     for (const Node& other : known.nodes) {
       if (other.number == node.number) continue;
       const std::string what = shared(other, node);

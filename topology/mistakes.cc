@@ -15,7 +15,7 @@ constexpr std::string_view kBlanks = " \t\r";
 constexpr size_t kNamedBytesMax = 48;
 constexpr std::array<std::string_view, 12> kCurlyQuotes{"“", "”", "„", "‟", "«", "»",
                                                         "‘", "’", "‚", "″", "´", "＂"};
-// No-break spaces, typographic ones, and marks of no width.
+// These characters look like a blank or like nothing: no-break, typographic and zero-width spaces.
 constexpr std::array<std::string_view, 8> kOtherBlanks{"\u00a0", "\u2002", "\u2003", "\u2009",
                                                        "\u200b", "\u202f", "\u3000", "\ufeff"};
 constexpr std::array<std::string_view, 6> kTruths{"yes", "no", "on", "off", "true", "false"};
@@ -30,7 +30,7 @@ std::string_view line_of(std::string_view text, uint32_t number) {
   return text.substr(0, text.find('\n'));
 }
 
-// From the character on that stands in this column.
+// Returns the rest of the line from `column` on. Columns count UTF-8 characters, starting at 1.
 std::string_view from_column(std::string_view line, uint32_t column) {
   size_t at = 0;
   for (uint32_t i = 1; i < column && at < line.size(); ++i) do
@@ -68,7 +68,8 @@ std::optional<Mistake> wrong_character(std::string_view line, Place stopped) {
   return std::nullopt;
 }
 
-// [node] where there may be several: the parser stops at the second one.
+// Detects [node] written for [[node]], and likewise regions and links. The parser stops only at the second
+// such header, so this searches for the first.
 std::optional<Mistake> single_brackets(std::string_view text, std::string_view line) {
   const std::string_view header = trimmed(line);
   for (const std::string_view name : {"region", "node", "link"}) {
@@ -103,7 +104,7 @@ constexpr std::array<Unit, 14> kByteUnits{{{"", 1},
 constexpr std::array<Unit, 6> kTimeUnits{
     {{"", 1}, {"ms", 1}, {"s", 1e3}, {"m", 60e3}, {"min", 60e3}, {"h", 3600e3}}};
 
-// A value without one of its quotes, or without both.
+// Detects a value that lacks one or both quotes, a number with a unit, or a misspelled boolean.
 std::optional<Mistake> missing_quotes(std::string_view line, Place stopped) {
   const size_t equals = line.find('=');
   if (equals == std::string_view::npos) return std::nullopt;

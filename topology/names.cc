@@ -20,7 +20,7 @@ constexpr std::string_view kZ85 =
     "0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ.-:+=^!/*?&<>()[]{}@%$#";
 static_assert(kZ85.size() == 85);
 
-// Insertions, removals and replacements that turn `a` into `b` (Wagner and Fischer, JACM 1974).
+// Counts the insertions, removals and replacements that turn `a` into `b` (Wagner and Fischer, JACM 1974).
 size_t edit_distance(std::string_view a, std::string_view b) {
   std::vector<size_t> row(b.size() + 1);
   for (size_t j = 0; j <= b.size(); ++j) row[j] = j;
@@ -36,13 +36,13 @@ size_t edit_distance(std::string_view a, std::string_view b) {
   return row[b.size()];
 }
 
-// A part that was written for the whole ("delay" for "delay_ms") counts as one edit.
+// A word that is a substring of the candidate ("delay" for "delay_ms") counts as one edit.
 size_t distance_to(std::string_view word, std::string_view candidate) {
   if (word.size() >= 3 && candidate.find(word) != std::string_view::npos) return 1;
   return edit_distance(word, candidate);
 }
 
-// Four numbers from 0 to 255 without leading zeros, which some programs read as octal.
+// Accepts four numbers from 0 to 255. Leading zeros are refused, because some programs read them as octal.
 bool is_ipv4(std::string_view text) {
   in_addr ignored{};
   return inet_pton(AF_INET, std::string(text).c_str(), &ignored) == 1;
@@ -71,7 +71,7 @@ bool is_host(std::string_view text) {
 
 bool is_public_key(std::string_view text) {
   if (text.size() != kPublicKeyBytes) return false;
-  // Five characters carry four bytes, so a group must stay below 2^32.
+  // In Z85, five characters encode four bytes, so the value of each group must be below 2^32.
   for (size_t group = 0; group < text.size(); group += 5) {
     uint64_t value = 0;
     for (size_t i = group; i < group + 5; ++i) {

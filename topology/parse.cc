@@ -1,4 +1,4 @@
-// TOML -> Topology: what docs/topology.md promises.
+// Parses and validates a topology file, as docs/topology.md specifies it.
 
 #include <algorithm>
 #include <cerrno>
@@ -28,11 +28,11 @@ constexpr Range kDelayMs{0, 60'000}, kBytesPerSecond{1, int64_t{1} << 50};
 constexpr std::string_view kNameRule =
     "a name: a letter or digit, then letters, digits, '-', '_' or '.', at most 63 in all";
 
-// A number of replicas and where it was set; the place is what an error about it points at.
+// A value of n, r or w, with its position in the file for error messages.
 struct Setting {
   uint32_t value = 0;
   Place at;
-  std::string origin;  // "[defaults]"
+  std::string origin;  // the section that sets the value, such as "[defaults]"
 };
 
 struct ReplicaSettings {
@@ -166,7 +166,7 @@ class Parser {
     return {a, b};
   }
 
-  // A majority where R or W is not given: 2 of the default 3.
+  // Sets and validates each region's n, r and w. An r or w that is not given is a majority of n.
   void check_replicas() {
     if (topology_.regions.empty()) document_.fail(document_.at(), "no [[region]]", "at least one region");
     for (Region& region : topology_.regions) {
@@ -225,7 +225,7 @@ class Parser {
 
   static std::string name_of(const Section& section) { return checked(section, "name", kNameRule, is_name); }
 
-  // Regions and nodes share one name space: `atoll dev kill eu` must mean one thing.
+  // Regions and nodes share one namespace, so that a command such as `atoll dev kill eu` is unambiguous.
   std::string claim_name(const Section& section) {
     std::string name = name_of(section);
     claim(names_, name, section, "name", "the name " + in_quotes(name));
@@ -263,7 +263,7 @@ class Parser {
     return {peer.host, static_cast<uint16_t>(port)};
   }
 
-  // Refuses what somebody else has already; `what` names it for a person.
+  // Records `value` in `taken`, and fails if the file has used it before. `what` describes it in the error.
   template <typename Value>
   void claim(std::map<Value, Place>& taken, const Value& value, const Section& section, std::string_view key,
              const std::string& what) {
@@ -334,8 +334,8 @@ class Parser {
   Section document_;
   Topology topology_;
   ReplicaSettings defaults_;
-  std::vector<ReplicaSettings> region_settings_;  // by RegionId
-  std::vector<Place> region_places_;              // by RegionId
+  std::vector<ReplicaSettings> region_settings_;  // indexed by RegionId
+  std::vector<Place> region_places_;              // indexed by RegionId
   std::map<std::string, Place> names_, public_keys_;
   std::map<uint16_t, Place> numbers_;
   std::map<std::pair<std::string, uint16_t>, Place> addresses_;

@@ -1,5 +1,5 @@
 #pragma once
-// Small pieces of text that the messages of the daemon, the client library and the command share.
+// Text formatting helpers for the messages of the daemon, the client library and the `atoll` command.
 
 #include <cstdint>
 #include <functional>

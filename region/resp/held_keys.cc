@@ -11,7 +11,7 @@ namespace {
 
 using region::TransactionFlag;
 
-// A hold lasts for 2 seconds, and reading other keys may take longer.
+// A key's hold (lock) expires after 2 seconds unless it is renewed, and reading other keys may take longer.
 constexpr Duration kHoldsRenewedEvery = Duration::millis(500);
 constexpr const char* kOlderCoordinator =
     "a transaction with a command on several keys needs the same version on all nodes of the region; finish "
@@ -19,7 +19,7 @@ constexpr const char* kOlderCoordinator =
 
 bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
 
-// Returns whether the failure is one of the node or its region, and not of the request.
+// Returns whether the error is caused by the state of the node or its region, and not by the request.
 bool is_temporary(Errc code) {
   return code == Errc::unavailable || code == Errc::busy || code == Errc::full || code == Errc::behind ||
          code == Errc::timeout;
@@ -37,16 +37,16 @@ region::Request open_request(KeyView key, GroupCommands&& commands, BytesView na
 Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later, bool may_split) {
   const Protocol protocol = c.reply.protocol();
   find_held(step, later);
-  // Holding so many keys takes long, and is not needed if no key's commands would be split without it.
+  // Locking so many keys is slow, so it is skipped if each key's commands are one update even without locks.
   if (held_.size() > kKeysMax && plan_.steps_without_holds(step.position)) {
     outcome_.gave_up = "the transaction combines too many keys";
     co_return;
   }
-  // These holds are not renewed yet, so a transaction that waits for a busy key does not block its other
-  // keys.
+  // The locks are not renewed in this loop. They therefore expire while the transaction waits for a busy key,
+  // and do not keep blocking the other keys.
   Instant renewed = node_.statistics->now();
   for (const auto& [key, held] : held_) {
-    // GCC 12 corrupts an aggregate temporary inside a co_await expression, so requests are made before.
+    // GCC 12 corrupts an aggregate temporary inside a co_await expression, so requests are built first.
     region::Request lookup = lookup_of_texts(plan_, *held.group, node_);
     if (!lookup.args.empty()) co_await c.ask(std::move(lookup));
     region::Request hold = open_request(key, {}, name_);
@@ -83,8 +83,8 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
     }
     outcome_.replies.emplace_back(piece.command, std::move(command.output));
   }
-  // The remaining commands run before any key is committed, so that a refusal leaves all keys as they are.
-  // These requests also prove that the transaction still holds the keys.
+  // The remaining commands run before any key is committed, so that a refusal leaves all keys unchanged.
+  // These requests also prove that the transaction still has its locks.
   std::vector<region::Request> rest;
   for (auto& [key, held] : held_)
     if (held.parts > 0) rest.push_back(part_of(key, take_pieces(held, UINT32_MAX), protocol));
@@ -93,7 +93,7 @@ Routine HeldKeys::run(Conversation& c, const Step& step, std::deque<Step>& later
     split_groups(later, may_split);
 }
 
-// Any group that does not continue ends the hold on its key. A hold whose release fails ends by itself.
+// Unlocks each key with an empty request that lacks the flag `continues`. If that fails, the lock expires.
 Routine HeldKeys::release(Conversation& c) {
   std::vector<region::Request> requests;
   for (const KeyView key : std::exchange(taken_, {}))
@@ -119,8 +119,8 @@ std::optional<region::Request> HeldKeys::commit_of(const Step& group) const {
   return commit;
 }
 
-// Finds the groups of the combined pieces. Other keys that are written before the last of these groups are
-// held too, as far as the limit allows: waiting for such a key while holding others could close a cycle.
+// Finds the keys to lock: those of the commands that combine keys. Other keys that are written before the
+// last of these keys are locked too, if kKeysMax allows, because waiting for such a key later could deadlock.
 void HeldKeys::find_held(const Step& step, std::deque<Step>& later) {
   held_.clear();
   taken_.clear();
@@ -145,8 +145,8 @@ void HeldKeys::find_held(const Step& step, std::deque<Step>& later) {
   }
 }
 
-// Returns the group's ordinary commands before the command `before` that have not been sent yet. After the
-// last combined piece, a command on siblings ends the result, because it may need an update of its own.
+// Returns the key's unsent commands with an index below `before`, except those that combine keys. After the
+// last combining command, the result stops at an ATOLL command, which may need an update of its own.
 GroupCommands HeldKeys::take_pieces(Held& held, uint32_t before) const {
   GroupCommands commands;
   const std::vector<Piece>& pieces = held.group->pieces;
@@ -162,7 +162,8 @@ GroupCommands HeldKeys::take_pieces(Held& held, uint32_t before) const {
   return commands;
 }
 
-// The first part takes the hold again if it has ended and the key is free, because nothing has been read yet.
+// Builds the next request for the key's write buffer. Nothing has been read before the first such request, so
+// that request may lock the key again if the lock has expired and the key is free.
 region::Request HeldKeys::part_of(KeyView key, GroupCommands&& commands, Protocol protocol) {
   Held& held = held_.find(key)->second;
   held.extra_ms += commands.extra_ms;
@@ -180,8 +181,8 @@ region::Request HeldKeys::part_of(KeyView key, GroupCommands&& commands, Protoco
   return part;
 }
 
-// Wraps a request of the command into a part for its key's draft. If the transaction only reads the key, and
-// only with commands that combine keys, the key is read as it is stored.
+// Wraps a command's request so that it runs on its key's write buffer. A key that the transaction only reads,
+// and only with commands that combine keys, has no buffer, so such a read goes to the stored key.
 region::Request HeldKeys::route(region::Request&& request, uint32_t command, Protocol protocol) {
   request.key.move_to(plan_.database_of(command));
   if (const auto at = held_.find(KeyView(request.key)); at != held_.end()) {
@@ -197,7 +198,7 @@ region::Request HeldKeys::route(region::Request&& request, uint32_t command, Pro
   return std::move(request);
 }
 
-// Returns false if the run ends with this response. A lasting error of a plain read is the command's own.
+// Returns false if the response ends the run. A plain read's permanent error is left to its command.
 bool HeldKeys::accept(const region::Response& response, bool of_part) {
   if (response.outcome == region::Outcome::done) {
     if (!of_part || response.number == region::kDraftIsOpen) return true;
@@ -210,14 +211,14 @@ bool HeldKeys::accept(const region::Response& response, bool of_part) {
     return !of_part;
   }
   outcome_.failure = response;
-  outcome_.failure->outcome = region::Outcome::rejected;  // An open draft has no effect.
-  // A run that a failover has interrupted is repeated.
+  outcome_.failure->outcome = region::Outcome::rejected;  // Buffered writes have had no effect.
+  // A failover has interrupted the run. Errc::busy makes the caller repeat the run.
   if (response.outcome == region::Outcome::unknown && response.code == Errc::unavailable)
     outcome_.failure->code = Errc::busy;
   return false;
 }
 
-// Replaces the response to a part by the response to the request in it. Returns false if the run ends.
+// Replaces the response to a request that route() has wrapped by the inner response. False ends the run.
 bool HeldKeys::unwrap(region::Response& response) {
   const bool is_whole = response.values.size() == 1 && response.value.empty();
   auto decoded = region::decode_responses(is_whole ? BytesView(response.values.front()) : BytesView());
@@ -229,7 +230,7 @@ bool HeldKeys::unwrap(region::Response& response) {
   return true;
 }
 
-// The commands that take_pieces() has left follow the commit of their key's draft, as parts of a split group.
+// Turns the commands that take_pieces() has left unsent into steps that follow the commit of their key.
 void HeldKeys::split_groups(std::deque<Step>& later, bool may_split) {
   const auto has_more = [this](const Step& step) {
     const auto at = step.passes_holds ? held_.find(step.key) : held_.end();

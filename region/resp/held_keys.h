@@ -2,12 +2,12 @@
 // Runs the commands of a transaction that combine keys, such as SMOVE and SINTERSTORE, as a part of each
 // key's one update (docs/internals/replication.md, rule 24).
 //
-// The transaction first holds its keys, by opening a draft of each key at the key's coordinator. The commands
-// then run here, with their ordinary routines, and their requests go to the open drafts. The other commands
-// of a key are sent along in their order. Each key's group finally commits the draft.
+// The transaction first holds (locks) its keys, by opening a draft, a write buffer, at each key's
+// coordinator. The commands then run on this node, and their requests go to the drafts. A key's other
+// commands are sent along in order. Finally, each key's group (the step with its commands) commits the draft.
 //
 // Invariants:
-// - Holds are taken in the order of the keys, so two transactions never wait for each other.
+// - Keys are locked in sorted order, so two transactions never wait for each other.
 // - Nothing takes effect before run() has ended, so a failed run can be repeated after release().
 
 #include <deque>
@@ -23,39 +23,39 @@ namespace atolldb::resp {
 
 class HeldKeys {
  public:
-  static constexpr size_t kKeysMax = 256;  // More keys are held only if a key's commands need it.
+  static constexpr size_t kKeysMax = 256;  // Beyond this, keys are locked only to keep a key's update whole.
 
   struct Outcome {
-    std::optional<std::string> gave_up;       // This says why the commands have to run without holds.
-    std::optional<region::Response> failure;  // The region cannot serve a key.
-    std::vector<std::pair<uint32_t, Output>> replies;  // by command
+    std::optional<std::string> gave_up;  // This says why the commands must run without locking their keys.
+    std::optional<region::Response> failure;  // This is set if the region cannot serve one of the keys.
+    std::vector<std::pair<uint32_t, Output>> replies;  // each command's index and reply
   };
 
-  // All arguments outlive the object. `name` names the transaction's holds.
+  // All arguments outlive the object. `name` identifies the transaction as the owner of its locks.
   HeldKeys(const TransactionPlan& plan, const Node& node, const Bytes& name, const pubsub::Grant& grant)
       : plan_(plan), node_(node), name_(name), grant_(grant) {}
 
-  // Runs the commands of `step`, and marks those of the `later` steps that pass holds. If a group cannot be
-  // one update, it is split, or refused unless `may_split`.
+  // Locks the keys and runs the commands of `step`. Marks the `later` steps that must not wait for locks. If
+  // a key's commands cannot be one update, they are split if `may_split`, and the run gives up otherwise.
   Routine run(Conversation& c, const Step& step, std::deque<Step>& later, bool may_split);
   Outcome take_outcome() { return std::exchange(outcome_, {}); }
-  // Returns whether the latest run has taken holds. release() ends those that no group has ended.
+  // Returns whether the latest run has locked any key. release() unlocks the keys that are still locked.
   bool has_holds() const { return !taken_.empty(); }
   Routine release(Conversation& c);
-  // Returns whether the latest run has taken all of its holds.
+  // Returns whether the latest run has locked all of its keys.
   bool holds_all() const { return has_holds() && taken_.size() == held_.size(); }
-  // Returns a request that prolongs the hold on `key`, and has no effect if that hold has ended.
+  // Returns a request that extends the lock on `key`, and has no effect if that lock has ended.
   region::Request renewal_of(KeyView key) const;
-  // Returns the request that commits the group's open draft, or nothing if no command has run on that draft.
+  // Returns the request that commits the group's buffered writes, or nothing if no command has run on them.
   std::optional<region::Request> commit_of(const Step& group) const;
 
  private:
   struct Held {
-    const Step* group = nullptr;  // This is valid only during run().
-    size_t sent = 0;              // Counts the pieces of the group that have been passed.
-    size_t had_texts = 0;         // The scripts among this many pieces have been sent with their sources.
-    uint32_t parts = 0;           // Counts the requests that have brought commands to the draft.
-    size_t extra_ms = 0;          // Those commands may take this long.
+    const Step* group = nullptr;  // the step with the key's commands; valid only during run()
+    size_t sent = 0;              // This many of the group's pieces (commands) are sent or skipped.
+    size_t had_texts = 0;         // The script sources of this many pieces have been sent.
+    uint32_t parts = 0;           // Counts the requests that have carried commands for the key.
+    size_t extra_ms = 0;          // The commands sent so far add this much to the commit's timeout.
   };
 
   void find_held(const Step& step, std::deque<Step>& later);

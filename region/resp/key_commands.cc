@@ -17,7 +17,7 @@ Error malformed_transaction(const std::string& found) {
           "found " + found + " in a transaction, expected commands on its key; nothing was done"};
 }
 
-// Has the effect and the errors of one `spop` request, but lets the coordinator pause between the portions.
+// Has the effect and the errors of one `spop` request, but works in batches so the coordinator can pause.
 Routine pop_in_portions(Conversation& c, const Node&) {
   region::Request sample = request_of(region::Op::sample, c.words[1]);
   sample.args.push_back(random_place(c.random));
@@ -62,8 +62,8 @@ bool repeats_its_key(const Command& command, std::span<const BytesView> words) {
   return second < words.size() && words[second] == words[1] && sole_key_of(command, words).has_value();
 }
 
-// The room is unlimited, because a command that found none would leave a gap in the transaction. Each command
-// has bounds of its own.
+// The memory budget (Room) is unlimited, because a command that was refused for lack of memory would leave a
+// gap in the transaction. Each command has size limits of its own.
 KeyCommands::KeyCommands(const Node& node, uint64_t seed) : node_(node), random_(seed) {
   node_.room = std::make_shared<Room>(SIZE_MAX / 2);
 }
@@ -79,7 +79,7 @@ Result<const region::Request*> KeyCommands::next(const region::Request& transact
       if (read_ == transaction.value.size()) return static_cast<const region::Request*>(nullptr);
       if (const Status begun = begin_command(transaction); !begun) return begun.error();
     } else if (region::Request& request = asked_[answered_].request; request.op == region::Op::find_scripts) {
-      answer({});  // The transaction has brought all script sources that its region knows.
+      answer({});  // No lookup is needed: the request has all script sources that the region knows.
     } else {
       request.key.move_to(transaction.key.database());
       ensure(request.key == transaction.key, "a command asks only for what its words have named");
@@ -181,7 +181,7 @@ void KeyCommands::begin_routine(const region::Request& transaction, const Comman
   take_asked();
 }
 
-// Takes the conversation's next requests, or its reply.
+// Collects the next requests of the command's coroutine, or the command's reply if the coroutine has ended.
 void KeyCommands::take_asked() {
   if (!conversation_) return;
   asked_ = conversation_->take_asked();

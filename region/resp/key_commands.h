@@ -1,7 +1,7 @@
 #pragma once
-// The commands of a transaction on one key, as the key's coordinator reads them. They have the handlers and
-// the replies of the Redis port. Any client can send a transaction request, so every command is checked
-// again: it must name the request's key and no other, and must not write in a request that only reads.
+// Runs a transaction's commands on one key at the key's coordinator, with the handlers and the replies of the
+// Redis port. Any client can send a transaction request, so every command is checked again: it must name the
+// request's key and no other, and must not write in a read-only request.
 
 #include <optional>
 #include <vector>
@@ -14,9 +14,9 @@ namespace atolldb::resp {
 
 // Returns the only key that a command names, if the command can be a part of that key's update.
 std::optional<BytesView> sole_key_of(const Command& command, std::span<const BytesView> words);
-// Returns whether a write such as MSET names one key repeatedly and no other. It then makes several requests.
+// Returns whether a write such as MSET names one key repeatedly and no other, and so makes several requests.
 bool repeats_its_key(const Command& command, std::span<const BytesView> words);
-// Returns whether the command is an SPOP of so many members that a group removes them in portions.
+// Returns whether the command is an SPOP of so many members that a transaction removes them in batches.
 bool pops_in_portions(const std::vector<BytesView>& words);
 
 class KeyCommands final : public region::TransactionCommands {
@@ -42,22 +42,22 @@ class KeyCommands final : public region::TransactionCommands {
   Session session_;
   Prng random_;
   CommandParser parser_;
-  size_t read_ = 0;  // the bytes of the transaction's commands that are parsed
+  size_t read_ = 0;  // the bytes of the transaction's commands that have been parsed
   bool knows_texts_ = false;
   bool stays_open_ = false;
-  // Version 0.4 sends the digest of the response that it expects to an encoded request.
+  // The digest of the response that a sender of version 0.4 expects to its encoded request, or empty.
   Bytes expected_digest_;
   bool has_other_digest_ = false;
-  // The command in progress is a conversation, or one request with `render_`, or else an encoded request.
+  // The current command is a coroutine (`conversation_`), one request with `render_`, or an encoded request.
   std::optional<Conversation> conversation_;
   Render render_ = nullptr;
   int64_t option_ = 0;
   std::vector<Conversation::Asked> asked_;
-  size_t answered_ = 0;  // an index into `asked_`
+  size_t answered_ = 0;  // how many requests of `asked_` have been answered
   std::vector<Bytes> replies_;
-  std::vector<Bytes> replies_of_part_;  // These answer the encoded requests of a part that stays open.
+  std::vector<Bytes> replies_of_part_;  // responses to encoded requests, while the transaction stays open
   size_t reply_bytes_ = 0;
-  std::optional<size_t> last_large_;  // index into replies_
+  std::optional<size_t> last_large_;  // the index in replies_ of the last large reply that was kept
 };
 
 }  // namespace atolldb::resp

@@ -9,9 +9,9 @@ namespace atolldb::resp {
 
 namespace {
 
-// The second attempt follows the first at once, and each further attempt waits for a tick of the connection.
+// The second attempt follows the first at once. Each further attempt waits for the connection's next tick.
 constexpr int kLoneAttemptsMax = 12;
-// The commands of many clients on one key run one after the other, and each may take seconds.
+// This extends the timeout, because large commands on one key run one at a time and may each take seconds.
 constexpr uint32_t kLonePatienceMs = 30'000;
 
 bool is_large_zadd(const Command& command, const std::vector<BytesView>& words) {
@@ -48,7 +48,7 @@ bool restarts_as_transaction(const Command& command, const std::vector<BytesView
          sole_key_of(command, words).has_value();
 }
 
-// This follows way_of() in region/core/routing/ways.cc.
+// These conditions mirror way_of() in region/core/routing/ways.cc, which decides if a request needs a quorum.
 bool prefers_availability(const Command& command, const std::vector<BytesView>& words, const Session& session,
                           const Node& node) {
   const auto is_elsewhere = [&node](const region::SeenIn& seen) { return seen.region != node.region_id; };
@@ -70,7 +70,8 @@ std::unique_ptr<Execution> LoneCommand::begin_attempt(const Session& session, co
   return std::make_unique<Execution>(transaction_, grouping_, session, node, random);
 }
 
-// A full disk may still have room for a removal in portions.
+// A command that is too large for a transaction is retried in batches. So is a removal that fails with FULL,
+// because a full disk may still have room for small removals.
 bool LoneCommand::retries_after(BytesView error) {
   if (error.starts_with("BUSY ")) {
     awaits_tick_ = attempts_ > 1;
@@ -81,7 +82,7 @@ bool LoneCommand::retries_after(BytesView error) {
   return is_too_large && std::exchange(grouping_, Grouping::none) != Grouping::none;
 }
 
-// A session that waits for another region has to hear of that within the usual time.
+// A session that may wait for another region keeps the usual timeout, so that it learns of the lag in time.
 void LoneCommand::make_patient(region::Request& request, const Session& session) {
   if (!region::is_transaction(request.op)) return;
   set_flag(request, region::TransactionFlag::yields);

@@ -39,12 +39,12 @@ bool combines_keys(const Command& command) {
           is_named(command, {"msetnx", "lmpop", "zmpop"}));
 }
 
-// `place` is an index into the keys of a command that combines keys.
+// Returns whether a command that combines keys writes the key at index `place` among its keys.
 bool writes_key_at(const Command& command, size_t place) {
   return writes_keys(command) && (place == 0 || (command.flags & Command::kStores) == 0);
 }
 
-// The kinds of commands in a transaction that other commands have to allow for.
+// Records which kinds of commands a transaction contains, because they affect how its other commands are run.
 struct Contents {
   bool combines_keys = false, splits_by_key = false, has_script = false, has_evalsha_ro = false;
 };
@@ -62,8 +62,9 @@ Contents contents_of(const std::vector<QueuedCommand>& commands) {
   return contents;
 }
 
-// Commands of keys must not be moved past this command, which names no key. Writes only move to later places,
-// so SCRIPT LOAD matters only to a script that reads. Keys must not be combined before an earlier flush.
+// Returns whether this keyless command is a barrier, past which commands on keys must not be moved. Grouping
+// moves writes only to later positions, so SCRIPT LOAD is a barrier only for a read-only script. A flush is a
+// barrier if any command combines keys, because such a command runs first and would overtake the flush.
 bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
   const Command& command = *queued.command;
   if (is_named(command, {"atoll.token", "atoll.quorum", "hello"})) return queued.words.size() > 1;
@@ -73,8 +74,8 @@ bool ends_all_groups(const QueuedCommand& queued, const Contents& contents) {
   return looks_at_all_keys(command) && !lists_keys(command) && !is_named(command, {"info", "pubsub"});
 }
 
-// By itself such a command would not be isolated, because it reads in pages or writes in portions, or it
-// would hold its node for long.
+// Returns whether the command needs a group even if it is its key's only command. Outside a group, it would
+// read in pages or write in batches and so not be isolated, or it would block its node for a long time.
 bool takes_several_requests(const Command& command, const std::vector<BytesView>& words) {
   const bool may_ask_again = BytesView(command.group) == "sorted-set";
   return command.routine != nullptr
@@ -109,8 +110,8 @@ class Planner {
     mark_joins();
   }
 
-  // A transaction on its one watched key checks the watch within its update. That group goes first, so that
-  // commands without keys have no effect either if the check fails.
+  // A transaction that touches only its one watched key checks the watch within that key's update. That
+  // update runs first, so that commands without keys have no effect either if the check fails.
   void add_watches() {
     if (watched_.tokens.empty()) return;
     const auto group = std::ranges::find(steps_, Step::Kind::group, &Step::kind);
@@ -135,7 +136,7 @@ class Planner {
     bool by_itself = false;  // A command that does not combine keys names the key.
     bool written = false;    // A command that combines keys writes the key.
   };
-  // A command on all keys that does not end the groups.
+  // A command that lists or flushes all keys and is no barrier: its index, and the index of its step.
   struct Walk {
     uint32_t command = 0;
     size_t step = 0;
@@ -157,7 +158,7 @@ class Planner {
   }
 
   bool is_shared(KeyView key) const { return uses_.at(key).count > 1 || watched_.tokens.contains(key); }
-  // Returns whether a command that combines keys must be a part of this key's group.
+  // Returns whether a command that combines keys must lock this key, and join the key's other commands.
   bool needs_hold(KeyView key) const {
     const Uses& uses = uses_.at(key);
     return uses.by_itself || (uses.written && is_shared(key));
@@ -179,7 +180,7 @@ class Planner {
         add_to_group({words_[word], database}, {index, word}, true);
       return;
     }
-    // The command shares no key with others, or is malformed and will do nothing.
+    // The command shares no key with other commands, or it is malformed and will do nothing.
     ++steps_on_keys_;
     add_alone(index);
   }
@@ -202,14 +203,14 @@ class Planner {
       (lists_keys(command) ? listings_ : flushes_).push_back({index, steps_.size()});
       ++steps_on_keys_;
     } else if (is_named(command, {"script"}) && contents_.has_script) {
-      ++steps_on_keys_;  // The group of a watched key must not go first.
+      ++steps_on_keys_;  // This keeps add_watches() from moving a watched key's group ahead of SCRIPT.
     } else if (is_named(command, {"atoll.token"})) {
       tokens_.push_back(steps_.size());
     }
     add_alone(index);
   }
 
-  // A session token must cover the writes before it, so it follows all groups that may have those writes.
+  // A session token must cover all earlier writes, so ATOLL.TOKEN moves behind all groups before `end`.
   void place_tokens(uint32_t end) {
     for (const size_t token : std::exchange(tokens_, {})) {
       steps_[token].position = end - 1;
@@ -217,7 +218,7 @@ class Planner {
     }
   }
 
-  // SMOVE and MSETNX read each key before they write it, so they need holds even if they are alone.
+  // SMOVE and MSETNX read each key before they write it, so they lock even keys that no other command uses.
   void add_combining(uint32_t index, const std::vector<BytesView>& keys) {
     const Command& command = *commands_[index].command;
     const uint8_t database = plan_.database_of(index);
@@ -233,11 +234,12 @@ class Planner {
     add_alone(index);
   }
 
-  // The groups that only confirm what the command has read go first. SMOVE adds before it removes.
+  // Adds a command that locks its keys. The keys that it only reads commit first, which confirms the reads
+  // before anything is written. SMOVE commits its destination before its source.
   void add_held(uint32_t index, const std::vector<BytesView>& keys) {
     const Command& command = *commands_[index].command;
     const uint8_t database = plan_.database_of(index);
-    std::map<BytesView, uint32_t> places;  // the first place of each key that has a group
+    std::map<BytesView, uint32_t> places;  // for each key to lock, its first index in `keys`
     for (uint32_t place = 0; place < keys.size(); ++place)
       if (writes_key_at(command, place) || needs_hold({keys[place], database}))
         places.try_emplace(keys[place], place);
@@ -288,7 +290,7 @@ class Planner {
           "all commands on that key";
   }
 
-  // The group takes over the deletion of its key from the flushes since its last command.
+  // Makes the group delete its own key for each flush between the group's last command and command `until`.
   void pass_flushes(Step& group, uint32_t until) {
     auto flush = std::ranges::upper_bound(flushes_, group.pieces.back().command, {}, &Walk::command);
     for (; flush != flushes_.end() && flush->command < until && !refusal_; ++flush) {
@@ -300,8 +302,8 @@ class Planner {
     }
   }
 
-  // The group is about to move to a further write. The listings since its last write would then miss its
-  // earlier writes.
+  // The group is about to move to the position of a later write, so listings such as KEYS in between would
+  // miss the group's earlier writes. The group therefore answers these listings for its key.
   void pass_listings(Step& group, uint32_t until) {
     if (!group.writes) return;
     auto listing = std::ranges::upper_bound(listings_, group.position, {}, &Walk::command);
@@ -309,7 +311,7 @@ class Planner {
       leave_out(group, *listing);
   }
 
-  // Returns false if the command does not concern the key's database.
+  // Makes the group do the work of a command on all keys for its key. Returns false if the databases differ.
   bool leave_out(Step& group, const Walk& walk) {
     if (++passed_groups_ > kPassedGroupsMax)
       refusal_ = kTooLarge +
@@ -325,7 +327,7 @@ class Planner {
     return true;
   }
 
-  // The pieces of one command run together, and so do the steps of a long run of one command name.
+  // Marks the steps that run concurrently: those of one command, and those of a long series with one name.
   void mark_joins() {
     for (size_t first = 0, end = 0; first < steps_.size(); first = end) {
       if (steps_[first].kind == Step::Kind::combine) ++first;
@@ -349,17 +351,17 @@ class Planner {
   const WatchedKeys& watched_;
   const Grouping grouping_;
   std::deque<Step> steps_;
-  std::unordered_map<KeyView, size_t, KeyHash, KeyEqual> open_;  // the step that takes a key's next command
-  std::unordered_map<KeyView, const Command*, KeyHash, KeyEqual> closed_;  // what has ended a key's group
-  std::unordered_map<KeyView, Uses, KeyHash, KeyEqual> uses_;  // counted only if a command has several keys
-  // The commands since all groups were last ended: the first of them, their `combine` step, and their tokens.
+  std::unordered_map<KeyView, size_t, KeyHash, KeyEqual> open_;  // the step of each key's current group
+  std::unordered_map<KeyView, const Command*, KeyHash, KeyEqual> closed_;  // the barrier after a key's group
+  std::unordered_map<KeyView, Uses, KeyHash, KeyEqual> uses_;  // filled only if a command has several keys
+  // Since the last barrier: the first command's index, the `combine` step, and the steps of ATOLL.TOKEN.
   uint32_t segment_;
   std::optional<size_t> combining_;
   std::vector<size_t> tokens_;
   std::vector<Walk> listings_, flushes_;
   size_t steps_on_keys_ = 0, passed_groups_ = 0;
   std::optional<std::string> refusal_;
-  std::vector<BytesView> words_;  // kept for its capacity
+  std::vector<BytesView> words_;  // reused for each command, to save allocations
 };
 
 }  // namespace

@@ -1,13 +1,15 @@
 #pragma once
 // Turns the commands of a transaction into the steps that EXEC takes.
 //
-// The commands of one key form a group, which the key's coordinator runs as one update. A group stands where
-// its last write stood, or its last command if it only reads. DEL, EXISTS, MGET, MSET and their synonyms are
-// split by key where that is needed. The other commands on several keys carry data from one key to another.
-// They run first, on open drafts (held_keys.h), and have a piece in the group of each key. A command on all
-// keys has a piece in each group that it would split (left_out.h). A command that changes how later commands
-// run ends all groups, and the transaction is refused if that would split a group. Steps follow each other,
-// except in bulk runs. PUBLISH has no step: all messages leave at the end (transaction_messages.h).
+// The commands of one key form a group, which the key's coordinator runs as one update. A group runs at the
+// position of its last write, or of its last command if it only reads. Steps run in order, except in long
+// series of one command (kOrderedRunMax).
+// - DEL, EXISTS, MGET, MSET and their synonyms are split by key where that is needed.
+// - Other commands on several keys "combine" keys: they carry data between keys. They run first, on write
+//   buffers of the locked keys (held_keys.h), and each key's group commits its share of the result.
+// - A command on all keys leaves a key to the key's group if it would split that group (left_out.h).
+// - A command that changes how later commands run is a barrier. EXEC is refused if a group would span it.
+// - PUBLISH has no step: all messages are sent at the end (transaction_messages.h).
 
 #include <cstdint>
 #include <deque>
@@ -19,71 +21,71 @@
 
 namespace atolldb::resp {
 
-// A longer run of commands with one name, on different keys, runs at the same time.
+// If more consecutive commands than this have the same name, their steps on different keys run concurrently.
 inline constexpr size_t kOrderedRunMax = 64;
-// The commands on all keys of one transaction may pass this many groups together.
+// Limits how often, in one transaction, a command on all keys may stand between two commands of one key.
 inline constexpr size_t kPassedGroupsMax = 100'000;
 
-// A command, or its part for one key.
+// A whole command, or the part of a command that concerns one key.
 struct Piece {
   uint32_t command = 0;        // index into the transaction's commands
-  uint32_t key_word = 0;       // index of that key among the command's words; 0: the whole command
-  uint32_t combined_keys = 0;  // A command that combines held keys has this many pieces.
-  uint32_t left_out = 0;  // For a key that a command on all keys leaves out: 1 + its index in Step::left_out.
+  uint32_t key_word = 0;       // index of the key among the command's arguments; 0: the whole command
+  uint32_t combined_keys = 0;  // If the command combines locked keys, this is the number of its pieces.
+  uint32_t left_out = 0;  // If a command on all keys skips this key: 1 + the key's index in Step::left_out.
 };
 
 struct Step {
   enum class Kind : uint8_t {
-    command,  // one whole command, which runs as if its client had sent it now
-    group,    // the pieces of one key
-    combine,  // runs the commands that are its pieces on open drafts
-    fetch,    // fetches more replies of a group that has ended; no plan has this step
-    unhold,   // ends the holds of keys whose groups will not run; no plan has this step
-    publish,  // publishes the transaction's messages; no plan has this step
-    check,    // checks the watched keys, and claims them if the transaction writes
-    release,  // ends those claims
+    command,  // runs one whole command, as if its client had just sent it
+    group,    // runs all commands of one key as one update
+    combine,  // locks keys, and runs the commands that combine them (held_keys.h)
+    fetch,    // fetches more replies of a group that has ended; added only during execution
+    unhold,   // unlocks the keys whose groups will not run; added only during execution
+    publish,  // publishes the transaction's messages; added only during execution
+    check,    // checks the watched keys, and claims (reserves) them if the transaction writes
+    release,  // releases the watched keys that `check` has claimed
   };
-  // The order of the steps that stand at the same position.
+  // Steps with the same `position` run in the order of their ranks.
   enum class Rank : uint8_t { combine, source, ordinary, source_of_move, token };
 
   Kind kind = Kind::command;
   std::vector<Piece> pieces = {};
-  KeyView key = {};       // borrows from the commands
+  KeyView key = {};       // points into the commands' arguments
   bool has_key = false;   // The step is a group, or a command that can run as a group.
-  uint32_t position = 0;  // the command in whose place the step runs
+  uint32_t position = 0;  // the index of the command in whose place the step runs
   Rank rank = Rank::ordinary;
   bool writes = false;
   bool joins = false;                            // The step may begin before the previous step has ended.
-  bool passes_holds = false;                     // see region::Request
-  bool continues = false, is_continued = false;  // It is a part of a group, and has parts before or after it.
-  // The command that keeps a key's commands before and after it from being one update, or nullptr.
+  bool passes_holds = false;                     // The step does not wait for locks on its key.
+  bool continues = false, is_continued = false;  // The step has earlier, or later, parts of a split group.
+  // The command that has forced the key's commands to be split into several updates, or nullptr.
   const Command* split_by = nullptr;
-  std::vector<KeyView> left_out = {};  // The keys for which groups do the work of this command on all keys.
+  std::vector<KeyView> left_out = {};  // The keys that this command on all keys leaves to their groups.
 };
 
 enum class Grouping : uint8_t {
   none,           // Every command is a step of its own.
-  without_holds,  // A command that combines keys runs by itself, unless that would split a group.
+  without_holds,  // No key is locked. A command that combines keys runs alone, or fails if it splits a group.
   whole,
 };
 
-// The commands of a transaction with their databases, from which plans are made.
+// Holds a transaction's commands and the database of each command, and plans the steps for them.
 class TransactionPlan {
  public:
   // `database` is the connection's database at EXEC. `commands` and `watched` outlive the object.
   TransactionPlan(const std::vector<QueuedCommand>& commands, uint8_t database, const WatchedKeys& watched,
                   bool is_lone = false);
 
-  // An error is the text of a Redis error, and means that the transaction must not go on.
+  // Returns the steps. An error holds the text of a Redis error, and means that the transaction must stop.
   Result<std::deque<Step>> steps(Grouping grouping) const;
-  // Returns the steps from `first` on, in place of a `combine` step that has given up. They check no watches.
+  // Plans the commands from `first` on again, without locks and watch checks, after a `combine` step gave up.
   Result<std::deque<Step>> steps_without_holds(uint32_t first) const;
-  // Returns the steps that replace a group in which each ATOLL command has to run by itself. The first
-  // `drafted` pieces have run on an open draft, and stay together.
+  // Splits a group into steps so that each ATOLL command runs by itself. The first `drafted` pieces have
+  // already run on the key's write buffer, and stay together in one step.
   std::vector<Step> parts_of(const Step& group, size_t drafted = 0) const;
 
   const std::vector<QueuedCommand>& commands() const { return commands_; }
-  // Returns whether the command stands outside MULTI (lone_command.h). Its connection has counted its call.
+  // Returns whether this is one command outside MULTI (lone_command.h), which the statistics already count.
   bool is_lone() const { return is_lone_; }
   uint8_t database_of(uint32_t command) const { return databases_[command]; }
 
@@ -91,10 +93,10 @@ class TransactionPlan {
   const std::vector<QueuedCommand>& commands_;
   const WatchedKeys& watched_;
   const bool is_lone_;
-  std::vector<uint8_t> databases_;  // of each command
+  std::vector<uint8_t> databases_;  // indexed like commands_
 };
 
-// Returns the arguments of a piece that is not combined. `key` is the key of its group.
+// Returns the arguments with which a piece runs on `key`. The piece's command must not combine keys.
 std::vector<BytesView> words_of(const QueuedCommand& command, const Piece& piece, KeyView key);
 
 inline bool is_atolls_own(const Command& command) { return BytesView(command.group) == "atoll"; }

@@ -12,7 +12,7 @@ namespace {
 
 bool is_error(const Bytes& reply) { return reply.starts_with('-'); }
 
-// If a write is done for some keys only, the error must not say that nothing has happened.
+// If a write has succeeded for only some keys, the reply is UNKNOWN, because other errors imply no effect.
 Bytes error_of_split(const Command& command, const std::vector<Bytes>& replies) {
   const Bytes& first = *std::ranges::find_if(replies, is_error);
   const auto done = std::ssize(replies) - std::ranges::count_if(replies, is_error);
@@ -23,7 +23,7 @@ Bytes error_of_split(const Command& command, const std::vector<Bytes>& replies) 
          " keys, and not for others: " + first.substr(1);
 }
 
-// MSET answers OK, MGET an array with one value for each key, and the others a count.
+// Merges the replies for single keys: MSET answers OK, MGET an array of the values, and the others a count.
 Output reply_of_split(const Command& command, std::vector<Bytes>&& replies) {
   constexpr BytesView kArrayOfOne = "*1\r\n";
   Output out;

@@ -1,7 +1,7 @@
 #pragma once
-// The replies to the commands of a transaction. They arrive in the order of its steps, and leave in the order
-// of its commands. The reply to a command that was split by key is put together from the replies to its
-// pieces. A command that combines keys keeps the reply of its routine, unless one of its pieces fails.
+// Collects the replies to the commands of a transaction. Replies arrive in the order of execution, and are
+// written in the order of the commands. A command that was split by key gets a reply that is assembled from
+// the replies for its keys. A command that combines keys keeps its own reply, unless one of its keys fails.
 
 #include <map>
 #include <memory>
@@ -18,15 +18,15 @@ class TransactionReplies {
   TransactionReplies(const std::vector<QueuedCommand>& commands, Room& room)
       : commands_(commands), replies_(commands.size()), hold_(room) {}
 
-  // Each piece gets one reply, through one of these two functions. Several commands may share one buffer.
+  // Each Piece (a command, or its part for one key) gets one reply via set(). Commands may share a buffer.
   void set(const Piece& piece, Output&& reply);
   void set(const Piece& piece, const std::shared_ptr<const Bytes>& reply);
-  // Keeps the reply of a command that combines keys. Each of its pieces then gets an empty reply or an error.
+  // Stores the reply of a command that combines keys. Each key then gets an empty reply or error via set().
   void set_combined(uint32_t command, Output&& reply);
-  // The command on all keys gets a further reply for each of these keys.
+  // Announces that a command on all keys skips `keys`, and gets a separate reply for each (left_out.h).
   void expect_left_out(uint32_t command, const std::vector<KeyView>& keys);
   size_t held_bytes() const { return hold_.bytes(); }
-  // Returns whether a waiting reply has found no room. The reply is kept, but no further step should begin.
+  // Returns whether a waiting reply exceeded the memory budget. The reply is kept, but no step should begin.
   bool is_overfull() const { return is_overfull_; }
 
   size_t written() const { return written_; }
@@ -41,7 +41,7 @@ class TransactionReplies {
     bool is_set = false;
   };
   struct Split {
-    std::vector<Bytes> replies;  // by key
+    std::vector<Bytes> replies;  // one for each key of the command
     size_t arrived = 0;
   };
 
@@ -50,10 +50,10 @@ class TransactionReplies {
 
   const std::vector<QueuedCommand>& commands_;
   std::vector<Reply> replies_;
-  std::map<uint32_t, Split> splits_;                   // by command
-  std::map<uint32_t, std::vector<KeyView>> left_out_;  // by command
+  std::map<uint32_t, Split> splits_;                   // by command index
+  std::map<uint32_t, std::vector<KeyView>> left_out_;  // by command index
   size_t written_ = 0;
-  const Bytes* last_shared_ = nullptr;  // This pointer is only compared, and never followed.
+  const Bytes* last_shared_ = nullptr;  // This pointer is only compared, and never dereferenced.
   Hold hold_;
   bool is_overfull_ = false;
 };

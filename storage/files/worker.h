@@ -1,31 +1,32 @@
 #pragma once
-// Background work of a store, in pieces that somebody else decides when to do: a thread each in the daemon
-// (worker_thread.h), events of virtual time in the simulator (tests/storage/virtual_store.h).
+// A Worker does a store's background work in small tasks, and its caller decides when each task runs. The
+// daemon gives each worker a thread (worker_thread.h). The simulator uses events in virtual time
+// (tests/storage/virtual_store.h).
 
 #include "crdt/base/time.h"
 
 namespace atolldb::storage {
 
-// The store's workers. Each does one piece at a time; pieces of different workers may overlap.
+// Names the store's workers. Each worker does one task at a time, and tasks of different workers may overlap.
 enum class Job : unsigned char {
-  log,         // writes and syncs what was committed
-  segments,    // makes and recycles the log's segments
-  checkpoint,  // writes a frozen memtable into the table
+  log,         // writes and syncs the committed log records
+  segments,    // creates and recycles the log's segment files
+  checkpoint,  // writes an immutable memtable into the table on disk
 };
 inline constexpr Job kJobs[] = {Job::log, Job::segments, Job::checkpoint};
 
 class Worker {
  public:
   virtual ~Worker() = default;
-  // Takes up the next piece and does what needs no wait for the disk. False: there is nothing to do before
-  // something changes, or before wake_at().
+  // Starts the next task, and does the part that need not wait for the disk. Returns false if there is
+  // nothing to do until the store changes or wake_at() is reached.
   virtual bool begin(Instant now) = 0;
-  // Ends the piece that begin() took up: syncs it and says so. A crash between the two may leave any part of
-  // what was written.
+  // Finishes the task that begin() started: syncs its writes and reports them as durable. A crash between
+  // begin() and complete() may leave any part of those writes on disk.
   virtual void complete(Instant now) = 0;
-  // When begin() is worth another call though nothing has changed: a full disk is tried again.
+  // Returns when to call begin() again even if nothing changes, for example to retry on a full disk.
   virtual Instant wake_at() const = 0;
-  // Nothing will ever be done again: it was stopped, or has failed.
+  // Returns whether the worker has stopped or failed, and will never work again.
   virtual bool ended() const = 0;
 };
 

@@ -54,14 +54,14 @@ void register_all(CLI::App& app, Globals& globals) {
   register_bench(app, globals);
   register_drill(app, globals);
   if (globals.shell != nullptr) return;
-  register_backup(app, globals);  // These commands use the standard streams, which belong to the shell.
+  register_backup(app, globals);  // A shell omits these commands: they need its standard streams.
   register_import(app, globals);
   register_shell(app, globals);
 }
 
 namespace {
 
-// The message for a word that stands where a subcommand should and is none, or "".
+// Returns an error message if an argument in the position of a subcommand names no subcommand, or else "".
 std::string unknown_subcommand(const CLI::App& app, const std::vector<std::string>& words) {
   const CLI::App* level = &app;
   std::string path = "atoll";
@@ -86,7 +86,7 @@ std::string unknown_subcommand(const CLI::App& app, const std::vector<std::strin
   return "";
 }
 
-// For who writes options before the subcommand that takes them, or "".
+// Returns an error message if options come before the subcommand that takes them, or else "".
 std::string misplaced_options(const CLI::App& app, const std::vector<std::string>& words) {
   const auto is_subcommand = [&](const std::string& word) {
     const auto all = app.get_subcommands([](const CLI::App*) { return true; });
@@ -101,8 +101,8 @@ std::string misplaced_options(const CLI::App& app, const std::vector<std::string
          "\" before the command, expected options after the command: " + meant;
 }
 
-// CLI11 takes a word in brackets apart, as a list, wherever several words may stand. A byte behind the
-// bracket keeps such a word whole, and every option removes it again before anybody sees the word.
+// CLI11 splits an argument in brackets as a list if the option takes several values. Appending this byte
+// prevents the split, and every option removes the byte again before the argument is used.
 constexpr char kKeepsWhole = '\0';
 
 std::vector<std::string> kept_whole(std::vector<std::string> words) {
@@ -121,13 +121,13 @@ void take_words_as_typed(CLI::App& app) {
   for (CLI::App* sub : app.get_subcommands([](const CLI::App*) { return true; })) take_words_as_typed(*sub);
 }
 
-// The text of an error, which may quote a word.
+// Removes the kKeepsWhole bytes from an error message, which may quote an argument.
 std::string without_marks(std::string text) {
   std::erase(text, kKeepsWhole);
   return text;
 }
 
-// The key that ATOLL_KEY names, until --key says otherwise; the next line of a shell has the shell's again.
+// Defaults the key file to ATOLL_KEY, and restores it afterwards, so --key affects only one line of a shell.
 class KeyOfCommand {
  public:
   KeyOfCommand() : before_(key_file()) {
@@ -142,7 +142,7 @@ class KeyOfCommand {
   const std::string before_;
 };
 
-// "atoll topology keygen: --out is required", and where to read more.
+// Returns a message such as "atoll topology keygen: --out is required", with a pointer to --help.
 std::string usage_error(const CLI::App& app, const CLI::ParseError& error) {
   std::string path = "atoll";
   for (const CLI::App* level = &app; !level->get_subcommands().empty();) {
@@ -169,7 +169,7 @@ int run_command(const std::vector<std::string>& words, ShellState* shell) {
       "Exit status: 0 success; 1 failure, or not found; 2 invalid command line; 3 unknown outcome: a write "
       "may\n"
       "have taken effect, or may still take effect.";
-  app.footer(exit_status);  // of every subcommand's help, too
+  app.footer(exit_status);  // The subcommands inherit this footer.
   Globals globals;
   globals.shell = shell;
   if (const char* file = std::getenv("ATOLL_TOPOLOGY"); file != nullptr && *file != '\0')
@@ -187,7 +187,7 @@ int run_command(const std::vector<std::string>& words, ShellState* shell) {
     const std::vector<std::string> all = with_empty_values(words);
     app.parse(kept_whole({all.rbegin(), all.rend()}));
   } catch (const CLI::ParseError& error) {
-    if (error.get_exit_code() == 0) return app.exit(error);  // --help, --version
+    if (error.get_exit_code() == 0) return app.exit(error);  // CLI11 throws for --help and --version, too.
     std::string unknown = unknown_subcommand(app, words);
     if (unknown.empty()) unknown = misplaced_options(app, words);
     std::cerr << (unknown.empty() ? usage_error(app, error) : unknown) << "\n";

@@ -9,8 +9,8 @@ namespace atolldb::wan {
 
 namespace {
 constexpr int64_t kSurveyWalksOfTick = 2;
-constexpr uint64_t kSyncBytesOfOffer = 512U << 10;  // A larger sync gets more time.
-// A link that breaks all the time may carry deltas although no sync ever ends.
+constexpr uint64_t kSyncBytesOfOffer = 512U << 10;  // A sync gets one more offer for each multiple of this.
+// After a failed sync, the stream sends deltas for this long, since a flaky link may never complete a sync.
 constexpr Duration kRestAfterFailedSync = Duration::seconds(60);
 }  // namespace
 
@@ -49,7 +49,7 @@ void BacklogSyncs::tick() {
     const auto verdict = port_.coordinates(at->first.first) ? at->second.survey.go_on(port_, steps)
                                                             : BacklogSurvey::Verdict::stream;
     if (verdict == BacklogSurvey::Verdict::open) return;
-    // The backlog may be large only because of other regions' updates.
+    // The size is checked again, because the backlog may consist mostly of updates that other regions made.
     if (verdict == BacklogSurvey::Verdict::sync &&
         at->second.survey.backlog_bytes() > port_.backlog_sync_bytes())
       at->second.phase = Phase::offering;
@@ -63,7 +63,8 @@ bool BacklogSyncs::holds(const Stream& stream) const {
   return at != syncs_.end() && at->second.phase != Phase::failed;
 }
 
-// The other region pulls only a few partitions at a time, so the end of any sync counts as progress.
+// Returns the updates to offer as a sync, if an offer is due. The other region pulls only a few partitions at
+// a time, so any sync that it completes counts as progress and resets the count of offers.
 const crdt::DotSet* BacklogSyncs::take_offer(Instant now, const Stream& stream, Duration delay) {
   const auto at = syncs_.find(stream);
   if (at == syncs_.end()) return nullptr;
@@ -94,7 +95,8 @@ void Streams::offer_backlog(const Key& key, Sending& sending) {
     sending.stream.acknowledge(now_.monotonic, port_.outbox(key.first), *lacks);
 }
 
-// A held stream sends nothing else that would make up for a lost acknowledgement.
+// Answers an offer of updates that are already committed here. The sender pauses its stream while it offers a
+// sync, so no batch would trigger a replacement for a lost Ack.
 void Streams::acknowledge_again(const Exchange& offer) {
   if (port_.backlog_sync_bytes() == 0 || offer.lacks.empty()) return;
   const auto at = receiving_.find({offer.partition, port_.region_of(from_)});

@@ -14,7 +14,7 @@
 
 namespace atolldb::wan {
 
-// The times that the streams to one region have measured.
+// A histogram of the replication times that the streams to one region have measured.
 struct ConvergenceTimes {
   // The upper bounds of the buckets. A last bucket takes all longer times.
   static constexpr std::array<int64_t, 16> kBoundsMs{25,     50,      100,       150,       200,    300,
@@ -31,11 +31,11 @@ struct ConvergenceTimes {
   double sum_seconds = 0;
 };
 
-// The update that one stream is timing.
+// Tracks the one update whose replication time a stream is currently measuring.
 class ConvergenceSample {
  public:
   // Starts to time the newest update of node `self` in `committed`, unless an earlier update is still being
-  // timed or the other region is known to have the newest one.
+  // timed or the other region is known to have that newest update.
   void begin(Instant now, NodeNumber self, const crdt::DotSet& committed, const crdt::DotSet& confirmed,
              const crdt::DotSet& acked) {
     if (dot_) return;

@@ -10,7 +10,7 @@
 namespace atolldb::wan {
 
 namespace {
-constexpr size_t kExtendedMax = 4u << 20;  // Extending a frame copies the frame.
+constexpr size_t kExtendedMax = 4u << 20;  // Larger frames get no Shipped: appending would copy them.
 }  // namespace
 
 bool Streams::is_present(RegionId region) const { return std::ranges::count(port_.regions(), region) > 0; }
@@ -33,7 +33,7 @@ void Streams::handle_regions(Now now) {
   next_tick_ = std::min(next_tick_, now.monotonic + kTickEvery);
 }
 
-// Returns true if the target is known to have all updates of departed regions that are committed here.
+// Offers the target the departed regions' updates that are committed here. Returns true if it has them all.
 bool Streams::offer_departed(PartitionId partition, Sending& sending) {
   if (canary(Canary::departed_not_passed_on)) return true;
   const crdt::DotSet departed = crdt::restrict_to(port_.committed(partition), [this](const Actor& actor) {
@@ -60,10 +60,10 @@ bool Streams::holds_departed(PartitionId partition) const {
       backlog_.streams(), [&](const Key& key) { return key.first == partition && !is_present(key.second); });
 }
 
-// -- the moment up to which a region's writes are safe
+// -- the time up to which this region's writes have reached each other region
 
-// Returns the time before which `region` has acknowledged all writes of this region, or nothing. Updates
-// that are not committed here count, too, because an earlier coordinator may have acknowledged them.
+// Returns a time such that `region` has acknowledged all earlier writes of this region, or nothing. Updates
+// that are uncommitted here count too, because an earlier coordinator may have acknowledged them to clients.
 std::optional<uint64_t> Streams::shipped_until_ms(PartitionId partition, RegionId region) const {
   const bool is_idle = at_rest(partition, region) && port_.committed_stamp(partition).has_value();
   if (is_idle || canary(Canary::unsent_writes_are_safe)) return now_.wall_ms;

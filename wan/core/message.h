@@ -1,7 +1,7 @@
 #pragma once
 // Defines the messages between a partition's coordinators in two regions (docs/internals/formats/peer.md).
 // Their type numbers begin at 32, because they share frames with the messages of region/core, which passes
-// them on unread. Views borrow from the frame.
+// them on unread. A BytesView in a decoded message points into the received frame.
 
 #include <utility>
 #include <vector>
@@ -35,69 +35,69 @@ enum class MessageType : uint8_t {
 
 struct Open {  // Asks which updates of the sender's region the receiver has. An Ack answers.
   PartitionId partition{};
-  bool reads_changes = false;  // Later Acks need only name what has changed.
+  bool reads_changes = false;  // Later Acks need only name the version vector entries that have changed.
 };
 struct Batch {
   PartitionId partition{};
   std::vector<BytesView> deltas;  // committed in the sender's region; in counter order for each actor
 };
-// Says whether received updates still wait to enter the partition, or to be requested again.
+// Says whether the receiver of a stream has updates that it could not apply yet, and has queued or dropped.
 enum class Held : uint8_t {
   no,
   some,  // The stream's sender should keep waiting.
-  much   // The sender should also slow down, because the room for waiting updates is running out.
+  much   // The sender should also slow down, because the receiver's queue is filling up.
 };
 struct Ack {
   PartitionId partition{};
   NodeNumber coordinator{};  // the acknowledging region's coordinator, to which the stream should go
-  crdt::DotSet committed;    // updates of the receiver's region that W replicas of the sender's have logged
-  bool again = false;        // Updates were dropped, and there is room now, so the rest should be resent.
+  crdt::DotSet committed;    // the stream's updates that W replicas of the acknowledging region have logged
+  bool again = false;  // The sender should resend: updates were dropped, and there is room for them now.
   Held held = Held::no;
-  bool changes = false;  // `committed` names only the actors that have changed since the last Ack.
+  bool changes = false;  // `committed` has only the version vector entries that changed since the last Ack.
 };
-// A watermark. Every update of the sender's region that entered the partition up to `stamp` is in `clock`, or
-// has been acknowledged.
+// A watermark. Every update that the sender's region made in the partition with a timestamp up to `stamp` is
+// in the version vector `clock`, or has already been acknowledged by the receiver.
 struct Marker {
   PartitionId partition{};
   crdt::Hlc stamp;
   crdt::DotSet clock;
 };
-struct Exchange {  // Asks the receiver to pull the partition, as updates that it lacks have left the backlog.
+struct Exchange {  // Asks the receiver to pull the updates `lacks`, and others, by an anti-entropy sync.
   PartitionId partition{};
   crdt::DotSet lacks;
 };
 
-// Precedes the answer to an Open. It counts the updates of the sender's region that the receiver may lack.
+// Precedes the Ack that answers an Open. It counts the sending region's updates that the receiver may lack.
 struct Unsent {
   PartitionId partition{};
   uint64_t updates = 0;
 };
 
-struct AskMarker {  // A session at the sender waits for a watermark of the receiver's region at `stamp`.
+struct AskMarker {  // Requests a watermark at or above `stamp`, for which a session at the sender waits.
   PartitionId partition{};
   crdt::Hlc stamp;
 };
-// A watermark for sessions. `clock` has every update, of any region, that has entered or will ever enter the
-// sender's partition with a timestamp up to `stamp`.
+// A watermark for sessions. The version vector `clock` has every update, of any region, that the sender's
+// partition has logged or will ever log with a timestamp up to `stamp`.
 struct SessionMarker {
   PartitionId partition{};
   crdt::Hlc stamp;
   crdt::DotSet clock;
 };
 
-// For each of these partitions, the version vector of the session watermark at `from` is also valid for a
-// watermark at `to`.
+// Advances the session watermark of each of these partitions from timestamp `from` to timestamp `to`, with an
+// unchanged version vector.
 struct SameMarkers {
   crdt::Hlc from, to;
   std::vector<PartitionId> partitions;
 };
 
-struct Inventory {  // These regions have long been silent at the sender. The receiver pulls what it lacks.
+struct Inventory {  // Lets the receiver pull updates of regions that the sender has long not heard from.
   PartitionId partition{};
   crdt::DotSet clock;  // the sender's version vector, with the updates of all regions
-  // The silent regions, each with the timestamp up to which the sender covers its watermarks.
+  // The silent regions, each with the timestamp up to which the sender has all of that region's updates.
   std::vector<std::pair<RegionId, crdt::Hlc>> silent;
-  bool answer = false;  // This message answers an Inventory that lacked something.
+  bool answer = false;  // This replies to an Inventory whose sender lacked something, and gets no reply.
 };
 // Answers an Exchange that offers updates of departed regions. The sender's region has committed `dots`.
 struct Holds {
@@ -110,14 +110,14 @@ struct Shipped {
   uint64_t until_ms = 0;  // by the sender's wall clock
   BytesView partitions;   // a bit for each partition
 };
-struct Unheard {};  // The sender hears nothing from the receiver, whose connection is dead (reach.h).
+struct Unheard {};  // Says that the sender hears nothing on the receiver's connection (reach.h).
 
 // A frame of node `from` for node `to`, which a node of a third region passes on unchanged (detours.h).
 struct Via {
   NodeNumber from{}, to{};
   BytesView frame;
 };
-// Tests a detour. It travels like a Via, but it does not count as a frame of node `from`.
+// Tests a route through a third region. It travels like a Via, but does not count as a frame of node `from`.
 struct Probe {
   enum class Kind : uint8_t {
     question,

@@ -72,7 +72,7 @@ void fields(Io& io, Probe& m) {
 namespace {
 constexpr uint8_t type(MessageType t) { return static_cast<uint8_t>(t); }
 
-// Returns 0 for a message that is too broken to have a type.
+// Returns the message's type number, or 0 if the message is too malformed to have one.
 uint64_t type_of(BytesView message) {
   crdt::Reader reader(message);
   reader.array();

@@ -17,15 +17,15 @@
 
 namespace atolldb::wan {
 
-// Estimates what a sync by difference would send for one leaf of the hash tree.
+// Estimates what an anti-entropy sync would send for one leaf of the partition's Merkle tree.
 struct LeafWeight {
   uint64_t bytes = 0;
   uint64_t changed_rows = 0;
-  uint64_t passed = 0;   // The entries of the store that were read, including erased ones.
-  bool is_whole = true;  // This is false if the leaf has too many rows to be weighed.
+  uint64_t passed = 0;   // the number of store entries that were read, including erased ones
+  bool is_whole = true;  // This is false if the leaf has too many rows to read them all.
 };
 
-// A smaller backlog always travels as a stream.
+// A replication backlog up to this size is always streamed, and never replaced by an anti-entropy sync.
 inline constexpr uint64_t kBacklogSyncBytes = 32U << 10;
 
 class Port {
@@ -34,13 +34,13 @@ class Port {
 
   virtual NodeNumber self() const = 0;
   virtual RegionId region() const = 0;
-  virtual const std::vector<RegionId>& regions() const = 0;  // all present regions of the cluster
+  virtual const std::vector<RegionId>& regions() const = 0;  // all regions that have not left the cluster
   virtual RegionId region_of(NodeNumber node) const = 0;
   virtual std::span<const NodeNumber> replicas(RegionId region, PartitionId partition) const = 0;
   virtual bool up(NodeNumber node) const = 0;
   // Returns how long a message to the node and its reply may be queued on slow links.
   virtual Duration delay(NodeNumber node) const = 0;
-  // Returns the nodes of other regions from which one frame has been arriving for a while.
+  // Returns the nodes of other regions from which a single frame is taking a long time to arrive.
   virtual std::vector<NodeNumber> slow_senders() const = 0;
   // Returns a number that changes each time the node starts.
   virtual uint32_t process(NodeNumber node) const = 0;
@@ -48,53 +48,54 @@ class Port {
   // Returns the partitions whose active coordinator is this node.
   virtual std::vector<PartitionId> coordinated() const = 0;
   virtual bool coordinates(PartitionId partition) const = 0;
-  // Returns whether this node coordinates, and hears so many replicas that no other can have been elected.
+  // Returns whether this node is coordinator, and hears so many replicas that no other can have been elected.
   virtual bool leads_surely(PartitionId partition) const { return coordinates(partition); }
   virtual const crdt::DotSet& committed(PartitionId partition) const = 0;
   virtual const crdt::DotSet& clock(PartitionId partition) const = 0;
-  // Returns the version vector, plus the conditional writes that wait for their verdicts.
+  // Returns clock(), plus the conditional writes that are logged but not yet decided (rule 12).
   virtual crdt::DotSet entered(PartitionId partition) const { return clock(partition); }
-  // Returns the highest timestamp up to which all entered updates are committed, or nothing if unknown.
+  // Returns the highest timestamp up to which all logged updates are committed, or nothing if unknown.
   virtual std::optional<crdt::Hlc> committed_stamp(PartitionId partition) const = 0;
   virtual const storage::Outbox& outbox(PartitionId partition) const = 0;
   // Returns the updates that every replica and every other region has acknowledged.
   virtual const crdt::DotSet& confirmed(PartitionId partition) const = 0;
-  // Returns when the oldest of these unconfirmed own-region updates entered, even if the backlog lost it.
+  // Returns when the oldest update of `dots` was logged, even if the replication backlog has dropped it.
+  // Requires: `dots` are updates of this region that are not confirmed().
   virtual std::optional<crdt::Hlc> first_stamp(PartitionId partition, const crdt::DotSet& dots) const = 0;
   // Reads the delta of an entry. If its log segment is gone, marks the entry as lost and returns false.
   virtual bool read_or_mark_lost(PartitionId partition, const storage::Outbox::Entry& entry,
                                  Bytes& delta) = 0;
-  // Enters a delta of another region. Returns false if it cannot enter now; it will then be sent again.
+  // Logs and replicates a delta of another region. Returns false if it cannot yet; the delta is then retried.
   virtual bool enter(PartitionId partition, BytesView delta) = 0;
-  // Returns false while a temporary obstacle blocks deltas, such as lack of room or an election's verdicts.
+  // Returns false while the partition temporarily takes no deltas, as with a full store or during a failover.
   virtual bool may_enter(PartitionId partition) const = 0;
-  // Returns whether the store has room. Deltas that only remove data may enter even without room.
+  // Returns whether the store has room. Deltas that only remove data may be accepted even without room.
   virtual bool has_room() const = 0;
   // Returns a timestamp above all timestamps that this node has issued or heard of.
   virtual crdt::Hlc stamp() = 0;
   // Asks the local coordinator for a watermark, for sessions that move to another region. The watermark is at
-  // or above `at_least`. With `entered`, it also covers all updates that have entered.
+  // or above `at_least`. With `entered`, it also covers all updates that the coordinator has logged so far.
   // Streams::handle_marked() is called when the watermark is ready. Returns false if it never will be.
   virtual bool mark(PartitionId partition, crdt::Hlc at_least, bool entered) = 0;
   virtual crdt::Hlc marked(PartitionId partition) const = 0;
-  // Records, for sessions that come from `region`, that all updates which entered that region's partition up
-  // to `stamp` are committed here.
+  // Records, for sessions that come from `region`, that all updates which that region has logged in the
+  // partition up to `stamp` are committed here.
   virtual void cover(PartitionId partition, RegionId region, crdt::Hlc stamp) = 0;
   virtual crdt::Hlc covered(PartitionId partition, RegionId region) const = 0;
-  // Records that a watermark of `region` has this timestamp. The watermark may not be covered yet.
+  // Records the timestamp of a watermark from `region`, even if the watermark's updates have not arrived yet.
   virtual void heard_marker(RegionId region, crdt::Hlc stamp) = 0;
-  // Records which of this region's own dots every other region has.
+  // Records which of this region's own updates all other regions have acknowledged.
   virtual void regions_have(PartitionId partition, crdt::DotSet&& dots) = 0;
-  // Requests a sync. `lacks` names the updates that the sync should bring, and is empty if they are unknown.
+  // Starts an anti-entropy sync from node `from`. `lacks` names the missing updates, or is empty if unknown.
   virtual void pull(PartitionId partition, NodeNumber from, crdt::DotSet lacks) = 0;
-  virtual bool pulls(PartitionId partition) const = 0;  // from any node
+  virtual bool pulls(PartitionId partition) const = 0;  // Returns whether any sync is being pulled.
 
-  // Returns the size above which a backlog may travel as a sync (rule 42), or 0 if none may.
+  // Returns the size above which an anti-entropy sync may replace a backlog (rule 42), or 0 if it never may.
   virtual uint64_t backlog_sync_bytes() const { return 0; }
   virtual Placement placement() const { return {}; }
-  // Returns the number of store entries that one step of background work may walk past.
+  // Returns the number of store entries that one step of background work may read.
   virtual size_t walked_max() const { return 1; }
-  // `lacks` names the updates that the receiver of the sync lacks.
+  // Estimates a leaf's share of a sync to a receiver that lacks `lacks`. Reads at most `rows_max` entries.
   virtual LeafWeight weigh_leaf(PartitionId /*partition*/, uint32_t /*leaf*/, const crdt::DotSet& /*lacks*/,
                                 size_t /*rows_max*/) {
     return {};

@@ -17,11 +17,11 @@ namespace atolldb::wan {
 
 void Streams::handle_sessions(Now now) {
   now_ = now;
-  sessions_until_ = now.monotonic + kSessionMarkEvery * 2;  // One more round follows the last reply.
+  sessions_until_ = now.monotonic + kSessionMarkEvery * 2;  // A round still follows the last session reply.
 }
 
-// A token has one timestamp for all partitions of a region, so the watermarks of idle partitions must reach
-// that timestamp, too. Once the region is gone, nobody could ask for those watermarks.
+// A session token has one timestamp for all partitions of a region, so idle partitions need watermarks, too.
+// They are sent in advance, because nobody could ask for them after this region has failed.
 void Streams::mark_for_sessions() {
   next_session_marks_ = now_.monotonic + kSessionMarkEvery;
   marked_ = port_.stamp();
@@ -46,7 +46,7 @@ void Streams::on(const AskMarker& m) {
 
 void Streams::handle_marked(Now now, const std::set<PartitionId>& partitions) {
   now_ = now;
-  // Idle partitions share a message. They are grouped by target, old timestamp and new timestamp.
+  // Idle partitions share a SameMarkers message if their target, old timestamp and new timestamp are equal.
   std::map<std::tuple<NodeNumber, crdt::Hlc, crdt::Hlc>, std::vector<PartitionId>> same;
   for (const PartitionId partition : partitions) {
     const crdt::Hlc stamp = port_.marked(partition);
@@ -111,7 +111,7 @@ void Streams::on(const SameMarkers& m) {
     auto& [sender, stamp] = receiving.last_mark;
     if (sender == from_ && stamp >= m.to) continue;  // The message is a duplicate.
     auto& last = receiving.newest ? receiving.newest : receiving.oldest;
-    // The watermark at `from` was lost or went to another node, or rows were lost since.
+    // Asks for a full watermark if the one at `from` was lost or misdirected, or if rows were lost since.
     if (sender != from_ || stamp != m.from || (!last && port_.covered(partition, region) < m.from)) {
       send(from_, AskMarker{partition, m.to});
       continue;
@@ -147,7 +147,7 @@ void Streams::handle_wanted(Now now, const std::map<std::pair<PartitionId, Regio
     known_.insert(partition);
     Receiving& receiving = receiving_[key];
     const auto& heard = receiving.newest ? receiving.newest : receiving.oldest;
-    if (heard && stamp <= heard->stamp) continue;  // The updates of that watermark are on their way.
+    if (heard && stamp <= heard->stamp) continue;  // The watermark has come; its updates will follow.
     if (stamp <= receiving.asked_stamp && now.monotonic - receiving.asked < kAskEvery) continue;
     // The last sender is probably that region's coordinator. Any other replica passes the question on.
     const auto replicas = port_.replicas(region, partition);

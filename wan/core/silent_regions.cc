@@ -1,5 +1,5 @@
-// Passes on the updates of silent regions to other regions that may lack them (rule 19 of
-// docs/internals/replication.md). A silent region cannot resend its updates itself.
+// Passes on the updates of silent regions, which have not answered for long, to other regions that may lack
+// them (rule 19 of docs/internals/replication.md). A silent region cannot resend its updates itself.
 
 #include "wan/core/silent_regions.h"
 
@@ -11,7 +11,7 @@ namespace atolldb::wan {
 
 void Streams::tell_of_silent_regions() {
   for (const PartitionId partition : silent_.partitions()) {
-    // A sync that is under way may bring everything that is missing.
+    // A partition that is being synced is skipped, because the sync may bring everything that is missing.
     if (!port_.coordinates(partition) || port_.pulls(partition)) continue;
     const std::vector<RegionId> silent = silent_.of(partition, now_.monotonic);
     if (silent.empty() || canary(Canary::silent_region_forgotten)) continue;
@@ -27,15 +27,16 @@ void Streams::tell_of_silent_regions() {
   }
 }
 
-// Uncommitted updates are included: a new coordinator covers watermarks whose updates it has yet to commit.
+// The version vector includes uncommitted updates, because a new coordinator may report watermarks as covered
+// whose updates it has yet to commit.
 Inventory Streams::inventory(PartitionId partition, const std::vector<RegionId>& silent) const {
   Inventory out{partition, port_.clock(partition), {}};
   for (const RegionId region : silent) out.silent.emplace_back(region, port_.covered(partition, region));
   return out;
 }
 
-// Pulls only for regions that are silent here, too. A region that answers sends its updates itself, and a
-// complete sync for each of its updates would cost too much.
+// Pulls only the updates of regions that are silent for this node, too. A region that answers sends its
+// updates itself, and a complete sync for each of its updates would cost too much.
 void Streams::on(const Inventory& m) {
   if (relay_elsewhere(m.partition)) return;
   const std::vector<RegionId> silent = silent_.of(m.partition, now_.monotonic);

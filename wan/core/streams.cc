@@ -11,8 +11,8 @@ namespace atolldb::wan {
 
 namespace {
 
-// Returns the entries of `dots` whose actors have changed since `before`. A version vector names every
-// incarnation of every node, and most of those incarnations have ended.
+// Returns the entries of the version vector `dots` that differ from `before`. This keeps messages small: a
+// version vector has an entry for every run of every node, and the entries of finished runs stay the same.
 crdt::DotSet changed(const crdt::DotSet& dots, const crdt::DotSet& before) {
   if (before.empty()) return dots;
   return crdt::restrict_to(dots, [&](const Actor& actor) {
@@ -79,7 +79,7 @@ void Streams::on(const Ack& m) {
   Sending& sending = open_sending(m.partition, region);
   const uint32_t process = port_.process(m.coordinator);
   const bool another = sending.process != process;
-  if (m.changes && (!sending.open || another)) {  // The rest of the receiver's version vector is unknown.
+  if (m.changes && (!sending.open || another)) {  // This partial Ack needs an earlier full Ack, so reopen.
     sending.open = false;
     return wake({m.partition, region}, sending);
   }
@@ -87,7 +87,7 @@ void Streams::on(const Ack& m) {
   if (opened) {
     sending.exchange_asked = Instant{INT64_MIN / 2};
     if (sending.mark_due) unmarked_.insert(m.partition);
-    sending.session_marked = {};  // Earlier watermarks may have been lost.
+    sending.session_marked = {};  // Earlier watermarks may have been lost, so a full one is sent.
     sending.session_mark_due = marked_ != crdt::Hlc{};
     if (sending.session_mark_due) port_.mark(m.partition, marked_, false);
   }
@@ -98,16 +98,16 @@ void Streams::on(const Ack& m) {
   silent_.note_answer(m.partition, region);
   if (opened)
     silent_.begin_again(m.partition);
-  else if (another)  // The new process does not know yet that this node reads Acks with `changes`.
+  else if (another)  // The receiver's new process does not know yet that this node accepts partial Acks.
     send(m.coordinator, Open{m.partition, true});
-  // This region has lost these updates with its disks. ask_for_exchange() repeats a pull that fails here.
+  // The receiver has updates that this region has lost with its disks. ask_for_exchange() retries the pull.
   if (!port_.clock(m.partition).covers(m.committed)) {
     sending.complete = false;
     if (port_.may_enter(m.partition))
       port_.pull(m.partition, m.coordinator, crdt::minus(m.committed, port_.clock(m.partition)));
   }
-  // If a new coordinator no longer names some updates, its region has lost them with its disks. Or that
-  // coordinator has just begun, and does not know of the latest updates yet.
+  // A new coordinator may acknowledge less than before, because its region has lost its disks, or because it
+  // has just begun and lacks the latest updates. The earlier acknowledgements are then forgotten.
   if (canary(Canary::outbox_dropped)) {
     sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), port_.outbox(m.partition).dots());
   } else if ((another || opened) && !m.committed.covers(sending.stream.acked())) {
@@ -126,7 +126,7 @@ void Streams::on(const Ack& m) {
                  of_region(port_.committed(m.partition), port_.region()));
   have_due_.insert(m.partition);
   ask_for_exchange(m.partition, sending);
-  if (!fresh_.contains(m.partition)) pump(m.partition, sending);  // Otherwise send_fresh() pumps the stream.
+  if (!fresh_.contains(m.partition)) pump(m.partition, sending);  // Otherwise send_fresh() sends it soon.
 }
 
 void Streams::update_regions_have(PartitionId partition) {
@@ -140,8 +140,8 @@ void Streams::update_regions_have(PartitionId partition) {
   port_.regions_have(partition, std::move(have));
 }
 
-// Repairs what a stream cannot, in both directions. The stream is not at rest until neither side lacks any of
-// this region's updates, because no later message would reveal that they are missing.
+// Starts an anti-entropy sync, in either direction, for updates that the stream cannot deliver. The stream
+// stays active until both sides have all of this region's updates, since no later message would reveal a gap.
 void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
   if (now_.monotonic - sending.exchange_asked < kExchangeEvery) return;
   sending.exchange_asked = now_.monotonic;
@@ -188,7 +188,7 @@ void Streams::pump(PartitionId partition, Sending& sending, Encoded& last) {
 }
 
 // Sends a watermark for this region's own updates, since other regions send watermarks for their updates.
-// Returns false if some update is not committed yet.
+// Returns false if an uncommitted update prevents that, so that the caller tries again.
 bool Streams::mark(PartitionId partition) {
   if (!port_.coordinates(partition)) return true;
   const auto stamp = port_.committed_stamp(partition);
@@ -213,7 +213,7 @@ void Streams::wake(const Key& key, Sending& sending) {
   awake_.push_back(key);
 }
 
-// Returns whether the stream has nothing to send, ask or wait for. Until then its target may be down.
+// Returns whether the stream has nothing to send, ask or wait for. This can hold while its target is down.
 bool Streams::at_rest(PartitionId partition, RegionId region) const {
   const auto at = sending_.find({partition, region});
   return at != sending_.end() && at->second.open && at->second.complete &&
@@ -236,7 +236,7 @@ bool Streams::tick_sending(PartitionId partition, RegionId region) {
   if (!sending.open) {
     silent_.note_silence(partition, region, now_.monotonic);
     open(partition, region, sending);
-    return now_.monotonic - sending.asked < kOpenEvery * 2;  // Otherwise no replica of that region is up.
+    return now_.monotonic - sending.asked < kOpenEvery * 2;  // If false, no replica there is up.
   }
   offer_backlog({partition, region}, sending);
   pump(partition, sending);
@@ -267,7 +267,7 @@ void Streams::handle_committed(Now now, const News& news) {
 }
 
 void Streams::send_fresh() {
-  // A few batches leave at once. Under load, the average rate is one batch for each kBatchEvery.
+  // A token bucket: kBatchesAtOnce batches may leave at once, and the average rate is one per kBatchEvery.
   next_batch_ = std::max(next_batch_, now_.monotonic - kBatchEvery * kBatchesAtOnce) + kBatchEvery;
   for (const PartitionId partition : std::exchange(fresh_, {})) {
     if (!port_.coordinates(partition)) continue;
@@ -291,8 +291,8 @@ void Streams::handle_peer_up(Now now, NodeNumber peer) {
   for (auto& [key, sending] : sending_) {
     if (port_.region_of(peer) != key.second || !port_.coordinates(key.first)) continue;
     if (sending.open) {
-      const bool told_markers = sending.session_marked != crdt::Hlc{};   // The peer may have forgotten them.
-      const bool same_process = port_.process(peer) == sending.process;  // A new process may lack its disk.
+      const bool told_markers = sending.session_marked != crdt::Hlc{};   // The peer may have lost watermarks.
+      const bool same_process = port_.process(peer) == sending.process;  // A restart may have lost data.
       const bool at_rest = !told_markers && sending.stream.behind(port_.outbox(key.first)) == 0;
       if (sending.target != peer || (at_rest && same_process)) continue;
       sending.stream.begin_again();
@@ -314,7 +314,7 @@ void Streams::handle_tick(Now now) {
   if (now.monotonic >= next_look_) look();
   std::erase_if(marking_, [this](PartitionId partition) { return mark(partition); });
   enter_backlog(SIZE_MAX);
-  // Only a few removals enter in each tick, because they wait for a checkpoint in turn.
+  // While the store is full, deletions skip the queue. Only a few do per tick, as they wait for a checkpoint.
   if (!port_.has_room())
     backlog_.drain_removes(kRemovesATick,
                            [this](const Key& key, BytesView delta) { return port_.enter(key.first, delta); });
@@ -366,8 +366,8 @@ void Streams::sweep() {
   unmarked_.clear();
 }
 
-// The sender cannot see a transfer that has left its kernel and sits in a proxy, and older versions do not
-// check for slow transfers. Without an acknowledgement, the sender would resend the same large update.
+// Sends Acks while a large frame is still arriving, or the sender would resend it. The sender cannot see a
+// transfer that has left its kernel and sits in a proxy, and older versions do not check for slow transfers.
 void Streams::reassure_slow_senders() {
   const std::vector<NodeNumber> senders = port_.slow_senders();
   if (senders.empty()) return;
@@ -411,7 +411,7 @@ void Streams::acknowledge(PartitionId partition, RegionId region, Receiving& rec
   const crdt::DotSet& committed = port_.committed(partition);
   receiving.ack_due = false;
   receiving.unacked = 0;
-  if (raw(receiving.sender) == 0) return;  // This node has only asked for a watermark so far.
+  if (raw(receiving.sender) == 0) return;  // No sender is known: this node has only asked for a watermark.
   if (committed.covers(receiving.marker_clock)) receiving.covered_stamp = receiving.marker_stamp;
   const bool waits = receiving.dropped || backlog_.holds({partition, region});
   Held held = std::exchange(receiving.arriving, false) ? Held::some : Held::no;
@@ -429,14 +429,14 @@ bool Streams::misses(PartitionId partition, const Receiving& receiving) const {
 
 void Streams::enter_backlog(size_t refusals) {
   backlog_.drain(refusals, [this](const Key& key, BytesView delta) {
-    if (!port_.coordinates(key.first)) return Backlog::Entered::never;  // The sender resends elsewhere.
+    if (!port_.coordinates(key.first)) return Backlog::Entered::never;  // The next coordinator gets it again.
     if (port_.enter(key.first, delta)) return Backlog::Entered::yes;
     return port_.may_enter(key.first) ? Backlog::Entered::behind : Backlog::Entered::not_now;
   });
 }
 
-// Invites senders to resend dropped updates once there is room, so that they need not wait for their timeout.
-// Only a few are invited at a time, or they would fill the room at once. Checks at most `looks` streams.
+// Asks senders to resend dropped updates once backlog_ has room, so that they need not wait for a timeout.
+// Only a few are asked at a time, or they would fill backlog_ again at once. Checks at most `looks` streams.
 void Streams::invite(size_t looks) {
   for (size_t left = std::min(looks, dropped_.size()); left > 0 && invited_ < kInvitedMax; --left) {
     const Key key = dropped_.front();
@@ -444,7 +444,7 @@ void Streams::invite(size_t looks) {
     const auto at = receiving_.find(key);
     if (at == receiving_.end()) continue;
     const bool ours = port_.coordinates(key.first);  // If not, the sender turns to the new coordinator.
-    // One blocked partition may fill the queue for long. Partitions that accept updates need no room there.
+    // A blocked partition may keep backlog_ full for long. Unblocked partitions bypass it, and need not wait.
     if (ours && !backlog_.takes_more() && !port_.may_enter(key.first)) {
       dropped_.push_back(key);
       continue;
@@ -465,7 +465,7 @@ void Streams::invite(const Key& key, Receiving& receiving) {
   acknowledge(key.first, key.second, receiving, true);
 }
 
-// Repeats invitations. An invitation or the resent updates may be lost, and newer updates may arrive instead.
+// Repeats requests to resend, since a request or the resent updates may be lost while newer updates arrive.
 void Streams::invite_again() {
   std::erase_if(missing_, [this](const Key& key) {
     const auto at = receiving_.find(key);
@@ -498,7 +498,7 @@ void Streams::on(const Batch& m) {
   for (const BytesView delta : m.deltas) {
     if (!backlog_.holds(key)) {
       if (port_.enter(m.partition, delta)) continue;
-      if (port_.may_enter(m.partition)) {  // Only this delta is blocked: it follows a missing update.
+      if (port_.may_enter(m.partition)) {  // Only this delta is blocked: it depends on a missing update.
         unready.push_back(delta);
         continue;
       }
@@ -510,7 +510,8 @@ void Streams::on(const Batch& m) {
     if (!std::exchange(receiving.dropped, true)) dropped_.push_back(key);
     break;
   }
-  // If a sync brought an update before its delta, a delta that depends on that update may come first.
+  // Retries the blocked deltas. If a sync brought an update before its delta, that delta can come after
+  // deltas that depend on it.
   for (size_t before = 0; before != unready.size();) {
     before = unready.size();
     std::erase_if(unready, [&](BytesView delta) { return port_.enter(m.partition, delta); });
@@ -532,7 +533,7 @@ void Streams::on(const Marker& m) {
 void Streams::on(const Exchange& m) {
   if (relay_elsewhere(m.partition)) return;
   acknowledge_again(m);
-  // The updates may be here but uncommitted, because replicas are down or an election is under way.
+  // Updates that are here but uncommitted, because replicas are down or an election runs, need no sync.
   if (!m.lacks.empty() && port_.clock(m.partition).covers(m.lacks)) return confirm_departed(m);
   port_.pull(m.partition, from_, m.lacks);
 }
@@ -551,7 +552,8 @@ Streams::Lag Streams::lag(RegionId region) const {
     ++lag.partitions;
     const auto at = sending_.find({partition, region});
     crdt::DotSet ours = of_region(port_.committed(partition), port_.region());
-    // Until the region answers, only confirmed updates count as delivered. The backlog may lack the rest.
+    // Until the region answers, only updates that all regions have confirmed count as delivered. The backlog
+    // is not used for this count, because it may have dropped updates.
     if (at == sending_.end() || !at->second.open) ours = crdt::minus(ours, port_.confirmed(partition));
     if (at == sending_.end()) {
       lag.dots += ours.size();

@@ -4,15 +4,15 @@
 //   sender (coordinates p in A)                 receiver (coordinates p in B)
 //   Open(p)                          ------>
 //                                    <------    Ack(p, the updates of A that W replicas of B have)
-//   Batch(p, committed deltas)       ------>    they enter like writes, and are visible once committed
+//   Batch(p, committed deltas)       ------>    B logs them like writes, and shows them once committed
 //                                    <------    Ack(p, ...)           sent periodically
-//                                    <------    Ack(p, ..., held)     the deltas wait for their turn
-//                                    <------    Ack(p, ..., again)    deltas were dropped; there is room now
+//                                    <------    Ack(p, ..., held)     B has queued the deltas; keep waiting
+//                                    <------    Ack(p, ..., again)    B dropped deltas; resend them now
 //   Marker(p, stamp, clock of A)     ------>    B learns up to which timestamp it has all updates of A
-//   SessionMarker(p, stamp, clock)   ------>    B learns whether it has all that a session can have seen in A
-//   SameMarkers(stamps, ps)          ------>    the same for many idle partitions
+//   SessionMarker(p, stamp, clock)   ------>    B learns whether it has all that sessions have seen in A
+//   SameMarkers(stamps, partitions)  ------>    one SessionMarker for many idle partitions
 //                                    <------    AskMarker(p, stamp)   a session waits for a watermark
-//   Inventory(p, clock, regions)     ------>    B learns which updates of these silent regions A has
+//   Inventory(p, clock, regions)     ------>    B learns which updates of unreachable regions A has
 //
 // Acknowledgements are version vectors, so a new coordinator on either side reopens the stream and continues
 // from what the other side reports. A message that reaches the wrong node of a region is relayed inside that
@@ -44,36 +44,36 @@ namespace atolldb::wan {
 class Streams final : private MessageHandler {
  public:
   static constexpr Duration kTickEvery = Duration::millis(20);
-  // Committed updates leave at once if at most kBatchesAtOnce batches have left recently. Otherwise they wait
-  // for the next batch. Under load, many updates thus share one frame, and one log sync at the receiver.
+  // Committed updates are sent at once if at most kBatchesAtOnce batches were sent recently. Otherwise they
+  // wait for the next batch. Under load, many updates thus share one frame, and one fsync at the receiver.
   static constexpr int kBatchesAtOnce = 8;
   static constexpr Duration kBatchEvery = Duration::micros(625);
-  static constexpr Duration kLookEvery = Duration::millis(100);    // Acknowledgements leave this often,
-  static constexpr size_t kAckBytes = 32u << 10;                   // or after this many bytes.
-  static constexpr Duration kSweepEvery = Duration::millis(1000);  // for busy streams that no event wakes
+  static constexpr Duration kLookEvery = Duration::millis(100);    // Acks are sent this often,
+  static constexpr size_t kAckBytes = 32u << 10;                   // or after this many received bytes.
+  static constexpr Duration kSweepEvery = Duration::millis(1000);  // the period of the timer for sweep()
   static constexpr uint32_t kSweepsToAll = 32;  // After this many sweeps, all streams are checked.
   static constexpr Duration kOpenEvery = Duration::millis(1000);
-  // This timeout exceeds every round trip on earth, including its queues.
+  // A stream waits at least this long for an Ack. This exceeds any round trip on earth, including its queues.
   static constexpr Duration kPatience = Duration::seconds(3);
   static constexpr Duration kSessionMarkEvery = Duration::millis(1000);
   static constexpr Duration kAskEvery = Duration::millis(300);
   static constexpr Duration kExchangeEvery = Duration::seconds(2);
   static constexpr size_t kBatchBytes = 512u << 10;
-  static constexpr size_t kRefusalsMax = 8;  // After a commit, backlog_ is drained up to this many refusals.
+  static constexpr size_t kRefusalsMax = 8;  // blocked streams that end a drain of backlog_ after a commit
   static constexpr size_t kRemovesATick = 2;
-  static constexpr size_t kInvitedMax = 8;  // streams that restart at one time, each with a small window
-  static constexpr Duration kInviteEvery = Duration::seconds(1);  // while a dropped update is still missing
+  static constexpr size_t kInvitedMax = 8;  // At most this many streams are asked to resend at one time.
+  static constexpr Duration kInviteEvery = Duration::seconds(1);  // between requests to resend an update
   static constexpr uint32_t kInvitationsMax = 8;
 
   explicit Streams(Port& port) : port_(port), syncs_(port) {}
 
   Status handle_message(Now now, NodeNumber from, BytesView message);
-  // Names partitions, and the regions whose updates were committed there. This region's updates may then be
-  // sent, and other regions get acknowledgements.
+  // Names the partitions that have committed updates, each with the region that made the updates. This
+  // region's updates may then be sent, and the updates of other regions are acknowledged.
   using News = std::set<std::pair<PartitionId, RegionId>>;
   void handle_committed(Now now, const News& news);
-  // Reports that this region answers sessions. Other regions then get watermarks of every partition, because
-  // a session that moves there may ask for any partition, and this region may be gone by then.
+  // Reports that this region is serving sessions. Other regions then get watermarks of every partition,
+  // because a session that moves there may read any partition, and this region may have failed by then.
   void handle_sessions(Now now);
   // Reports that the local coordinators of these partitions have the requested watermarks ready.
   void handle_marked(Now now, const std::set<PartitionId>& partitions);
@@ -96,27 +96,27 @@ class Streams final : private MessageHandler {
     uint64_t partitions_open = 0;  // this node's outgoing streams that the other region has answered
     uint64_t partitions = 0;
     uint64_t dots = 0;  // updates that are committed here, and that the other region has not acknowledged
-    // How far the newest watermark heard is ahead of the newest watermark that is covered here.
+    // The newest watermark received, minus the newest watermark whose updates are all committed here.
     uint64_t behind_ms = 0;
     // These count, since the process began: streams that were open when their target went down; streams that
-    // restarted from the acknowledged updates because no Ack came; and partitions that were offered as a sync
-    // because their deltas had left the backlog.
+    // restarted because no Ack came; and partitions that were offered as an anti-entropy sync because their
+    // deltas had left the replication backlog.
     uint64_t streams_lost = 0, streams_stalled = 0, exchanges = 0;
-    uint64_t backlog_syncs = 0;    // backlogs that were sent as a sync (rule 42)
-    ConvergenceTimes convergence;  // since the process began
+    uint64_t backlog_syncs = 0;    // replication backlogs that an anti-entropy sync has replaced (rule 42)
+    ConvergenceTimes convergence;  // replication times since the process began
   };
   Lag lag(RegionId region) const;
 
   // The committed updates that no other region is known to have. They would be lost with this region.
   struct Alone {
     uint64_t dots = 0;
-    std::optional<crdt::Hlc> oldest;  // when the oldest of these updates entered
+    std::optional<crdt::Hlc> oldest;  // when the oldest of these updates was logged
   };
   Alone alone() const;
 
-  // Returns whether updates of a departed region wait here to enter the partition.
+  // Returns whether received updates of a region that has left the cluster still wait to be applied here.
   bool holds_departed(PartitionId partition) const;
-  // Adds a Shipped message to a frame that leaves anyway, at most once a sweep for each node.
+  // Appends a Shipped message to an outgoing frame. Each node gets at most one between two calls of sweep().
   void append_shipped(NodeNumber to, Bytes& frame);
   const Shipments& shipments() const { return shipments_; }
 
@@ -132,12 +132,12 @@ class Streams final : private MessageHandler {
     bool open = false;
     bool complete = false;  // At the last check, the other region had acknowledged all committed updates.
     bool mark_due = true;   // An update was committed here that no watermark covers yet.
-    bool session_mark_due = false;  // A session was answered at a timestamp that no watermark covers yet.
+    bool session_mark_due = false;  // A session got a reply that no watermark covers yet.
     crdt::Hlc session_marked;       // the timestamp of the last session watermark that was sent
     crdt::Hlc asked_for;            // the timestamp for which a session in the other region waits, or zero
     NodeNumber asked_by{};
     NodeNumber target{};
-    uint32_t process = 0;  // the target's process at its last answer
+    uint32_t process = 0;  // Port::process() of the target at its last Ack
     size_t rotation = 0;
     Instant asked{INT64_MIN / 2};
     Instant exchange_asked{INT64_MIN / 2};
@@ -149,20 +149,20 @@ class Streams final : private MessageHandler {
     bool ack_due = false;   // The stream is in acks_.
     size_t unacked = 0;     // bytes that came since the last acknowledgement
     bool arriving = false;  // A large frame of the sender is arriving, and may hold this stream's updates.
-    bool reads_changes = false;  // The sender's Open has said that it reads Acks with `changes`.
-    crdt::DotSet told;           // the dots that were acknowledged since that Open
+    bool reads_changes = false;  // The sender's Open has said that it accepts partial Acks.
+    crdt::DotSet told;           // the updates acknowledged since the sender's last Open
     bool dropped = false;        // An update did not fit into backlog_, and the stream is in dropped_.
     bool invited = false;        // The sender was asked to resend, and nothing has arrived since.
     std::optional<Dot> missing;  // the first update that was dropped
     uint32_t invitations = 0;
     Instant invited_at;
-    crdt::Hlc marker_stamp;  // the newest watermark heard
+    crdt::Hlc marker_stamp;  // the timestamp of the newest watermark received
     crdt::DotSet marker_clock;
-    crdt::Hlc covered_stamp;  // the newest watermark that this region's committed updates cover
-    // The oldest and the newest session watermark that are not covered yet. The oldest is kept so that some
-    // watermark gets covered, however fast newer watermarks arrive.
+    crdt::Hlc covered_stamp;  // the newest watermark whose updates are all committed here
+    // The oldest and the newest session watermark whose updates are not all committed here yet. The oldest is
+    // kept so that some watermark is eventually reached, however fast newer watermarks arrive.
     std::optional<SessionMark> oldest, newest;
-    std::optional<SessionMark> told_elsewhere;   // a silent region's watermark, from a region that covers it
+    std::optional<SessionMark> told_elsewhere;   // a silent region's watermark, relayed by a third region
     std::pair<NodeNumber, crdt::Hlc> last_mark;  // sender and timestamp of the last session watermark
     Instant asked{INT64_MIN / 2};
     crdt::Hlc asked_stamp;
@@ -255,24 +255,24 @@ class Streams final : private MessageHandler {
   std::set<PartitionId> fresh_;  // partitions with committed updates of this region that are not sent yet
   std::vector<Key> awake_;       // streams with work under way
   std::vector<Key> acks_;        // streams whose acknowledgement is due
-  std::set<Key> restless_;       // streams that the next sweep checks
-  std::set<PartitionId> known_;  // the partitions of sending_ and receiving_
+  std::set<Key> restless_;       // streams that are idle but not at_rest(); sweep() retries them
+  std::set<PartitionId> known_;  // the partitions that have entries in sending_ or receiving_
   // These partitions have received Acks. The next look() works out which updates all regions have.
   std::set<PartitionId> have_due_;
-  std::set<PartitionId> unmarked_;  // partitions whose watermark is due with the next sweep
+  std::set<PartitionId> unmarked_;  // partitions that get a watermark after the next sweep()
   std::set<PartitionId> marking_;   // partitions whose watermark waits until all updates are committed
   crdt::Hlc marked_;                // the timestamp of the latest round of session watermarks
   Instant sessions_until_{INT64_MIN / 2}, next_session_marks_{INT64_MIN / 2};
   std::map<PartitionId, SessionMark> session_marks_;  // the last session watermark of each partition
-  Backlog backlog_;
-  std::deque<Key> dropped_;  // streams that dropped updates, and wait in turn for room
-  size_t invited_ = 0;       // streams that were invited since the last tick, and have sent nothing yet
-  std::set<Key> missing_;    // invited streams whose dropped updates may still be missing
-  std::set<Key> uncovered_;  // streams whose session watermarks are not covered yet
+  Backlog backlog_;                                   // received updates that cannot be applied yet
+  std::deque<Key> dropped_;  // streams that dropped updates, queued until backlog_ has room for a resend
+  size_t invited_ = 0;       // streams asked to resend since the last tick, which have sent nothing yet
+  std::set<Key> missing_;    // streams asked to resend, whose dropped updates may not have arrived yet
+  std::set<Key> uncovered_;  // streams with session watermarks whose updates are not all committed here
   SilentRegions silent_;
   Shipments shipments_;
-  std::map<RegionId, Bytes> shipped_;  // the encoded message for each region, as of the last sweep
-  std::vector<uint32_t> shipped_to_;   // by node number: the sweep whose message the node has received
+  std::map<RegionId, Bytes> shipped_;  // the encoded Shipped for each region, as of the last sweep()
+  std::vector<uint32_t> shipped_to_;   // by node number: sweeps_ when the node last got a Shipped
   std::map<Key, Sending> sending_;
   struct Losses {
     uint64_t streams = 0, stalls = 0, exchanges = 0;

@@ -15,7 +15,7 @@ namespace {
 
 constexpr size_t kRefusalsKeptMax = 16;
 
-// RFC 27: version, request id, domain, address, identity, mechanism, credentials.
+// A ZAP request (RFC 27) has: version, request id, domain, address, identity, mechanism, credentials.
 constexpr size_t kRequestParts = 7;
 
 std::vector<std::string> receive_parts(void* socket) {
@@ -94,7 +94,7 @@ void ZapHandler::run() {
   while (true) {
     if (zmq_poll(items.data(), items.size(), -1) < 0) {
       if (zmq_errno() == EINTR) continue;
-      return;  // the context goes away
+      return;  // The ZeroMQ context is shutting down.
     }
     if (items[1].revents != 0) return;
     if (items[0].revents != 0) answer_one();
@@ -110,7 +110,7 @@ Result<std::string> ZapHandler::find_peer(const std::string& public_key) const {
   return {Errc::forbidden, "the key does not stand in the topology"};
 }
 
-// A node's key is no user's, whatever the file of users says.
+// A node's key never authenticates as a user, even if the file of users lists that key.
 Result<std::string> ZapHandler::find_client(const std::string& public_key) const {
   const bool is_node = node_of_.contains(public_key) || neighbours_.contains(public_key) ||
                        departed_.contains(public_key) || public_key == own_key_;
@@ -147,8 +147,8 @@ void ZapHandler::answer_one() {
   }
   const std::string id = request.size() > 1 ? request[1] : std::string();
   const bool accepted = refusal.reason.empty();
-  // A node gets 300 and not 400: after a 400 the other side never tries again, and a node whose key is added
-  // later would stay out.
+  // A refusal has status 300 (temporary) and not 400. After a 400 the other side never reconnects, so a node
+  // whose key is added later would stay disconnected.
   const char* const status = accepted ? "200" : "300";
   send_parts(socket_.handle(), {"1.0", id, status, accepted ? "OK" : "refused", user, ""});
   if (accepted) return;

@@ -24,7 +24,8 @@ constexpr std::array<std::string_view, 6> kLists{"write", "read", "publish", "su
 
 bool is_of_channels(std::string_view key) { return key == "publish" || key == "subscribe"; }
 
-// Where a place of the parser is, which counts characters. A byte-order mark is in line 1, which has no user.
+// Converts a line and a column in characters to a byte offset. A byte-order mark is harmless here, because it
+// shifts only line 1, which defines no user.
 size_t offset_of(std::string_view text, Place place) {
   size_t at = 0;
   for (uint32_t line = 1; line < place.line && at < text.size(); ++line)
@@ -43,11 +44,11 @@ size_t end_of_string(std::string_view text, size_t at) {
   while (at < text.size() && (lines ? !text.substr(at).starts_with(three) : text[at] != quote))
     at += text[at] == '\\' && quote == '"' ? 2 : 1;
   at += lines ? 3 : 1;
-  while (lines && at < text.size() && text[at] == quote) ++at;  // quotes may stand before the last three
+  while (lines && at < text.size() && text[at] == quote) ++at;  // A string may end in extra quotes.
   return std::min(at, text.size());
 }
 
-// Behind a value that the parser has accepted.
+// Returns the offset just past the value that begins at `at`. The value must be valid TOML.
 size_t end_of_value(std::string_view text, size_t at) {
   if (text.find_first_of("\"'[{", at) != at)
     return std::min(text.find_first_of(" \t\r\n#,}", at), text.size());
@@ -75,7 +76,7 @@ size_t line_begin(std::string_view text, size_t at) {
   return feed == kEnd ? 0 : feed + 1;
 }
 
-// Before the characters that end the line.
+// Returns the offset of the LF or CR LF that ends the line, or the end of the text.
 size_t line_end(std::string_view text, size_t at) {
   const size_t feed = text.find('\n', at);
   if (feed == kEnd) return text.size();
@@ -114,20 +115,20 @@ const Value* find_table(const Value& document, const std::string& name) {
 std::string with_item(const std::string& text, const Value& list, const std::string& item) {
   const size_t begin = offset_of(text, list.place), end = end_of_value(text, begin);
   std::string out = text;
-  if (list.kind != Value::Kind::array)  // a single text may stand without brackets
+  if (list.kind != Value::Kind::array)  // A single string may be written without brackets.
     return out.replace(begin, end - begin, "[" + text.substr(begin, end - begin) + ", " + item + "]");
   if (list.items.empty()) return out.insert(begin + 1, item);
   const size_t last = offset_of(text, list.items.back().place), behind = end_of_value(text, last);
   const size_t stop = line_end(text, behind), line = line_begin(text, last);
   if (end <= stop) return out.insert(behind, ", " + item);
-  // The list goes on below: a comment behind the last item belongs to that one.
+  // The list continues below. The item gets a new line, so that a trailing comment stays with the last item.
   const bool has_comma = text[skip_blanks(text, behind)] == ',';
   const std::string indent = text.substr(line, skip_blanks(text, line) - line);
   out.insert(stop, feed_of(text) + (indent.empty() ? "  " : indent) + item + (has_comma ? "," : ""));
   return has_comma ? out : out.insert(behind, ",");
 }
 
-// Adds a line behind the table's last entry.
+// Adds the line "key = value" after the table's last entry.
 std::string with_entry(const std::string& text, const Value& table, std::string_view key,
                        const std::string& value) {
   size_t begin = 0, behind = 0;
@@ -153,7 +154,7 @@ std::string without_item(const std::string& text, const Value& list, size_t inde
   const bool has_comma = behind < text.size() && text[behind] == ',';
   if (has_comma) behind = skip_blanks(text, behind + 1);
   if (skip_blanks(text, line) == begin && (behind >= stop || text[behind] == '#'))
-    return out.erase(line, next_line(text, end) - line);  // with its comment
+    return out.erase(line, next_line(text, end) - line);  // This also erases the item's comment.
   if (index + 1 == list.items.size() && index > 0) {
     const size_t before = end_of_value(text, offset_of(text, list.items[index - 1].place));
     if (before >= line) return out.erase(before, end - before);
@@ -161,7 +162,7 @@ std::string without_item(const std::string& text, const Value& list, size_t inde
   return out.erase(begin, (has_comma ? behind : end) - begin);
 }
 
-// Comments without an empty line between belong to the user below them.
+// Removes a user's table. Comments directly above a table, without an empty line, belong to that table.
 std::string without_table(const std::string& text, const Value& table) {
   size_t begin = line_begin(text, offset_of(text, table.place)), end = begin;
   for (const Entry& entry : table.entries)
@@ -214,7 +215,7 @@ void set_values(User& user, std::string_view key, const std::vector<std::string>
 
 std::string list_of(const std::vector<std::string>& values) { return "[" + joined(values, toml_text) + "]"; }
 
-// "FILE:LINE:COLUMN: found ...", of a text that nobody has in a file.
+// Strips "FILE:LINE:COLUMN: " from an error, because the position refers to edited text that was never saved.
 std::string without_place(const std::string& message) {
   const size_t found = message.find(": found ");
   return found == kEnd ? message : message.substr(found + 2);
@@ -316,7 +317,7 @@ Status AccessText::name_channels(const std::string& name) {
   User& user = *std::ranges::find(expected, name, &User::name);
   if (user.channels) return ok();
   user.channels = user.channel_rights();
-  // Both entries go to the same place, so the second one comes to stand first.
+  // Both entries are inserted at the same offset, so "publish" ends up before "subscribe".
   const std::string with_one = with_entry(text_, *table, "subscribe", list_of(values_of(user, "subscribe")));
   return accept(with_entry(with_one, *table, "publish", list_of(values_of(user, "publish"))), expected);
 }
@@ -349,7 +350,7 @@ Status AccessText::remove_value(const std::string& name, std::string_view key, c
   values.erase(found);
   set_values(*user, key, values);
   const Value& list = *find_value(*find_table(document_, name), key);
-  const auto item = std::ranges::find(list.items, value, &Value::text);  // a single text has no items
+  const auto item = std::ranges::find(list.items, value, &Value::text);  // A bare string has no items.
   return accept(without_item(text_, list, static_cast<size_t>(item - list.items.begin())), expected);
 }
 

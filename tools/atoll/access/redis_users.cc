@@ -21,23 +21,23 @@ struct Pattern {
   bool read = false, write = false;
 };
 
-// One user while its rules are taken in turn: later ones change what earlier ones have said.
+// The state of one user while its ACL rules are applied in order. Later rules override earlier rules.
 struct Rules {
   std::string name;
-  bool on = false;  // as Redis begins
+  bool on = false;  // As in Redis, a new user is disabled.
   bool no_password = false;
   std::vector<std::string> secrets;
   std::vector<Pattern> patterns;
   bool read = false, write = false, all = false;  // +@read, +@write, +@all
   bool publish = false, subscribe = false;
   std::vector<KeyPattern> channels;
-  std::string other_channels;  // the patterns of channels that Atoll has no form for
-  // The first rule that allows single data commands. It has a counterpart only beside +@read and +@write.
+  std::string other_channels;  // the channel patterns that Atoll cannot express
+  // The first rule that allows single data commands. It is an error unless the user has +@read and +@write.
   std::string_view narrow;
-  std::string withheld;  // the rules that forbid commands which Atoll cannot forbid by themselves
+  std::string withheld;  // the rules that forbid commands which Atoll cannot forbid individually
 };
 
-// Rules that change nothing here: there are no selectors, and RESTORE always checks what it gets.
+// These rules change nothing in Atoll, which has no selectors and always validates the payload of RESTORE.
 bool has_no_effect(std::string_view rule) {
   constexpr std::array<std::string_view, 3> kSuch{"sanitize-payload", "skip-sanitize-payload",
                                                   "clearselectors"};
@@ -60,7 +60,7 @@ std::string take_channels(Rules& rules, std::string_view rule) {
   return "";
 }
 
-// Empty: taken. Otherwise what was expected.
+// Applies a key pattern rule. Returns "" on success, and otherwise a description of what was expected.
 std::string take_pattern(Rules& rules, std::string_view rule) {
   Pattern pattern{{}, true, true};
   if (rule.starts_with('%')) {
@@ -102,20 +102,20 @@ void set_commands(Rules& rules, bool read, bool write, bool all) {
 constexpr const char* kRightsAreToKeys =
     "+@all, +@read or +@write: rights are to keys, not to single commands";
 
-// `rule` begins with + or -. A subcommand is treated like its command.
+// Returns whether `rule`, after its + or -, names one of `names`. A subcommand counts as its command.
 template <size_t kCount>
 bool names_one_of(std::string_view rule, const std::array<std::string_view, kCount>& names) {
   return std::ranges::count(names, rule.substr(1, rule.find('|') - 1)) > 0;
 }
 
-// Takes a rule that allows or forbids a command or a category. Returns what was expected, or nothing.
+// Applies a rule that allows or forbids a command or category. Returns "", or else what was expected.
 std::string take_commands(Rules& rules, std::string_view word, std::string_view rule) {
   // Every authenticated user may run these commands. Scripts and transactions need the rights to their keys.
   constexpr std::array<std::string_view, 22> kForEveryUser{
       "@connection", "@transaction", "@scripting", "ping",    "echo",    "auth",  "hello", "quit",
       "reset",       "select",       "client",     "command", "info",    "time",  "multi", "exec",
       "discard",     "watch",        "unwatch",    "eval",    "evalsha", "script"};
-  // Atoll offers none of these, or only the subcommands that change nothing.
+  // Atoll offers none of these commands, or only their subcommands that change nothing.
   constexpr std::array<std::string_view, 19> kForNoUser{
       "@admin",   "acl",      "bgrewriteaof", "bgsave",  "cluster", "config", "debug",
       "failover", "latency",  "migrate",      "module",  "monitor", "psync",  "replicaof",
@@ -178,7 +178,7 @@ std::string take_rule(Rules& rules, std::string_view word) {
   return "";
 }
 
-// What may be a password without its > is not repeated.
+// Names a rule in an error message. A rule that may be a password without its > is named only by its number.
 std::string shown(std::string_view rule, size_t number) {
   const bool is_harmless = std::string_view("+-~%&(").find(rule[0]) != std::string_view::npos;
   return is_harmless ? "\"" + printable(rule) + "\"" : "another rule at place " + std::to_string(number);

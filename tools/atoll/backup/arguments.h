@@ -1,6 +1,6 @@
 #pragma once
-// The commands of this folder, apart from their command lines. Each prints its result to standard output, and
-// its progress and warnings to standard error. The caller reports the error that a command returns.
+// Declares the backup, restore and export commands, without their option parsing. Each prints its result to
+// standard output, and progress and warnings to standard error. The caller reports a returned error.
 
 #include <cstdint>
 #include <functional>
@@ -17,21 +17,21 @@
 namespace atolldb::tools::backup {
 
 struct Arguments {
-  std::string command;  // as in "backup list"
+  std::string command;  // the command's name for messages, such as "backup list"
   std::function<Result<Cluster>()> connect;
   std::string path;  // The folder or file that the command reads or writes. "-" is a standard stream.
   Selection selection;
   uint64_t rate = 0;
   bool json = false;
 
-  // atoll backup
+  // Options of `atoll backup`.
   bool full = false;
   uint64_t every_ms = 0, keep_ms = 0, overdue_after_ms = 0, newer_than_ms = 0;
   std::string metrics_file;
   uint32_t page_keys = region::kDumpKeysMax;
   int nice = 10;
 
-  // atoll restore, export and import
+  // Options of `atoll restore`, `export` and `import`.
   std::optional<uint64_t> before_ms;
   bool dry_run = false, replace = false, deletes = false, yes = false, rebuilt = false;
   std::vector<std::string> lost_regions;

@@ -17,7 +17,7 @@ namespace atolldb::tools::backup {
 namespace {
 
 constexpr uint32_t kConnectMsMax = 10'000;
-// A large page takes a while, and the client notices a dead node by its silence anyway.
+// The timeout is long because a large page takes a while. The client detects a dead node by its silence.
 constexpr uint32_t kAttemptTimeoutMs = 5'000;
 constexpr uint32_t kQuestionMs = 3'000;
 constexpr size_t kVersionProbesMax = 4096;
@@ -43,14 +43,14 @@ Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Opt
             "cannot use region " + topology.region((*client)->region()).name + ": " + answer.message};
   auto revision = region::decode_revision(answer.value);
   if (!revision) return revision.error();
-  // With another seed or number of partitions, a dump would miss keys.
+  // If the local file had another seed or number of partitions than the cluster, a dump would miss keys.
   if (revision->file.digest != topology.digest)
     return {Errc::invalid,
             "the nodes belong to a cluster with another name, seed or number of partitions than the topology "
             "file describes; `atoll topology show` prints their file"};
   Cluster cluster;
   cluster.topology_ = topology::without_empty_places(revision->file);
-  // A client numbers the regions as the file does with which it was opened, and that file may be outdated.
+  // The client numbers regions by the local file. If that file is outdated, reopen with the cluster's file.
   if (!std::ranges::equal(cluster.topology_.regions, topology.regions, {}, &topology::Region::name,
                           &topology::Region::name)) {
     options.region = topology.region((*client)->region()).name;
@@ -63,7 +63,8 @@ Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Opt
   return cluster;
 }
 
-// A coordinator that knows the operation rejects the probe for its database number, without reading anything.
+// Probes every coordinator with a dump of an invalid database. A version with backups rejects the probe
+// without reading anything, and an older version reports an unknown operation.
 Status Cluster::check_versions() const {
   std::set<std::string> names;
   const auto note = [&](region::Response&& response) {

@@ -1,5 +1,5 @@
 #pragma once
-// The clocks, for commands that measure, wait or record a time.
+// Reads the monotonic clock and the wall clock, for commands that measure, wait or record a time.
 
 #include <chrono>
 #include <thread>

@@ -24,7 +24,7 @@ Result<KeyPair> make_key_pair() {
 }
 
 Result<std::string> make_password() {
-  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyz234567";  // five bits each
+  constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyz234567";  // Each letter carries five bits.
   std::array<uint8_t, 32> bytes{};
   if (::getrandom(bytes.data(), bytes.size(), 0) != static_cast<ssize_t>(bytes.size()))
     return {Errc::io, std::string("cannot get random bytes: ") + std::strerror(errno)};
@@ -46,7 +46,7 @@ Status write_secret(const std::string& path, const std::string& text) {
     return Error{Errc::io, path + ": cannot " + what + ": " + std::strerror(error)};
   };
   const std::filesystem::path folder = std::filesystem::path(path).parent_path();
-  std::error_code error_of_folder;  // DIR/node.key of a data directory that the node has not made yet
+  std::error_code error_of_folder;  // The folder may be a data directory that no node has created yet.
   if (!folder.empty()) std::filesystem::create_directories(folder, error_of_folder);
   if (error_of_folder)
     return Error{Errc::io, path + ": cannot create the directory: " + error_of_folder.message()};

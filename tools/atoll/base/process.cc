@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-// The header of glibc 2.36 forgets to say that its functions are C.
+// In glibc 2.36, this header lacks its own extern "C".
 extern "C" {
 #include <sys/pidfd.h>
 }
@@ -30,7 +30,7 @@ namespace {
 
 std::string system_error(const std::string& what) { return what + ": " + std::strerror(errno); }
 
-// The fields after the command's name, which may itself hold spaces and brackets: "state ppid ...".
+// Returns the fields of /proc/PID/stat after the command's name, which may itself hold spaces and brackets.
 std::optional<std::string> stat_after_name(pid_t pid) {
   std::ifstream file("/proc/" + std::to_string(pid) + "/stat");
   std::string line;
@@ -51,7 +51,7 @@ std::optional<uint64_t> start_ticks_of(pid_t pid) {
   return ticks;
 }
 
-// Open first, check second: what the descriptor names cannot change any more.
+// The start time is checked after opening the pidfd, so a reused pid cannot slip in after the check.
 Descriptor open_process(const ProcessId& process) {
   if (process.pid <= 0) return Descriptor(-1);
   Descriptor fd(pidfd_open(process.pid, 0));
@@ -64,18 +64,18 @@ bool ended_within(int pidfd, int timeout_ms) {
   return retry([&] { return ::poll(&waiting, 1, timeout_ms); }) == 1;
 }
 
-// What the new process tells its starter before it becomes the daemon: its pid, then an errno if it failed.
+// The new process sends this to spawn_detached(): first its pid, and then an errno if it fails to start.
 struct SpawnReport {
   pid_t pid = 0;
   int error = 0;
 };
 
 void write_report(int fd, const SpawnReport& report) {
-  // A report is far below PIPE_BUF, so it goes whole or not at all; nobody is left to tell if it does not.
+  // A report is smaller than PIPE_BUF, so the write is atomic. If it fails, there is no way to report that.
   if (::write(fd, &report, sizeof report) < 0) _exit(127);
 }
 
-// Between fork and exec of a process that has threads: only calls that are safe in a signal handler.
+// This runs between fork and exec in a multithreaded program, so it may make only async-signal-safe calls.
 [[noreturn]] void become_daemon(char* const* argv, int null_fd, int log_fd, int report_fd) {
   write_report(report_fd, {getpid(), 0});
   sigset_t none;
@@ -91,8 +91,8 @@ void write_report(int fd, const SpawnReport& report) {
   _exit(127);
 }
 
-// The first fork leads the new session and ends at once, so that the daemon can never gain a terminal and
-// belongs to init.
+// The first child becomes the leader of a new session, forks the daemon, and exits at once. The daemon is
+// thus no session leader and can never acquire a terminal, and init adopts it.
 Result<SpawnReport> fork_twice(char* const* argv, int null_fd, int log_fd) {
   int ends[2];
   if (pipe2(ends, O_CLOEXEC) != 0) return {Errc::io, system_error("cannot make a pipe")};
@@ -112,7 +112,7 @@ Result<SpawnReport> fork_twice(char* const* argv, int null_fd, int log_fd) {
   }
   SpawnReport last;
   SpawnReport report;
-  // The pipe closes when exec succeeds: the end of the file is the good news.
+  // A successful exec closes the pipe, so end of file without an error report means that the daemon started.
   for (;;) {
     const ssize_t got = ::read(reader.get(), &report, sizeof report);
     if (got < 0 && errno == EINTR) continue;
@@ -141,7 +141,7 @@ Result<ProcessId> spawn_detached(const SpawnSpec& spec) {
     return {Errc::io, system_error("cannot run " + spec.argv[0])};
   }
   const auto ticks = start_ticks_of(report->pid);
-  // Reaped before we could look: it ended at once, and no start time of zero ever matches.
+  // If the process has already exited, it has no start time. Zero then ensures that no process matches.
   return ProcessId{report->pid, ticks.value_or(0)};
 }
 

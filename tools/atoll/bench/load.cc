@@ -19,8 +19,7 @@ using region::Request;
 using region::Response;
 
 constexpr uint64_t kFillInFlight = 256;
-constexpr Duration kPacerStep =
-    Duration::millis(1);  // how long the pacer sleeps at least: requests due then go together
+constexpr Duration kPacerStep = Duration::millis(1);  // the longest time that the pacing thread sleeps
 
 }  // namespace
 
@@ -42,7 +41,7 @@ Load::Load(const LoadConfig& config, std::string name, std::unique_ptr<client::C
 
 Load::~Load() { stop(); }
 
-// ---- filling
+// ---- Loading the keys before a run
 
 Status Load::fill(const std::function<void(uint64_t done)>& progress) {
   std::mutex mutex;
@@ -75,14 +74,14 @@ Status Load::fill(const std::function<void(uint64_t done)>& progress) {
   return ok();
 }
 
-// ---- the loops
+// ---- Generating requests
 
 void Load::start() {
   if (config_.rate > 0) {
     pacer_ = std::thread([this] { run_schedule(); });
     return;
   }
-  // All of them are made before the first is sent: from then on the workload belongs to the client's thread.
+  // The first requests are all built now: once one is sent, only the client's thread may use workload_.
   std::vector<std::pair<Flight*, Request>> first;
   while (first.size() < config_.in_flight && !enough()) {
     const size_t part = workload_.pick();
@@ -104,7 +103,7 @@ void Load::stop() {
   if (pacer_.joinable()) pacer_.join();
   for (uint64_t flying = flying_; flying != 0; flying = flying_) flying_.wait(flying);
   result_.hedges = client_->hedges();
-  result_.retries = client_->retries() - result_.hedges;  // which counts them, too
+  result_.retries = client_->retries() - result_.hedges;  // The client counts hedged reads as retries.
 }
 
 bool Load::launch(Request&& request, Flight* flight) {
@@ -119,7 +118,7 @@ void Load::one_less() {
   if (flying_.fetch_sub(1) == 1) flying_.notify_all();
 }
 
-// True when no further request should leave: stopped, or all that were asked for have left.
+// Returns true if no further request should be sent, because the run is stopping or has sent all requests.
 bool Load::enough() {
   if (stopping_) return true;
   if (config_.requests == 0 || measure_from_ == INT64_MAX) return false;
@@ -154,10 +153,10 @@ void Load::record(const Flight& flight, Instant now, const Response& response) {
   failed_.fetch_add(1, std::memory_order_relaxed);
 }
 
-// Requests are due at equal distances. What the pacer is late with leaves at once, and its latency still
-// counts from when it was due.
+// Sends requests at a fixed rate. An overdue request is sent at once, and its latency still counts from the
+// time at which it was due.
 void Load::run_schedule() {
-  prctl(PR_SET_TIMERSLACK, 1);  // of this thread, in nanoseconds: wake when asked to, not 50 us later
+  prctl(PR_SET_TIMERSLACK, 1);  // A timer slack of 1 ns keeps this thread from waking 50 us late.
   const Instant begin = monotonic_now();
   const double period_ns = 1e9 / config_.rate;
   for (uint64_t i = 0; !stopping_;) {
@@ -167,7 +166,7 @@ void Load::run_schedule() {
       sleep_for(std::min(std::max(due - now, Duration::micros(50)), kPacerStep));
       continue;
     }
-    if (enough()) break;  // Each call counts one request.
+    if (enough()) break;  // enough() counts a request, so it is called only when one is due.
     ++i;
     const size_t part = workload_.pick();
     auto* flight = new Flight{due, static_cast<uint32_t>(part)};

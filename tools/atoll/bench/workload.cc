@@ -15,7 +15,7 @@ using region::Request;
 
 constexpr double kZipfExponent = 0.99;
 constexpr uint32_t kWeightMax = 1'000'000;
-constexpr size_t kElements = 1'000;  // that a set's elements are drawn from
+constexpr size_t kElements = 1'000;  // Set members are drawn from this many distinct values.
 
 struct Known {
   const char* name;
@@ -50,7 +50,7 @@ Result<MixPart> parse_part(const std::string& word) {
   return part;
 }
 
-// Spreads ranks over the key space, so that hot keys are not neighbours.
+// Maps a key's popularity rank to a pseudo-random key number, so that hot keys are not neighbours.
 uint64_t scatter(uint64_t rank, uint64_t keys) { return Prng(rank).next() % keys; }
 
 double unit(Prng& dice) { return static_cast<double>(dice.next() >> 11) * 0x1.0p-53; }

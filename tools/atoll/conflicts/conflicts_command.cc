@@ -40,17 +40,17 @@ using Json = nlohmann::ordered_json;
 
 constexpr size_t kIdWidth = 12;
 constexpr size_t kListedMax = 50;
-constexpr size_t kValueWatched = 60;  // characters
+constexpr size_t kValueWatched = 60;  // --watch prints at most this many characters of a value.
 constexpr std::chrono::seconds kWatchEvery{2};
-constexpr size_t kWidthElsewhere = 160;  // where the output is no terminal
+constexpr size_t kWidthElsewhere = 160;  // the table's width if the output is not a terminal
 
 struct Filter {
   bool open = false, lost = false, count = false, watch = false;
   std::string prefix, region;
-  std::optional<uint8_t> database;  // nothing: all
+  std::optional<uint8_t> database;  // If this is empty, all databases match.
   std::vector<std::string> between;
-  uint64_t since_ms = 0;  // in the past; 0: all
-  size_t limit = 0;       // 0: not given
+  uint64_t since_ms = 0;  // the maximum age of a conflict; 0 means any age
+  size_t limit = 0;       // 0 means that --limit was not given.
 };
 
 bool is_wanted(const Revision& names, const Filter& args, const ConflictEntry& entry) {
@@ -58,7 +58,7 @@ bool is_wanted(const Revision& names, const Filter& args, const ConflictEntry& e
   if (args.database.value_or(entry.key.database()) != entry.key.database()) return false;
   if (!entry.key.starts_with(args.prefix)) return false;
   const bool old =
-      entry.wall_ms > 0 && entry.wall_ms + args.since_ms < wall_now_ms();  // most types have no time
+      entry.wall_ms > 0 && entry.wall_ms + args.since_ms < wall_now_ms();  // Most types record no time.
   if (args.since_ms > 0 && old) return false;
   if (args.between.empty()) return true;
   const std::set<std::string> regions = regions_of(names, entry);
@@ -66,13 +66,13 @@ bool is_wanted(const Revision& names, const Filter& args, const ConflictEntry& e
                      [&](const std::string& name) { return regions.contains(name); });
 }
 
-// Newest first; those without a time last.
+// Sorts the newest conflicts first, and conflicts without a time last.
 bool is_before(const ConflictEntry& a, const ConflictEntry& b) {
   if (a.wall_ms != b.wall_ms) return a.wall_ms > b.wall_ms;
   return std::tie(a.key, a.field, a.dot) < std::tie(b.key, b.field, b.dot);
 }
 
-// The newest `limit` of those that are added.
+// Keeps the newest `limit` conflicts among all that are added.
 class Newest {
  public:
   explicit Newest(size_t limit) : limit_(limit) {}
@@ -102,7 +102,7 @@ size_t width() {
   return terminal ? size.ws_col : kWidthElsewhere;
 }
 
-// At most so many characters, the last of which says that something is missing.
+// Shortens UTF-8 text to at most `characters` characters. A shortened text ends with an ellipsis.
 std::string cut(const std::string& text, size_t characters) {
   size_t at = 0, seen = 0;
   for (; at < text.size(); ++at) {
@@ -125,7 +125,7 @@ std::string shown_cell(const ConflictEntry& entry) {
 }
 
 void print_table(const Revision& names, const std::vector<ConflictEntry>& entries) {
-  constexpr size_t kFixed = kIdWidth + 4 + 9 + 20 + 14;  // id, state, type, when, and gaps
+  constexpr size_t kFixed = kIdWidth + 4 + 9 + 20 + 14;  // the widths of id, state, type, when, and the gaps
   size_t regions = 7;
   for (const ConflictEntry& entry : entries)
     regions = std::max(regions, names_text(regions_of(names, entry)).size());
@@ -142,7 +142,7 @@ void print_table(const Revision& names, const std::vector<ConflictEntry>& entrie
   table.print(std::cout);
 }
 
-// By the beginnings of keys, up to the first ':' or '/', and by regions.
+// Counts conflicts by key prefix, which ends at the first ':' or '/', and by the regions involved.
 class Totals {
  public:
   void add(const Revision& names, const ConflictEntry& entry) {
@@ -153,7 +153,7 @@ class Totals {
     ++(entry.lost ? lost : open);
     ++(entry.lost ? lost_ : open_);
   }
-  // Without `open` or `lost`, both.
+  // `open` and `lost` select the totals in the first line of text. If neither is set, both are printed.
   void print(bool json, bool open, bool lost) const {
     if (json) {
       Json out = {{"open", open_}, {"lost", lost_}, {"by", Json::array()}};
@@ -185,9 +185,9 @@ class Totals {
   size_t open_ = 0, lost_ = 0;
 };
 
-// "" or what is wrong.
+// Returns an error message if --between names an unknown region, and "" otherwise.
 std::string check_regions(const Revision& names, const Filter& args) {
-  const std::vector<topology::Region>& regions = names.file.regions;  // including those that have left
+  const std::vector<topology::Region>& regions = names.file.regions;  // This includes removed regions.
   const std::string known = joined(regions, &topology::Region::name);
   for (const std::string& name : args.between)
     if (std::ranges::count(regions, name, &topology::Region::name) == 0)
@@ -243,8 +243,8 @@ int list(const Globals& globals, const Filter& args, const Source& source) {
   return 0;
 }
 
-// Prints conflicts that were not there at the last look, until it is interrupted. While a region does not
-// answer, the nearest other one is asked, unless one was named.
+// Polls for conflicts and prints the new ones, until the user interrupts it. If the region does not answer,
+// the nearest other region is asked, unless --region was given.
 int watch(const Globals& globals, const Filter& args, const Topology& topology,
           std::unique_ptr<client::Client> client) {
   std::set<std::string> known;

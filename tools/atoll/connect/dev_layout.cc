@@ -10,13 +10,13 @@ namespace atolldb::tools {
 namespace {
 
 constexpr uint32_t kPortMin = 1024;
-constexpr uint32_t kRegionPorts = 100;  // from one region's first port to the next one's
+constexpr uint32_t kRegionPorts = 100;  // the distance between the first ports of consecutive regions
 constexpr uint32_t kDelayMaxMs = 60'000;
 constexpr size_t kRegionNameBytesMax = 32;
 
 bool is_lower_or_digit(char c) { return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9'); }
 
-// "eu-1" names a node, so no region may be called that.
+// Names such as "eu-1" are reserved for nodes, so no region may have such a name.
 bool looks_like_node(std::string_view name) {
   const size_t dash = name.rfind('-');
   return dash != std::string_view::npos &&

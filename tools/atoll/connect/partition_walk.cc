@@ -13,7 +13,7 @@ namespace {
 constexpr uint32_t kPartitionsAtOnce = 64;
 constexpr uint32_t kDeadlineMs = 10'000;
 
-// Answers come on the client's thread, and are worked through on the caller's.
+// Queues the responses, which arrive on the client's thread, for processing on the caller's thread.
 struct Answers {
   void add(uint32_t partition, region::Response&& response) {
     const std::lock_guard lock(mutex);
@@ -58,7 +58,7 @@ class Walk {
     while (open > 0) {
       auto [partition, response] = answers_.take();
       --open;
-      if (!state) continue;  // the others' answers are still on their way
+      if (!state) continue;  // After a failure, the outstanding responses are only drained.
       const Bytes next = response.value;
       state = response.outcome == region::Outcome::done ? visit(std::move(response)) : why(response);
       const bool ends =

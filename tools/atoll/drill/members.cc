@@ -20,7 +20,7 @@ using topology::Node;
 using topology::Region;
 using topology::Topology;
 
-constexpr auto kBeforeTheKill = std::chrono::seconds(1);  // partitions are on their way then
+constexpr auto kBeforeTheKill = std::chrono::seconds(1);  // By then, partitions are being moved.
 constexpr auto kDead = std::chrono::seconds(2);
 constexpr Duration kEqualWithin = Duration::seconds(120);
 
@@ -84,7 +84,7 @@ class MembersDrill {
     return apply(std::move(next));
   }
 
-  // Its disk is gone, too.
+  // Kills a node for good, as if its disk were lost, and replaces it with a new node.
   Status replace() {
     Topology next = cluster_.topology();
     const Node dead = *next.find(home().nodes[1]);
@@ -110,8 +110,8 @@ class MembersDrill {
     std::erase_if(topology.nodes, [node](const Node& one) { return one.number == node; });
   }
 
-  // The last one that stays and runs dies while partitions are on their way. Then the same command is given
-  // again, as an operator would.
+  // Applies the new topology. With options_.kill, one of the remaining nodes is killed and restarted while
+  // partitions move. The same change is then applied again, as an operator would do.
   Status apply(Topology&& next) {
     const Topology before = cluster_.topology();
     ApplyOptions how;

@@ -1,6 +1,6 @@
 #pragma once
-// Writes that go on while a region's nodes change: keys that are written once, and counters. In the end each
-// answer is held against what the cluster has.
+// Generates writes while nodes join and leave a region: it sets keys once each, and increments counters. At
+// the end, it checks the acknowledged writes against the data in the cluster.
 
 #include <array>
 #include <atomic>
@@ -21,32 +21,32 @@ namespace atolldb::tools {
 
 struct MembersFigures {
   uint64_t done = 0;
-  uint64_t errors = 0;  // rejected, or unknown
+  uint64_t errors = 0;  // writes that were rejected, or whose outcome is unknown
   client::Histogram latency;
   std::string first_error;
 };
 
 struct MembersFound {
-  uint64_t writes = 0, increments = 0;  // that were acknowledged
-  uint64_t lost = 0;                    // of both
-  uint64_t doubled = 0;                 // increments
+  uint64_t writes = 0, increments = 0;  // Only acknowledged requests count.
+  uint64_t lost = 0;                    // acknowledged writes and increments that are missing
+  uint64_t doubled = 0;                 // increments that were applied more than once
 };
 
 class MembersLoad {
  public:
-  // The client is told of this topology, and of no later one.
+  // The client gets only this topology. The load does not pass later topologies to it.
   static Result<std::unique_ptr<MembersLoad>> open(const topology::Topology& topology,
                                                    const std::string& region);
   ~MembersLoad();
 
-  // Values that are there to be moved.
+  // Writes about `bytes` bytes of values, so that a topology change has data to move.
   Status fill(uint64_t bytes, Progress& progress);
   void begin();
-  // Returns when all that was sent is answered.
+  // Stops the load, and returns when all requests have been answered.
   void end();
-  // Of what was answered since the last call.
+  // Returns the statistics of the requests that were answered since the last call.
   MembersFigures take_figures();
-  // After end().
+  // Reads the data back, and counts lost and doubled writes. Requires: end() has been called.
   Result<MembersFound> compare(Progress& progress);
   uint64_t retries() const { return client_->retries(); }
 
@@ -64,9 +64,9 @@ class MembersLoad {
   Bytes counter_of(size_t counter) const;
 
   const std::unique_ptr<client::Client> client_;
-  const std::string prefix_;  // of all keys; another one for each drill
+  const std::string prefix_;  // starts every key, and differs for each drill
   std::atomic<bool> stopping_{false};
-  std::array<std::vector<bool>, kWorkers> written_;  // by number; each belongs to its worker
+  std::array<std::vector<bool>, kWorkers> written_;  // for each worker, which writes were acknowledged
   std::array<Counter, kCounters> counters_;
   std::mutex mutex_;
   MembersFigures figures_;  // guarded by mutex_

@@ -1,4 +1,4 @@
-// `atoll shell`: the same commands, line by line, with open connections, a session, history and completion.
+// `atoll shell` runs `atoll` commands line by line, with open connections, a session, history and completion.
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -23,7 +23,7 @@ namespace atolldb::tools {
 namespace {
 
 constexpr const char* kBuiltins[] = {"use", "session", "token", "help", "exit", "quit"};
-constexpr size_t kKeysMax = 1'000;  // that completion offers
+constexpr size_t kKeysMax = 1'000;  // Tab completion remembers at most this many keys.
 
 constexpr const char* kHelp =
     R"(Type any `atoll` command without the word `atoll`. "COMMAND --help" shows a command's usage.
@@ -60,7 +60,7 @@ class Shell {
     commands_.insert(commands_.end(), std::begin(kBuiltins), std::end(kBuiltins));
   }
 
-  // Until the lines end; the highest exit status of all.
+  // Runs lines until the input ends or `exit`. Returns their highest exit status, or 0 if interactive.
   int run() {
     LineEditor editor({history_file(), [this] { return prompt(); },
                        [this](const std::string& line) { return candidates(line); }});
@@ -84,7 +84,7 @@ class Shell {
 
  private:
   static std::string history_file() {
-    if (const char* file = std::getenv("ATOLL_HISTORY")) return file;  // empty: none
+    if (const char* file = std::getenv("ATOLL_HISTORY")) return file;  // An empty value disables the file.
     const char* home = std::getenv("HOME");
     return home == nullptr ? "" : std::string(home) + "/.atoll_history";
   }
@@ -168,7 +168,7 @@ class Shell {
     std::istringstream text(line);
     std::vector<std::string> words;
     for (std::string word; text >> word;) words.push_back(word);
-    const bool begun = !line.empty() && line.back() != ' ';  // the last word is being typed
+    const bool begun = !line.empty() && line.back() != ' ';  // The last word is still being typed.
     const size_t place = words.size() - (begun ? 1 : 0);
     if (place == 0) return commands_;
     if (words[0] == "use") return place == 1 ? places_ : std::vector<std::string>();
@@ -189,8 +189,8 @@ class Shell {
   const topology::Topology& topology_;
   ShellState state_;
   std::vector<std::string> commands_, places_;
-  std::set<std::pair<std::string, std::string>> options_;  // command, option
-  std::set<std::string> keys_;                             // that this shell has named
+  std::set<std::pair<std::string, std::string>> options_;  // pairs of a command and one of its options
+  std::set<std::string> keys_;                             // keys of earlier commands, for tab completion
   bool ended_ = false;
 };
 

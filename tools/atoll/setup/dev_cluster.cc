@@ -47,7 +47,7 @@ Status check_ports(const NodeList& nodes) {
                              "; end it, or make a cluster elsewhere with --dir and --base-port"};
 }
 
-// Before anything is written: whoever is told of a port in use will want to choose another one.
+// This runs before any file is written, so that a user whose port is taken can still choose another port.
 Status check_new(const DevSpec& spec) {
   if (Status valid = check(spec); !valid) return valid;
   if (const auto daemon = find_daemon(); !daemon) return daemon.error();
@@ -135,7 +135,7 @@ Result<ProcessId> DevCluster::spawn(const Node& node, const std::string& daemon,
   auto process = spawn_detached(spec);
   if (!process) return process;
   if (Status written = write_pid_file(paths_.pid(node.name), *process); !written) {
-    // Nobody could find this process again, so it must not stay.
+    // Without a pid file, no later command could find and stop this process, so it is killed.
     (void)send_signal(*process, SIGKILL);
     return written.error();
   }
@@ -172,7 +172,7 @@ bool DevCluster::is_alone(const Node& node) const {
 Status DevCluster::wait_until_serving(const NodeList& nodes, Duration limit, const OnWait& on_wait) {
   const Instant deadline = monotonic_now() + limit;
   NodeList waiting = nodes;
-  NodeList uncut = nodes;  // answer not yet, so that the cuts were not applied
+  NodeList uncut = nodes;  // nodes that have not answered yet, and so have not been sent the link cuts
   std::string detail;
   while (!waiting.empty()) {
     on_wait(nodes.size() - waiting.size(), nodes.size(), names_of(waiting));
@@ -201,7 +201,7 @@ Status DevCluster::wait_until_serving(const NodeList& nodes, Duration limit, con
                                  std::to_string(limit.as_millis() / 1000) + " s (" + detail + "); see " +
                                  paths_.log(waiting.front()->name)};
     }
-    // A node that ends is news at once; otherwise this is the pause between two questions.
+    // This pauses between two polls, but returns at once if the first waiting node exits.
     if (const auto process = process_of(*waiting.front())) (void)wait_until_gone(*process, kAskPause);
   }
   on_wait(nodes.size(), nodes.size(), "");
@@ -298,7 +298,7 @@ Status DevCluster::cut(const std::string& a, const std::string& b, bool link_onl
   if (!lock) return lock.error();
   auto cuts = read_cuts(paths_);
   if (!cuts) return cuts.error();
-  // Recorded first: a node that starts in between finds it.
+  // The cut is recorded before the nodes are notified, so that a node that starts meanwhile also gets it.
   erase_cut(*cuts, a, b);
   cuts->push_back({std::min(a, b), std::max(a, b), link_only});
   if (Status written = write_cuts(paths_, *cuts); !written) return written;

@@ -1,6 +1,6 @@
 #pragma once
-// The processes of a dev cluster: starts, ends and questions them. Used by `atoll dev`, by the drill, which
-// kills a region and brings it back, and by whoever wants a cluster on this machine.
+// Starts, stops and queries the processes of a development cluster on this machine. The class is used by
+// `atoll dev`, and by the drill, which kills a region and restarts it.
 
 #include <functional>
 #include <optional>
@@ -24,13 +24,13 @@ inline std::string names_of(const NodeList& nodes) { return joined(nodes, &topol
 
 class DevCluster {
  public:
-  // Called while waiting: how many of how many nodes serve, and who is being waited for.
+  // Reports progress during a wait: how many nodes serve, how many there are, and which nodes are not ready.
   using OnWait = std::function<void(size_t ready, size_t all, const std::string& waiting_for)>;
 
-  // Opens the cluster in `dir`, or makes it with `spec` where there is none. A cluster that is there keeps
-  // its own options. Errors of read_manifest(), write_cluster_files() and topology::load().
+  // Opens the cluster in `dir`, or creates it from `spec` if there is none. An existing cluster keeps its own
+  // options. Passes on the errors of read_manifest(), write_cluster_files() and topology::load().
   static Result<DevCluster> open_or_create(const std::string& dir, const DevSpec& spec);
-  // Errc::not_found: there is no cluster in `dir`.
+  // Fails with Errc::not_found if there is no cluster in `dir`.
   static Result<DevCluster> open(const std::string& dir);
 
   const topology::Topology& topology() const { return topology_; }
@@ -38,47 +38,47 @@ class DevCluster {
   const DevSpec& spec() const { return spec_; }
 
   NodeList all() const;
-  // The nodes that an interrupted command has set up, and that the topology file does not have yet. Only
-  // their names are known.
+  // Returns the nodes that an interrupted command has set up, but that the topology file does not list yet.
+  // Only their names are filled in.
   std::vector<topology::Node> unlisted() const;
-  // A region's nodes, or one node. Errc::not_found lists what there is.
+  // Returns the named node, or the named region's nodes. Otherwise Errc::not_found lists the valid names.
   Result<NodeList> select(const std::string& target) const;
 
-  std::optional<ProcessId> process_of(const topology::Node& node) const;  // nullopt: it does not run
+  std::optional<ProcessId> process_of(const topology::Node& node) const;  // nullopt if the node is down
 
-  // Starts those of `nodes` that do not run and returns them. Before it starts any, it makes sure that atolld
-  // is there and that no other process holds one of their ports.
+  // Starts those of `nodes` that are not running, and returns them. It first checks that atolld exists and
+  // that no other process uses one of their ports.
   Result<NodeList> start(const NodeList& nodes);
-  // Waits until every one of `nodes` answers and serves, and applies the cuts that are in force. Fails with
-  // the end of the log of the first node that ends meanwhile, or when `limit` is over.
+  // Waits until all `nodes` serve, and sends them the recorded link cuts. A node whose region is otherwise
+  // down need only answer. Fails after `limit`, or with the end of a node's log if that node exits.
   Status wait_until_serving(const NodeList& nodes, Duration limit, const OnWait& on_wait);
 
-  // SIGKILL; returns those that ran.
+  // Kills the nodes with SIGKILL, and returns those that were running.
   Result<NodeList> kill(const NodeList& nodes);
-  // SIGTERM, SIGKILL for those that still run after `limit`; returns how many needed the latter.
+  // Sends SIGTERM, and SIGKILL to nodes that still run after `limit`. Returns how many nodes needed SIGKILL.
   Result<size_t> stop(const NodeList& nodes, Duration limit);
 
-  // Records the cut in place of an earlier one between the two regions, and tells their running nodes.
+  // Records a cut of the traffic between two regions, replacing an earlier cut, and notifies their nodes.
   Status cut(const std::string& a, const std::string& b, bool link_only);
   Status heal(const std::string& a, const std::string& b);
   Status heal_all();
 
   // Like stop(), for all nodes including the unlisted ones.
   Result<size_t> stop_all(Duration limit);
-  // Errc::refused while a node runs.
+  // Deletes the cluster's files. Fails with Errc::refused while a node is running.
   Status wipe();
 
-  // ---- dev_members.cc: other nodes, by a changed file (atoll topology apply)
-  // Another node for that region, with a directory and a key.
+  // ---- dev_members.cc: adding and removing nodes through a changed topology file (atoll topology apply)
+  // Adds a node to `region` in `next`, and creates the node's directory and key.
   Status add_node(topology::Topology& next, RegionId region) const;
-  // Writes the file beside the present one, and starts the nodes that only it has.
+  // Writes `next` beside the current topology file, and starts the nodes that are new in `next`.
   Status start_next(const topology::Topology& next);
-  // It has been applied, and takes the place of the present one. Whoever is not in it ends, and its files go.
+  // Makes the applied file the current topology file. Stops the nodes that it lacks, and deletes their files.
   Status adopt_next();
 
   // ---- dev_regions.cc
   Status add_region(const std::string& name, Progress& progress);
-  // `is_dead` gives the region up. Its nodes must then be down.
+  // With `is_dead`, the region is removed without waiting for its unsent writes. Its nodes must then be down.
   Status remove_region(const std::string& name, bool is_dead, Progress& progress);
 
  private:
@@ -103,7 +103,7 @@ class DevCluster {
   topology::Topology topology_;
 };
 
-// How far a wait may go: recovery takes a second, an overloaded machine ten times as long.
+// The timeouts are generous: a node recovers in a second, but needs ten times as long on an overloaded host.
 inline constexpr Duration kServeLimit = Duration::seconds(60);
 inline constexpr Duration kStopLimit = Duration::seconds(15);
 

@@ -1,4 +1,4 @@
-// `atoll dev`: a whole cluster on this machine (docs/guide/dev-cluster.md).
+// `atoll dev` runs a whole cluster on this machine (docs/guide/dev-cluster.md).
 
 #include <CLI/CLI.hpp>
 #include <cstdio>
@@ -19,7 +19,7 @@ namespace {
 
 using topology::Node;
 
-// What the command line gave; lives as long as the command's callbacks.
+// The parsed command line. The subcommands' callbacks share ownership of this object.
 struct DevOptions {
   std::string dir = ".atoll-dev";
   std::string regions = "eu,us,ap";
@@ -41,7 +41,7 @@ nlohmann::json names_json(const NodeList& nodes) {
   return names;
 }
 
-// Every subcommand is a function that fails or not; this is the one place that prints and sets the status.
+// Runs a subcommand. If the subcommand returns an error, prints the error and sets the exit status.
 template <typename Run>
 void finish(Globals& globals, Run run) {
   const Status status = run();
@@ -62,7 +62,7 @@ Result<DevSpec> spec_from(const DevOptions& options) {
   return spec;
 }
 
-// A cluster that is there keeps its shape; an option that says otherwise is a mistake, not a wish.
+// An existing cluster keeps its layout, so an option that contradicts the layout is refused.
 Status check_same(const DevOptions& options, const DevSpec& asked, const DevCluster& cluster) {
   const DevSpec& made = cluster.spec();
   const bool differs = (*options.regions_given && asked.regions != made.regions) ||
@@ -89,7 +89,7 @@ Status wait_with_progress(DevCluster& cluster, const NodeList& nodes) {
       });
 }
 
-// A command that fails leaves nodes running that nobody would look for.
+// Adds the running nodes to an error, because the user would not expect a failed command to leave any.
 Status name_running(const DevCluster& cluster, const Status& failed) {
   if (failed) return ok();
   NodeList running;
@@ -130,7 +130,7 @@ std::string next_steps(const DevCluster& cluster) {
   return text + "  next: atoll status -t " + cluster.paths().topology();
 }
 
-// The first port that the kernel gives to outgoing connections; Linux' default where it does not say.
+// Returns the first port that the kernel gives to outgoing connections, or Linux's default if it is unknown.
 uint32_t ephemeral_from() {
   std::ifstream range("/proc/sys/net/ipv4/ip_local_port_range");
   uint32_t first = 0;

@@ -1,4 +1,4 @@
-// `atoll status` and `atoll digest`: how every node of the cluster is, and whether they hold the same.
+// `atoll status` shows the health of every node, and `atoll digest` checks that the nodes hold the same data.
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -37,7 +37,8 @@ using Json = nlohmann::ordered_json;
 
 constexpr std::chrono::milliseconds kDigestPeriod{250};
 
-// Nodes without users have no port for clients with keys: a cluster gets its users node by node.
+// Asks the unreachable nodes again without the client's key. Users are enabled node by node, and a node
+// without users does not accept clients with keys.
 void ask_without_key(const Topology& topology, const std::vector<NodeNumber>& nodes,
                      const region::Request& request, std::vector<region::Response>& answers) {
   if (key_file().empty()) return;
@@ -56,7 +57,7 @@ void ask_without_key(const Topology& topology, const std::vector<NodeNumber>& no
       answers[i] = std::move(again[at - 1]);
 }
 
-// What each node of the topology answers, in the topology's order: its JSON, or an object with "unreachable".
+// Returns each node's JSON reply, in the topology's order. A failure yields an object with "unreachable".
 std::vector<Json> ask_all(Client& client, const Topology& topology, region::Op op) {
   std::vector<NodeNumber> nodes;
   for (const Node& node : topology.nodes) nodes.push_back(node.number);
@@ -71,7 +72,7 @@ std::vector<Json> ask_all(Client& client, const Topology& topology, region::Op o
     if (!one.is_object())
       one = {{"unreachable", answer.outcome == region::Outcome::done ? "an answer that is not a JSON object"
                                                                      : answer.message}};
-    if (answer.code == Errc::forbidden) one["forbidden"] = true;  // up, but not for this user
+    if (answer.code == Errc::forbidden) one["forbidden"] = true;  // The node is up, but refuses this user.
     const Node& node = topology.nodes[out.size()];
     one["node"] = node.name;
     one["region"] = topology.region(node.region).name;
@@ -89,7 +90,7 @@ std::string bytes_of(const Json& object, const std::string& field) {
 
 // ---- status
 
-// "8/8": how many of the peers that a node speaks of are up.
+// Returns a text such as "8/8": how many of the peers in a node's status are up.
 std::string peers_up(const Json& status) {
   const auto peers = status.find("peers");
   if (peers == status.end() || !peers->is_object()) return "-";
@@ -98,7 +99,7 @@ std::string peers_up(const Json& status) {
   return std::to_string(up) + "/" + std::to_string(peers->size());
 }
 
-// "us 0 via sa, ap 12 cut": entries that each other region still lacks.
+// Returns a text such as "us 0 via sa, ap 12 cut": how many updates each other region lacks, and its link.
 std::string regions_lag(const Json& status) {
   const auto regions = status.find("regions");
   if (regions == status.end() || !regions->is_object()) return "-";
@@ -149,12 +150,12 @@ void print_status(const std::vector<Json>& nodes) {
 Result<std::unique_ptr<Client>> connect_everywhere(const Topology& topology) {
   client::Options options;
   options.key_file = key_file();
-  options.region = topology.regions.front().name;  // requests name their nodes; no need to measure
+  options.region = topology.regions.front().name;  // Any region will do, as requests name their nodes.
   options.wait_for_nodes = false;
   return Client::open(topology, options);
 }
 
-// Whether a node has a peer that the topology lacks.
+// Returns whether any node reports a peer that `topology` does not list.
 bool names_other_nodes(const Topology& topology, const std::vector<Json>& nodes) {
   for (const Json& node : nodes)
     if (const auto peers = node.find("peers"); peers != node.end() && peers->is_object())
@@ -200,15 +201,15 @@ struct Verdict {
   std::string text = "equal";
 };
 
-// What the nodes hold of each partition is compared, so that nodes that replicate different partitions can be
-// told equal. Clocks are compared between nodes that hold the same partitions: equal rows under different
-// clocks are still converging.
+// Compares digests partition by partition, because nodes may replicate different partitions. Version vectors
+// (clocks) are compared between nodes with the same partitions: if the rows are equal but the version vectors
+// differ, the nodes are still converging.
 Verdict compare(const std::vector<const Json*>& nodes) {
-  std::map<std::string, std::map<std::string, int>> digests;      // partition -> digest -> nodes
-  std::map<std::set<std::string>, std::set<std::string>> clocks;  // partitions held -> clocks
+  std::map<std::string, std::map<std::string, int>> digests;      // partition -> digest -> node count
+  std::map<std::set<std::string>, std::set<std::string>> clocks;  // set of partitions -> version vectors
   std::vector<std::string> silent;
-  std::set<std::string> clearing;  // partitions: their digests still count rows that have been cleared
-  std::set<std::string> damaged;   // that a node is about to fetch again
+  std::set<std::string> clearing;  // partitions whose digests still count rows of deleted collections
+  std::set<std::string> damaged;   // partitions with corrupt rows, which a node is about to fetch again
   for (const Json* node : nodes) {
     if (!reachable(*node)) {
       silent.push_back(text_of(*node, "node"));
@@ -299,7 +300,8 @@ int run_digest(const Globals& globals, double wait_seconds) {
   std::string told;
   for (bool is_first = true;; is_first = false) {
     comparison = compare_cluster(**client, *topology);
-    // The nodes may have been down at first, or the topology may have changed since.
+    // Looks for a newer topology, also before reporting success: at first the nodes may have been down, and
+    // the topology may have changed since.
     if (auto used = is_first || comparison.overall.equal
                         ? find_topology_in_use(topology_path(globals), *topology)
                         : std::nullopt) {
@@ -314,7 +316,7 @@ int run_digest(const Globals& globals, double wait_seconds) {
       told = comparison.overall.text;
       std::cerr << "after " << static_cast<int>(waited) << " s: " << told << "\n";
     }
-    std::this_thread::sleep_for(kDigestPeriod);  // digests have no event to wait for
+    std::this_thread::sleep_for(kDigestPeriod);  // Nodes do not announce new digests, so this polls.
   }
   if (globals.json)
     std::cout << json_of(comparison).dump() << "\n";

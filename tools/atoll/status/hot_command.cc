@@ -1,4 +1,4 @@
-// `atoll hot`: the keys and partitions that get the most requests in each region. One node of a region
+// `atoll hot` lists the keys and partitions that get the most requests in each region. One node of a region
 // collects the report of the whole region (region/core/hot_survey.h).
 
 #include <CLI/CLI.hpp>

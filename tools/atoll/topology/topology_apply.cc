@@ -24,7 +24,7 @@ using topology::Topology;
 
 constexpr Duration kReadyWithin = Duration::seconds(5);
 constexpr Duration kLookEvery = Duration::millis(300);
-constexpr Duration kTellAfter = Duration::seconds(20);  // without any progress
+constexpr Duration kTellAfter = Duration::seconds(20);  // A longer stall is explained in the progress line.
 constexpr int kAttemptsBesideStewards = 4;
 
 bool is_done(const NodeAnswer& answer) {
@@ -58,14 +58,14 @@ class Applying {
   }
 
  private:
-  // A region that is being removed must be able to stay when the others have died.
+  // Drops the regions of --dead, so that a region's removal can be undone even after other regions have died.
   Topology without_dead_regions(Topology file) const {
     for (const std::string& name : options_.dead)
       if (const topology::Region* region = file.find_region(name)) vacate(file, region->id);
     return without_empty_places(file);
   }
 
-  // Returns the file that the operator asks for, as an operator would write it.
+  // Returns the topology that the command asks for, without the placeholders of removed regions.
   Result<Topology> wanted_file() const {
     if (options_.resume || options_.order) return without_empty_places(now_.target());
     if (!options_.undo) {
@@ -89,10 +89,10 @@ class Applying {
     return {Errc::refused, "no change is in progress: apply the file that you want back"};
   }
 
-  // Leaves the nodes of --dead out of the change. A change that moves nothing waits for nobody.
+  // Keeps the change from waiting for the nodes of --dead. A change that moves no data waits for no node.
   Status give_up_dead(Revision& next) const {
     if (dead_.nodes.empty() || !next.moves()) return ok();
-    // All silent nodes are checked, not only the named ones: a partition needs a replica that runs.
+    // All unreachable nodes are checked, not only those of --dead, as each partition needs a running replica.
     const Topology present = now_.with_leaving();
     std::vector<NodeNumber> silent = numbers_outside(present, dead_.regions);
     for (const auto& [node, status] : ask_statuses(present, silent)) std::erase(silent, node);
@@ -103,7 +103,8 @@ class Applying {
     return ok();
   }
 
-  // Whether a steward has taken the next number. The nodes' latest revision is then in `now_`.
+  // Returns whether a steward (a node that takes failed nodes out of the ring) has won the next revision
+  // number. If so, `now_` is updated to the nodes' latest revision.
   bool catch_up_with_steward() {
     const auto latest = ask_revision(now_.with_leaving());
     if (!latest) return false;
@@ -115,8 +116,8 @@ class Applying {
     return begun && begun->is_by_steward() && agree(*begun);
   }
 
-  // A steward's revision changes nothing that the operator has written, so the command is simply repeated.
-  // An --undo is not repeated, because it might then take another change back.
+  // Retries the change if a steward's automatic revision came first, as that changes nothing that the
+  // operator has written. An --undo is not retried, because it might then undo a different change.
   Status begin_beside_stewards() {
     for (int attempt = 1;; ++attempt) {
       Status begun = begin();
@@ -139,7 +140,7 @@ class Applying {
     if (!dead) return dead.error();
     dead_ = std::move(*dead);
     if (dead_.regions.empty()) return options_.resume ? resume() : change_to(*file);
-    // Nobody else could complete a begun file without the dead regions.
+    // Completes an unfinished proposal first. Only this command can do so without the dead regions' votes.
     if (const auto begun = find_begun(now_, numbers_outside(now_.file, dead_.regions)))
       if (Status agreed = agree(*begun); !agreed) return agreed;
     return change_to(*file);
@@ -160,7 +161,7 @@ class Applying {
     for (topology::RegionState& state : next->regions)
       if (state.given_up && state.left_in == next->number) state.given_up_ms = wall_now_ms();
     topology::note_replaced(target, *next);
-    if (!now_.moves()) next->bytes_per_second = topology::kMoveBytesPerSecond;  // not that of earlier changes
+    if (!now_.moves()) next->bytes_per_second = topology::kMoveBytesPerSecond;  // Resets an earlier --rate.
     if (options_.megabytes_per_second > 0) next->bytes_per_second = options_.megabytes_per_second << 20;
     if (Status given_up = give_up_dead(*next); !given_up) return given_up;
     for (const std::string& what : change_in_rings(now_, file, next->out).done) say(what);
@@ -177,7 +178,7 @@ class Applying {
     return ok();
   }
 
-  // Follows the file that the nodes have. Another rate gets a file number of its own.
+  // Continues with the file that the nodes already use. A new rate or new dead nodes need a new revision.
   Status go_on() {
     const uint64_t rate = options_.megabytes_per_second << 20;
     Revision next = now_;
@@ -185,7 +186,7 @@ class Applying {
     const bool waits_for_fewer = next.dead != now_.dead;
     if (!waits_for_fewer && (rate == 0 || rate == now_.bytes_per_second)) {
       say("the nodes use topology file number " + std::to_string(now_.number) + " already");
-      hand_over(now_, now_.file);  // some may have missed it
+      hand_over(now_, now_.file);  // Some nodes may have missed this revision.
       return ok();
     }
     ++next.number;
@@ -196,7 +197,7 @@ class Applying {
     return agree(next);
   }
 
-  // Waits for a takeover, and for new nodes that start.
+  // Checks the preconditions of the change. It retries for kReadyWithin, because nodes may still be starting.
   Status check_needs(const Revision& next) {
     std::vector<std::string> needs;
     for (const Instant end = monotonic_now() + kReadyWithin; monotonic_now() < end; sleep_for(kLookEvery)) {
@@ -223,8 +224,8 @@ class Applying {
     return ok();
   }
 
-  // With the file that somebody has begun to agree on and not handed over, or else with the change that is
-  // under way.
+  // Completes a proposal that an interrupted command has left unfinished, or else continues the change that
+  // is under way.
   Status resume() {
     if (const auto next = find_begun(now_, numbers_in(now_.file))) return agree(*next);
     if (now_.moves() || now_.changes_regions()) return go_on();
@@ -233,8 +234,9 @@ class Applying {
     return ok();
   }
 
-  // One that gets another address or other ports listens at the old ones until it is started anew. Nodes of
-  // `before` and of -t that have left hear it last, and end.
+  // Sends the revision to all nodes, and returns how many took it. A node whose address changes listens on
+  // its old address until it restarts, so that address is tried too. Removed nodes that `before` or the file
+  // of -t lists get the revision last, and exit.
   size_t hand_over(const Revision& revision, const Topology& before) {
     const Topology present = revision.with_leaving();
     const Bytes bytes = region::encode_revision(revision);
@@ -267,7 +269,7 @@ class Applying {
     return arrivals_.complete();
   }
 
-  // Leads the regions through their steps (topology/region_steps.h). Several operators may do so at once.
+  // Adds or removes regions step by step (topology/region_steps.h). Several operators may do so at once.
   Status follow_regions() {
     region::RegionProgress steps;
     std::pair<uint64_t, uint64_t> before;
@@ -298,7 +300,7 @@ class Applying {
     const uint64_t number = now_.number;
     Status agreed = agree(next);
     if (agreed || agreed.error().code != Errc::refused) return agreed;
-    // Somebody else has taken the step, or was interrupted while taking it.
+    // Another operator has already agreed on this step, or was interrupted while proposing it.
     if (Status same = look_again(); !same || now_.number > number) return same;
     const auto begun = find_begun(now_, numbers_in(now_.file));
     if (begun && begun->target().file_hash() == now_.target().file_hash() && agree(*begun)) return ok();
@@ -314,7 +316,8 @@ class Applying {
       if (before.step_of(region.id) != now_.step_of(region.id)) say(describe_step(now_, region.id));
   }
 
-  // A steward or another operator may end the change first, and may already have begun the next one.
+  // Waits for the partitions to move, and ends the change. A steward (rule 33) or another operator may end
+  // the change first, and may already have begun the next change.
   Status follow_to_the_end() {
     const uint32_t change = now_.change;
     for (int attempt = 1;; ++attempt) {
@@ -352,8 +355,8 @@ class Applying {
     return ok();
   }
 
-  // The nodes go by a later number: by this file still, at another rate or with the change at its end, or by
-  // another one.
+  // Fetches and adopts the nodes' latest revision. It may have another transfer rate or end the change, but
+  // this fails if the revision leads to a different topology file.
   Status look_again() {
     auto latest = ask_revision(now_.with_leaving());
     if (!latest) return latest.error();

@@ -29,7 +29,7 @@ Result<std::vector<NodeNumber>> numbers_named(const topology::Topology& file,
   return numbers;
 }
 
-// The stewards judge a hold by their own clocks, and the operator's machine may have another time.
+// The expiry of `atoll node hold` is checked by the nodes' clocks, and the operator's clock may differ.
 uint64_t median_wall_ms(const Statuses& statuses) {
   std::vector<uint64_t> clocks;
   for (const auto& [node, status] : statuses)

@@ -37,7 +37,7 @@ bool was_given_up(const Revision& now, const std::string& name) {
   });
 }
 
-// Until the cluster has agreed on the form, a silent node may run a version that cannot read the revision.
+// Until the cluster has agreed on the format version, an unreachable node may be too old for the revision.
 std::string need_of_versions(const Revision& now, const Revision& next, const Statuses& statuses) {
   const auto has = [](const auto& status, const char* field) {
     return status.second.value(field, uint32_t{0}) >= region::format_of(region::Feature::region_changes);
@@ -57,7 +57,7 @@ std::string need_of_versions(const Revision& now, const Revision& next, const St
   return "start " + silent + ": the cluster does not know yet that all its nodes can add and remove regions";
 }
 
-// Every partition of the region has to be served during the change.
+// Returns what the operator must fix if some partition of the region may lack a quorum during the change.
 std::string need_of_region(const Region& region, const Statuses& statuses, bool is_removed) {
   const auto answers = [&](NodeNumber node) { return statuses.contains(node); };
   const auto silent = static_cast<size_t>(std::ranges::count_if(region.nodes, std::not_fn(answers)));
@@ -74,7 +74,7 @@ std::string need_of_region(const Region& region, const Statuses& statuses, bool 
          " --dead " + region.name;
 }
 
-// The operator's machine may be the only one that cannot reach the region.
+// Refuses --dead if a node still hears the region. The operator's machine may be alone in not reaching it.
 std::string need_of_silence(const std::string& region, const Statuses& statuses) {
   const auto none = nlohmann::ordered_json::object();
   for (const auto& [node, status] : statuses)
@@ -109,7 +109,7 @@ Result<Dead> find_dead(const Revision& now, const Topology& file, const std::vec
     if (is_region)
       return {Errc::invalid, "--dead " + name + ": the file still has this region. To give the region up, " +
                                  "apply a file without its section, its nodes and its links"};
-    if (!was_given_up(now, name))  // otherwise the command is being repeated
+    if (!was_given_up(now, name))  // A region that is already given up means a repeated command.
       return {Errc::invalid, "--dead " + name + ": the cluster has no node or region of this name"};
   }
   if (silent.empty()) return dead;

@@ -16,7 +16,8 @@ namespace {
 constexpr std::string_view kEndLineBegins = R"({"end":true,)", kEndLineEnds = "\"}\n";
 constexpr size_t kRawFrameHeaderBytes = 9;
 
-// RFC 8878, 3.1.1: the magic number, no flags, a window of 1 KiB, and the header of one last, raw block.
+// Returns a Zstandard frame header (RFC 8878, 3.1.1): the magic number, no flags and a window of 1 KiB,
+// followed by the header of the only block, which is uncompressed.
 Bytes raw_frame_header(size_t content_bytes) {
   Bytes header("\x28\xb5\x2f\xfd\x00\x00", 6);
   const size_t block = content_bytes << 3 | 1;

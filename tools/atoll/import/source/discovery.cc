@@ -45,7 +45,8 @@ Status Layout::check_same(const Layout& later) const {
   return {Errc::behind, "slots of the Redis Cluster have moved, and its primaries are now " + now};
 }
 
-// Sentinels often have no password although their servers have one, and then they refuse AUTH.
+// Sentinels often have no password although their servers have one. They then refuse AUTH, so a refused
+// password is followed by an attempt without a password.
 Result<Discovery> Discovery::start(const Address& address, const std::string& primary_name) {
   Discovery discovery;
   discovery.address_ = address;
@@ -123,7 +124,7 @@ Result<Layout> Discovery::ask_guide(const Address& guide) {
   return kind_ == Kind::sentinel ? ask_sentinel(*connection) : ask_cluster_node(*connection, guide);
 }
 
-// A replica leaves its primary's list when it is promoted, so it is remembered beyond that.
+// A promoted replica vanishes from its primary's INFO, so replicas_ remembers replicas for find_promotion().
 Result<Layout> Discovery::ask_single(Connection& server) {
   const auto reply = server.call({"INFO", "replication"});
   if (!reply) return reply.error();
@@ -152,7 +153,7 @@ Result<Layout> Discovery::ask_sentinel(Connection& sentinel) {
   return Layout{{address_.at(field_of(primary, "ip"), field_of(primary, "port"))}};
 }
 
-// The servers are numbered in the order of their slots, so that equal layouts are equal objects.
+// The servers are numbered in the order of their slots, so that the same layout always compares equal.
 Result<Layout> Discovery::ask_cluster_node(Connection& node, const Address& guide) {
   auto ranges = node.call({"CLUSTER", "SLOTS"});
   if (!ranges) return ranges.error();
@@ -195,7 +196,7 @@ void Discovery::add_guide(Address guide) {
     guides_.push_back(guides_take_password_ ? std::move(guide) : without_password(std::move(guide)));
 }
 
-// The import does not move to such a server by itself, because a replica may also be detached for a test.
+// The import only reports a promoted replica and does not follow it, as it may have been detached for a test.
 std::optional<std::string> Discovery::find_promotion() const {
   for (const auto& [text, replica] : replicas_) {
     if (replica.is_connected) continue;
