@@ -16,8 +16,9 @@ constexpr size_t kItemsOfRemoval = 10'000;
 // Clients may be using the key again after its expiry, so each update that removes items must merge quickly.
 constexpr size_t kItemsOfPortion = 1'000, kRecordBytesOfPortion = 4U << 20;
 constexpr uint64_t kPortionPauseMs = 50;
-// In rare cases, a collection has no expired timer, and its items expire one by one. A write in the old
-// format then checks this many items, and a removal kItemsOfRemoval. The rest go when the whole key expires.
+// In rare cases, the items of a collection expire one by one while the key itself has not expired. A write in
+// the old format then checks this many items, and a background removal checks kItemsOfRemoval items. The
+// remaining items go when the whole key expires.
 constexpr size_t kItemsOfWrite = 100;
 
 // A clear must list every item that holds a counter total, but an update's size is limited. Returns an update

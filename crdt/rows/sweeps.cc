@@ -9,7 +9,7 @@ namespace atolldb::crdt {
 
 namespace {
 constexpr size_t kLiveNamesMax = 4096;  // limits the total size of all Sweep::live lists of a replica
-constexpr size_t kSweepFields = 4;      // prefix, cleared, cursor, again
+constexpr size_t kSweepFields = 4;      // the fields of an encoded Sweep
 }  // namespace
 
 bool Sweep::strip(const RowName& name, Row& row) const {

@@ -1,6 +1,6 @@
 #pragma once
-// Remembers the largest update that is on its way through the cluster. A replica merges an update in one
-// event and sends no heartbeat meanwhile, which takes seconds for the largest transactions. A node that holds
+// Remembers the largest update that is on its way through the cluster. A replica may need seconds to merge
+// the update of a large transaction, and is slow to answer meanwhile. A node that holds
 // such an update says so in its frames, and all nodes then wait longer before they replace a silent peer.
 // Only availability depends on this (docs/internals/replication.md, rule 24).
 

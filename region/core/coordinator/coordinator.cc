@@ -193,7 +193,7 @@ void Coordinator::commit_one(const Dot& dot) {
 }
 
 // Writes the opening, a no-op update that proves to later elections that this epoch has served (rule 12).
-// Every version reads it, as a superseded write without a value. Without room, the next recount() retries.
+// Older nodes read it as a superseded write without a value. If the log is full, the next recount() retries.
 void Coordinator::write_opening(const Key& key) {
   const Dot dot = term_.next_dot();
   crdt::Delta delta;

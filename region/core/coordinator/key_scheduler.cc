@@ -58,7 +58,8 @@ struct KeyBatch {
   KeyBatch(const KeyBatch&) = delete;
   KeyBatch& operator=(const KeyBatch&) = delete;
 
-  // Counts one request of an unfinished transaction. Returns false if the node buffers too many such bytes.
+  // Counts one request of an unfinished transaction. Returns false if the requests of all unfinished
+  // transactions on this node exceed kOpenDraftBytesMax.
   bool add_part(const Request& part) {
     parts += part.value.empty() ? 0 : 1;
     bytes_ += part.value.size();

@@ -100,7 +100,7 @@ class Exchanges {
   bool wanted(PartitionId partition) const;
   // Returns false if `from` has left repeated requests for the partition unanswered.
   bool answers(PartitionId partition, NodeNumber from) const;
-  // Returns whether the partition is merging a sync from a node of this region that may be no replica in
+  // Returns whether the partition is merging a sync from a node of this region that may not be a replica in
   // `epoch`. This replica must not promise `epoch` yet, as the promise would omit the sync's updates.
   bool merges_from_outside(PartitionId partition, const Epoch& epoch) const;
   bool idle() const { return pulls_.empty() && queue_.empty() && applying_.empty() && later_.empty(); }

@@ -254,7 +254,7 @@ bool Exchanges::end_scans(PartitionId partition) {
   return true;
 }
 
-// Fills `out` with the data at its cursor. Returns false if that data is no longer available.
+// Fills the chunk `out` with the next rows to send. Returns false if those rows are no longer available.
 bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chunk& out, Held& held) {
   const bool local = !serving.far;
   out.partition = partition.id;

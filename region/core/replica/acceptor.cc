@@ -6,7 +6,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr size_t kLateBytes = 512u << 10;   // per message
-constexpr size_t kLateBytesMax = 4u << 20;  // per Prepare
+constexpr size_t kLateBytesMax = 4u << 20;  // the limit for all messages that answer one Prepare
 constexpr size_t kLateEntries = 4096;       // per message
 constexpr Duration kLackingPatience = Duration::millis(500);
 }  // namespace

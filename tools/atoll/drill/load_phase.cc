@@ -18,8 +18,8 @@ namespace {
 constexpr Duration kProgressPause = Duration::millis(50);
 constexpr uint32_t kDeadlineMs = 30'000;  // where nothing is to go wrong
 
-// The loaders, the outage and the clock of the phases. The thread that runs it watches; the loaders' threads
-// only wake it when one of them is done.
+// Runs the loaders and the outage, and times the phases. The calling thread supervises the loaders, whose
+// threads wake it only when they have finished.
 class LoadRun {
  public:
   LoadRun(const topology::Topology& topology, DevCluster* cluster, const PackageIndex& index,
