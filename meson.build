@@ -54,10 +54,11 @@ root_inc = include_directories('.')
 # Another project compiles the library once.
 batches = get_option('batch') or meson.is_subproject()
 batch_options = batches ? ['unity=on', 'unity_size=40'] : []
-# Each batch costs five to fifteen seconds for its headers and templates, so the larger libraries are one batch each.
-whole_options = batches ? ['unity=on', 'unity_size=80'] : []
+# Each batch costs five to fifteen seconds for its headers and templates, so each library of the command is one batch.
+# The daemon's batches stay smaller, because their size changes what GCC inlines.
+command_batch_options = batches ? ['unity=on', 'unity_size=80'] : []
 # What the command does beside the client library takes longer to compile in -O2 than it will ever run.
-command_options = whole_options + ['optimization=1']
+command_options = command_batch_options + ['optimization=1']
 
 if client_only
   subdir('crdt')

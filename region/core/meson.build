@@ -3,7 +3,7 @@ region_forms_lib = static_library('region_forms',
   'formats/message_codec.cc',
   'formats/record_codec.cc',
   include_directories: root_inc,
-  override_options: whole_options,
+  override_options: batch_options,
   dependencies: [crdt_dep])
 region_forms_dep = declare_dependency(link_with: region_forms_lib, include_directories: root_inc,
   dependencies: [crdt_dep])
@@ -63,7 +63,7 @@ region_core_with_canaries = files(
 )
 region_core_with_canaries_lib = static_library('region_core_with_canaries', region_core_with_canaries,
   include_directories: root_inc,
-  override_options: whole_options,
+  override_options: batch_options,
   dependencies: [crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])
 region_core_lib = static_library('region_core',
   'cluster/configurations.cc',
@@ -128,7 +128,7 @@ region_core_lib = static_library('region_core',
   'upkeep.cc',
   'versions.cc',
   include_directories: root_inc,
-  override_options: whole_options,
+  override_options: batch_options,
   dependencies: [crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])
 region_core_dep = declare_dependency(link_with: [region_core_lib, region_core_with_canaries_lib], include_directories: root_inc,
   dependencies: [crdt_dep, topology_dep, storage_dep, request_dep, region_forms_dep])

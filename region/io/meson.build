@@ -56,7 +56,7 @@ region_io_lib = static_library('region_io',
   'security/access_file.cc',
   'security/user_allowances.cc',
   include_directories: root_inc,
-  override_options: whole_options,
+  override_options: batch_options,
   dependencies: [node_config_dep, request_dep, resp_dep, script_dep, http_dep, topology_dep, storage_dep, wan_io_dep, uring_dep, openssl_dep, openssl_tls_dep, sodium_dep, zmq_dep, spdlog_dep, fmt_dep, json_dep,
                  threads_dep])
 region_io_dep = declare_dependency(link_with: region_io_lib, include_directories: root_inc,

@@ -52,6 +52,6 @@ resp_lib = static_library('resp',
   'transaction_plan.cc',
   'transaction_replies.cc',
   include_directories: root_inc,
-  override_options: whole_options,
+  override_options: batch_options,
   dependencies: [request_dep, pubsub_dep, json_dep, openssl_dep])
 resp_dep = declare_dependency(link_with: resp_lib, include_directories: root_inc, dependencies: [request_dep, pubsub_dep])

@@ -54,7 +54,7 @@ commands_lib = static_library('commands',
   'topology/topology_command.cc',
   'topology/topology_plan.cc',
   include_directories: root_inc,
-  override_options: whole_options + ['optimization=g'],
+  override_options: command_batch_options + ['optimization=g'],
   cpp_args: '-DATOLL_VERSION="@0@"'.format(meson.project_version()),
   dependencies: [cli11_dep, client_dep, diagnosis_dep, json_dep, libedit_dep, node_config_dep, zmq_dep])
 # What `atoll access`, `bench`, `dev`, `drill` and `topology` are made of, apart from their command lines: tests link it too.
