@@ -79,7 +79,7 @@ class MemoryRegion final : public wan::Port {
   uint32_t process(NodeNumber) const override { return 1; }
   std::vector<PartitionId> coordinated() const override { return {kPartition}; }
   bool coordinates(PartitionId partition) const override { return partition == kPartition; }
-  const crdt::DotSet& settled(PartitionId) const override { return data_.replica.clock(); }
+  const crdt::DotSet& committed(PartitionId) const override { return data_.replica.clock(); }
   const crdt::DotSet& clock(PartitionId) const override { return data_.replica.clock(); }
   std::optional<crdt::Hlc> committed_stamp(PartitionId) const override { return entered_; }
   const storage::Outbox& outbox(PartitionId) const override { return outbox_; }
