@@ -120,18 +120,22 @@ TEST_CASE("transactions: a hold ends and the key changes, its commands fail and 
   TransactionWorld world;
   RedisClient &client = world.connect(world.other), &rival = world.connect(world.other);
   world.ask(rival, {"SADD", "a", "x"});
+  const bool is_first_commit_late = GENERATE(true, false);
   client.on_request = [&](const region::Request& request) {
     if (request.op != region::Op::transaction || region::stays_open(request)) return;
-    if (request.key != KeyView("copy")) return;
+    if (request.key != KeyView(is_first_commit_late ? "copy" : "a")) return;
     rival.send({"SADD", "a", "y"});
     const Instant began = world.now();
     REQUIRE(world.run_until([&] { return rival.pump(); }));
     CHECK(world.now() - began > Duration::seconds(1));
   };
   const Bytes reply = world.exec(client, {{"SUNIONSTORE", "copy", "a"}, {"DEL", "a"}});
-  CHECK_THAT(reply,
-             Catch::StartsWith("*2\r\n-UNKNOWN done for 1 of 2 keys") && Catch::Contains("\r\n-BUSY "));
+  const char* expected =
+      is_first_commit_late ? "-EXECABORT nothing was done" : "*2\r\n-UNKNOWN done for 1 of 2 keys";
+  CHECK_THAT(reply, Catch::StartsWith(expected) && Catch::Contains("BUSY "));
   CHECK(world.ask(world.connect(world.other), {"SCARD", "a"}) == ":2\r\n");
+  CHECK(world.ask(world.connect(world.other), {"SCARD", "copy"}) ==
+        (is_first_commit_late ? ":0\r\n" : ":1\r\n"));
 }
 
 TEST_CASE("transactions: a watch fails after the keys are held, the held keys are released at once",

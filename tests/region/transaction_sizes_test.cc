@@ -113,6 +113,7 @@ TEST_CASE("kept replies: they leave in portions, which can be repeated, and do n
   Prng random(1);
   const Instant now{0};
   region::Request transaction;
+  transaction.op = region::Op::transaction;
   transaction.key = "k";
   set_flag(transaction, region::TransactionFlag::replies_later);
   region::Response first;

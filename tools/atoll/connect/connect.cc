@@ -154,18 +154,6 @@ std::vector<region::Response> ask_nodes(client::Client& client, const std::vecto
   return answers;
 }
 
-const char* name_of(region::Outcome outcome) {
-  switch (outcome) {
-    case region::Outcome::done:
-      return "done";
-    case region::Outcome::rejected:
-      return "rejected";
-    case region::Outcome::unknown:
-      return "unknown";
-  }
-  return "unknown";
-}
-
 int report(const std::string& command, const Error& error) {
   std::cerr << "atoll " << command << ": " << error.message << "\n";
   return kFailedStatus;

@@ -54,7 +54,17 @@ client::Options options_for(const Whom& whom);
 std::vector<region::Response> ask_nodes(client::Client& client, const std::vector<NodeNumber>& nodes,
                                         const region::Request& request, uint32_t deadline_ms = 2'000);
 
-const char* name_of(region::Outcome outcome);
+inline const char* name_of(region::Outcome outcome) {
+  switch (outcome) {
+    case region::Outcome::done:
+      return "done";
+    case region::Outcome::rejected:
+      return "rejected";
+    case region::Outcome::unknown:
+      return "unknown";
+  }
+  return "unknown";
+}
 
 // To stderr: "atoll COMMAND: SUBJECT: what happened"; returns the exit status that goes with it.
 int report(const std::string& command, const Error& error);
