@@ -136,14 +136,16 @@ TEST_CASE("set moves: the first update takes longer than a hold, the move keeps 
     if (!updates(request, "z")) return;
     rival.send("a", "y");
     for (int second = 0; second < 4; ++second) {
-      world.run_until([&] { return rival.client.pump(); }, Duration::seconds(1));
+      CHECK_FALSE(world.run_until([&] { return rival.client.pump(); }, Duration::seconds(1)));
       slow.client.tick();
       slow.client.pump();
     }
   };
   slow.send("a", "z");
-  CHECK(reply_of_only(world, slow.client) == slow.reply_of(":1\r\n"));
-  CHECK(world.reply(rival.client) == rival.reply_of(":0\r\n"));
+  // A transaction's draft of the destination has ended before its late commit arrives, so nothing is done.
+  CHECK_THAT(reply_of_only(world, slow.client),
+             Catch::StartsWith(slow.is_in_transaction ? "-EXECABORT nothing was done" : ":1\r\n"));
+  CHECK(world.reply(rival.client) == rival.reply_of(slow.is_in_transaction ? ":1\r\n" : ":0\r\n"));
   CHECK(world.ask(slow.client, {"EXISTS", "a", "y", "z"}) == ":1\r\n");
 }
 

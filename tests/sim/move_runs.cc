@@ -92,7 +92,7 @@ void write_waits_for_draft(uint64_t seed) {
   const auto rival = s.start(s.z, OpenDraft::request(region::Op::add, "count"));
   expect(!OpenDraft::is_done(rival), "a write passes the open draft of its key");
   expect(OpenDraft::is_done(s.commit()), "an open draft cannot be committed");
-  expect(OpenDraft::is_done(rival) && rival->number == 16 && s.get(s.z, "count") == "16",
+  expect(OpenDraft::is_done(rival) && rival->value == "16" && s.get(s.z, "count") == "16",
          "the waiting write does not follow the transaction");
 }
 
