@@ -100,7 +100,7 @@ void Verdicts::begin() {
     if (entry.conditional) open_.insert(entry.dot);
   }
   for (const auto& [dot, pending] : partition_.conditional.pending()) open_.insert(dot);
-  if (!partition_.conditional.pending().empty() && !canary(Canary::outcome_enters_no_epoch))
+  if (!partition_.conditional.pending().empty() && outcomes_enter_epochs())
     opening_key_ = partition_.conditional.pending().begin()->second.key;
   if (!canary(Canary::dropped_outcomes_ignored)) {
     unlisted_ = crdt::restrict_to(partition_.data().clock(), [this](const Actor& actor) {

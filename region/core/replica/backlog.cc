@@ -8,10 +8,12 @@
 
 namespace atolldb::region {
 
+bool outcomes_enter_epochs() { return !canary(Canary::outcome_enters_no_epoch); }
+
 // An outcome proves that the epoch which decided the write (`judged`) has begun to serve, because that
 // epoch's coordinator applied no decision before W replicas had all its decisions (rule 12).
 Epoch epoch_of_outcome(const Epoch& written, const Epoch& judged) {
-  return canary(Canary::outcome_enters_no_epoch) ? written : judged;
+  return outcomes_enter_epochs() ? judged : written;
 }
 
 std::optional<Backlog::Sendable> Backlog::read(storage::LogPosition at) const {

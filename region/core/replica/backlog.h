@@ -24,6 +24,8 @@ namespace atolldb::region {
 
 // Returns the epoch that labels the result of a conditional write, once epoch `judged` has decided the write.
 Epoch epoch_of_outcome(const Epoch& written, const Epoch& judged);
+// Returns true, unless a canary is switched on.
+bool outcomes_enter_epochs();
 
 class Backlog : public storage::Outbox {
  public:

@@ -10,7 +10,7 @@
 namespace atolldb::region {
 
 bool rivals_are_judged() { return !canary(Canary::rivals_both_hold); }
-bool verdicts_are_faulty() { return !rivals_are_judged() || canary(Canary::outcome_enters_no_epoch); }
+bool verdicts_are_faulty() { return !rivals_are_judged() || !outcomes_enter_epochs(); }
 
 Partition::Partition(const NodeState& node, Work& work, Journal& journal, HeldRows& held, PartitionId id_in)
     : node_(node),
