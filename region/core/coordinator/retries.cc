@@ -9,7 +9,7 @@ namespace atolldb::region {
 
 namespace {
 // A request id's time comes from an earlier reply, so an id that is further in the future is invalid.
-constexpr uint64_t kIdAheadMaxMs = 24 * 3'600'000;
+constexpr uint64_t kIdAheadMaxMs = uint64_t{24} * 3'600'000;
 constexpr const char* kIdIsForgotten = "the request id is older than the ids that this node retains";
 
 // Returns whether the dot may be a no-op that compaction of the version vector has filled in (rule 38). A
