@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
+#include "crdt/replica/conflicts.h"
 #include "crdt/rows/row_key.h"
 #include "region/core/replica/predecessors.h"
 
