@@ -1,4 +1,4 @@
-# Atoll's container image (docs/containers.md):
+# Atoll's container image (docs/operations/containers.md):
 #
 #   docker build -f Containerfile -t atoll .
 #   podman build --format docker -t atoll .      (Podman's own format has no health checks)

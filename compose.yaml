@@ -1,4 +1,4 @@
-# Three regions with three nodes each on one machine, for trying Atoll (docs/containers.md#three-regions-with-compose):
+# Three regions with three nodes each on one machine, for trying Atoll (docs/operations/containers.md#three-regions-with-compose):
 #
 #   docker compose up --detach --wait
 #

@@ -25,7 +25,8 @@
 
 namespace atolldb::client {
 
-// How many replicas take part in a call. docs/weak-quorums.md says what each setting gives and risks.
+// How many replicas take part in a call. docs/concepts/weak-quorums.md says what each setting gives and
+// risks.
 struct Quorum {
   uint8_t r = 0, w = 0;  // 0: the topology's
   bool sloppy = false;   // other nodes may stand in for replicas that are away

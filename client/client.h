@@ -1,6 +1,6 @@
 #pragma once
 // The locality-aware client: it knows the rings and the distances, asks the coordinator of a key's partition
-// directly, and repeats what is safe to repeat (docs/client.md says what that is).
+// directly, and repeats what is safe to repeat (docs/reference/client.md says what that is).
 //
 //   auto client = Client::open("topology.toml", {.region = "eu"});
 //   auto sum = (*client)->add("visits", 1);

@@ -1,5 +1,5 @@
 #pragma once
-// Writes a topology as the TOML that parse() reads (docs/topology.md).
+// Writes a topology as the TOML that parse() reads (docs/reference/topology.md).
 
 #include <string>
 #include <string_view>

@@ -27,7 +27,7 @@ std::string why_not_without(const std::string& names) {
   return "w replicas of some partitions do not run (" + names +
          "): what was written last may be on their disks alone. Start one of them; if their disks are lost, "
          "start "
-         "all of them with empty data directories (docs/nodes.md#replacing-a-disk)";
+         "all of them with empty data directories (docs/operations/nodes.md#replacing-a-disk)";
 }
 
 bool has_moved(const Node& before, const Node& after) {

@@ -1,6 +1,6 @@
 #pragma once
-// What a changed topology file may do to nodes that the cluster knows (docs/nodes.md). Each node is
-// known by its number, and the region must survive a wrong address.
+// What a changed topology file may do to nodes that the cluster knows (docs/operations/nodes.md). Each node
+// is known by its number, and the region must survive a wrong address.
 
 #include <string>
 #include <vector>

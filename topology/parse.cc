@@ -1,4 +1,4 @@
-// Parses and validates a topology file, as docs/topology.md specifies it.
+// Parses and validates a topology file, as docs/reference/topology.md specifies it.
 
 #include <algorithm>
 #include <cerrno>

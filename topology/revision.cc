@@ -154,7 +154,7 @@ Result<Revision> next_revision_with(const Revision& now, const Topology& file, c
   if (file.digest != now.file.digest)
     return refuse(
         "name, seed and partitions of [cluster] stay for the cluster's life: copy the data into a new "
-        "cluster instead (docs/nodes.md)");
+        "cluster instead (docs/operations/nodes.md)");
   auto placed = in_places_of(now.file, file);
   if (!placed) return placed.error();
   Revision next = now;

@@ -1,6 +1,6 @@
 #pragma once
 // Who exists and where. Parsed from one TOML file, the same on every node and for every client
-// (docs/topology.md).
+// (docs/reference/topology.md).
 
 #include <cstdint>
 #include <optional>

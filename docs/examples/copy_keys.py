@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Copies the keys of one database, with their expiry times (docs/migrating.md).
+"""Copies the keys of one database, with their expiry times (docs/operations/migrating.md).
 
     copy_keys.py redis://SOURCE:6379/0 redis://TARGET:7000/0
 

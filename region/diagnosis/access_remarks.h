@@ -1,5 +1,5 @@
 #pragma once
-// What `atoll status` says below its table of who is admitted (docs/users.md).
+// What `atoll status` says below its table of who is admitted (docs/operations/users.md).
 
 #include <nlohmann/json.hpp>
 #include <string>

@@ -40,7 +40,7 @@ std::vector<std::string> find_regions_apart(const std::vector<nlohmann::ordered_
     for (const auto& name : node.value("regions_apart", nlohmann::ordered_json::array()))
       lines.insert("region " + name.get<std::string>() +
                    " was given up, but runs as a separate cluster and may still accept writes: see "
-                   "docs/regions.md#two-regions-gave-each-other-up");
+                   "docs/operations/regions.md#two-regions-gave-each-other-up");
   return {lines.begin(), lines.end()};
 }
 

@@ -1,5 +1,6 @@
 #pragma once
-// What `atoll status` says of nodes that run with different topology files or versions (docs/monitoring.md).
+// What `atoll status` says of nodes that run with different topology files or versions
+// (docs/operations/monitoring.md).
 
 #include <nlohmann/json.hpp>
 #include <string>

@@ -1,6 +1,6 @@
 #pragma once
 // What `atoll status` says of nodes that are out of the ring or held, and of automatic re-replication
-// (docs/self-healing.md).
+// (docs/operations/self-healing.md).
 
 #include <nlohmann/json.hpp>
 #include <string>

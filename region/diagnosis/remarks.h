@@ -1,6 +1,6 @@
 #pragma once
 // What `atoll status` says below its table of disks that fill, clocks that are off, and
-// nodes to upgrade (docs/monitoring.md).
+// nodes to upgrade (docs/operations/monitoring.md).
 
 #include <nlohmann/json.hpp>
 #include <string>

@@ -1,5 +1,5 @@
 #pragma once
-// What `atoll status` says of nodes that other nodes take for down (docs/monitoring.md).
+// What `atoll status` says of nodes that other nodes take for down (docs/operations/monitoring.md).
 
 #include <nlohmann/json.hpp>
 #include <string>

@@ -1,5 +1,6 @@
 #pragma once
-// What `atoll status` says of nodes that answer it and are not reached by others (docs/monitoring.md).
+// What `atoll status` says of nodes that answer it and are not reached by others
+// (docs/operations/monitoring.md).
 
 #include <nlohmann/json.hpp>
 #include <string>

@@ -1,5 +1,5 @@
 #pragma once
-// What `atoll status` says of partitions that are not served (docs/troubleshooting.md).
+// What `atoll status` says of partitions that are not served (docs/operations/troubleshooting.md).
 
 #include <nlohmann/json.hpp>
 #include <string>

@@ -1,5 +1,5 @@
 #pragma once
-// The text of /metrics, in Prometheus' format 0.0.4. Metric names are an interface (docs/http.md).
+// The text of /metrics, in Prometheus' format 0.0.4. Metric names are an interface (docs/reference/http.md).
 
 #include <cstdint>
 #include <optional>

@@ -1,7 +1,7 @@
 #pragma once
 // atolld: one node as a process. Puts topology, key, store, transport, client port and engine together, runs
 // the protocol loop until the process is asked to stop, and says in one sentence why when it cannot start
-// (docs/install.md has exit codes and signals, docs/monitoring.md log lines).
+// (docs/operations/install.md has exit codes and signals, docs/operations/monitoring.md log lines).
 //
 // Threads: this one runs the protocol loop; the store has a log writer and a checkpointer; ZeroMQ has an I/O
 // thread and a reaper; the transport has one for handshakes.

@@ -1,5 +1,5 @@
 #pragma once
-// What a node's status says about its failure detector (docs/monitoring.md).
+// What a node's status says about its failure detector (docs/operations/monitoring.md).
 
 #include <nlohmann/json_fwd.hpp>
 

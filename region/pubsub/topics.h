@@ -1,6 +1,6 @@
 #pragma once
-// The names of pub/sub (docs/pubsub.md): channels, patterns and shard channels, and a table that finds the
-// entries which a message matches.
+// The names of pub/sub (docs/reference/pubsub.md): channels, patterns and shard channels, and a table that
+// finds the entries which a message matches.
 
 #include <array>
 #include <cstdint>

@@ -1,7 +1,7 @@
 #pragma once
-// The limits of a user (docs/users.md), and how much of them the user has used on this node. All client ports
-// share one Allowance per user, which outlives reloads of the users file. The ports run on different threads,
-// so the state is atomic.
+// The limits of a user (docs/operations/users.md), and how much of them the user has used on this node. All
+// client ports share one Allowance per user, which outlives reloads of the users file. The ports run on
+// different threads, so the state is atomic.
 //
 // Each rate is a token bucket in the form of the generic cell rate algorithm (ITU-T I.371): the bucket is the
 // time until which the user has paid. A request may begin when that time has come, whatever its size. A large

@@ -84,7 +84,7 @@ enum class OnBehind : uint8_t {
   refuse = 2,  // rejected so at once: for those who would rather ask another region
 };
 
-// Added to Request::w: other nodes may stand in for replicas that are away (docs/weak-quorums.md).
+// Added to Request::w: other nodes may stand in for replicas that are away (docs/concepts/weak-quorums.md).
 inline constexpr uint8_t kSloppy = 0x80;
 
 // Programs that were compiled with earlier versions of this header pass requests to the shared library. So a

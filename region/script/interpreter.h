@@ -1,6 +1,6 @@
 #pragma once
-// Runs the scripts of EVAL with Lua 5.1, the version of Redis (docs/scripts.md). One thread; nodes of a
-// simulation may share one. The outcome of a run follows from the script, its input and its data alone.
+// Runs the scripts of EVAL with Lua 5.1, the version of Redis (docs/reference/scripts.md). One thread; nodes
+// of a simulation may share one. The outcome of a run follows from the script, its input and its data alone.
 
 #include <memory>
 

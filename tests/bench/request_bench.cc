@@ -1,7 +1,7 @@
 // What the engines of one or more regions do for a request, without processes, sockets and disks: real
 // engines in one thread of the simulator, whose own work is not counted. The reference is a store that keeps
 // the last value: each replica's ordered map takes the same keys and values. Threads, system calls and LMDB
-// come on top (docs/performance.md).
+// come on top (docs/reference/performance.md).
 //
 //   request_bench [--mix set|get|incr] [--requests N] [--in-flight N] [--nodes 3] [--regions 1] [--full]
 //   request_bench --allocations FILE    fails where a request makes more allocations than the file says

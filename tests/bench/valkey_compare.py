@@ -8,7 +8,7 @@ starts of the same program differ, too, so the rounds are spread over several fr
 Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
 and the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
 
-    tests/bench/valkey_compare.py --valkey ~/valkey/bin --baseline ~/atoll-0.3/build --write docs/performance.md"""
+    tests/bench/valkey_compare.py --valkey ~/valkey/bin --baseline ~/atoll-0.3/build --write docs/reference/performance.md"""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`atoll dev` with real daemons: what docs/guide/dev-cluster.md promises."""
+"""`atoll dev` with real daemons: what docs/tutorials/region-failure.md promises."""
 
 import os
 import socket

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every example of docs/guide runs as written, and prints what the page shows."""
+"""Every example of docs/tutorials runs as written, and prints what the page shows."""
 
 import shutil
 import unittest
@@ -17,25 +17,25 @@ class GuideTest(PageTest):
         installed = Installed(BUILD)  # The page compiles a program against the C++ library.
         self.addCleanup(installed.remove)
         self.environment.update(PKG_CONFIG_PATH=installed.pkg_config, LD_LIBRARY_PATH=installed.libraries)
-        self.run_page("docs/guide/getting-started.md")
+        self.run_page("docs/tutorials/getting-started.md")
 
     def test_dev_cluster(self):
-        self.run_page("docs/guide/dev-cluster.md")
+        self.run_page("docs/tutorials/region-failure.md")
 
     def test_console(self):
-        self.run_page("docs/guide/console.md", commands_min=8)
+        self.run_page("docs/tutorials/console.md", commands_min=8)
 
     def test_sessions(self):
-        self.run_page("docs/guide/sessions.md")
+        self.run_page("docs/tutorials/sessions.md")
 
     def test_conflicts(self):
-        self.run_page("docs/guide/conflicts.md")
+        self.run_page("docs/tutorials/conflicts.md")
 
     def test_locks(self):
-        self.run_page("docs/guide/locks.md", commands_min=4)
+        self.run_page("docs/tutorials/locks.md", commands_min=4)
 
     def test_undo_flushall(self):
-        self.run_page("docs/guide/undo-flushall.md")
+        self.run_page("docs/tutorials/undo-flushall.md")
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ import subprocess
 
 ROOT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..")
 ALERTS = os.path.join(ROOT, "tools", "alerts.yml")
-METRICS = os.path.join(ROOT, "docs", "metrics.md")
+METRICS = os.path.join(ROOT, "docs", "reference", "metrics.md")
 NODE_METRIC = r"\batoll_(?!backup_)\w+"  # backup_test.py checks the metrics of `atoll backup`.
 
 

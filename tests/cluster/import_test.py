@@ -238,7 +238,7 @@ class Manual(PageTest):
         shutil.copy(self.server.file, self.dir)
         with Cluster(regions="eu", nodes=1) as cluster:
             self.environment.update(ATOLL_TOPOLOGY=cluster.topology, PATH=BUILD + ":" + self.environment["PATH"])
-            self.run_page("docs/migrating.md", commands_min=5)
+            self.run_page("docs/operations/migrating.md", commands_min=5)
             self.assertEqual(content(cluster.port("eu-1")), content(self.server.port))
 
 

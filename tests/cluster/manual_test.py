@@ -62,7 +62,7 @@ class ExamplesTest(PageTest):
         self.run_page("README.md")
 
     def test_data_types(self):
-        self.run_page("docs/data-types.md")
+        self.run_page("docs/concepts/data-types.md")
 
 
 @unittest.skipIf(shutil.which("redis-cli") is None, "needs redis-cli")
@@ -87,7 +87,7 @@ class InstallationTest(PageTest):
         self.add_program("scp", SCP)
         self.environment.update(BASE_PORT=str(self.base), PATH=BUILD + ":" + self.environment["PATH"])
         self.addCleanup(self.kill_nodes)
-        self.run_page("docs/three-regions.md", commands_min=20)
+        self.run_page("docs/operations/three-regions.md", commands_min=20)
 
         def healthy():
             status = subprocess.run(["build/atoll", "status"], cwd=self.dir, capture_output=True, text=True).stdout
@@ -131,7 +131,7 @@ class MigrationTest(unittest.TestCase):
 class AlertsTest(unittest.TestCase):
     def test_each_alert_has_a_section_with_its_severity(self):
         rules = re.findall(r"- alert: (\w+)\n(?:.*\n)*?.*severity: (\w+)", read("tools/alerts.yml"))
-        sections = re.findall(r"### (Atoll\w+)\n\n(\w+)\. ", read("docs/monitoring.md"))
+        sections = re.findall(r"### (Atoll\w+)\n\n(\w+)\. ", read("docs/operations/monitoring.md"))
         self.assertTrue(rules)
         self.assertCountEqual(rules, [(name, severity.lower()) for name, severity in sections])
 

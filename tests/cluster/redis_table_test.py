@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-r"""docs/redis.md names every command of Redis and says what it is here. A node and a redis-server are asked.
+r"""docs/reference/redis.md names every command of Redis and says what it is here. A node and a redis-server are asked.
 
 Redis 7.0's own test program stops when a command between tests is refused. This change makes it go on:
 
@@ -23,7 +23,7 @@ import unittest
 from cluster import Cluster, ClusterTest, main
 from redis_server import RedisServer
 
-DOCUMENT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "redis.md")
+DOCUMENT = os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "docs", "reference", "redis.md")
 OFFERED = ("same", "across regions", "in part")
 # What the subcommands that are offered need to be answered.
 ARGUMENTS = {"SETNAME": ["me"], "SETINFO": ["LIB-NAME", "me"], "NO-EVICT": ["off"], "NO-TOUCH": ["off"],

@@ -3,7 +3,7 @@
 finds no two holders of a lock and no more hits than a limit allows, among at least 10,000 answered calls of each.
 
 Clients in us do the same with locks of their own, since a lock promises nothing if two regions use it
-(docs/guide/locks.md). Half of the limiters are shared by both regions."""
+(docs/tutorials/locks.md). Half of the limiters are shared by both regions."""
 
 import collections
 import contextlib

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Regions are added, removed and given up while the cluster serves (docs/regions.md).
+"""Regions are added, removed and given up while the cluster serves (docs/operations/regions.md).
 
 The class Operators is part of the ordinary run. The others take minutes, and belong to the suite `long`."""
 

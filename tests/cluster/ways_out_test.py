@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What people get a cluster into while they change it, and the way out of each state (docs/nodes.md)."""
+"""What people get a cluster into while they change it, and the way out of each state (docs/operations/nodes.md)."""
 
 import os
 import re

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Two of five nodes are dead, so some keys have one replica left. Clients with weak quorums go on through every port
-(docs/weak-quorums.md)."""
+(docs/concepts/weak-quorums.md)."""
 
 import json
 

@@ -58,7 +58,7 @@ class OneNode(ContainerTest):
 
     def test_users_are_added_as_the_manual_says(self):
         container = self.serve(self.volume("data"))
-        page = (SOURCE / "docs/containers.md").read_text().split("### Adding users")[1].split("\n## ")[0]
+        page = (SOURCE / "docs/operations/containers.md").read_text().split("### Adding users")[1].split("\n## ")[0]
         commands = re.findall(r"docker exec atoll (.*)", page)
         printed = "".join(self.succeed(container, "sh", "-c", command) for command in commands)
         container.stop()

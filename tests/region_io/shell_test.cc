@@ -1,5 +1,5 @@
 // The daemon around an engine without a protocol: what arrives reaches the engine, what the engine says
-// leaves, and the process starts and stops as docs/install.md says.
+// leaves, and the process starts and stops as docs/operations/install.md says.
 
 #include <arpa/inet.h>
 #include <netinet/in.h>

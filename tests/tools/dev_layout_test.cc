@@ -1,4 +1,5 @@
-// Ports and names of a dev cluster are promised by formula (docs/guide/dev-cluster.md); scripts rely on it.
+// Ports and names of a dev cluster are promised by formula (docs/tutorials/region-failure.md); scripts rely
+// on it.
 
 #include "tools/atoll/connect/dev_layout.h"
 

@@ -3,7 +3,7 @@
 
     reference_test.py SOURCE_DIR PROGRAM_DIR
 
-tests/cluster/http_metrics.py compares docs/metrics.md with the metrics of a running node."""
+tests/cluster/http_metrics.py compares docs/reference/metrics.md with the metrics of a running node."""
 
 import importlib
 import re
@@ -26,7 +26,7 @@ class Reference(unittest.TestCase):
     def setUpClass(cls):
         cls.helps = {page.command: page for program in ("atoll", "atolld")
                      for page in manual.read_help(PROGRAMS, program).tree()}
-        cls.page = (SOURCE / "docs/cli.md").read_text()
+        cls.page = (SOURCE / "docs/reference/cli.md").read_text()
 
     def command_of(self, words):
         """Returns the help of the longest command with which `words` begin."""
@@ -60,7 +60,7 @@ class Reference(unittest.TestCase):
                              (SOURCE / "region/io/config/settings.cc").read_text())
         forms = {"document": "\n## [{}]\n", "section": "\n| `{}` |"}
         wanted = [forms[kind].format(name) for kind, names in allowed for name in re.findall(r'"(\w+)"', names)]
-        page = (SOURCE / "docs/settings.md").read_text()
+        page = (SOURCE / "docs/reference/settings.md").read_text()
         self.assertGreater(len(wanted), 15)
         self.assertEqual([text for text in wanted if text not in page], [])
 

@@ -1,5 +1,6 @@
 // G10: a wrong topology is refused with its place, what was found and what was expected. Every rule of
-// docs/topology.md has a row here: what the small topology says, what it says instead, and the answer.
+// docs/reference/topology.md has a row here: what the small topology says, what it says instead, and the
+// answer.
 
 #include <algorithm>
 #include <catch2/catch.hpp>

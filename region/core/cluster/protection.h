@@ -1,6 +1,7 @@
 #pragma once
-// Decides whether a node is protected well enough to serve clients (docs/users.md). Every node can reach all
-// data, so the least protected node determines how well the cluster is protected. Owned by Configurations.
+// Decides whether a node is protected well enough to serve clients (docs/operations/users.md). Every node can
+// reach all data, so the least protected node determines how well the cluster is protected. Owned by
+// Configurations.
 //
 // A node that lacks a protection refuses clients in two cases:
 //

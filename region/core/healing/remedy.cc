@@ -11,7 +11,8 @@
 namespace atolldb::region {
 namespace {
 
-constexpr uint64_t kMemtablesOfReserve = 7;  // for the log and for deletes (docs/sizing.md#disk-space)
+constexpr uint64_t kMemtablesOfReserve =
+    7;  // for the log and for deletes (docs/operations/sizing.md#disk-space)
 
 // Why a step is not possible: Remedy::reason, and the end of a sentence.
 struct Obstacle {

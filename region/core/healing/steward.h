@@ -1,7 +1,7 @@
 #pragma once
-// Automatic re-replication (docs/internals/replication.md, rule 33; docs/self-healing.md). Among the voting
-// nodes of a region that have `out_after_s`, the one with the lowest number acts as the steward. Once a
-// second, it surveys the region, finds a remedy, and proposes the revision that the remedy needs.
+// Automatic re-replication (docs/internals/replication.md, rule 33; docs/operations/self-healing.md). Among
+// the voting nodes of a region that have `out_after_s`, the one with the lowest number acts as the steward.
+// Once a second, it surveys the region, finds a remedy, and proposes the revision that the remedy needs.
 //
 // Owned by Node. Every revision is agreed on by rule 22, so it does no harm if two nodes act as stewards. A
 // node without the setting only answers, and never reports another node as overdue.

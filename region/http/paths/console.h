@@ -1,5 +1,6 @@
 #pragma once
-// The web console (docs/console.md), and the paths that it reads besides those of conflicts and hot keys.
+// The web console (docs/operations/console.md), and the paths that it reads besides those of conflicts and
+// hot keys.
 
 #include "region/http/protocol/exchange.h"
 

@@ -3,8 +3,8 @@
 // to agree on stands in the topology; nothing that has a flag stands here, so that no two places contradict
 // each other.
 //
-// A new setting is a field here with its default, a key in settings.cc, a row in docs/install.md and a
-// line in docs/examples/atolld.toml, which a test reads.
+// A new setting is a field here with its default, a key in settings.cc, a row in docs/operations/install.md
+// and a line in docs/examples/atolld.toml, which a test reads.
 
 #include <cstdint>
 #include <optional>

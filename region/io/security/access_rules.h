@@ -1,5 +1,5 @@
 #pragma once
-// The file of users, docs/users.md: the same on every machine of the cluster.
+// The file of users, docs/operations/users.md: the same on every machine of the cluster.
 //
 //   plain = "any"
 //   [[user]]

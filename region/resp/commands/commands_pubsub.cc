@@ -1,4 +1,5 @@
-// Pub/sub (docs/pubsub.md). The connection keeps its subscriptions, and the node's broker carries messages.
+// Pub/sub (docs/reference/pubsub.md). The connection keeps its subscriptions, and the node's broker carries
+// messages.
 
 #include <algorithm>
 #include <memory>

@@ -1,5 +1,5 @@
 // Commands of Redis that a node does not have, and why: who sends one is told more than that it is unknown.
-// docs/redis.md has the same table, and a test compares the two.
+// docs/reference/redis.md has the same table, and a test compares the two.
 
 #include "region/resp/dispatch/commands.h"
 

@@ -1,5 +1,6 @@
 #pragma once
-// The file from which node_exporter's textfile collector reads the state of backups (docs/metrics.md).
+// The file from which node_exporter's textfile collector reads the state of backups
+// (docs/reference/metrics.md).
 
 #include <cstdint>
 #include <string>

@@ -1,6 +1,6 @@
 #pragma once
-// The Kubernetes objects of one region as YAML (docs/kubernetes.md). A region refers to no object of another
-// region, so each region can run in a Kubernetes cluster of its own.
+// The Kubernetes objects of one region as YAML (docs/operations/kubernetes.md). A region refers to no object
+// of another region, so each region can run in a Kubernetes cluster of its own.
 //
 // Kubernetes refuses to change the selector, the service name, the pod management policy and the volume
 // templates of a StatefulSet. These fields must stay as they are, or existing clusters cannot be updated.

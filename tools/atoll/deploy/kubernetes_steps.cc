@@ -139,7 +139,7 @@ class KubectlSteps {
     if (names.empty() || options_.zone_label == kOptionOff) return {};
     return "\nThese nodes get another zone: " + names +
            ".\nEach of their pods that is not in its new zone needs a new volume: see "
-           "docs/kubernetes.md#changing-zones\n";
+           "docs/operations/kubernetes.md#changing-zones\n";
   }
 
   const ClusterFolder& folder_;
@@ -156,7 +156,7 @@ std::string kubernetes_warnings(const KubernetesCluster& cluster, const SharedFi
   if (!shared.has_users())
     text +=
         "The cluster has no users, so every pod that reaches it can read and delete all data: see "
-        "docs/kubernetes.md#users-and-tls\n";
+        "docs/operations/kubernetes.md#users-and-tls\n";
   for (const topology::Region& region : cluster.target().regions)
     if (const std::string weakness = weakness_of(cluster.target(), region, options); !weakness.empty())
       text += weakness + "\n";
@@ -169,14 +169,15 @@ std::string kubernetes_warnings(const KubernetesCluster& cluster, const SharedFi
   if (options.guards_updates())
     text +=
         "The manifests need Kubernetes 1.31. For older versions, see "
-        "docs/kubernetes.md#older-versions-of-kubernetes\n";
+        "docs/operations/kubernetes.md#older-versions-of-kubernetes\n";
   else if (options.updates_automatically())
     text +=
         "An update does not wait for a pod that is down, so apply the manifests only while all pods are "
         "ready.\n";
   else
     text +=
-        "Pods keep their image and settings until you replace them: see docs/kubernetes.md#manual-updates\n";
+        "Pods keep their image and settings until you replace them: see "
+        "docs/operations/kubernetes.md#manual-updates\n";
   if (options.has_separate_clusters() && options.context == kOptionOff)
     text +=
         "The commands assume that each kubectl context is named like its region. --context changes that.\n";

@@ -1,4 +1,4 @@
-// The NetworkPolicy of a region, which follows the firewall rules of docs/ports.md.
+// The NetworkPolicy of a region, which follows the firewall rules of docs/operations/ports.md.
 //
 // Policies only ever add permissions. A policy that admitted all clients would therefore open a cluster that
 // the operator has closed with a policy of their own, so there is no policy until --clients names the

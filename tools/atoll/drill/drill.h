@@ -1,6 +1,6 @@
 #pragma once
-// The drill (docs/guide/dev-cluster.md): loads a package index into every region at once, kills a region in
-// the middle, brings it back, waits until all nodes are equal and compares every one with the file.
+// The drill (docs/tutorials/region-failure.md): loads a package index into every region at once, kills a
+// region in the middle, brings it back, waits until all nodes are equal and compares every one with the file.
 
 #include <string>
 

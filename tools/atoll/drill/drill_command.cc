@@ -1,4 +1,4 @@
-// `atoll drill` (docs/guide/dev-cluster.md).
+// `atoll drill` (docs/tutorials/region-failure.md).
 
 #include <CLI/CLI.hpp>
 #include <cstdio>

@@ -1,6 +1,6 @@
 #pragma once
-// `atoll drill members` (docs/guide/dev-cluster.md): what an operator does in a year, one change after the
-// other, while clients write and nodes are killed.
+// `atoll drill members` (docs/tutorials/region-failure.md): what an operator does in a year, one change after
+// the other, while clients write and nodes are killed.
 
 #include <cstdint>
 #include <optional>

@@ -51,10 +51,11 @@ UsedCommand judge_command(const std::string& name, uint64_t calls) {
         why != nullptr ? why : "the command belongs to a module, or to a later version than Redis 7.0";
   } else if ((command->flags & resp::Command::kScript) != 0) {
     used.support = Support::in_part;
-    used.note = "a script can access one key; see docs/scripts.md";
+    used.note = "a script can access one key; see docs/reference/scripts.md";
   } else if (first == "exec") {
     used.support = Support::in_part;
-    used.note = "a transaction is atomic for each key, but not across keys; see docs/transactions.md";
+    used.note =
+        "a transaction is atomic for each key, but not across keys; see docs/reference/transactions.md";
   }
   return used;
 }

@@ -1,5 +1,5 @@
 #pragma once
-// The imports from Redis, apart from their command line (docs/migrating.md).
+// The imports from Redis, apart from their command line (docs/operations/migrating.md).
 
 #include <string>
 

@@ -1,4 +1,4 @@
-// `atoll dev` runs a whole cluster on this machine (docs/guide/dev-cluster.md).
+// `atoll dev` runs a whole cluster on this machine (docs/tutorials/region-failure.md).
 
 #include <CLI/CLI.hpp>
 #include <cstdio>

@@ -34,7 +34,7 @@ constexpr size_t kKeyBytes = 40;  // of Z85
 constexpr const char* kHealingSection =
     "[healing]\n"
     "# A node that its region has missed for this many seconds goes out of the ring, and its partitions are\n"
-    "# copied to other nodes (docs/self-healing.md). 0 turns that off.\n"
+    "# copied to other nodes (docs/operations/self-healing.md). 0 turns that off.\n"
     "out_after_s = 600\n";
 
 Error cannot(const std::string& what, const std::string& path) {
@@ -67,7 +67,7 @@ Status write_secure_files(const DevPaths& paths) {
   const auto password = make_password();
   if (!password) return password.error();
   const std::string users =
-      "# Who may use this cluster (docs/users.md).\nplain = \"local\"\n\n[[user]]\nname = \"" +
+      "# Who may use this cluster (docs/operations/users.md).\nplain = \"local\"\n\n[[user]]\nname = \"" +
       std::string(kDevUser) + "\"\nwrite = [\"*\"]\nmay = [\"status\", \"operate\"]\nsecrets = [\"" +
       std::string(region::kCurveSecret) + pair->public_key + "\", \"" + region::password_secret(*password) +
       "\"]\n";

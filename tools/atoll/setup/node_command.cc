@@ -193,7 +193,7 @@ int print_section(const InitOptions& options, const topology::Topology* known) {
   node.public_key = *std::move(key);
   // A machine that has a topology file has its settings from that cluster.
   if (const Status written = known == nullptr ? write_new_settings(options.files()) : ok(); !written)
-    std::cerr << "Automatic re-replication stays off on this machine (docs/self-healing.md): "
+    std::cerr << "Automatic re-replication stays off on this machine (docs/operations/self-healing.md): "
               << written.error().message << "\n";
   std::cout << region_text << topology::format(region, node);
   std::cerr
@@ -203,7 +203,7 @@ int print_section(const InitOptions& options, const topology::Topology* known) {
     std::cerr << "If the cluster is already running, first add all nodes of the new region to a copy of the "
                  "file, and set n for the region. Start each of these nodes with that copy, with the users "
                  "and TLS settings of the other nodes and with --join, then "
-                 "run `atoll topology apply` with it: see docs/regions.md#adding-a-region\n";
+                 "run `atoll topology apply` with it: see docs/operations/regions.md#adding-a-region\n";
   else if (known != nullptr)
     tell_how_to_join(options, *known, *in);
   return 0;
@@ -214,7 +214,7 @@ int start_known(const InitOptions& options, const topology::Node& node) {
   const NodeFiles files = options.files();
   if (!options.address.empty() && options.address != node.resp.host)
     return refuse(options.topology + " has " + node.name + " at " + node.resp.host +
-                  ". To change the address, see docs/nodes.md#changing-an-address");
+                  ". To change the address, see docs/operations/nodes.md#changing-an-address");
   if (options.number != 0 && options.number != raw(node.number))
     return refuse(options.topology + " gives " + node.name + " the number " +
                   std::to_string(raw(node.number)) + ", and a node's number cannot change");

@@ -1,6 +1,6 @@
 #pragma once
 // What `atoll status` says of a changed topology file that nodes are on their way to, and of one on this
-// machine that is outdated (docs/monitoring.md).
+// machine that is outdated (docs/operations/monitoring.md).
 
 #include <string>
 #include <vector>

@@ -1,4 +1,4 @@
-// `atoll node forget-disk NAME` (docs/troubleshooting.md, "Writes grow after many restarts").
+// `atoll node forget-disk NAME` (docs/operations/troubleshooting.md, "Writes grow after many restarts").
 
 #include <CLI/CLI.hpp>
 #include <iostream>

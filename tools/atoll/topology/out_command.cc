@@ -1,4 +1,5 @@
-// `atoll node out NAME`, `atoll node in NAME` and `atoll node hold NAME --for 2h` (docs/self-healing.md).
+// `atoll node out NAME`, `atoll node in NAME` and `atoll node hold NAME --for 2h`
+// (docs/operations/self-healing.md).
 
 #include <CLI/CLI.hpp>
 #include <iostream>

@@ -34,7 +34,7 @@ std::string find_split(const std::map<NodeNumber, topology::Revision>& answers) 
              " run as separate clusters, because a region was given up while it was only cut off. Keep one "
              "of "
              "them, and pass a file with only its nodes as -t "
-             "(docs/regions.md#two-regions-gave-each-other-up)";
+             "(docs/operations/regions.md#two-regions-gave-each-other-up)";
     }
   }
   return {};

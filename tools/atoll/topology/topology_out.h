@@ -1,5 +1,6 @@
 #pragma once
-// What `atoll node out`, `in` and `hold` make of the revision that the nodes use (docs/self-healing.md).
+// What `atoll node out`, `in` and `hold` make of the revision that the nodes use
+// (docs/operations/self-healing.md).
 
 #include <cstdint>
 #include <string>

@@ -22,7 +22,8 @@ using topology::Node;
 using topology::Revision;
 using topology::Topology;
 
-constexpr uint64_t kMemtables = 7;  // an empty node takes the room of so many (docs/sizing.md#disk-space)
+constexpr uint64_t kMemtables =
+    7;  // an empty node takes the room of so many (docs/operations/sizing.md#disk-space)
 
 struct Plan {
   topology::Change change;

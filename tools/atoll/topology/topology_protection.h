@@ -1,5 +1,6 @@
 #pragma once
-// Keeps a node out of a cluster whose other nodes protect their client ports better (docs/users.md).
+// Keeps a node out of a cluster whose other nodes protect their client ports better
+// (docs/operations/users.md).
 
 #include <string>
 

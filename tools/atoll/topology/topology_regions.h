@@ -1,5 +1,6 @@
 #pragma once
-// What `atoll topology` and `atoll status` check and say when regions come and go (docs/regions.md).
+// What `atoll topology` and `atoll status` check and say when regions come and go
+// (docs/operations/regions.md).
 
 #include <string>
 #include <vector>
