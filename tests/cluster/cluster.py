@@ -260,12 +260,16 @@ class Load:
 
 
 def wait_until(what, holds):
-    """Asks until it does; nobody announces it."""
+    """Polls until `holds()` is true. Time spent in `holds()` counts only toward COMMAND_SECONDS_MAX, since a busy
+    machine makes each call slow."""
+    began = time.monotonic()
     for _ in range(WAIT_SECONDS_MAX * 10):
         if holds():
             return
+        if time.monotonic() - began > COMMAND_SECONDS_MAX:
+            break
         time.sleep(0.1)
-    raise Failed("waited {} s in vain: {}".format(WAIT_SECONDS_MAX, what))
+    raise Failed("waited {:.0f} s in vain: {}".format(time.monotonic() - began, what))
 
 
 def timed_out(reply):

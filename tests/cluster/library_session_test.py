@@ -76,6 +76,7 @@ class LibrarySessionTest(ClusterTest):
                                capture_output=True, text=True, timeout=120)
         values = shell.stdout.splitlines()
         self.assertEqual(shell.returncode, 1 if "(nil)" in values else 0, shell.stderr)
+        print("{} keys are missing; {}".format(values.count("(nil)"), shell.stderr[:200]), flush=True)
         return "stale" not in shell.stderr and values == ["written %d" % i for i in range(NOTES)]
 
     def test_its_region_is_killed_when_the_next_one_has_it_all(self):

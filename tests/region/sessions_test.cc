@@ -110,6 +110,27 @@ TEST_CASE("session: a region that is behind, as the session chooses (G8)", "[G8]
   CHECK(world->response(waiting)->value == "new");
 }
 
+TEST_CASE("session: its last watermarks are lost, a session that does not wait still catches up (G8)",
+          "[G8][region][wan]") {
+  auto world = world_of();
+  Session session{*world, {}};
+  session.on_behind = GENERATE(OnBehind::stale, OnBehind::refuse);
+  const NodeNumber us = world->node(1, 0);
+  world->run_for(Duration::seconds(5));
+  world->loses = [](NodeNumber, NodeNumber, BytesView frame) {
+    return has(frame, wan::MessageType::session_marker) || has(frame, wan::MessageType::same_markers);
+  };
+  REQUIRE(session.set(world->node(0, 0), "k", "v").outcome == Outcome::done);
+  world->run_for(Duration::seconds(20));
+  world->loses = {};
+  world->run_for(Duration::seconds(20));
+  REQUIRE(session.get(us, "k").behind);
+  world->run_for(Duration::seconds(2));
+  const Response read = session.get(us, "k");
+  CHECK_FALSE(read.behind);
+  CHECK(read.value == "v");
+}
+
 TEST_CASE("session: a deleted and an absent key are covered too (G8)", "[G8][region][wan]") {
   auto world = world_of();
   Session session{*world, {}};

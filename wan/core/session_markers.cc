@@ -72,7 +72,8 @@ void Streams::handle_marked(Now now, const std::set<PartitionId>& partitions) {
         send(asked ? sending.asked_by : sending.target, SessionMarker{partition, stamp, last.clock});
       sending.session_marked = stamp;
       sending.asked_for = {};
-      sending.session_mark_due = false;
+      // A watermark that was begun before the latest round does not cover that round's sessions.
+      sending.session_mark_due = stamp < marked_;
     }
   }
   for (auto& [where, together] : same) {
@@ -147,7 +148,10 @@ void Streams::handle_wanted(Now now, const std::map<std::pair<PartitionId, Regio
     known_.insert(partition);
     Receiving& receiving = receiving_[key];
     const auto& heard = receiving.newest ? receiving.newest : receiving.oldest;
-    if (heard && stamp <= heard->stamp) continue;  // The watermark has come; its updates will follow.
+    if (heard && stamp <= heard->stamp) {
+      look_if_covered(key);  // The watermark's updates may have been committed under another coordinator.
+      continue;
+    }
     if (stamp <= receiving.asked_stamp && now.monotonic - receiving.asked < kAskEvery) continue;
     // The last sender is probably that region's coordinator. Any other replica passes the question on.
     const auto replicas = port_.replicas(region, partition);

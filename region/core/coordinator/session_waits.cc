@@ -66,7 +66,11 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
       std::ranges::any_of(request.seen, [this](const SeenIn& seen) { return node_.predates_disks(seen); });
   const bool refuses = request.on_behind == OnBehind::refuse || is_untracked_write;
   const auto missing = refuses ? behind(request) : awaited(request);
-  if (!missing || request.on_behind == OnBehind::stale) return false;
+  if (!missing) return false;
+  // A request that does not wait asks, too. Nobody repeats a lost watermark after a region's last session has
+  // moved away, so the session would otherwise count as behind forever.
+  want_watermarks(request);
+  if (request.on_behind == OnBehind::stale) return false;
   if (refuses) {
     replies_.send_uncommitted(request, to, too_far_behind(request, *missing));
     return true;
@@ -79,14 +83,13 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
   work_.load.behind_bytes += bytes;
   ++work_.load.waiting;
   waiters_.push_back({request, to, deadline, bytes});
-  want_watermarks(request);
   return true;
 }
 
 void SessionWaits::want_watermarks(const Request& request) {
   for (const SeenIn& seen : request.seen) {
     const crdt::Hlc stamp{seen.stamp};
-    if (seen.region == node_.region || stamp <= covered_of(seen.region)) continue;
+    if (seen.region == node_.region || is_gone(seen.region) || stamp <= covered_of(seen.region)) continue;
     crdt::Hlc& wanted = work_.effects.for_streams().wanted[{partition_.id, seen.region}];
     wanted = std::max(wanted, stamp);
   }
