@@ -252,6 +252,7 @@ namespace atolldb {
   X(deposed_leader_reports, "a region's step relies on the report of a deposed coordinator")                \
   X(closed_region_serves, "a region that is being removed goes on taking writes")                           \
   X(region_leaves_early, "a region is removed before the others have its writes")                           \
+  X(region_leaves_weak_writes, "a region's removal ignores a node that is restarting")                      \
   X(region_leaves_hints, "a region is removed before its stand-ins have handed off their hints")            \
   X(departed_not_passed_on, "the updates of a departed region stay in the regions that have them")          \
   X(levelling_ends_early, "a departed region is forgotten before its updates are everywhere")               \

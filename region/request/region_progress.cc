@@ -26,6 +26,7 @@ void fields(Io& io, RegionReport& r) {
 namespace {
 
 constexpr uint8_t kReportVersion = 1;
+constexpr uint32_t kSilentRoundsMax = 10;  // A round with a silent node takes about three seconds.
 
 // Picks the region whose step is checked next. A departed region whose writes are still being spread
 // (`levelling`) comes first, because the other steps compare the remaining regions.
@@ -59,13 +60,14 @@ class RegionProgress::View {
       : now(revision), nodes(revision.with_leaving()), present(present_regions(revision.file)), reports(all) {
     for (const auto& [number, report] : reports) {
       const topology::Node* node = nodes.find(number);
-      if (node == nullptr || report.revision != now.number || !report.votes) continue;
+      if (node == nullptr || !counts(report)) continue;
       for (const ReplicaReport& replica : report.replicas)
         replicas_[{node->region, replica.partition}].push_back(&replica);
       if (report.replicas.size() < report.held) older_nodes_.insert(node->region);
     }
   }
 
+  bool counts(const RegionReport& report) const { return report.revision == now.number && report.votes; }
   const Replicas& replicas(RegionId region, PartitionId partition) const {
     const auto at = replicas_.find({region, partition});
     return at == replicas_.end() ? none_ : at->second;
@@ -191,19 +193,34 @@ bool RegionProgress::has_arrived(const View& view, RegionId region, PartitionId 
                 canary(Canary::region_opens_behind) ? crdt::DotSet() : snapshot->dots);
 }
 
+// Returns whether a node of the leaving region has no weak write that its report does not show. A quorum
+// cannot speak for such writes. A node that stays silent is given up, so that a dead machine does not block
+// the removal.
+bool RegionProgress::is_at_rest(const View& view, NodeNumber node) {
+  const std::string& name = view.nodes.find(node)->name;
+  const auto found = view.reports.find(node);
+  const bool counts = found != view.reports.end() && view.counts(found->second);
+  if (!counts && canary(Canary::region_leaves_weak_writes)) return true;
+  if (found == view.reports.end())
+    return ++silent_rounds_[name] > kSilentRoundsMax ||
+           wait(name + " does not answer: start it, or the weak writes that only it holds are lost");
+  silent_rounds_.erase(name);
+  if (!counts)
+    return wait(name +
+                " has not joined its region under the new file, and may hold weak writes (connect it " +
+                "to its region, or stop it to give them up)");
+  return found->second.is_idle ||
+         wait(name +
+              " still has requests in flight or hints to hand off; `atoll status` shows what they wait for");
+}
+
 // Returns whether two consecutive rounds of reports show no requests and no hints. Nodes report at different
 // moments, so a hint that was just handed off may appear in its replicas' reports only in the next round.
 bool RegionProgress::has_come_to_rest(const View& view, RegionId region) {
   if (canary(Canary::region_leaves_hints)) return true;
-  for (const NodeNumber node : view.now.file.region(region).nodes) {
-    const auto report = view.reports.find(node);
-    if (report == view.reports.end() || report->second.is_idle) continue;
-    was_at_rest_ = false;
-    return wait(
-        view.nodes.find(node)->name +
-        " still has requests in flight or hints to hand off; `atoll status` shows what they wait for");
-  }
-  return std::exchange(was_at_rest_, true);
+  bool all = true;
+  for (const NodeNumber node : view.now.file.region(region).nodes) all &= is_at_rest(view, node);
+  return std::exchange(was_at_rest_, all) && all;
 }
 
 // Returns whether all other regions have the leaving region's writes. Any N-W+1 of its closed replicas
@@ -258,14 +275,15 @@ bool RegionProgress::is_complete(const View& view, const RegionState& state) {
   done_ = 0;
   for (uint64_t p = 0; p < all_; ++p)
     if ((this->*is_done)(view, region, PartitionId{static_cast<uint16_t>(p)})) ++done_;
-  const bool is_at_rest = state.step != RegionStep::closed || has_come_to_rest(view, region);
-  return done_ == all_ && is_at_rest;
+  const bool rests = state.step != RegionStep::closed || has_come_to_rest(view, region);
+  return done_ == all_ && rests;
 }
 
 std::optional<topology::Revision> RegionProgress::note(const topology::Revision& now,
                                                        const RegionReports& reports) {
   if (std::exchange(number_, now.number) != std::optional(now.number)) {
     snapshots_.clear();
+    silent_rounds_.clear();
     was_at_rest_ = false;
   }
   waits_.clear();

@@ -62,6 +62,8 @@ class RegionProgress {
   uint64_t all() const { return all_; }
   const std::string& subject() const { return subject_; }  // what done() and all() count
   const std::string& waits() const { return waits_; }      // the first obstacle; empty if there is none
+  // Maps the names of the removed region's nodes that do not answer to the rounds that they have missed.
+  const std::map<std::string, uint32_t>& silent_rounds() const { return silent_rounds_; }
 
  private:
   class View;
@@ -72,6 +74,7 @@ class RegionProgress {
 
   bool has_given_notice(const View& view, RegionId region);
   bool has_fetched(const View& view, RegionId region);
+  bool is_at_rest(const View& view, NodeNumber node);
   bool has_come_to_rest(const View& view, RegionId region);
   bool has_arrived(const View& view, RegionId region, PartitionId partition);
   bool has_handed_over(const View& view, RegionId region, PartitionId partition);
@@ -83,6 +86,7 @@ class RegionProgress {
 
   std::optional<uint64_t> number_;  // the revision that the snapshots belong to
   std::map<PartitionId, Snapshot> snapshots_;
+  std::map<std::string, uint32_t> silent_rounds_;
   bool was_at_rest_ = false;  // The previous reports showed no requests or hints in the leaving region.
   uint64_t done_ = 0, all_ = 1;
   std::string subject_, waits_;

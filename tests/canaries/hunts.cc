@@ -258,6 +258,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::closed_region_serves, "departures", 1, 100},
       {Canary::region_leaves_early, "departures", 1, 100},
       {Canary::deposed_leader_reports, "ring: arrival beside a deposed coordinator", 1, 3},
+      {Canary::region_leaves_weak_writes, "ring: departure with a restart", 1, 3},
       {Canary::region_leaves_hints, "ring: departure with hints", 1, 3},
       {Canary::departed_not_passed_on, "given_up", 1, 100},
       {Canary::levelling_ends_early, "given_up", 1, 100},

@@ -174,6 +174,13 @@ class Disasters(RegionsTest):
         os.replace(changed, self.cluster.topology)
         self.cluster.start(name)
 
+    def test_removal_names_a_node_that_stays_down(self):
+        with Cluster(regions="eu,us", nodes=3, partitions=8) as self.cluster:
+            self.store("eu-1")
+            self.cluster.kill("eu-3")
+            self.assertIn("warning: eu-3 did not answer", self.topology("apply", self.file_without("eu")))
+            self.assertTrue(self.holds("us-1"))
+
     def test_removal_does_not_begin_while_a_region_lacks_its_quorum(self):
         with Cluster(regions="eu,us", nodes=3, partitions=8) as self.cluster:
             without = self.file_without("eu")

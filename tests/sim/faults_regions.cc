@@ -209,13 +209,17 @@ void Faults::check_step(const topology::RegionState& state, const region::Region
       expect(region, update, " opens");
     if (update.region != region) continue;
     const bool is_kept = !kept_.empty() && kept_[raw(update.partition)].contains(update.dot);
-    // An operator cannot wait for the hints of a node that does not answer.
-    const auto is_silent_stand_in = [&](uint32_t machine) {
-      return !reports.contains(world_.node(machine)) &&
-             !world_.facts().had(machine, update.partition).contains(update.dot);
-    };
-    const bool is_awaited =
-        is_answered && (region_has(region, update) || std::ranges::none_of(update.held, is_silent_stand_in));
+    // A weak write may be lost with a node that has stayed silent, of which the operator is warned.
+    uint32_t replicas = 0;
+    bool is_reported = false, is_given_up = false;
+    for (const uint32_t machine : update.held) {
+      const NodeNumber node = world_.node(machine);
+      const bool has = world_.facts().had(machine, update.partition).contains(update.dot);
+      replicas += has ? 1 : 0;
+      is_reported |= has && reports.contains(node);
+      is_given_up |= steps_.silent_rounds().contains(world_.topology().find(node)->name);
+    }
+    const bool is_awaited = is_answered && (is_reported || replicas >= world_.least_w() || !is_given_up);
     for (uint32_t other = 0; other < world_.options().regions; ++other) {
       if (state.step == RegionStep::closed && is_awaited) expect(other, update, " leaves");
       if (state.step == RegionStep::levelling && is_kept) expect(other, update, " is gone");

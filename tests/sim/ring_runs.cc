@@ -288,6 +288,25 @@ void departure_with_hints(uint64_t seed) {
   expect(s.get(s.world.machine(1, 0), "key") == "hinted", "a sloppy write has left with its region");
 }
 
+// Machine z has the only copy of a write with W = 1. It restarts while it is cut off, so it cannot join.
+void departure_with_restart(uint64_t seed) {
+  ReplicaStage s(ReplicaStage::options(seed, 2));
+  for (const uint32_t other : {s.x, s.y}) s.world.cut(s.z, other);
+  s.world.run_for(Duration::seconds(3));
+  region::Request weak = s.request(region::Op::set, "key", "lone");
+  weak.w = 1;
+  s.call(s.z, std::move(weak));
+  s.world.kill(s.z, false);
+  s.world.start(s.z);
+  topology::Topology file = s.world.revision().file;
+  vacate(file, RegionId{});
+  expect(s.world.apply(file, 0), "the file without the region is refused");
+  expect(!follow_steps(s.world, {}), "a region leaves although a running node has not reported its writes");
+  for (const uint32_t other : {s.x, s.y}) s.world.join(s.z, other);
+  expect(follow_steps(s.world, {}), "the region does not leave");
+  expect(s.get(s.world.machine(1, 0), "key") == "lone", "a weak write has left with its region");
+}
+
 using RingRun = void (*)(uint64_t);
 const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
   static const std::map<std::string, RingRun, std::less<>> kRuns{
@@ -300,6 +319,7 @@ const std::map<std::string, RingRun, std::less<>>& all_ring_runs() {
       {"ring: leaver's old disk", leaver_gets_old_disk},
       {"ring: sync with leaver", leaver_answers_sync},
       {"ring: arrival beside a deposed coordinator", arrival_beside_deposed_coordinator},
+      {"ring: departure with a restart", departure_with_restart},
       {"ring: departure with hints", departure_with_hints}};
   return kRuns;
 }

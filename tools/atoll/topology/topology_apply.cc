@@ -284,6 +284,8 @@ class Applying {
       if (const auto next = steps.note(now_, reports)) {
         progress_.show(steps.all(), steps.all(), steps.subject());
         if (Status taken = take_step(*next); !taken) return taken;
+        for (const auto& [node, rounds] : steps.silent_rounds())
+          say("warning: " + node + " did not answer, so any weak writes that only this node held are lost");
         continue;
       }
       if (const std::pair state(now_.number, steps.done()); std::exchange(before, state) != state)

@@ -167,7 +167,9 @@ std::string describe_step(const Revision& now, RegionId region) {
   const std::string name = "region " + now.file.region(region).name;
   const topology::RegionState& state = *now.state_of(region);
   if (state.given_up) return describe_loss(now.file.region(region).name, state.safe_ms);
-  return name + " was removed, and the other regions have all its writes";
+  return name +
+         " was removed, and the other regions have all its writes that had a quorum or were on a running "
+         "node";
 }
 
 std::string describe_loss(const std::string& region, uint64_t safe_ms) {
