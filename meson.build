@@ -54,6 +54,10 @@ root_inc = include_directories('.')
 # Another project compiles the library once.
 batches = get_option('batch') or meson.is_subproject()
 batch_options = batches ? ['unity=on', 'unity_size=40'] : []
+if batches and meson.get_compiler('cpp').get_id() == 'gcc'
+  # GCC collects its own garbage only above 1 GiB, which saves compile time and does not change the generated code.
+  add_project_arguments('--param=ggc-min-heapsize=1048576', language: 'cpp')
+endif
 # Each batch costs five to fifteen seconds for its headers and templates, so each library of the command is one batch.
 # The daemon's batches stay smaller, because their size changes what GCC inlines.
 command_batch_options = batches ? ['unity=on', 'unity_size=80'] : []
