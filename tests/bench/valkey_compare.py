@@ -8,7 +8,7 @@ starts of the same program differ, too, so the rounds are spread over several fr
 Prints a table in Markdown: the requests per second, the processor time for each request over all processes of a system
 and the load generator, and the ratio of Atoll's throughput to Valkey's. The last row is the latency at a fixed rate.
 
-    tests/bench/valkey_compare.py --valkey ~/valkey/bin --baseline ~/atoll-0.3/build --write docs/reference/performance.md"""
+    tests/bench/valkey_compare.py --valkey ~/valkey/bin --write docs/reference/performance.md"""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from servers import Client, System, atoll, cpu_seconds, redis_server, say, secon
 KEY = "key:__rand_int__"
 SET, GET, INCR = ("SET", KEY, "__data__"), ("GET", KEY), ("INCR", "counter:__rand_int__")
 WAIT = (";", "WAITAOF", "1", "1", "0")
-TAIL = "p99 by median latency at 1,000 requests a second, values of 10 KB, half of them reads"
+TAIL = "Latency at 1,000 requests a second, values of 10 KB, half of them reads"
 TAIL_VALUE_BYTES, TAIL_RATE, TAIL_STARTS = 10_000, 1_000, 2
 Result = TypeVar("Result")
 
@@ -149,8 +149,8 @@ def compare(row: Row, rounds: list[list[Figure]]) -> str:
 
     def ratio(i: int) -> float:
         return statistics.median(one[1].per_second / one[i].per_second for one in rounds)
-    to_baseline = "{:.2f}".format(ratio(2)) if len(rounds[0]) > 2 else ""
-    return "| {} | {} | {} | **{:.2f}** | {} |".format(row.name, cell(0), cell(1), ratio(0), to_baseline)
+    to_baseline = " {:.2f} |".format(ratio(2)) if len(rounds[0]) > 2 else ""
+    return "| {} | {} | {} | **{:.2f}** |{}".format(row.name, cell(0), cell(1), ratio(0), to_baseline)
 
 
 def compare_tails(options: argparse.Namespace) -> str:
@@ -175,9 +175,9 @@ def compare_tails(options: argparse.Namespace) -> str:
     for of_system in zip(*rounds):
         latencies = sorted(itertools.chain(*of_system))
         median, p99 = percentile(latencies, 0.5), percentile(latencies, 0.99)
-        cells.append("{:.1f} ms by {:.2f} ms: {:.1f}".format(p99, median, p99 / median))
-    baseline = "The baseline has " + cells[2] if len(cells) > 2 else ""
-    return "| {} | {} | {} | | {} |".format(TAIL, cells[0], cells[1], baseline)
+        cells.append("median {:.2f} ms, p99 {:.1f} ms".format(median, p99))
+    baseline = " The baseline has {} |".format(cells[2]) if len(cells) > 2 else ""
+    return "| {} | {} | {} | |{}".format(TAIL, cells[0], cells[1], baseline)
 
 
 def parse() -> argparse.Namespace:
@@ -197,7 +197,10 @@ def parse() -> argparse.Namespace:
 
 def main() -> None:
     options = parse()
-    lines = ["| Load | Valkey | Atoll | Atoll by Valkey | Atoll by the baseline |", "| --- | --- | --- | --- | --- |"]
+    columns = ["Load", "Valkey", "Atoll", "Atoll's throughput relative to Valkey's"]
+    if options.baseline:
+        columns.append("Atoll's throughput relative to the baseline's")
+    lines = ["| {} |".format(" | ".join(columns)), "| --- " * len(columns) + "|"]
     for setup, rows in ROWS.items():
         wanted = [row for row in rows if re.search(options.only, row.name)]
         for row, rounds in measure_rows(options, setup, wanted).items():

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Every example of docs/tutorials runs as written, and prints what the page shows."""
+"""Every example of the tutorials runs as written, and prints what the page shows."""
 
 import shutil
 import unittest
@@ -23,7 +23,7 @@ class GuideTest(PageTest):
         self.run_page("docs/tutorials/region-failure.md")
 
     def test_console(self):
-        self.run_page("docs/tutorials/console.md", commands_min=8)
+        self.run_page("docs/operations/console.md", commands_min=8)
 
     def test_sessions(self):
         self.run_page("docs/tutorials/sessions.md")
