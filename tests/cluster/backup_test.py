@@ -131,7 +131,8 @@ class OneNode(BackupTest):
         self.assertIn("File too large; no backup was written", said)
         self.assertEqual((self.files(), gauges()), (files, {**good, "atoll_backup_last_attempt_failed": 1}))
         source = GOLDEN.parents[2]
-        self.assertEqual(set(re.findall(r"atoll_backup_\w+", (source / "docs/reference/metrics.md").read_text())), set(good))
+        page = (source / "docs/reference/metrics.md").read_text()
+        self.assertEqual(set(re.findall(r"atoll_backup_\w+", page)), set(good))
         self.assertLess(set(re.findall(r"atoll_backup_\w+", (source / "tools/alerts.yml").read_text())), set(good))
         if shutil.which("promtool"):
             subprocess.run(["promtool", "check", "metrics"], input=metrics.read_bytes(), check=True)

@@ -1,4 +1,4 @@
-"""What one key holds, worked out from the rules that docs/reference/redis.md and docs/tutorials/conflicts.md give to users.
+"""What one key holds, by the rules that docs/reference/redis.md and docs/tutorials/conflicts.md give to users.
 
 A key is a number of writes. An update replaces those that its region knows, and two regions that wrote at the same time
 are joined write by write. Nothing here is taken from the program."""
