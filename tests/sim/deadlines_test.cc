@@ -113,6 +113,27 @@ TEST_CASE("deadlines: a counter begins anew before its deadline, is found", "[si
   }
 }
 
+TEST_CASE("deadlines: a session misses an increment of a given-up region, only a write may miss a lost one",
+          "[sim]") {
+  const Op op = GENERATE(Op::add, Op::get);
+  const int64_t safe_seconds = GENERATE(0, 2);
+  Lives lives;
+  for (const uint32_t region : {0U, 1U}) {
+    Operation& o =
+        lives.operation(region == 0 ? Op::add : op, region, 1'000 + 5'000 * region, 1'010 + 5'000 * region);
+    o.session = o.found = true;
+    o.client = 0;
+    o.on_behind = region::OnBehind::wait;
+    o.amount = 1;
+    o.shown = o.op == Op::add ? "1" : "0";
+  }
+  Evidence e = lives.evidence();
+  e.lost_regions = {0};
+  CHECK(check_deadlines(e).violation);
+  e.safe_until[0] = Instant{} + Duration::seconds(safe_seconds);
+  CHECK(check_deadlines(e).violation.has_value() == (op == Op::get || safe_seconds > 0));
+}
+
 TEST_CASE("deadlines: an increment after a SET vanishes with an earlier TTL, is found", "[sim]") {
   for (const char* sum : {"100", "101"}) {
     Lives lives;

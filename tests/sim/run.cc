@@ -333,6 +333,8 @@ class Runner {
       if (state.safe_ms > 0 && has_right_clocks(plan_))
         out[raw(state.region)] =
             world_.now() + Duration::millis(static_cast<int64_t>(state.safe_ms) - wall_ms - 1);
+      else if (state.given_up)
+        out[raw(state.region)] = Instant{INT64_MIN};
     return out;
   }
 

@@ -72,6 +72,7 @@ class DeadlinesOfKey {
       : operations_(operations),
         error_(*e.clock_error + *e.clock_error + kRounding),
         sessions_move_(e.clocks_in_bounds),
+        safe_until_(e.safe_until),
         verdict_(verdict) {}
 
   void judge() {
@@ -179,6 +180,10 @@ class DeadlinesOfKey {
   bool is_heard_by(const Operation& before, const Operation& after) const {
     if (&before == &after || before.returned >= after.invoked) return false;
     if (before.region == after.region) return true;
+    // A session's writes do not wait for what was lost with a given-up region. Its reads say `stale` (G8).
+    const auto safe = safe_until_.find(before.region);
+    if (safe != safe_until_.end() && before.returned >= safe->second && !region::reads_key(after.op))
+      return false;
     const auto carries = [](const Operation& o) { return o.session && o.op != Op::expire; };
     return sessions_move_ && carries(before) && carries(after) && before.client == after.client &&
            before.session_number == after.session_number && after.on_behind != region::OnBehind::stale;
@@ -191,6 +196,7 @@ class DeadlinesOfKey {
   const std::vector<const Operation*>& operations_;
   const Duration error_;
   const bool sessions_move_;
+  const std::map<uint32_t, Instant>& safe_until_;
   Verdict& verdict_;
 };
 
