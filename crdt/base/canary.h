@@ -114,7 +114,8 @@ namespace atolldb {
   X(deadline_not_indexed, "a key that expires is not found when its time has come")                         \
   X(timer_outlives_write, "the EXPIRE of a counter outlives a SET, and takes later increments")             \
   X(write_removes_expired, "a write removes what has expired in its own view")                              \
-  X(anchor_not_kept, "a write of an expired anchor brings back items that its TTL had not seen")            \
+  X(anchor_not_kept, "a write removes an expired anchor, so items that its TTL had not seen come back")     \
+  X(baseline_without_anchor, "an expired anchor goes with the total that a new life has continued")         \
   X(heard_life_removed, "a life whose TTL a region may have extended is removed as surplus")                \
   X(timer_takes_unseen, "a TTL removes what was written after a delete that it had not seen")               \
   X(expiry_not_journalled, "a TTL removes a concurrent write without a record")                             \

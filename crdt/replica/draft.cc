@@ -175,11 +175,15 @@ void Draft::replace(const Delta& delta) {
 
 // Returns a baseline for the actor's total as it was before the draft. Other replicas never see increments
 // that a later write of the draft has removed, so the update's baselines must not include them.
-std::optional<Baseline> Draft::before_own_adds(const RowName& name) const {
-  const Row row = stored_.stored(name);
+std::optional<Baseline> Draft::before_own_adds(const Part& seen) const {
+  const Row row = stored_.stored(seen.name);
+  std::optional<Baseline> out = row.baseline_of(dot_.actor);
   for (const Live& l : row.live)
-    if (l.is_total() && l.dot.actor == dot_.actor) return Baseline{l.dot.counter, l.sum};
-  return is_item(name.tag) ? baseline_of(row.baselines, dot_.actor) : row.baseline;
+    if (l.is_total() && l.dot.actor == dot_.actor) out = Baseline{l.dot.counter, l.sum};
+  if (!out) return out;
+  out->anchors = seen.baseline_of(dot_.actor).value_or(Baseline{}).anchors;
+  std::erase_if(out->anchors, [last = out->counter](uint64_t anchor) { return anchor > last; });
+  return out;
 }
 
 Part Draft::part_for(const Part& seen) const {
@@ -188,10 +192,10 @@ Part Draft::part_for(const Part& seen) const {
   own.insert(dot_.actor, dot_.counter, dot_.counter + writes_);
   part.extra.subtract(own);
   if (part.baseline && is_own({actor_of(part.name), part.baseline->counter}))
-    part.baseline = before_own_adds(part.name);
+    part.baseline = before_own_adds(seen);
   const auto of_own_add = [this](const ActorBaseline& b) { return is_own({b.actor, b.baseline.counter}); };
   if (std::erase_if(part.baselines, of_own_add) > 0)
-    if (const auto before = before_own_adds(part.name)) join_baseline(part.baselines, dot_.actor, *before);
+    if (const auto before = before_own_adds(seen)) join_baseline(part.baselines, dot_.actor, *before);
 
   Row row = data_->hold({key_, stored_.prefix(), 0}, part.name).row;
   const bool has_siblings = part.name.tag == RowTag::string || is_item_with_value(part.name.tag);

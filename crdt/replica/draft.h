@@ -65,7 +65,7 @@ class Draft final : private Rows {
   void narrow_list();
   void begin();
   bool is_own(const Dot& dot) const { return dot.actor == dot_.actor && dot.counter >= dot_.counter; }
-  std::optional<Baseline> before_own_adds(const RowName& name) const;
+  std::optional<Baseline> before_own_adds(const Part& seen) const;
   void give_dot(Timer& timer, const Dot& dot) const;
   Part part_for(const Part& seen) const;
 

@@ -100,9 +100,18 @@ void continue_total(const KeyState& key, RowName name, Delta& delta) {
 
   const Lifetimes::Expiry expiry = key.lifetimes().expiry_of(name.tag, stored, *old);
   if (expiry.until_ms > key.replica().time()) return;
-  const std::optional<Int128> sum = add_sums(old->sum, total.sum);
-  if (expiry.is_concurrent || !sum) {
-    record_expiry(key, name, stored, *old, delta);
+  // With a later time than the total's own, the sum would be extended by timers of a later life.
+  const uint64_t end_ms = std::min(old->until_ms, expiry.until_ms);
+  // An earlier sum does not record which timers had ended it, so a concurrent timer could still bring it
+  // back.
+  const Live as_sum{.dot = old->dot, .until_ms = end_ms, .renewed_ms = end_ms - 1};
+  const bool stays_expired =
+      key.lifetimes().expiry_of(name.tag, stored, as_sum).until_ms <= key.replica().time();
+  const std::optional<Int128> sum = stays_expired ? add_sums(old->sum, total.sum) : std::nullopt;
+  if (!sum || (expiry.is_concurrent && old->until_ms > key.replica().time())) {
+    Live lost = *old;
+    if (!sum) lost.until_ms = kNever;  // Another coordinator may have extended the total's own expiry time.
+    record_expiry(key, name, stored, lost, delta);
     return;
   }
   leave_expired_sum(key, stored, actor, part);
@@ -113,7 +122,7 @@ void continue_total(const KeyState& key, RowName name, Delta& delta) {
     return !removed || earlier.counter > removed->counter;
   });
   if (total.earlier.size() >= kExpiredLivesKept) total.earlier.erase(total.earlier.begin() + 1);
-  total.earlier.push_back({old->dot.counter, old->sum, expiry.until_ms});
+  total.earlier.push_back({old->dot.counter, old->sum, end_ms});
   delta.after_add = old->dot.counter;
   if (is_item(name.tag))
     part.after = {old->dot};
@@ -260,6 +269,7 @@ void date(const Replica& replica, Delta& delta, std::optional<uint64_t> until_ms
       increments = increments || (l.is_total() && !is_item(part.name.tag));
     }
   }
+  if (deletes_key(delta)) release_anchors(delta);
   if (!replica.dated()) return;
   const Row string = key.stored(string_row());
   const bool overwrites = find_part(delta, string_row()) != nullptr;

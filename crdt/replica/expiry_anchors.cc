@@ -14,8 +14,8 @@ namespace {
 
 // choose_anchor() considers at most this many items of a collection.
 constexpr size_t kAnchorSample = 8;
-// may_have_dependents() examines at most this many items of each collection.
-constexpr size_t kItemsSearchedForDependents = 64;
+// may_have_dependents() examines at most this many rows.
+constexpr size_t kRowsSearchedForDependents = 64;
 
 // Returns a sibling's dot, or for a total the dot from which its increments have not been deleted.
 Dot first_dot(const Row& row, const Live& l) {
@@ -25,23 +25,10 @@ Dot first_dot(const Row& row, const Live& l) {
           baseline && !baseline->is_folded() ? std::max(l.started, baseline->counter + 1) : l.started};
 }
 
-// Returns the value in `row` that is the timer's anchor, or the total that includes the anchor, or null.
-const Live* find_anchor(const Row& row, const TimerScope& scope) {
-  const auto found = std::ranges::find_if(
+// Whether a value in `row` is the timer's anchor, or is a total that includes the anchor.
+bool includes_anchor(const Row& row, const TimerScope& scope) {
+  return std::ranges::any_of(
       row.live, [&](const Live& l) { return first_dot(row, l) <= scope.anchor && scope.anchor <= l.dot; });
-  return found == row.live.end() ? nullptr : &*found;
-}
-
-bool anchor_has_expired(const KeyRows& key, const TimerScope& scope) {
-  const Row row = key.stored(scope.anchor_row);
-  const Live* anchor = find_anchor(row, scope);
-  const Lifetimes& of_key = key.lifetimes();
-  return anchor != nullptr &&
-         of_key.has_passed(of_key.expiry_of(scope.anchor_row.tag, row, *anchor).until_ms);
-}
-
-bool writes_row(const Delta& delta, const RowName& name) {
-  return std::ranges::binary_search(delta.parts, name, {}, &Part::name);
 }
 
 // Picks the oldest value as the anchor, because every concurrent delete should have seen the anchor. Values
@@ -66,34 +53,66 @@ class AnchorChoice {
   std::optional<Age> oldest_;
 };
 
-// Whether an item that `delta` does not write may expire only because the timer's anchor exists. The search
-// is bounded, so the answer is also true if the collection is too large to search.
-bool may_have_dependents(const KeyState& key, const Timer& timer, const Delta& delta) {
+// Whether a value may expire only because the timer's anchor exists. The search is bounded, so the answer is
+// also true if the key is too large to search.
+bool may_have_dependents(const KeyState& key, const Timer& timer) {
+  const Replica& replica = key.replica();
   bool found = false;
-  size_t left = 0;
+  size_t left = kRowsSearchedForDependents;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
+    if (!holds_live(bytes)) return true;
     const RowName name = name_in(row_key);
-    if (!holds_live(bytes) || writes_row(delta, name)) return true;
     Row row = decode_stored(name, bytes);
-    key.replica().sweeps().strip(key.prefix(), name, row);
-    found = std::ranges::any_of(row.live, [&](const Live& l) { return depends_on_anchor(timer, l); });
-    return !found && --left > 0;
+    replica.sweeps().strip(key.prefix(), name, row);
+    found = --left == 0 ||
+            std::ranges::any_of(row.live, [&](const Live& l) { return depends_on_anchor(timer, l); });
+    return !found;
   };
-  return std::ranges::any_of(kCollections, [&](const Collection& one) {
-    if (!key.replica().counts().may_outlive(key.prefix(), one.tag, timer)) return false;
-    left = kItemsSearchedForDependents;
-    key.walk_stored(one.tag, std::cref(visit));
-    return found || left == 0;
-  });
+  const auto search = [&](RowTag tag) {
+    const auto life = is_item(tag) ? replica.counts().new_life(replica, key.prefix(), tag) : nullptr;
+    if (life == nullptr || life->may_outlive(timer)) key.walk_stored(tag, std::cref(visit));
+    return found;
+  };
+  return timer.of_items ? std::ranges::any_of(kCollections, search, &Collection::tag) : search(RowTag::total);
+}
+
+// Returns the part's baseline that removes the anchor, or null.
+Baseline* baseline_over(Part& part, const Dot& anchor) {
+  Baseline* found = part.baseline ? &*part.baseline : nullptr;
+  for (ActorBaseline& one : part.baselines)
+    if (one.actor == anchor.actor) found = &one.baseline;
+  const bool removes = found != nullptr && !found->is_folded() && anchor.counter <= found->counter;
+  return removes && !std::ranges::binary_search(found->anchors, anchor.counter) ? found : nullptr;
+}
+
+// A member or sibling stays in its row. An increment cannot stay, because a baseline removes a total from its
+// start, so the baseline keeps the increment's counter.
+void keep_anchor(const KeyState& key, const Timer& timer, const Dot& anchor, Part& part) {
+  const Row stored = key.stored(part.name);
+  if (const Live* value = stored.find(anchor); value == nullptr || value->is_total()) {
+    Baseline* baseline = baseline_over(part, anchor);
+    if (baseline != nullptr && may_have_dependents(key, timer) && !canary(Canary::baseline_without_anchor))
+      baseline->anchors.insert(std::ranges::lower_bound(baseline->anchors, anchor.counter), anchor.counter);
+  } else if ((part.context != Part::kNoContext || part.extra.contains(anchor)) &&
+             may_have_dependents(key, timer)) {
+    if (!is_item_with_value(part.name.tag)) return leave_expired_item(key, part);
+    let_stand(part, anchor);
+    if (part.subject.empty()) part.subject = stored.subject;
+  }
 }
 
 }  // namespace
+
+bool baseline_keeps_anchor(const Row& row, const TimerScope& scope) {
+  const std::optional<Baseline> baseline = row.baseline_of(scope.anchor.actor);
+  return baseline && std::ranges::binary_search(baseline->anchors, scope.anchor.counter);
+}
 
 bool holds_anchor(const Replica& replica, BytesView prefix, const TimerScope& scope) {
   if (scope.anchor.counter == 0) return false;
   Row row = stored_row(replica.rows(), prefix, scope.anchor_row);
   replica.sweeps().strip(prefix, scope.anchor_row, row);
-  return find_anchor(row, scope) != nullptr;
+  return includes_anchor(row, scope) || baseline_keeps_anchor(row, scope);
 }
 
 void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
@@ -119,12 +138,22 @@ void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope) {
 void keep_anchors(const KeyState& key, const Row& string, Delta& delta) {
   if (canary(Canary::anchor_not_kept)) return;
   for (const Timer& timer : string.timers) {
-    if (!timer.of_items || !timer.scope || timer.until_ms > key.replica().time()) continue;
-    Part* part = find_part(delta, timer.scope->anchor_row);
-    if (part == nullptr || (part->context == Part::kNoContext && part->extra.empty())) continue;
-    if (holds_anchor(key.replica(), key.prefix(), *timer.scope) && anchor_has_expired(key, *timer.scope) &&
-        may_have_dependents(key, timer, delta))
-      leave_expired_item(key, *part);
+    if (!timer.scope || timer.until_ms > key.replica().time()) continue;
+    const TimerScope& scope = *timer.scope;
+    Part* part = find_part(delta, scope.anchor_row);
+    if (part == nullptr) continue;
+    const bool may_remove = part->context != Part::kNoContext || !part->extra.empty() ||
+                            baseline_over(*part, scope.anchor) != nullptr;
+    if (may_remove && holds_anchor(key.replica(), key.prefix(), scope) &&
+        !includes_anchor(key.get(part->name).value_or(Row{}), scope))
+      keep_anchor(key, timer, scope.anchor, *part);
+  }
+}
+
+void release_anchors(Delta& delta) {
+  for (Part& part : delta.parts) {
+    if (part.baseline) part.baseline->anchors.clear();
+    for (ActorBaseline& one : part.baselines) one.baseline.anchors.clear();
   }
 }
 

@@ -82,14 +82,18 @@ class Removal {
         to_ms_(to_ms),
         delta_(key.begin_delta(dot)) {}
 
-  // Makes the removal keep values that stay expired without the removed timers, and need no journal record.
-  void spare_values() {
+  // Removes lives between other lives. A value stays if it needs no journal record, stays expired without the
+  // removed timers, and `may_be_extended`. A total that continues an earlier life always may be extended.
+  void take_lives(bool may_be_extended) {
     Row string = string_;
     std::erase_if(string.timers,
                   [this](const Timer& timer) { return timer.names.empty() && is_due(timer.until_ms); });
     remaining_.emplace(string, replica_.time(), [this](const TimerScope& scope) {
       return holds_anchor(replica_, key_.prefix(), scope);
     });
+    may_be_extended_ = may_be_extended;
+    take_values(kItemsOfRemoval);
+    keep_anchors(key_, string, delta_);
   }
 
   // Removes the key's expired values and timers. It examines only `items_max` items of each collection,
@@ -174,7 +178,8 @@ class Removal {
           if (earlier.until_ms > to_ms_) next_ms_ = std::min(next_ms_, earlier.until_ms);
         continue;
       }
-      if (remaining_ && !expiry.is_concurrent &&
+      const bool continues_life = !l.earlier.empty() && l.earlier.front().until_ms <= from_ms_;
+      if (remaining_ && (may_be_extended_ || continues_life) && !expiry.is_concurrent &&
           remaining_->has_passed(remaining_->expiry_of(name.tag, row, l).until_ms))
         continue;
       l.is_total() ? part.raise_baseline(l.dot.actor, {l.dot.counter, l.sum}) : part.extra.insert(l.dot);
@@ -218,12 +223,12 @@ class Removal {
   const Row string_;  // the stored string row, including timers and expired values
   const uint64_t from_ms_, to_ms_;
   Delta delta_;
-  std::optional<Lifetimes> remaining_;  // the timers that survive the removal; set by spare_values()
+  std::optional<Lifetimes> remaining_;  // the timers that survive the removal; set by take_lives()
   // Rows with a timer's anchor go in the last batch, because the timer needs them to expire the other items.
   std::vector<std::pair<RowName, Row>> anchors_;
   uint64_t next_ms_ = kNever;
   size_t record_bytes_ = 0;
-  bool removes_any_ = false;
+  bool removes_any_ = false, may_be_extended_ = false;
 };
 
 }  // namespace
@@ -271,8 +276,7 @@ std::optional<Delta> remove_surplus_lives(const Replica& replica, KeyView name, 
     return period.from_ms < to_ms && from_ms <= period.until_ms;
   };
   Removal removal(key, dot, from_ms, to_ms);
-  if (std::ranges::any_of(regions, overlaps) && !canary(Canary::heard_life_removed)) removal.spare_values();
-  removal.take_values(kItemsOfRemoval);
+  removal.take_lives(std::ranges::any_of(regions, overlaps) && !canary(Canary::heard_life_removed));
   return removal.finish().delta;
 }
 

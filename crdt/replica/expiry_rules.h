@@ -24,9 +24,13 @@ void leave_expired_item(const KeyState& key, Part& part);
 
 // -- expiry_anchors.cc
 
+// `row` is the row of the timer's anchor.
+bool baseline_keeps_anchor(const Row& row, const TimerScope& scope);
 bool holds_anchor(const Replica& replica, BytesView prefix, const TimerScope& scope);
 void choose_anchor(const KeyState& key, const Actor& own, TimerScope& scope);
 void keep_anchors(const KeyState& key, const Row& string, Delta& delta);
+// Makes an update that deletes the key remove the anchors that its baselines have kept.
+void release_anchors(Delta& delta);
 
 // -- expiry_removal.cc
 

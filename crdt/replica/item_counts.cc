@@ -39,6 +39,24 @@ bool is_collection_of(PartitionId partition, BytesView collection) {
   return parts && parts->place.partition == partition && is_item(parts->name.tag);
 }
 
+DotSet seen_by_passed_timers(const Lifetimes& of_key) {
+  DotSet seen;
+  for (const Timer& timer : of_key.timers())
+    if (timer.of_items && timer.scope && !of_key.is_in_force(timer)) seen.join(timer.scope->seen);
+  return seen;
+}
+
+// Whether a timer in force overrules all passed timers, for every item that was written with `first_deadline`
+// or a later expiry time. Concurrent EXPIREs leave such timers.
+bool extends_all(const Lifetimes& of_key, uint64_t first_deadline) {
+  uint64_t first_end = first_deadline;
+  for (const Timer& timer : of_key.timers())
+    if (timer.of_items) first_end = std::min(first_end, timer.until_ms);
+  return std::ranges::any_of(of_key.timers(), [&](const Timer& timer) {
+    return timer.of_items && of_key.is_in_force(timer) && timer.since.wall_ms() < first_end;
+  });
+}
+
 }  // namespace
 
 void ItemCounts::Count::add(const Row& row) {
@@ -49,10 +67,11 @@ void ItemCounts::Count::add(const Row& row) {
 // -- reading
 
 std::optional<uint64_t> ItemCounts::count(const Replica& replica, BytesView prefix, RowTag tag) {
-  if (replica.dated() && replica.read_time().lifetimes(replica, prefix).items_ended_at() != 0) {
+  const auto of_key = [&]() -> const Lifetimes& { return replica.read_time().lifetimes(replica, prefix); };
+  const bool has_passed_timer = replica.dated() && of_key().items_ended_at() != 0;
+  if (has_passed_timer && !extends_all(of_key(), kNever)) {
     const std::shared_ptr<NewLife> life = new_life(replica, prefix, tag);
-    if (life == nullptr || !life->is_exact(replica.read_time().lifetimes(replica, prefix)))
-      return std::nullopt;
+    if (life == nullptr || !life->is_exact(of_key())) return std::nullopt;
     replica.read_time().note_passed(life->from_ms());
     return life->size();
   }
@@ -66,19 +85,32 @@ std::shared_ptr<NewLife> ItemCounts::new_life(const Replica& replica, BytesView 
   if (!replica.dated() || replica.sweeps().find(prefix) != nullptr) return nullptr;
   const Bytes collection = tag_begin(prefix, tag);
   if (base_ != nullptr) return drafted_life(collection);
-  const uint64_t ended_ms =
-      counts_.contains(collection) ? replica.read_time().lifetimes(replica, prefix).items_ended_at() : 0;
-  if (ended_ms == 0) return nullptr;
-  if (auto life = lives_.find(collection); life && life->from_ms() >= ended_ms) return life;
+  return counts_.contains(collection) ? index_life(replica, collection) : nullptr;
+}
 
-  const std::shared_ptr<const ItemWrites> writes = writes_of(replica, collection);
-  if (!counts_.contains(collection)) return nullptr;
-  const bool is_empty = writes->renewed_ms < ended_ms;
-  lives_.put(collection, std::make_shared<NewLife>(tag, ended_ms, is_empty ? *writes : ItemWrites()));
+// Returns the index of the collection in `stored`, which is no draft. A missing or outdated index is built.
+std::shared_ptr<NewLife> ItemCounts::index_life(const Replica& stored, BytesView collection) {
+  const BytesView prefix = prefix_of(collection);
+  const RowTag tag = tag_of(collection);
+  const Lifetimes& of_key = stored.read_time().lifetimes(stored, prefix);
+  const uint64_t ended_ms = of_key.items_ended_at();
+  if (ended_ms == 0 || stored.sweeps().find(prefix) != nullptr) return nullptr;
   const auto visit = [&](BytesView key, BytesView bytes) {
     return lives_.note_row(collection, name_in(key).id, stored_item(nullptr, key, bytes));
   };
-  if (!is_empty) replica.rows().walk_live(prefix, collection, tag_end(prefix, tag), std::cref(visit));
+  const auto index_rows = [&](std::optional<DotSet> seen) {
+    lives_.put(collection, std::make_shared<NewLife>(tag, ended_ms, ItemWrites(), std::move(seen)));
+    stored.rows().walk_live(prefix, collection, tag_end(prefix, tag), std::cref(visit));
+  };
+  if (const auto life = lives_.find(collection); !life || life->from_ms() < ended_ms) {
+    const std::shared_ptr<const ItemWrites> writes = stored.counts().writes_of(stored, collection);
+    if (base_ == nullptr && !counts_.contains(collection)) return nullptr;
+    if (writes->renewed_ms < ended_ms)
+      lives_.put(collection, std::make_shared<NewLife>(tag, ended_ms, *writes, std::nullopt));
+    else
+      index_rows(std::nullopt);
+  }
+  if (lives_.find(collection)->lacks_survivors(of_key)) index_rows(seen_by_passed_timers(of_key));
   return lives_.find(collection);
 }
 
@@ -88,6 +120,8 @@ std::shared_ptr<NewLife> ItemCounts::drafted_life(BytesView collection) {
   if (life != nullptr || counts_.contains(collection)) return life;
   if (auto stored = base_->counts().new_life(*base_, prefix_of(collection), tag_of(collection)))
     lives_.put(collection, std::make_shared<NewLife>(std::move(stored)));
+  else if (base_->counts().base_ == nullptr && base_->dated())
+    index_life(*base_, collection);
   return lives_.find(collection);
 }
 
@@ -97,13 +131,6 @@ bool ItemCounts::have_expired(const Replica& replica, BytesView prefix, RowTag t
       base_ != nullptr ? base_->counts().writes_of(*base_, collection) : writes_of(replica, collection);
   const Lifetimes& of_key = replica.read_time().lifetimes(replica, prefix);
   return of_key.have_expired(*stored) && of_key.have_expired(drafted_);
-}
-
-bool ItemCounts::may_outlive(BytesView prefix, RowTag tag, const Timer& timer) const {
-  if (base_ != nullptr) return drafted_.may_outlive(timer) || base_->counts().may_outlive(prefix, tag, timer);
-  const auto at = counts_.find(tag_begin(prefix, tag));
-  if (at == counts_.end() || at->second.stage != Stage::complete) return true;
-  return at->second.writes == nullptr || at->second.writes->may_outlive(timer);
 }
 
 // Returns a summary of the collection's writes. This takes a walk if the collection is small, or was counted
@@ -148,11 +175,12 @@ ItemCounts::Count ItemCounts::complete_count(const Replica& replica, BytesView c
   return count;
 }
 
-// No timer of the collection has expired here. An item then expires no earlier than an item that was written
+// Unless a timer has passed, an item expires no earlier than an item that was written
 // with an earlier expiry time, so it suffices to check the earliest time.
 bool ItemCounts::none_has_expired(const Replica& replica, BytesView collection, const Count& count) {
   if (!replica.dated() || count.items == 0) return true;
   const Lifetimes& of_key = replica.read_time().lifetimes(replica, prefix_of(collection));
+  if (of_key.items_ended_at() != 0) return extends_all(of_key, count.first_deadline);
   if (!of_key.has_passed(count.first_deadline)) return true;
   const Live earliest{.dot = {{}, 1}, .until_ms = count.first_deadline};
   return !of_key.has_passed(of_key.expiry_of(tag_of(collection), {}, earliest).until_ms);

@@ -37,12 +37,11 @@ class ItemCounts {
   std::optional<uint64_t> count(const Replica& replica, BytesView prefix, RowTag tag);
 
   // Returns the index of what was written to a large collection since its latest passed timer, or null. The
-  // index is built on demand, which takes a walk over the rows if such writes exist already.
+  // index is built on demand, which takes a walk over the rows if such writes exist already. A draft
+  // indexes small collections, too, because a script pays for each row that it reads.
   std::shared_ptr<NewLife> new_life(const Replica& replica, BytesView prefix, RowTag tag);
   // Whether it is certain that all items have expired, and that none of them needs a journal record.
   bool have_expired(const Replica& replica, BytesView prefix, RowTag tag);
-  // Returns false if it is known without a walk that no item depends on the timer's anchor.
-  bool may_outlive(BytesView prefix, RowTag tag, const Timer& timer) const;
 
   // The collections that have so many items, or whose count is not complete.
   std::vector<Bytes> at_least(int64_t items) const;
@@ -103,6 +102,7 @@ class ItemCounts {
   static bool none_has_expired(const Replica& replica, BytesView collection, const Count& count);
   size_t advance(const Replica& replica, BytesView collection, Count& count, size_t rows_max);
   std::shared_ptr<const ItemWrites> writes_of(const Replica& replica, BytesView collection);
+  std::shared_ptr<NewLife> index_life(const Replica& stored, BytesView collection);
   std::shared_ptr<NewLife> drafted_life(BytesView collection);
   size_t survey(const Replica& replica, size_t rows_max);
   void begin_count(BytesView collection);
@@ -114,7 +114,7 @@ class ItemCounts {
   std::set<Bytes, std::less<>> unfinished_;  // the collections whose stage is `counting`
   int64_t counted_from_ = kCountedFrom;
   std::optional<Bytes> survey_from_;  // the rows from this key on have not been surveyed
-  NewLives lives_;                    // only of collections that have a count
+  NewLives lives_;                    // only of collections that have a count, except in a draft
   const Replica* base_ = nullptr;
   ItemWrites drafted_;  // the writes of a draft
 };

@@ -97,7 +97,7 @@ std::optional<KeyRows::SortIndex> KeyRows::sort_index(RowTag tag) const {
   if (!count) return std::nullopt;
   if (replica_.dated() && lifetimes().items_ended_at() != 0) {
     const std::shared_ptr<NewLife> life = replica_.counts().new_life(replica_, prefix_, tag);
-    return SortIndex{life->order(), *count, life};
+    if (life != nullptr && life->lists_all(lifetimes())) return SortIndex{life->order(), *count, life};
   }
   if (tree.size() == count) return SortIndex{std::move(tree), *count};
   note_broken_index();

@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/encoding/codec.h"
+#include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/key_state.h"
 
 namespace atolldb::crdt {
@@ -203,6 +204,7 @@ Result<Mutation> Replica::del(KeyView key, const Dot& dot, Hlc) {
   KeyState state(*this, key, KeyState::to_write);
   if (state.type() == Type::none) return Mutation{};
   Mutation out{state.remove_all(dot), 1, {}};
+  release_anchors(out.update());
   remember(std::move(state));
   return out;
 }

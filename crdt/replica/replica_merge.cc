@@ -4,6 +4,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
+#include "crdt/replica/expiry_rules.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/row_type.h"
 
@@ -349,6 +350,12 @@ void Replica::drop_baselines(BytesView row_key, uint64_t which) {
   const At at{parts->key, Bytes(parts->prefix), placement_.leaf_of(parts->place.hash)};
   HeldRow held = hold(at, parts->name);
   if (!held.present || held.old_baselines != which) return;
+  const auto is_anchored_here = [&held](const Timer& timer) {
+    return timer.scope && timer.scope->anchor_row == held.name &&
+           baseline_keeps_anchor(held.row, *timer.scope);
+  };
+  if (dated() && std::ranges::any_of(stored_row(rows_, at.prefix, string_row()).timers, is_anchored_here))
+    return rows_.note_old_baselines(row_key, which);  // The baseline waits until the timer is gone.
   remembered_.reset();
   drop_old_baselines(held.row);
   held.changed = true;

@@ -202,6 +202,18 @@ bool Lifetimes::have_expired(const ItemWrites& items) const {
   });
 }
 
+// An anchored timer also ends the items that it had not seen, unless a timer in force may extend items.
+bool Lifetimes::have_ended(const ItemWrites& items) const {
+  if (have_expired(items)) return true;
+  if (!items.is_complete || !have_expired({})) return false;
+  for (size_t i = 0; i < timers_.size(); ++i) {
+    const Timer& timer = timers_[i];
+    if (timer.of_items && !is_in_force(timer) && items.renewed_ms < timer.until_ms && is_anchored(i))
+      return true;
+  }
+  return false;
+}
+
 bool Lifetimes::strip(const RowName& name, Row& row, const DotSet& clock) {
   bool changed = !row.timers.empty() || std::ranges::any_of(row.live, &Live::timed);
   const auto note_seen = [&](const Dot& dot) {

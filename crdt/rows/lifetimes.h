@@ -45,6 +45,8 @@ class Lifetimes {
   uint64_t items_ended_at() const;
   // Whether all the summarized items have expired, and none of them needs a journal record.
   bool have_expired(const ItemWrites& items) const;
+  // Like have_expired(), but the items may need journal records.
+  bool have_ended(const ItemWrites& items) const;
 
   struct Expiry {
     uint64_t until_ms = kNever;

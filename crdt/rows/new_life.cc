@@ -18,37 +18,47 @@ RowId id_in(BytesView entry) {
   return id;
 }
 
-// Returns the row as it counts once everything before `from_ms` has expired.
-Row without_earlier_lives(Row row, uint64_t from_ms) {
-  for (const Live& l : row.live) {
-    if (l.is_total() && l.renewed_ms < from_ms)
-      join_baseline(row.baselines, l.dot.actor, {l.dot.counter, l.sum});
-    else if (!l.earlier.empty())
-      join_baseline(row.baselines, l.dot.actor, {l.earlier.back().counter, l.earlier.back().sum});
-  }
-  std::erase_if(row.live, [from_ms](const Live& l) { return l.renewed_ms < from_ms; });
-  return row;
-}
-
 }  // namespace
 
-NewLife::NewLife(RowTag tag, uint64_t from_ms, ItemWrites earlier)
-    : tag_(tag), from_ms_(from_ms), earlier_(std::move(earlier)) {}
+NewLife::NewLife(RowTag tag, uint64_t from_ms, ItemWrites earlier, std::optional<DotSet> seen)
+    : tag_(tag),
+      from_ms_(from_ms),
+      earlier_(std::move(earlier)),
+      seen_(std::move(seen)),
+      first_renewed_ms_(from_ms) {}
 
 NewLife::NewLife(std::shared_ptr<NewLife> base)
     : tag_(base->tag_),
       from_ms_(base->from_ms_),
       earlier_(base->earlier_),
+      seen_(base->seen_),
       base_(std::move(base)),
       first_dots_(base_->first_dots_),
       first_deadline_(base_->first_deadline_),
+      first_renewed_ms_(base_->first_renewed_ms_),
       is_described_(base_->is_described_) {}
 
 // -- Writing
 
+bool NewLife::is_new(const Live& l) const {
+  return l.renewed_ms >= from_ms_ || (seen_ && l.until_ms > from_ms_ && !seen_->contains(l.dot));
+}
+
+// Returns the row as it counts once everything but the new values has expired.
+Row NewLife::without_earlier_lives(Row row) const {
+  for (const Live& l : row.live) {
+    if (l.is_total() && !is_new(l))
+      join_baseline(row.baselines, l.dot.actor, {l.dot.counter, l.sum});
+    else if (!l.earlier.empty())
+      join_baseline(row.baselines, l.dot.actor, {l.earlier.back().counter, l.earlier.back().sum});
+  }
+  std::erase_if(row.live, [this](const Live& l) { return !is_new(l); });
+  return row;
+}
+
 void NewLife::note_row(const RowId& id, const Row& row) {
   if (!earlier_.is_complete) return;
-  for (const Live& l : row.live) l.renewed_ms < from_ms_ ? earlier_.add(l) : note_new(l, row);
+  for (const Live& l : row.live) is_new(l) ? note_new(l, row) : earlier_.add(l);
   const BytesView name(id.data(), id.size());
   const std::optional<Bytes> before = stored_entry(name), after = new_entry(name, row);
   if (before == after) return;
@@ -62,6 +72,7 @@ void NewLife::note_row(const RowId& id, const Row& row) {
 
 void NewLife::note_new(const Live& l, const Row& row) {
   first_deadline_ = std::min(first_deadline_, l.until_ms);
+  first_renewed_ms_ = std::min(first_renewed_ms_, l.renewed_ms);
   const std::optional<Baseline> removed = row.baseline_of(l.dot.actor);
   for (const EarlierSum& sum : l.earlier)
     if (sum.until_ms > from_ms_ && !(removed && sum.counter <= removed->counter)) is_described_ = false;
@@ -84,10 +95,9 @@ std::optional<Bytes> NewLife::stored_entry(BytesView id) {
 }
 
 std::optional<Bytes> NewLife::new_entry(BytesView id, const Row& row) {
-  if (std::ranges::none_of(row.live, [this](const Live& l) { return l.renewed_ms >= from_ms_; }))
-    return std::nullopt;
+  if (std::ranges::none_of(row.live, [this](const Live& l) { return is_new(l); })) return std::nullopt;
   if (!is_sorted_item(tag_)) return Bytes(id);
-  return Bytes(id) + row_type(tag_).sort_key(without_earlier_lives(row, from_ms_));
+  return Bytes(id) + row_type(tag_).sort_key(without_earlier_lives(row));
 }
 
 // -- Reading
@@ -102,8 +112,14 @@ bool NewLife::is_exact(const Lifetimes& of_key) const {
       if (seen != nullptr && seen->last() >= first.counter) return false;
     }
   }
-  const Live earliest{.dot = {{}, 1}, .until_ms = first_deadline_, .renewed_ms = from_ms_};
+  const Live earliest{.dot = {{}, 1}, .until_ms = first_deadline_, .renewed_ms = first_renewed_ms_};
   return !of_key.has_passed(of_key.expiry_of(tag_, {}, earliest).until_ms);
+}
+
+// No index helps while a timer in force may extend the earlier values, which an empty summary reveals.
+bool NewLife::lacks_survivors(const Lifetimes& of_key) const {
+  return !seen_ && earlier_.is_complete && of_key.items_ended_at() == from_ms_ && !lists_all(of_key) &&
+         of_key.have_expired({});
 }
 
 uint64_t NewLife::size() { return entries().size().value_or(0); }

@@ -17,7 +17,7 @@ void NewLives::put(BytesView collection, std::shared_ptr<NewLife> life) {
 
 void NewLives::give_up(BytesView collection, uint64_t from_ms) {
   const auto tag = static_cast<RowTag>(collection.back());
-  put(collection, std::make_shared<NewLife>(tag, from_ms, ItemWrites{.is_complete = false}));
+  put(collection, std::make_shared<NewLife>(tag, from_ms, ItemWrites{.is_complete = false}, std::nullopt));
 }
 
 void NewLives::drop(BytesView collection) {

@@ -1,6 +1,7 @@
 #include "crdt/rows/row.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "crdt/base/big_endian.h"
 #include "crdt/encoding/codec.h"
@@ -43,9 +44,14 @@ void skip_to_live(Reader& reader) {
 std::optional<Baseline> later(const std::optional<Baseline>& a, const std::optional<Baseline>& b) {
   if (!a) return b;
   if (!b) return a;
-  if (a->counter != b->counter) return a->counter > b->counter ? a : b;
-  if (a->since != b->since) return a->since < b->since ? a : b;
-  return a->sum >= b->sum ? a : b;
+  const bool a_wins = std::tie(a->counter, b->since, a->sum) >= std::tie(b->counter, a->since, b->sum);
+  Baseline out = a_wins ? *a : *b;
+  const Baseline& other = a_wins ? *b : *a;
+  std::erase_if(out.anchors, [&other](uint64_t anchor) {
+    return anchor <= other.counter && !other.is_folded() &&
+           !std::ranges::binary_search(other.anchors, anchor);
+  });
+  return out;
 }
 
 std::optional<Baseline> baseline_of(const Baselines& baselines, const Actor& actor) {
@@ -77,6 +83,9 @@ namespace {
 bool bears_on_total(const Row& row, const ActorBaseline& b) {
   return std::ranges::any_of(row.live, [&](const Live& l) { return l.is_total() && l.dot.actor == b.actor; });
 }
+
+// Returns a number that changes when the baseline rises or loses an anchor.
+uint64_t version_of(const Baseline& b) { return b.counter + b.anchors.size() * (kDotCounterMax + 1); }
 }  // namespace
 
 void drop_old_baselines(Row& row) {
@@ -85,12 +94,12 @@ void drop_old_baselines(Row& row) {
 }
 
 uint64_t old_baselines(const Row& row) {
-  if (row.baseline && row.live.empty()) return row.baseline->counter;
+  if (row.baseline && row.live.empty()) return version_of(*row.baseline);
   uint64_t out = 0;
   for (const ActorBaseline& b : row.baselines) {
     if (bears_on_total(row, b)) continue;
     constexpr uint64_t kPrime = 0x100000001b3;
-    for (const uint64_t word : {uint64_t{raw(b.actor.node)}, uint64_t{b.actor.start}, b.baseline.counter})
+    for (const uint64_t word : {uint64_t{raw(b.actor.node)}, uint64_t{b.actor.start}, version_of(b.baseline)})
       out = (out ^ word) * kPrime + 1;
   }
   return out;

@@ -88,6 +88,8 @@ struct Baseline {
   uint64_t counter = 0;
   Int128 sum = 0;
   Dot since = {};  // of a folded baseline: the first increment that the total stands for
+  // The counters of removed increments that still serve as anchors (TimerScope), in ascending order.
+  std::vector<uint64_t> anchors = {};
   bool is_folded() const { return since.counter != 0; }
   bool voids(const Dot& total) const {
     return total.counter < counter || (total.counter == counter && !is_folded());
@@ -95,7 +97,8 @@ struct Baseline {
   friend bool operator==(const Baseline&, const Baseline&) = default;
 };
 
-// Baselines join by the larger observed counter. A delete wins over a folded baseline.
+// Baselines join by the larger observed counter. A delete wins over a folded baseline. An anchor stays only
+// if each baseline that removes its increment keeps it.
 std::optional<Baseline> later(const std::optional<Baseline>& a, const std::optional<Baseline>& b);
 
 // An item's row may hold the totals of all actors, and their baselines; sorted by actor.

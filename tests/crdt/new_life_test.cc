@@ -1,5 +1,6 @@
 // A large collection has expired and cannot be removed yet. Its new life must show what a new key would show,
 // at about the same cost (crdt/rows/new_life.h).
+#include <array>
 #include <catch2/catch.hpp>
 
 #include "crdt/replica/draft.h"
@@ -91,6 +92,49 @@ TEST_CASE("new life: a large collection is written after its expiry, it equals a
   CHECK(life_shown(renewed.replica, is_list, 5'000) == life_shown(fresh.replica, is_list, 5'000));
 }
 
+TEST_CASE("new life: the TTL had not seen a member, reads pass few rows with and without its anchor",
+          "[crdt]") {
+  Prng random(9);
+  KeyWriter renewed(1), fresh(1), other(2);
+  live_first_life(renewed, false, random);
+  const Delta unseen =
+      other.write(zsets::add(other.replica, "k", {"unseen", -1}, {}, other.next(), other.stamp()));
+  renewed.replica.apply(unseen);
+  for (const bool is_anchored : {true, false}) {
+    if (!is_anchored) {
+      const KeyRows key(renewed.replica, "k");
+      const Bytes anchor = key.stored(key.lifetimes().timers().front().scope.value().anchor_row).subject;
+      renewed.replica.set_time(kFirstEnd - 1);
+      for (KeyWriter* writer : {&fresh, &renewed})
+        if (auto made = zsets::remove(writer->replica, "k", {anchor}, writer->next(), writer->stamp());
+            made->delta)
+          writer->write(std::move(made));
+      renewed.replica.set_time(kFirstEnd);
+      fresh.replica.apply(unseen);
+    }
+    for (size_t step = 0; step < 300; ++step) {
+      const uint64_t choice = random.next();
+      for (KeyWriter* writer : {&fresh, &renewed}) write_life(*writer, false, choice);
+      renewed.rows.found = renewed.rows.visited = 0;
+      REQUIRE(life_shown(renewed.replica, false, 3) == life_shown(fresh.replica, false, 3));
+      REQUIRE(renewed.rows.found + renewed.rows.visited < 150);
+    }
+  }
+}
+
+TEST_CASE("new life: the earlier of two concurrent TTLs has passed, reads pass few rows", "[crdt]") {
+  KeyWriter eu(1), us(2);
+  for (uint64_t i = 0; i < kLifeMembers; ++i) write_life(eu, false, 8 * i + 1);
+  eu.expire(kFirstEnd);
+  eu.replica.apply(us.write(life_write(us.replica, false, 1, us.next(), us.stamp())));
+  eu.replica.apply(us.expire(kExtendedEnd));
+  const std::vector<Bytes> before = life_shown(eu.replica, false, 3);
+  eu.replica.set_time(kFirstEnd);
+  eu.rows.found = eu.rows.visited = 0;
+  CHECK(life_shown(eu.replica, false, 3) == before);
+  CHECK(eu.rows.found + eu.rows.visited < 150);
+}
+
 TEST_CASE("new life: a draft writes the collection, only the draft sees its writes", "[crdt]") {
   const bool is_list = GENERATE(false, true);
   Prng random(8);
@@ -150,4 +194,35 @@ TEST_CASE("new life: members expire by an expiry time of their own, the count le
   CHECK(eu.members() == 2);
   eu.replica.set_time(2 * kFirstEnd);
   CHECK(eu.members() == 1);
+}
+
+TEST_CASE("new life: regions write and expire a small sorted set at random, indexes agree with the rows",
+          "[crdt]") {
+  constexpr uint64_t kMembers = 4;
+  for (uint64_t seed = 0; seed < 100; ++seed) {
+    Prng random(seed);
+    std::array<KeyWriter, 2> writers{KeyWriter(1), KeyWriter(2)};
+    std::array<std::vector<Delta>, 2> unsent;
+    for (uint64_t now_ms = 100; now_ms < 150; ++now_ms) {
+      const uint64_t region = random.next() % 2, action = random.next() % 10;
+      KeyWriter& at = writers[region];
+      at.replica.set_time(now_ms + region * (seed % 4));
+      if (action < 2) {
+        for (const Delta& delta : std::exchange(unsent[1 - region], {})) at.replica.apply(delta);
+      } else if (action < 5 && life_of(at.replica, "k").present) {
+        unsent[region].push_back(at.expire(at.replica.time() + 1 + random.next() % 12));
+      } else if (auto made =
+                     life_write(at.replica, false, random.next() % (8 * kMembers), at.next(), at.stamp());
+                 made->delta) {
+        unsent[region].push_back(at.write(std::move(made)));
+      }
+      CAPTURE(seed, now_ms);
+      const std::vector<Bytes> shown = life_shown(at.replica, false, kMembers);
+      REQUIRE(shown.front() ==
+              std::to_string(
+                  maps::fields(at.replica, "k", {}, kMembers, SIZE_MAX, RowTag::scored)->fields.size()));
+      Draft draft(at.replica, "k", at.next(), DotSharing::within_rows, [](BytesView, bool) { return true; });
+      REQUIRE(life_shown(draft.data(), false, kMembers) == shown);
+    }
+  }
 }

@@ -38,7 +38,8 @@ def later(a, b):                   # baselines join by the larger observed count
         a, b = dict(a), dict(b)
         return frozenset((x, later(a.get(x), b.get(x))) for x in a.keys() | b.keys())
     if bug('baseline by value'): return max(a, b, key=lambda x: x[1])
-    return max(a, b)
+    # Anchors may follow the counter and the sum (EXPIRY.md).  An anchor stays if each baseline that covers it keeps it.
+    return max(a, b)[:2] + tuple(n for n in max(a, b)[2:] if n > min(a, b)[0] or n in min(a, b)[2:])
 
 def unit(rid):                     # what repair and exchange move in one step: header, string and journal rows of a key
     if rid[0] in 'ef' or bug('key repaired in pieces'): return rid

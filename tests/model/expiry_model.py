@@ -87,12 +87,25 @@ class Explorer:
             [("exchange", i, j), expire, self.write(i, k), ("write", i, *expire[2:5], 3), ("exchange", j, i)],
             [("exchange", i, j), expire, self.write(i, k), self.write(i, k), tick, *news, ("remove", i, k)],
         ]
-        if self.writes is WRITES["map"]:
-            add: Action = ("write", j, "hadd", k, ("a", 3), None)
-            stories.append([add, expire, self.write(i, k), ("exchange", j, i), tick, add, self.write(j, k)])
+        if self.writes is WRITES["map"] or self.writes is WRITES["counter"]:
+            stories += [self.story_of_anchor(i, j, k)] * 3
         if self.days:
             stories.append([expire, ("day", j), ("remove", i, k), expire, ("read", i, k), *news, ("read", i, k)])
         return rng.choice(stories)
+
+    def story_of_anchor(self, i: int, j: int, k: str) -> list[Action]:
+        """Region j's total anchors a timer that ends a write of region i.  The next life writes that total."""
+        rng, is_map = self.rng, self.writes is WRITES["map"]
+        add: Action = ("write", j, "hadd", k, ("a", 3), None) if is_map else ("write", j, "add", k, 1, None)
+        unseen: Action = ("write", i, "hset", k, ("b", 2), None) if is_map else self.write(i, k)
+        others = [x for x in range(len(self.world.regions)) if x != j]
+        asks: list[Action] = [a for x in others for a in (("exchange", x, j), ("exchange", j, x), ("ask", j, x))]
+        ends: list[list[Action]] = [
+            [], [("gather", j), *asks, ("collect", j)], [add, self.write(j, k)],
+            [("write", i, "delete", k, None, None), unseen, ("exchange", j, i)],
+            [("write", i, "expire", k, None, 8), ("write", j, "delete", k, None, None), add, ("exchange", j, i)]]
+        return [add, ("exchange", i, j), ("write", j if is_map else rng.choice(others), "expire", k, None, 3), unseen,
+                add, *[("exchange", j, x) for x in others], ("tick", 4), add, self.write(j, k), *rng.choice(ends)]
 
     def action(self, i: int, j: int, k: str) -> Action:
         rng, w, x = self.rng, self.world, self.rng.random()
@@ -225,6 +238,7 @@ MUTATIONS = [
     "a new life's deadline brings back what expired",
     # anchors
     "without its anchor the later of two timers loses", "a new life overwrites an expired anchor",
+    "a baseline keeps no anchor", "a baseline goes before its anchor's timer", "a delete passes kept anchors on",
     # removal
     "removal waits for no marker", "a marker counts before its updates are here", "a marker raises no stamp",
     "removal deletes the key whole", "baselines stay",

@@ -31,6 +31,7 @@ class Op:
     string     of an EXPIRE or PERSIST: whether it is about a string or counter, not a set or map
     names      of an EXPIRE or PERSIST: the siblings that it is about
     since      of an EXPIRE or PERSIST: when the first was given of those that replaced each other
+    stamp      of an EXPIRE or PERSIST: the stamp of that first one
     known      the updates that its region had
     seen       all that its region had heard of, directly or not, if this speaks of the key's string or timers
     shown, ttl what a read showed just before, and its deadline
@@ -41,6 +42,7 @@ class Op:
     earlier    of an add: the last add and the deadline of each expired life of its total
     saw        of an EXPIRE or PERSIST: the totals or items that its region had
     anchor     of an EXPIRE or PERSIST: the oldest of them
+    keeps      the adds among its `kills` that go on counting as anchors
     renews     of an EXPIRE or PERSIST: it belongs to a life that began after the key had expired"""
 
     dot: Dot
@@ -66,7 +68,14 @@ class Op:
     earlier: tuple[tuple[Dot, int], ...] = ()
     saw: Dots = NONE
     anchor: Optional[Dot] = None
+    keeps: Dots = NONE
     renews: bool = False
+
+
+class Standing(frozenset[Dot]):
+    """The updates that no other has ended.  `anchors` also has the adds that all of their enders keep as anchors."""
+
+    anchors: Dots = NONE
 
 
 @dataclass
@@ -75,7 +84,7 @@ class State:
 
     time: int
     past: Dots
-    live: Dots
+    live: Standing
     deadlines: dict[Dot, int]
     fresh: Dots
     missing: Dots  # what others had seen of the key, and has not arrived
@@ -98,7 +107,8 @@ class Oracle:
         last = {self.total(d): d for d in sorted(self.of(mine, *ADDS))}
         adds = frozenset(d for d, op in self.ops.items()
                          if op.kind in ADDS and op.key == k and d <= last.get(self.total(d), ("", 0)))
-        live = self.of(mine | adds, "expire", *VALUES) - dead
+        live = Standing(self.of(mine | adds, "expire", *VALUES) - dead)
+        live.anchors = live | dead.difference(*[self.ops[d].kills - self.ops[d].keeps for d in mine])
         past = mine | adds | dead
         deadlines = {d: self.deadline(live, d, last) for d in self.of(live, *VALUES)}
         fresh = frozenset(d for d, until in deadlines.items() if until > time)
@@ -110,7 +120,7 @@ class Oracle:
         op = self.ops[d]
         return d[0], op.arg[0] if op.kind == "hadd" else ""
 
-    def deadline(self, live: Dots, d: Dot, last: dict[tuple[str, str], Dot]) -> int:
+    def deadline(self, live: Standing, d: Dot, last: dict[tuple[str, str], Dot]) -> int:
         """A sibling goes by the timers that had seen it.  An add goes by the last add of its total in the same life,
         and lasts at least as long as the adds of earlier lives."""
         op = self.ops[d]
@@ -126,23 +136,23 @@ class Oracle:
                 return until
         return max(until, self.expiry(live, final)[0])
 
-    def timers_about(self, live: Dots, op: Op) -> list[Op]:
+    def timers_about(self, live: Standing, op: Op) -> list[Op]:
         timers = [self.ops[e] for e in self.of(live, "expire")]
         return [e for e in timers if e.string == (op.kind == "add") and self.lived_at(e.since, op.until)]
 
-    def givers(self, live: Dots, op: Op) -> list[Op]:
+    def givers(self, live: Standing, op: Op) -> list[Op]:
         """The timers that give an add, element or field its deadline.  Of concurrent timers the latest counts."""
         givers = self.reaching(live, op, NEVER)
         if givers and not bug("without its anchor the later of two timers loses"):
             return self.reaching(live, op, max(e.until for e in givers))
         return givers
 
-    def reaching(self, live: Dots, op: Op, shortened_to: int) -> list[Op]:
+    def reaching(self, live: Standing, op: Op, shortened_to: int) -> list[Op]:
         string = frozenset(s for s in self.of(live, *SETS) if self.lived_at(self.ops[s].time, op.until))
         out: list[Op] = []
-        for e in sorted(self.timers_about(live, op), key=lambda e: e.since):
+        for e in sorted(self.timers_about(live, op), key=lambda e: (e.since, e.stamp, e.dot)):
             ended_before = out and e.renews and e.since >= max(g.until for g in out)
-            same_key = e.names or e.anchor in live or bug("a timer outlives a delete that it had not seen")
+            same_key = e.names or e.anchor in live.anchors or bug("a timer outlives a delete that it had not seen")
             prolongs = e.until >= op.until or e.until > shortened_to
             reaches = op.dot in e.saw or e.until > op.renewed and (prolongs or same_key)
             named = e.names & (live if op.dot in e.saw else string)
@@ -151,7 +161,7 @@ class Oracle:
                 out.append(e)
         return out
 
-    def expiry(self, live: Dots, op: Op) -> tuple[int, bool]:
+    def expiry(self, live: Standing, op: Op) -> tuple[int, bool]:
         """The deadline, and whether it is early only because of timers that had not seen the value.  What was added
         to a string lasts as long as the siblings that no timer had seen."""
         givers = self.givers(live, op)
@@ -211,7 +221,8 @@ class Oracle:
         timers = [e for e in map(self.ops.__getitem__, self.of(s.live, "expire"))
                   if not e.string and s.kind != "string"]
         last = max((e.until for e in timers), default=0)
-        limit = last if last > s.time and any(e.until == last and e.anchor in s.live for e in timers) else NEVER
+        anchored = any(e.until == last and e.anchor in s.live.anchors for e in timers)
+        limit = last if last > s.time and anchored else NEVER
         return max((min(s.deadlines[d], limit) for d in top or s.shown), default=None)
 
     def records(self, known: Dots, k: str, time: int) -> Dots:
@@ -227,7 +238,7 @@ class Oracle:
         s = self.state(known, op.key, op.time)
         done = replace(self.effects(replace(op, known=known), s, named), shown=s.shown, ttl=self.expires(s) or NEVER,
                        deadlines=s.deadlines)
-        done = replace(done, seen=self.heard_of(done, s))
+        done = replace(done, seen=self.heard_of(done, s), keeps=self.kept_adds(done, s))
         if op.kind in VALUES and (op.kind != "set" or self.spares(op, s)) and self.finds_expired(op, s):
             done = replace(done, renewed=0 if bug("a new life is not marked") else op.time)
         self.ops[op.dot] = done
@@ -280,8 +291,10 @@ class Oracle:
             kills = op.kills
         else:
             kills = self.same_member(s.past, op)
-            if self.spares(op, s) or self.must_keep_anchor(op, s):
-                kills = kills & s.fresh if op.kind in ("sadd", "srem") else self.less_expired(kills, s)
+            anchors = kills & self.needed_anchors(s)
+            if self.spares(op, s):
+                kills = self.less_expired(kills, s)
+            kills = kills & s.fresh if self.of(anchors, "sadd") else kills - self.of(anchors, "hset")
             hidden = self.last_adds((kills & s.fresh) - s.shown)
         if self.begins_anew(s) and op.kind in (*ADDS, "sadd", "hset") and self.in_force(s, op.time):
             kills |= self.all_but_pending(s, self.of(s.past, "expire", *SETS) - self.left(s, kept))
@@ -293,22 +306,29 @@ class Oracle:
         totals = {self.total(d) for d in self.of(values & s.fresh, "hadd")}
         return values - {d for d in s.live - s.fresh if self.ops[d].kind != "hadd" or self.total(d) not in totals}
 
-    def must_keep_anchor(self, op: Op, s: State) -> bool:
-        """Whether the write meets the anchor of a passed timer, without which other items would come back."""
-        mine = self.same_member(s.live, op)
-        others = [self.ops[d] for d in self.last_adds(self.of(s.live, "sadd", "hset", "hadd")) - mine]
-        expired = mine - self.less_expired(mine, s)
-        timers = [e for e in map(self.ops.__getitem__, self.passed(s, op.time)) if e.anchor in expired]
-        return not bug("a new life overwrites an expired anchor") and any(
-            self.lived_at(e.since, v.until) and v.dot not in e.saw and v.renewed < e.until < v.until
-            for e in timers for v in others)
+    def needed_anchors(self, s: State) -> Dots:
+        """The expired anchors of passed timers, without which other values would come back."""
+        values = [self.ops[d] for d in self.last_adds(self.of(s.live, "sadd", "hset", *ADDS))]
+        timers = [] if bug("a new life overwrites an expired anchor") else self.passed(s, s.time)
+        return (s.live.anchors - s.fresh) & {
+            e.anchor for e in map(self.ops.__getitem__, timers) for v in values if e.string == (v.kind == "add")
+            and self.lived_at(e.since, v.until) and v.dot not in e.saw and v.renewed < e.until < v.until}
+
+    def kept_adds(self, op: Op, s: State) -> Dots:
+        """A delete of the key keeps no anchor.  A write keeps those that are needed, and those of untouched totals."""
+        if op.kind == "delete" or op.kind == "set" and not self.spares(op, s) or bug("a baseline keeps no anchor"):
+            return NONE
+        touched = {self.total(d) for d in self.of(op.kills & s.live, *ADDS)}
+        needed = NONE if op.kind == "remove" else self.needed_anchors(s)
+        return frozenset(d for d in self.of(op.kills & s.live.anchors, *ADDS)
+                         if d in needed or self.total(d) not in touched)
 
     def left(self, s: State, kept: Dots) -> Dots:
         """A passed timer with names stays only as long as one of its siblings does."""
         return frozenset(d for d in kept if not self.ops[d].names)
 
     def add(self, op: Op, s: State) -> Op:
-        """An add continues its total, unless a concurrent timer has ended the total."""
+        """An add continues its total, unless a concurrent timer has ended the total before its own deadline."""
         total = self.own_adds(op) & s.live
         dead = self.own_adds(op) - total
         if not total:
@@ -316,9 +336,12 @@ class Oracle:
         last = self.ops[max(total)]
         if last.dot in s.fresh:
             return replace(op, kills=dead, earlier=tuple(life for life in last.earlier if life[0] not in s.fresh))
-        if self.expiry(s.live, last)[1]:
+        end = min(last.until, s.deadlines[last.dot])
+        if self.expiry(s.live, replace(last, until=end, renewed=end - 1))[0] > op.time:  # The sum would come back.
+            return replace(op, kills=dead | total, hidden={last.dot: op.time + RECORD_LIFE})
+        if self.expiry(s.live, last)[1] and last.until > op.time:
             return replace(op, kills=dead | total, hidden=self.ended_unseen(s, total, op.time))
-        return replace(op, kills=dead, earlier=(*last.earlier, (last.dot, s.deadlines[last.dot])))
+        return replace(op, kills=dead, earlier=(*last.earlier, (last.dot, end)))
 
     def own_adds(self, op: Op) -> Dots:
         """Those of the same actor to the same key or field."""
@@ -377,7 +400,7 @@ class Oracle:
         for givers in [self.givers(s.live, total) for total in totals]:
             renews = renews and (not givers or any(e.until > op.time for e in givers))
         return replace(op, kills=kills, string=string, names=names, since=min(since), renews=renews,
-                       saw=saw if string else op.known)
+                       saw=saw if string else op.known, stamp=min([op.stamp, *[self.ops[d].stamp for d in ended]]))
 
     def removed(self, s: State, time: int) -> Dots:
         """What has expired, and timers that apply to nothing."""

@@ -6,7 +6,7 @@ the rows, the clock and the stamp."""
 from __future__ import annotations
 
 from itertools import takewhile
-from typing import Any, Iterable, NamedTuple, Optional
+from typing import Any, Callable, Iterable, NamedTuple, Optional
 
 from data_model import NOTHING, Delta, Part, Replica, bug, coalesce, later, unit
 
@@ -18,7 +18,6 @@ NEVER = 1 << 40
 IDS_AHEAD = 60  # request ids may name a time so far ahead
 VALUES = "stef"  # rows that a read shows: string, total, element, field
 ADDS = ("add", "hadd", "sadd", "hset")  # updates that may begin a key and give no deadline
-ITEM_WRITES = ("sadd", "srem", "hset", "hdel")  # updates that replace or remove the values of one item
 OVERWRITES = ("set", "set_ctx", "delete")
 RECORD_LIFE = 604_800_000  # of the journal record of a value that a concurrent timer has ended
 
@@ -55,13 +54,21 @@ def said(payload: Any, until: int, **more: Any) -> Any:
     return out
 
 
-def baseline(rid: Any, base: Any, actor: str) -> tuple[int, int]:
-    """The baseline of an actor, in the row of a total or of a field."""
+def baseline(rid: Any, base: Any, actor: str) -> tuple[int, ...]:
+    """The baseline of an actor, in the row of a total or of a field: counter, sum, and the anchors that it keeps."""
     return (base if rid[0] == "t" else dict(base or ()).get(actor)) or (0, 0)
 
 
-def raised(rid: Any, base: Any, actor: str, observed: tuple[int, int]) -> Any:
+def raised(rid: Any, base: Any, actor: str, observed: tuple[int, ...]) -> Any:
     return later(base, observed if rid[0] == "t" else frozenset([(actor, observed)]))
+
+
+def changed(rid: Any, part: Any, change: Callable[[str, Any], Any]) -> Any:
+    """The part after `change` has got each of its baselines, with the baseline's actor."""
+    if not part.base:
+        return part
+    return part._replace(base=change(rid[2], part.base) if rid[0] == "t" else
+                         frozenset((actor, change(actor, base)) for actor, base in part.base))
 
 
 def own(payload: Any) -> int:
@@ -156,7 +163,7 @@ class Region(Replica):
         return until, concurrent and until < own(payload)
 
     def about(self, rid: Any, payload: Any) -> list[Timer]:
-        return [t for t in self.timers(rid[1]).values()
+        return [t for _, t in sorted(self.timers(rid[1]).items())
                 if t.string == (rid[0] == "t") and self.lived_at(t.since, payload)]
 
     def given_by_timers(self, rid: Any, dot: Dot, payload: Any) -> tuple[list[int], bool]:
@@ -197,11 +204,12 @@ class Region(Replica):
         rid, anchor = timer.anchor or (None, ("", 0))
         return [(rid, d, v) for d, v in self.live(rid).items() if self.first_dot(rid, d, v) <= anchor <= d]
 
-    def holds_anchor(self, timer: Timer) -> bool:
-        return bool(self.anchor_values(timer))
+    def baseline_keeps_anchor(self, timer: Timer) -> bool:
+        rid, (actor, n) = timer.anchor or ("-", ("", 0))
+        return n in baseline(rid, self.row(rid).base, actor)[2:]
 
-    def anchor_has_expired(self, timer: Timer, time: int) -> bool:
-        return all(self.deadline(*value) <= time for value in self.anchor_values(timer))
+    def holds_anchor(self, timer: Timer) -> bool:
+        return bool(self.anchor_values(timer)) or self.baseline_keeps_anchor(timer)
 
     def deadline_of_sibling(self, k: str, dot: Dot, payload: Any) -> int:
         timers = self.timers(k).values()
@@ -301,22 +309,37 @@ class Region(Replica):
         ends = kind in OVERWRITES and not bug("SET leaves a counter's deadline while the clock has gaps")
         if kind != "expire" or not view.siblings(k):
             self.keep_timers(parts, k, replaced, ends=ends)
-        if kind in ITEM_WRITES:
-            self.keep_anchors(parts, k, time)
+        if ("h", k) not in parts:
+            self.keep_anchors(view, parts, k, time)
+        elif not bug("a delete passes kept anchors on"):
+            parts = {rid: changed(rid, part, lambda _, base: base[:2]) for rid, part in parts.items()}
         return self.commit(k, parts)
 
-    def keep_anchors(self, parts: Parts, k: str, time: int) -> None:
-        """An expired anchor stays, so that the items which depend on it stay expired."""
+    def keep_anchors(self, view: "Region", parts: Parts, k: str, time: int) -> None:
+        """An expired anchor stays, so that the values which depend on it stay expired."""
         for timer in self.timers(k).values():
-            if timer.string or timer.until > time or not timer.anchor or timer.anchor[0] not in parts:
+            if timer.until > time or not timer.anchor or timer.anchor[0] not in parts:
                 continue
             has_dependents = any(self.lived_at(timer.since, v) and d not in timer.seen
                                  and v.renewed < timer.until < own(v)
-                                 for rid in self.rows_of(k, "ef") if rid not in parts
+                                 for rid in self.rows_of(k, "t" if timer.string else "ef")
                                  for d, v in self.live(rid).items())
-            if has_dependents and self.holds_anchor(timer) and self.anchor_has_expired(timer, time) \
+            if has_dependents and self.holds_anchor(timer) and not view.anchor_values(timer) \
                     and not bug("a new life overwrites an expired anchor"):
-                self.leave_expired(parts, timer.anchor[0], time)
+                self.keep_anchor(parts, *timer.anchor, time)
+
+    def keep_anchor(self, parts: Parts, rid: Any, anchor: Dot, time: int) -> None:
+        """A member or sibling stays in its row.  An increment goes, and the baseline keeps its counter."""
+        def keeping(actor: str, base: Any) -> Any:
+            return (*base[:2], *sorted({*base[2:], anchor[1]})) if actor == anchor[0] and anchor[1] <= base[0] else base
+
+        if rid[0] == "e":
+            self.leave_expired(parts, rid, time)
+        elif self.live(rid).get(anchor, "t")[0] == "b":
+            if anchor in parts[rid].seen:
+                parts[rid].live[anchor] = None
+        elif not bug("a baseline keeps no anchor"):
+            parts[rid] = changed(rid, parts[rid], keeping)
 
     def leave_expired(self, parts: Parts, rid: Any, time: int) -> None:
         """Makes the part of an item keep the item's expired values.  An element's part cannot name dots as standing, so
@@ -371,15 +394,19 @@ class Region(Replica):
         """The first increment of a new life continues the expired total, and notes how much of it has expired."""
         total = parts[rid].live[dot]
         for d, old in [(d, v) for d, v in self.live(rid).items() if v[0] == "t" and d[0] == dot[0]]:
+            end = min(own(old), self.deadline(rid, d, old))
             if d in view.live(rid):
                 total = said(total, own(total), earlier=view.live(rid)[d].earlier)
-            elif self.expiry(rid, d, old)[1] or bug("INCR restarts an expired total"):
+            elif self.expiry(rid, d, said((), end, renewed=end - 1))[0] > time:
+                parts["j", rid[1], d] = Part({dot: said(old, time + RECORD_LIFE, earlier=())}, NOTHING, None)
+                continue
+            elif self.expiry(rid, d, old)[1] and own(old) > time or bug("INCR restarts an expired total"):
                 parts.update(self.record(rid, d, time))
                 continue
             else:
                 lives = [life for life in old.earlier if life[0] > baseline(rid, self.row(rid).base, d[0])[0]]
                 total = said(("t", old[1], old[2] + total[2]), own(total), renewed=total.renewed,
-                             earlier=(*lives, (d[1], old[2], self.deadline(rid, d, old))))
+                             earlier=(*lives, (d[1], old[2], end)))
             held = baseline(rid, self.row(rid).base, d[0])
             parts[rid] = Part({dot: total}, NOTHING, raised(rid, None, d[0], held) if held[0] else None)
 
@@ -518,7 +545,9 @@ class Region(Replica):
         return parts
 
     def bare(self, rid: Any) -> dict[str, Any]:
-        return {} if bug("baselines stay") else super().bare(rid)  # type: ignore[no-any-return]
+        anchors = any(t.anchor and t.anchor[0] == rid and self.baseline_keeps_anchor(t)
+                      for t in self.timers(rid[1]).values()) and not bug("a baseline goes before its anchor's timer")
+        return {} if anchors or bug("baselines stay") else super().bare(rid)  # type: ignore[no-any-return]
 
     # -- exchanges
     def take_all(self, sender: "Region") -> None:

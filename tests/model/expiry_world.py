@@ -11,11 +11,12 @@ from typing import Any, Optional
 
 from data_model import NOTHING, bug
 from expiry_oracle import NEVER, NONE, Dots, Failure, Op, Oracle, State
-from expiry_region import ITEM_WRITES, Region, Timer, hlc, merged
+from expiry_region import Region, Timer, hlc, merged
 
 SKEW = 2  # by how much a coordinator's clock is off at most
 DAY = 200
 LONG = 10000  # behind every deadline
+ITEM_WRITES = ("sadd", "srem", "hset", "hdel")  # updates that replace or remove the values of one item
 Action = tuple[Any, ...]
 
 
@@ -87,17 +88,26 @@ class World:
             raise Failure("an increment of an absent key does not begin at zero")
         if op.kind in ITEM_WRITES:
             self.check_other_items(region, op, before, after)
+        if op.kind in (*ITEM_WRITES, "add", "hadd"):
+            self.check_none_returns(before, after)
         # Another clock may have seen the key expire already.
         lags = any(o.renewed > time or o.renews and o.since > time for o in map(self.oracle.ops.get, before.live) if o)
         if kind == "add" and after.deadlines[op.dot] < op.ttl and op.shown and not lags:
             raise Failure("an increment expires before the time that TTL answers")
         return True
 
+    def check_none_returns(self, before: State, after: State) -> None:
+        """A write that ends neither a timer nor an unexpired anchor brings back nothing that has expired."""
+        timers = self.oracle.of(before.live, "expire")
+        releases = any(self.oracle.ops[e].anchor in before.fresh - after.live for e in timers)
+        if timers <= after.live and not releases and (before.live - before.fresh) & after.fresh:
+            raise Failure("a write brings back what had expired")
+
     def check_other_items(self, region: Region, op: Op, before: State, after: State) -> None:
         """A write of one item changes the deadline of no other item.  EXPIRY.md names the exceptions as costs."""
         timers = self.oracle.of(before.live, "expire")
         mine = self.oracle.same_member(before.live, op)
-        releases = any(self.oracle.ops[e].anchor in self.oracle.less_expired(mine, before) for e in timers)
+        releases = any(self.oracle.ops[e].anchor in mine & before.fresh for e in timers)
         if len(timers) != 1 or releases or any(region.row(rid).ctx for rid in region.rows_of(op.key)):
             return
         others = before.deadlines.keys() - mine
@@ -171,7 +181,8 @@ class World:
         ops, own = self.oracle.ops, self.oracle.own(d, state.live)
         kinds = ("expire", "set", "set_ctx") if ops[d].kind == "add" else ("expire",)
         news = [ops[e] for e in known - before if ops[e].key == ops[d].key]
-        unseen = not any(d in ops[e].saw or d in ops[e].names for e in self.oracle.state(before, ops[d].key, 0).live)
+        unseen = not any(d in ops[e].saw or d in ops[e].names for e in self.oracle.state(before, ops[d].key, 0).live
+                         if not (ops[e].renews and ops[e].since >= until))
         prolonged = any(e.kind in kinds and min(e.since, e.time) < own for e in news)
         return prolonged or own > until and any(e.kills and (d not in e.known or unseen) for e in news)
 
@@ -271,7 +282,8 @@ class World:
         self.record(i, region.commit(k, parts), "remove", k, why, time, NEVER)
         after = self.oracle.state(self.known[i], k, time)
         # Values that a timer had not seen get their own deadline back if the timer's anchor is removed.
-        anchors = {self.oracle.ops[e].anchor for e in self.oracle.in_force(before, time)} & (before.live - after.live)
+        gone = before.live.anchors - after.live.anchors
+        anchors = {self.oracle.ops[e].anchor for e in self.oracle.in_force(before, time)} & gone
         if after.shown != before.shown or self.oracle.expires(after) != self.oracle.expires(before) and not anchors:
             raise Failure("removing what has expired changes what a read shows")
         return True

@@ -115,12 +115,24 @@ TEST_CASE("sandbox: a map has many removed or expired fields, a short script wor
   CHECK(rig.site.rows.visited - before < 100'000);
 }
 
-TEST_CASE("sandbox: a small map has expired, a script fills its new life", "[script]") {
+TEST_CASE("sandbox: a map has expired, a script fills its new life", "[script]") {
+  const int fields = GENERATE(60, 5'000);
+  // A field that the TTL had not seen expires with the map, unless the TTL's anchor was overwritten.
+  const Bytes unseen = GENERATE("none", "expires", "survives");
+  CAPTURE(fields, unseen);
   ScriptRig rig;
-  for (int i = 0; i < 60; ++i) rig.site.hadd("k", std::to_string(i), 1);
+  for (int i = 0; i < fields; ++i) rig.site.hadd("k", std::to_string(i), 1);
   rig.site.expire("k", rig.now_ms - 1);
-  CHECK(rig.run("for i = 1, 32 do redis.call('hset', KEYS[1], 'new' .. i, 1) end "
-                "return redis.call('hlen', KEYS[1])") == ":32\r\n");
+  if (unseen != "none") rig.site.take(crdt::Site(2).hset("k", {{"unseen", "1"}}));
+  for (int i = 0; i < fields && unseen == "survives"; ++i)
+    rig.site.dated(crdt::maps::set(rig.site.replica, "k", {{std::to_string(i), "1"}}, rig.site.dot(), {}),
+                   rig.now_ms - 1);
+  for (int round = 1; round <= 3; ++round)
+    CHECK(rig.run("for i = 1, 20 do redis.call('hset', KEYS[1], ARGV[1] .. ':' .. i, redis.call('hlen', "
+                  "KEYS[1])) end "
+                  "return redis.call('hlen', KEYS[1])",
+                  {std::to_string(round)}) ==
+          ":" + std::to_string(20 * round + (unseen == "survives" ? 1 : 0)) + "\r\n");
 }
 
 TEST_CASE("sandbox: nothing leads to files, the network, bytecode or the process", "[script]") {

@@ -255,6 +255,34 @@ void anchor_written_again(uint64_t seed) {
   expect(stage.count_holders(0, "unseen", -1) == 0, "an expired item has come back");
 }
 
+// The anchor is an increment, so the new life continues the anchor's total, and then deletes that total.
+void anchor_incremented_again(uint64_t seed) {
+  TtlStage stage(seed, 2, 1);
+  const auto call = [&stage](uint32_t machine, Op op, const Bytes& field) {
+    region::Request request = TtlStage::request_of(op, kTtlKeys[2], {field});
+    request.amount = op == Op::hadd ? 1 : 0;
+    return stage.call(machine, std::move(request));
+  };
+  call(0, Op::hadd, "anchor");
+  stage.settle();
+  stage.isolate(1, true);
+  stage.expire(0, kShortTtl);
+  call(1, Op::hadd, "unseen");
+  stage.isolate(1, false);
+  expect(stage.wait([&] { return stage.world.converged(); }), "the replicas do not converge");
+  stage.isolate(1, true);  // The removal has to wait.
+  stage.world.run_for(kShortTtl);
+  call(0, Op::hadd, "anchor");
+  call(0, Op::hdel, "anchor");
+  expect(!call(0, Op::hget, "unseen").found, "an expired field has come back");
+  stage.isolate(1, false);
+  stage.settle();
+  expect(stage.inspect(1, kTtlKeys[2])["journal"].size() == 1, "the journal lacks the expired field");
+  expect(stage.wait([&] { return stage.world.rows_stored(0) + stage.world.rows_stored(1) == 2; },
+                    Duration::seconds(300)),
+         "more than the journal record stays");
+}
+
 // Region 1 still receives the lives of a key, and extends one of them, but region 0 does not hear that.
 void one_way_cut(uint64_t seed) {
   constexpr Duration kHalfLife = Duration::millis(150);
@@ -285,6 +313,7 @@ constexpr std::array kExpiryRuns{
     ExpiryRun{"expiry: silent region", silent_region},
     ExpiryRun{"expiry: many lives", many_lives},
     ExpiryRun{"expiry: anchor written again", anchor_written_again},
+    ExpiryRun{"expiry: anchor incremented again", anchor_incremented_again},
     ExpiryRun{"expiry: one-way cut", one_way_cut},
 };
 

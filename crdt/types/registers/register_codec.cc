@@ -58,18 +58,26 @@ Live read_total(Reader& reader, const Actor& actor) {
 }
 
 void write_baseline_fields(Writer& writer, const Baseline& baseline) {
-  if (baseline.is_folded()) writer.array(2);
+  const bool is_array = baseline.is_folded() || !baseline.anchors.empty();
+  if (is_array) writer.array(2 + baseline.anchors.size());
   writer.uint(baseline.counter);
-  if (baseline.is_folded()) write(writer, baseline.since);
+  if (is_array) baseline.is_folded() ? write(writer, baseline.since) : writer.nil();
+  for (const uint64_t anchor : baseline.anchors) writer.uint(anchor);
   writer.int128(baseline.sum);
 }
 
 Baseline read_baseline_fields(Reader& reader) {
   Baseline out;
-  const bool is_folded = reader.is_array();
-  if (is_folded) reader.array_of(2);
+  const bool is_array = reader.is_array();
+  const size_t fields = is_array ? reader.array() : 0;
+  if (is_array && fields < 2) reader.fail("a baseline's array has at least two fields");
   out.counter = reader.uint(kDotCounterMax);
-  if (is_folded) out.since = read_dot(reader);
+  if (fields == 2) out.since = read_dot(reader);
+  if (fields > 2) reader.nil();
+  for (size_t i = 2; i < fields && reader.ok(); ++i) {
+    const uint64_t before = out.anchors.empty() ? 0 : out.anchors.back();
+    if (out.anchors.emplace_back(reader.uint(out.counter)) <= before) reader.fail("anchors out of order");
+  }
   out.sum = reader.int128();
   if (out.counter == 0) reader.fail("a baseline observed at least one add");
   return out;

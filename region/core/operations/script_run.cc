@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
-#include "crdt/replica/key_rows.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
 
@@ -17,16 +16,12 @@ constexpr uint64_t kRequestSteps = 400;
 constexpr uint64_t kRowReadSteps = 60, kRowWrittenSteps = 400;
 constexpr size_t kCopiesOfWritten = 6, kReadFaster = 4;
 constexpr size_t kFirstRequests = 6;
-// A small collection that is written after it expired has no index of its new items, so one request may walk
-// its expired items several times. Each request therefore reads this many rows of such a key for free.
-constexpr size_t kFreeReadsBesideExpired = 512;
 
 class MeteredKey final : public ScriptKey, KeyDraft::Meter {
  public:
   explicit MeteredKey(KeyDraft& draft) : draft_(draft), previous_(draft.set_meter(this)) {
     crdt::Replica& data = draft.data();
     was_absent_ = data.dated() && data.type(draft.key()) == crdt::Type::none;
-    has_expired_items_ = data.dated() && crdt::KeyRows(data, draft.key()).lifetimes().items_ended_at() != 0;
   }
   ~MeteredKey() override { draft_.set_meter(previous_); }
   MeteredKey(const MeteredKey&) = delete;
@@ -35,7 +30,6 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
   Response perform(const Request& request, ScriptBudget& budget) override {
     budget_ = &budget;
     ++requests_;
-    reads_ = 0;
     changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
     budget.spend(kRequestSteps);
     if (reads_key(request.op)) return draft_.perform(request);
@@ -63,8 +57,6 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     const bool is_left_over = written ? was_absent_ && is_dead : was_absent_ || (is_dead && !row.empty());
     const bool is_first = requests_ <= kFirstRequests;
     if (is_first && is_left_over) return true;
-    if (has_expired_items_ && !written && ++reads_ <= kFreeReadsBesideExpired)
-      return is_first || budget_->spend_bytes(row.size() / kReadFaster);
     if (is_first && (!written || changes_ttl_)) return budget_->spend(steps);
     return budget_->spend(steps) &&
            budget_->spend_bytes(written ? kCopiesOfWritten * row.size() : row.size() / kReadFaster);
@@ -74,10 +66,8 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
   KeyDraft::Meter* const previous_;
   ScriptBudget* budget_ = nullptr;  // nullptr until the script's first request
   size_t requests_ = 0;
-  size_t reads_ = 0;          // the number of rows that the current request has read
   bool changes_ttl_ = false;  // whether the current request changes the key's TTL
-  // These fields describe the key when the script began. Both are false in a partition without TTLs.
-  bool was_absent_ = false, has_expired_items_ = false;
+  bool was_absent_ = false;   // whether the key was absent at the start; false in a partition without TTLs
 };
 }  // namespace
 
