@@ -248,6 +248,17 @@ class Faults(BackupTest):
             self.atoll(cluster, "backup", "--to", folder, "--region", "us")
             self.assertIn('"region":"us"', cluster.run("backup", "list", folder, "--json").stdout)
 
+    def test_counters_are_restored_with_a_topology_file_that_lacks_a_node(self):
+        with Cluster(regions="eu", nodes=4, partitions=16) as cluster:
+            folder, outdated = (os.path.join(cluster.dir, name) for name in ("backups", "outdated.toml"))
+            write(cluster, [("INCRBY", n, 400) for n in range(COUNTERS)])
+            self.atoll(cluster, "backup", "--to", folder)
+            write(cluster, [("FLUSHALL",)])
+            with open(cluster.topology) as new, open(outdated, "w") as old:
+                old.writelines(part for part in re.split(r"(?m)^(?=\[)", new.read()) if '"eu-4"' not in part)
+            cluster.run("restore", "-t", outdated, folder)
+            self.assertEqual(write(cluster, [("GET", n) for n in range(COUNTERS)]), [b"400"] * COUNTERS)
+
     def test_a_user_reaches_only_its_own_keys_and_is_refused_before_any_write(self):
         with Cluster(regions="eu", nodes=1, secure=True) as cluster:
             folder, key = os.path.join(cluster.root, "backups"), os.path.join(cluster.root, "shop.key")

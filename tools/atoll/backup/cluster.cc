@@ -28,6 +28,24 @@ Error too_old(const std::string& nodes) {
                              "), expected version 0.4 or later: upgrade them, or use --region"};
 }
 
+// A client numbers regions by its file, and can address only the nodes in that file. Returns the cluster's
+// file if `local` is outdated in either respect. Known nodes keep their addresses, which may differ behind
+// NAT.
+std::optional<topology::Topology> update_local_file(const topology::Topology& local,
+                                                    const topology::Revision& revision) {
+  topology::Topology current = topology::without_empty_places(revision.with_leaving());
+  bool is_outdated = !std::ranges::equal(current.regions, local.regions, {}, &topology::Region::name,
+                                         &topology::Region::name);
+  for (topology::Node& node : current.nodes) {
+    const topology::Node* const known = local.find(node.number);
+    if (known != nullptr && known->public_key == node.public_key)
+      node.client = known->client;
+    else
+      is_outdated = true;
+  }
+  return is_outdated ? std::optional(std::move(current)) : std::nullopt;
+}
+
 }  // namespace
 
 Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Options options,
@@ -50,11 +68,9 @@ Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Opt
             "file describes; `atoll topology show` prints their file"};
   Cluster cluster;
   cluster.topology_ = topology::without_empty_places(revision->file);
-  // The client numbers regions by the local file. If that file is outdated, reopen with the cluster's file.
-  if (!std::ranges::equal(cluster.topology_.regions, topology.regions, {}, &topology::Region::name,
-                          &topology::Region::name)) {
+  if (const auto current = update_local_file(topology, *revision)) {
     options.region = topology.region((*client)->region()).name;
-    client = client::Client::open(cluster.topology_, options);
+    client = client::Client::open(*current, options);
     if (!client) return client.error();
   }
 
