@@ -7,6 +7,7 @@ import random
 import re
 import subprocess
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 from backups import BackupTest, OtherShape, content, every_kind, write
 from cluster import Cluster, main, wait_until
@@ -197,6 +198,37 @@ class Faults(BackupTest):
             cluster.kill("eu")
             cluster.dev("start", "ap", check=False)
             self.assert_waits_for_us(cluster, folder, "ap", "--lost-region", "eu")
+
+    def assert_waits_for_node(self, cluster, survivor):
+        """Only the stopped node `survivor` keeps its disk, and with it the saved increment."""
+        folder = os.path.join(cluster.root, "backups")
+        write(cluster, [("INCRBY", "counter", 400)])
+        converge(cluster)
+        self.atoll(cluster, "backup", "--to", folder, "--region", "eu")
+        cluster.dev("down")
+        emptied = [node for node in cluster.names() if node != survivor]
+        for node in emptied:
+            cluster.wipe(node)
+        with ThreadPoolExecutor(len(emptied)) as pool:
+            list(pool.map(lambda node: cluster.dev("start", node, check=False), emptied))
+        restore = ["restore", folder, "--region", "eu", "--yes"]
+        early = cluster.run(*self.command(cluster, *restore, "--retry-limit", 10)[1:], check=False)
+        plan = cluster.atoll(*restore, "--lost-node", survivor, "--dry-run", check=False)
+        cluster.start(survivor)
+        self.atoll(cluster, *restore)
+        converge(cluster)
+        self.assertEqual(write(cluster, [("GET", "counter")]), [b"400"])
+        self.assertIn("--lost-node {}\nNothing was written".format(survivor), early.stderr)
+        self.assertIn("1 missing", plan)
+        self.assertIn("expected a node", self.refusal(cluster, *restore, "--lost-node", "eu"))
+
+    def test_a_restore_waits_for_a_stopped_node_of_its_region_that_may_have_saved_increments(self):
+        with OtherShape(4, regions="eu") as cluster:
+            self.assert_waits_for_node(cluster, "eu-3")
+
+    def test_a_restore_waits_for_a_stopped_node_of_another_region_that_may_have_saved_increments(self):
+        with OtherShape(4, regions="eu,us") as cluster:
+            self.assert_waits_for_node(cluster, "us-3")
 
     def test_a_region_that_has_the_saved_increments_restores_while_another_region_is_down(self):
         with OtherShape(4, regions="eu,us") as cluster:

@@ -81,6 +81,11 @@ void register_restore(CLI::App& app, Globals& globals) {
                   "Do not wait for the increments of this region, whose disks are lost; may be repeated")
       ->type_name("NAME")
       ->allow_extra_args(false);
+  command.app
+      .add_option("--lost-node", arguments.lost_nodes,
+                  "Do not wait for the increments of this node, whose disk is lost; may be repeated")
+      ->type_name("NAME")
+      ->allow_extra_args(false);
   command.app.add_flag(
       "--rebuilt", arguments.rebuilt,
       "All regions have lost their disks since the backup, so add the saved numbers that nodes refuse");

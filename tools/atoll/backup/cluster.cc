@@ -74,6 +74,7 @@ Result<Cluster> Cluster::connect(const topology::Topology& topology, client::Opt
     if (!client) return client.error();
   }
 
+  cluster.revision_ = std::move(*revision);
   cluster.client_ = std::move(*client);
   cluster.retry_limit_ms_ = retry_limit_ms;
   return cluster;
@@ -98,7 +99,8 @@ Status Cluster::check_versions() const {
 }
 
 std::string Cluster::name_of(NodeNumber number) const {
-  const topology::Node* const node = topology_.find(number);
+  const topology::Node* node = topology_.find(number);
+  if (node == nullptr) node = revision_.other.find(number);
   return node != nullptr ? node->name : "node " + std::to_string(raw(number));
 }
 

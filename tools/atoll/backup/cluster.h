@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "client/client.h"
-#include "topology/topology.h"
+#include "topology/revision.h"
 
 namespace atolldb::tools::backup {
 
@@ -21,6 +21,9 @@ class Cluster {
   // Returns the topology that the nodes use, which may be newer than the local file.
   const topology::Topology& topology() const { return topology_; }
   const topology::Region& region() const { return topology_.region(client_->region()); }
+  // The revision may number the regions differently than topology() does.
+  const topology::Revision& revision() const { return revision_; }
+  std::string name_of(NodeNumber number) const;
   client::Client& client() const { return *client_; }
   uint32_t retry_limit_ms() const { return retry_limit_ms_; }
 
@@ -34,9 +37,9 @@ class Cluster {
 
  private:
   Cluster() = default;
-  std::string name_of(NodeNumber number) const;
 
   topology::Topology topology_;
+  topology::Revision revision_;
   std::unique_ptr<client::Client> client_;
   uint32_t retry_limit_ms_ = 0;
 };

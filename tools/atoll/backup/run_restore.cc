@@ -35,7 +35,7 @@ class Restore {
 
   // Does everything that comes before the first write.
   Status prepare() {
-    Status status = check_lost_regions();
+    Status status = check_lost_names();
     if (status) status = read_back_.begin();
     if (status) status = decide_on_plan();
     if (status) status = read_backup();
@@ -96,13 +96,16 @@ class Restore {
     return std::ranges::count(arguments_.lost_regions, region) > 0;
   }
 
-  Status check_lost_regions() const {
+  Status check_lost_names() const {
     for (const std::string& lost : arguments_.lost_regions)
       if (lost != header().region &&
           std::ranges::count(cluster_.topology().regions, lost, &topology::Region::name) == 0)
         return {Errc::invalid,
                 "--lost-region: found \"" + lost + "\", expected " + header().region +
                     ", the region in which the backup was taken, or another region of the cluster"};
+    for (const std::string& lost : arguments_.lost_nodes)
+      if (cluster_.revision().with_leaving().find(lost) == nullptr)
+        return {Errc::invalid, "--lost-node: found \"" + lost + "\", expected a node of the cluster"};
     return ok();
   }
 
@@ -143,9 +146,7 @@ class Restore {
   Status await_increments() {
     if (increments_.empty()) return ok();
     if (Status awaited = await_backup_region(); !awaited || arguments_.rebuilt) return awaited;
-    const Result<bool> has_all = increments_.are_in_own_region();
-    if (!has_all) return has_all.error();
-    return *has_all ? ok() : await_surviving_increments();
+    return increments_.are_in_own_region() ? ok() : await_surviving_increments();
   }
 
   Status await_backup_region() {
@@ -161,10 +162,13 @@ class Restore {
                 ", or wait for replication. If that region is gone for good, pass --lost-region " + origin};
   }
 
-  // Any other region may hold the only copy of a saved increment that this region lacks.
-  Status await_surviving_increments() const {
+  // Any other region may hold the only copy of a saved increment that this region lacks. A region's token
+  // covers only what the region has committed, so each replica is asked as well.
+  Status await_surviving_increments() {
+    std::vector<std::string> regions;
     for (const topology::Region& other : cluster_.topology().regions) {
       if (other.id == cluster_.region().id || is_lost(other.name)) continue;
+      regions.push_back(other.name);
       const Status awaited = survey_.witnesses.await_region(other.id);
       if (awaited) continue;
       return {awaited.error().code, "region " + cluster_.region().name +
@@ -174,7 +178,7 @@ class Restore {
                                         " and wait for replication. If its disks are lost, " +
                                         "pass --lost-region " + other.name};
     }
-    return ok();
+    return increments_.await_replicas(regions, arguments_.lost_nodes);
   }
 
   Status compare() {
@@ -330,7 +334,7 @@ class Restore {
   const Cluster& cluster_;
   const Selection selection_;
   Survey survey_{cluster_};
-  SavedIncrements increments_{cluster_};
+  SavedIncrements increments_{cluster_, selection_.prefix};
   std::optional<Plan> plan_;  // Absent if the cluster has none of the selected keys.
   Bytes token_;
   ReadBack read_back_{cluster_, selection_};

@@ -2,9 +2,12 @@
 // The increments that the sums of a backup include. A region that lacks one of them would count it twice if
 // it arrived after the restore (docs/internals/backup.md, rule 7).
 
-#include <cstdint>
 #include <map>
+#include <set>
+#include <string>
+#include <vector>
 
+#include "crdt/causality/dot_set.h"
 #include "crdt/deltas/piece.h"
 #include "tools/atoll/backup/cluster.h"
 
@@ -12,22 +15,38 @@ namespace atolldb::tools::backup {
 
 class SavedIncrements {
  public:
-  explicit SavedIncrements(const Cluster& cluster) : cluster_(cluster) {}
+  using Names = std::vector<std::string>;
+
+  // The user must be allowed to read all keys with the prefix.
+  SavedIncrements(const Cluster& cluster, const Bytes& prefix);
 
   void add(const crdt::Piece& piece);
   bool empty() const { return partitions_.empty(); }
-  // Returns true if W replicas of each partition in the cluster's own region have all of the increments, so
-  // that every later coordinator has them. A replica that does not answer counts as one that lacks them.
-  Result<bool> are_in_own_region() const;
+  // Returns true if the cluster's own region has all of the increments.
+  bool are_in_own_region();
+  // Waits until the own region has each increment that any replica there or in the other regions has. Every
+  // replica must answer, except for the lost nodes.
+  Status await_replicas(const Names& other_regions, const Names& lost_nodes);
 
  private:
   struct Partition {
-    Key key;                         // a key that the user may read
-    std::map<Actor, uint64_t> last;  // the highest saved dot of each actor
+    Key key;                                         // a key that the user may read
+    crdt::DotSet saved;                              // each actor's dots up to its highest saved dot
+    std::map<NodeNumber, crdt::DotSet> own, others;  // the saved dots that each replica has reported
   };
 
+  // Asks the region's replicas for their version vectors. Adds the nodes that report none to `silent`.
+  Status inspect(const std::string& region, std::set<std::string>& silent);
+  // Also forgets the partitions in which the own region has all saved dots.
+  Status inspect_own_region(std::set<std::string>& silent);
+  // Whether W replicas of the own region have the dots, so that every later coordinator has them.
+  bool has_quorum(const Partition& partition, const crdt::DotSet& dots) const;
+  // Says why a saved increment could still arrive after the restore.
+  Status check_replicas(const Names& other_regions, const Names& lost_nodes);
+
   const Cluster& cluster_;
-  std::map<PartitionId, Partition> partitions_;
+  const std::vector<Key> unused_keys_;           // by partition
+  std::map<PartitionId, Partition> partitions_;  // those whose increments the own region may lack
 };
 
 }  // namespace atolldb::tools::backup
