@@ -32,6 +32,17 @@ bool is_forbidden(const region::Response& response) {
   return response.outcome != region::Outcome::done && response.code == Errc::forbidden;
 }
 
+// A right names one key, or all keys with some prefix. Only a right to the whole prefix covers this key.
+Result<bool> may_write_prefix(const Cluster& cluster, const Bytes& prefix) {
+  const Bytes key = (prefix +
+                     "\xff\x01"
+                     "atoll")
+                        .substr(0, kKeyBytesMax);
+  const region::Response response = cluster.client().call(write_probe(cluster, key));
+  if (Status judged = check_judged(cluster, response); !judged) return judged.error();
+  return !is_forbidden(response);
+}
+
 // Nodes refuse sorted sets and lists until every node of all regions reads them.
 Status check_ordered_types(const Cluster& cluster, const Key& key) {
   const region::Response response =
@@ -86,15 +97,11 @@ bool Survey::add(const Line& line) {
   return true;
 }
 
-// A right names one key, or all keys with some prefix. Only a right to the whole prefix covers this key.
-Result<bool> may_write_prefix(const Cluster& cluster, const Bytes& prefix) {
-  const Bytes key = (prefix +
-                     "\xff\x01"
-                     "atoll")
-                        .substr(0, kKeyBytesMax);
-  const region::Response response = cluster.client().call(write_probe(cluster, key));
-  if (Status judged = check_judged(cluster, response); !judged) return judged.error();
-  return !is_forbidden(response);
+Status check_right_to_delete(const Cluster& cluster, const Bytes& prefix, const std::string& option) {
+  const auto may = may_write_prefix(cluster, prefix);
+  if (!may || *may) return may ? ok() : may.error();
+  return {Errc::forbidden, "this user may not write " + Selection{prefix}.text() + ", which " + option +
+                               " requires: authenticate with another --key, or use --prefix"};
 }
 
 Status check_write_rights(const Cluster& cluster, const Survey& survey, const Source& source) {
@@ -168,12 +175,6 @@ Error interrupted(const Arguments& arguments, const Error& error) {
 void report_tally(const Arguments& arguments, const Tally& tally) {
   for (const std::string& warning : tally.warnings) arguments.warn(warning);
   if (!arguments.json) print_tally(tally);
-}
-
-Status finish_load(const Arguments& arguments, const Cluster& cluster, const Survey& survey,
-                   const Tally& tally, JsonObject& object, const std::string& json) {
-  report_tally(arguments, tally);
-  return end_load(arguments, survey, tally, await_other_regions(arguments, cluster, survey), object, json);
 }
 
 Status end_load(const Arguments& arguments, const Survey& survey, const Tally& tally, bool replicated,

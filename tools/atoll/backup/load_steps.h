@@ -39,8 +39,8 @@ class Survey {
   KeyCounter counter_;
 };
 
-// Returns whether the user may write every key that begins with the prefix.
-Result<bool> may_write_prefix(const Cluster& cluster, const Bytes& prefix);
+// Fails unless the user may write every key with the prefix. `option` is the option that deletes such keys.
+Status check_right_to_delete(const Cluster& cluster, const Bytes& prefix, const std::string& option);
 // Fails with the name of a key that the user may not write, or whose type the cluster cannot store yet.
 Status check_write_rights(const Cluster& cluster, const Survey& survey, const Source& source);
 
@@ -64,8 +64,5 @@ void report_tally(const Arguments& arguments, const Tally& tally);
 // With --json, completes and prints `json`, which `object` writes. Fails if a key was refused.
 Status end_load(const Arguments& arguments, const Survey& survey, const Tally& tally, bool replicated,
                 JsonObject& object, const std::string& json);
-// Reports the tally, waits for the other regions, and ends the load.
-Status finish_load(const Arguments& arguments, const Cluster& cluster, const Survey& survey,
-                   const Tally& tally, JsonObject& object, const std::string& json);
 
 }  // namespace atolldb::tools::backup

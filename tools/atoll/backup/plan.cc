@@ -75,7 +75,7 @@ Status Plan::add_of_cluster(const Line& line) {
   Content* const saved = backup_.find(key);
   if (saved == nullptr) {
     ++counts_.extra;
-    return keeps_extra_keys_ ? extra_keys_.add(static_cast<char>(key.database()) + key.bytes()) : ok();
+    return keeps_extra_keys_ ? extra_keys_.add_key(key) : ok();
   }
   --(saved->state == State::expired ? counts_.expired : counts_.missing);
   saved->state = saved->hash == content->hash ? State::equal : State::different;
@@ -100,9 +100,7 @@ Plan::Found Plan::found(KeyView key) {
 }
 
 Status Plan::visit_extra_keys(const std::function<Status(KeyView)>& visit) {
-  return extra_keys_.drain([&visit](BytesView record) {
-    return visit({record.substr(1), static_cast<uint8_t>(record[0])});
-  });
+  return extra_keys_.drain_keys(visit);
 }
 
 }  // namespace atolldb::tools::backup

@@ -18,9 +18,6 @@ constexpr size_t kCheckedKeysMax = 1024, kCheckedItemsMax = 4096, kCheckedBytesM
 // A key that expires within this time may have expired already by its coordinator's clock.
 constexpr uint64_t kExpiryMarginMs = 60'000;
 
-Bytes record_of(KeyView key) { return static_cast<char>(key.database()) + Bytes(key.bytes()); }
-KeyView key_in(BytesView record) { return {record.substr(1), static_cast<uint8_t>(record[0])}; }
-
 }  // namespace
 
 struct ItemHashes {
@@ -188,7 +185,7 @@ Status ReadBack::judge(const Check& check) {
   bytes_ -= check.bytes;
   if (check.fails_duty(wall_now_ms() + nodes_ahead_ms_ + kExpiryMarginMs)) {
     ++partitions_[index_of(check.key)].failed_keys;
-    return failed_.add(record_of(check.key));
+    return failed_.add_key(check.key);
   }
   if (check.is_equal()) {
     ++counts_.equal;
@@ -196,7 +193,7 @@ Status ReadBack::judge(const Check& check) {
     ++counts_.expired;
   } else {
     ++counts_.different;
-    return different_.add(record_of(check.key));
+    return different_.add_key(check.key);
   }
   return ok();
 }
@@ -205,15 +202,15 @@ Result<ReadBack::Counts> ReadBack::finish(const Namer& name) {
   Status status = calls_.run_until_at_most(0);
   if (status) status = count_updates(&Partition::updates_after);
   if (status)
-    status = different_.drain([&name](BytesView record) {
-      name(Finding::different, key_in(record));
+    status = different_.drain_keys([&name](KeyView key) {
+      name(Finding::different, key);
       return ok();
     });
   if (status)
-    status = failed_.drain([&](BytesView record) {
-      const bool is_missing = partitions_[index_of(key_in(record))].has_lost_keys();
+    status = failed_.drain_keys([&](KeyView key) {
+      const bool is_missing = partitions_[index_of(key)].has_lost_keys();
       ++(is_missing ? counts_.missing : counts_.changed);
-      name(is_missing ? Finding::missing : Finding::changed, key_in(record));
+      name(is_missing ? Finding::missing : Finding::changed, key);
       return ok();
     });
   if (!status) return status.error();

@@ -142,7 +142,8 @@ Status import_lines(const Arguments& arguments, const Cluster& cluster, const st
                    "; --replace overwrites such keys");
   std::string json;
   JsonObject object = begin_import_json(json, name, survey.keys(), skipped);
-  return finish_load(arguments, cluster, survey, tally, object, json);
+  report_tally(arguments, tally);
+  return end_load(arguments, survey, tally, await_other_regions(arguments, cluster, survey), object, json);
 }
 
 }  // namespace atolldb::tools::backup

@@ -39,7 +39,8 @@ class Restore {
     if (status) status = read_back_.begin();
     if (status) status = decide_on_plan();
     if (status) status = read_backup();
-    if (status) status = check_rights();
+    if (status && arguments_.deletes) status = check_right_to_delete(cluster_, selection_.prefix, "--delete");
+    if (status) status = check_write_rights(cluster_, survey_, source());
     if (status) status = await_increments();
     if (status) status = compare();
     if (!status) return status;
@@ -129,15 +130,6 @@ class Restore {
     });
     if (walked) meter.finish();
     return walked;
-  }
-
-  Status check_rights() const {
-    if (!arguments_.deletes) return check_write_rights(cluster_, survey_, source());
-    const auto may = may_write_prefix(cluster_, selection_.prefix);
-    if (!may || *may) return may ? check_write_rights(cluster_, survey_, source()) : may.error();
-    return {Errc::forbidden,
-            "this user may not write " + Selection{selection_.prefix}.text() +
-                ", which --delete requires: authenticate with another --key, or use --prefix"};
   }
 
   // An increment that the backup includes, and that reached this region only after the restore, would count
@@ -260,7 +252,7 @@ class Restore {
       survey_.witnesses.add(key);
       meter.count_key();
       meter.advance(loader.tally()[Fate::deleted], counts().extra);
-      const Status noted = deleted_.add(static_cast<char>(key.database()) + Bytes(key.bytes()));
+      const Status noted = deleted_.add_key(key);
       return noted ? loader.remove(key) : noted;
     };
     Status status = plan_ ? plan_->visit_extra_keys(remove) : ok();
@@ -290,9 +282,9 @@ class Restore {
       return line.more ? ok() : read_back_.end_key();
     });
     if (status)
-      status = deleted_.drain([&](BytesView record) {
+      status = deleted_.drain_keys([&](KeyView key) {
         meter.admit(1);
-        return read_back_.expect_deleted({record.substr(1), static_cast<uint8_t>(record[0])});
+        return read_back_.expect_deleted(key);
       });
     if (!status) return status.error();
     meter.finish();

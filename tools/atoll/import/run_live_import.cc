@@ -233,20 +233,11 @@ class LiveImport {
     return ok();
   }
 
-  Status check_right_to_delete() const {
-    const Bytes& prefix = source_.selection().prefix;
-    const auto may = backup::may_write_prefix(cluster_, prefix);
-    if (!may || *may) return may ? ok() : may.error();
-    return {Errc::forbidden,
-            "this user may not write " + backup::Selection{prefix}.text() +
-                ", which --follow requires: authenticate with another --key, or use --prefix"};
-  }
-
   Result<Overlap> prepare_to_follow(backup::Survey& survey) {
     const backup::Selection& selection = source_.selection();
     Status status = check_tracking();
     if (status) status = cluster_.check_versions();
-    if (status) status = check_right_to_delete();
+    if (status) status = backup::check_right_to_delete(cluster_, selection.prefix, "--follow");
     if (status)
       status = walk([&survey](backup::Line&& line) {
         survey.add(line);

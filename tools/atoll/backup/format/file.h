@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "crdt/base/bytes.h"
+#include "crdt/base/key.h"
 #include "crdt/base/result.h"
 #include "tools/atoll/base/descriptor.h"
 
@@ -60,6 +61,14 @@ class Spool {
   // Visits the records in their order, and empties the spool.
   Status drain(const std::function<Status(BytesView)>& visit);
   void clear();
+
+  // The same for a spool whose records are keys.
+  Status add_key(KeyView key) { return add(static_cast<char>(key.database()) + Bytes(key.bytes())); }
+  Status drain_keys(const std::function<Status(KeyView)>& visit) {
+    return drain([&visit](BytesView record) {
+      return visit({record.substr(1), static_cast<uint8_t>(record[0])});
+    });
+  }
 
  private:
   std::string folder_;
