@@ -1,7 +1,6 @@
 #include "tools/atoll/backup/loader.h"
 
 #include <algorithm>
-#include <thread>
 #include <utility>
 
 #include "crdt/causality/hlc.h"
@@ -216,7 +215,7 @@ Status Loader::take_failure(const JobPointer& job, const region::Response& respo
   const bool may_come_late = is_unknown && job->put.mode == PutBackMode::replace;
   job->may_replace_late |= may_come_late && !options_.on_unanswered;
   const Instant due = may_come_late ? job->attempt_ends : job->attempt_began + kAttemptMin;
-  if (due > now) std::this_thread::sleep_for(std::chrono::nanoseconds((due - now).ns));
+  if (due > now) sleep_for(due - now);
   send(job);
   return ok();
 }

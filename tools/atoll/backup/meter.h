@@ -6,7 +6,6 @@
 #include <chrono>
 #include <cstdint>
 #include <string>
-#include <thread>
 #include <utility>
 
 #include "tools/atoll/base/clock.h"
@@ -44,7 +43,7 @@ class Meter {
   void admit(uint64_t items) {
     if (rate_ == 0) return;
     const Instant now = monotonic_now();
-    if (free_at_ > now) std::this_thread::sleep_for(std::chrono::nanoseconds((free_at_ - now).ns));
+    if (free_at_ > now) sleep_for(free_at_ - now);
     free_at_ = std::max(free_at_, now - kCreditMax) +
                Duration::nanos(static_cast<int64_t>(items * 1'000'000'000 / rate_));
   }

@@ -1,11 +1,10 @@
 #include "tools/atoll/deploy/kubernetes_manifests.h"
 
-#include <openssl/evp.h>
-
 #include <algorithm>
 #include <sstream>
 #include <vector>
 
+#include "crdt/base/base64.h"
 #include "region/io/security/access_rules.h"
 
 namespace atolldb::tools {
@@ -219,12 +218,7 @@ std::string text_entries(const MountedFiles& files) {
 
 std::string base64_entries(const MountedFiles& files) {
   std::string out;
-  for (const auto& [name, content] : files) {
-    std::vector<unsigned char> encoded(4 * (content.size() / 3 + 1) + 1);
-    const int size = EVP_EncodeBlock(encoded.data(), reinterpret_cast<const unsigned char*>(content.data()),
-                                     static_cast<int>(content.size()));
-    out += "\n  " + name + ": " + yaml_string(std::string(encoded.begin(), encoded.begin() + size));
-  }
+  for (const auto& [name, content] : files) out += "\n  " + name + ": " + yaml_string(base64(content));
   return out;
 }
 

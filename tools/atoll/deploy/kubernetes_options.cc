@@ -8,6 +8,7 @@
 #include <nlohmann/json.hpp>
 #include <string_view>
 
+#include "tools/atoll/connect/dev_layout.h"
 #include "tools/atoll/setup/dev_files.h"
 #include "topology/names.h"
 
@@ -87,11 +88,7 @@ Status check_network_policy(const KubernetesOptions& options) {
 }  // namespace
 
 std::vector<std::string> entries_of(const std::string& list) {
-  std::vector<std::string> entries;
-  if (list == kOptionOff) return entries;
-  for (size_t begin = 0; begin <= list.size(); begin += entries.back().size() + 1)
-    entries.push_back(list.substr(begin, list.find(',', begin) - begin));
-  return entries;
+  return list == kOptionOff ? std::vector<std::string>() : split_names(list);
 }
 
 std::optional<uint64_t> gibibytes_of(std::string_view size) {

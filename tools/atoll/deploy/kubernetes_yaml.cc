@@ -1,8 +1,9 @@
 #include "tools/atoll/deploy/kubernetes_yaml.h"
 
-#include <cctype>
 #include <nlohmann/json.hpp>
 #include <sstream>
+
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 
@@ -27,8 +28,7 @@ std::vector<std::string> objects_in(const std::string& manifest) {
   for (std::string line; std::getline(lines, line);) {
     if (line.starts_with(kKind)) kind = line.substr(kKind.size());
     if (kind.empty() || !line.starts_with(kName)) continue;
-    for (char& letter : kind) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
-    objects.push_back(kind + "/" + line.substr(kName.size()));
+    objects.push_back(lowercase(kind) + "/" + line.substr(kName.size()));
     kind.clear();
   }
   return objects;

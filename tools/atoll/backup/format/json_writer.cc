@@ -7,6 +7,7 @@
 #include "crdt/base/base64.h"
 #include "crdt/base/score.h"
 #include "crdt/rows/row_key.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools::backup {
 namespace {
@@ -104,13 +105,7 @@ void put_score(JsonObject& object, BytesView text) {
 
 // A record of the conflict journal names its item in hexadecimal digits already.
 void put_position(JsonObject& object, BytesView name) {
-  if (name.size() != sizeof(crdt::RowId)) {
-    object.bytes("position", name);
-    return;
-  }
-  std::string& out = object.open("position") += '"';
-  for (const char byte : name) (out += kHexDigits[static_cast<uint8_t>(byte) >> 4]) += kHexDigits[byte & 15];
-  out += '"';
+  object.bytes("position", name.size() == sizeof(crdt::RowId) ? hex_digits_of(name) : Bytes(name));
 }
 
 // A timestamp is a string, because tools such as jq round numbers of more than 53 bits.

@@ -3,7 +3,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <thread>
 #include <utility>
 
 #include "tools/atoll/import/follow/census.h"
@@ -28,8 +27,6 @@ constexpr Duration kSettlingLimit = Duration::seconds(20);
 constexpr Duration kQuietMin = Duration::seconds(1);
 constexpr size_t kSuspectsMax = 10'000, kSuspectsShown = 10;
 
-void pause_for(Duration time) { std::this_thread::sleep_for(std::chrono::nanoseconds(time.ns)); }
-
 }  // namespace
 
 Follower::Follower(const backup::Arguments& arguments, bool skips_unsupported, const backup::Cluster& cluster,
@@ -49,7 +46,7 @@ Follower::Follower(const backup::Arguments& arguments, bool skips_unsupported, c
 }
 
 Result<Follower::Outcome> Follower::run() {
-  for (;; pause_for(kSessionPause)) {
+  for (;; sleep_for(kSessionPause)) {
     auto outcome = run_session();
     if (outcome || !backup::may_pass(outcome.error().code)) return outcome;
     copier_.abandon();
@@ -89,7 +86,7 @@ Result<Follower::Outcome> Follower::run_session() {
         "all keys are copied, and changes are being followed. To cut over, stop the writers, and then press "
         "Enter or run: kill -USR1 " +
         std::to_string(getpid()));
-  for (;; pause_for(kChangesEvery)) {
+  for (;; sleep_for(kChangesEvery)) {
     if (Status copied = copy_changes(); !copied) return copied.error();
     console_.show(Phase::following);
     if (!console_.wants_cut_over()) continue;
@@ -235,7 +232,7 @@ Status Follower::copy_changes_in_between() {
 }
 
 Status Follower::catch_up(Instant until) {
-  for (;; pause_for(kChangesEvery))
+  for (;; sleep_for(kChangesEvery))
     if (Status copied = copy_changes(); !copied || copied_until_ >= until) return copied;
 }
 
