@@ -214,10 +214,11 @@ class Faults(BackupTest):
         restore = ["restore", folder, "--region", "eu", "--yes"]
         early = cluster.run(*self.command(cluster, *restore, "--retry-limit", 10)[1:], check=False)
         plan = cluster.atoll(*restore, "--lost-node", survivor, "--dry-run", check=False)
-        cluster.start(survivor)
-        self.atoll(cluster, *restore)
+        cluster.dev("down")  # Running nodes would exit when the survivor tells them of their earlier starts.
+        cluster.dev("up")
+        late = cluster.run(*self.command(cluster, *restore)[1:], check=False)
         converge(cluster)
-        self.assertEqual(write(cluster, [("GET", "counter")]), [b"400"])
+        self.assertEqual((write(cluster, [("GET", "counter")]), late.returncode), ([b"400"], 0), late.stderr)
         self.assertIn("--lost-node {}\nNothing was written".format(survivor), early.stderr)
         self.assertIn("1 missing", plan)
         self.assertIn("expected a node", self.refusal(cluster, *restore, "--lost-node", "eu"))
@@ -288,6 +289,9 @@ class Faults(BackupTest):
             write(cluster, [("FLUSHALL",)])
             with open(cluster.topology) as new, open(outdated, "w") as old:
                 old.writelines(part for part in re.split(r"(?m)^(?=\[)", new.read()) if '"eu-4"' not in part)
+            cluster.kill("eu-4")  # A client would learn of a node that coordinates.
+            for n in range(COUNTERS):
+                cluster.atoll("get", str(n), check=False)  # This waits for a failover.
             cluster.run("restore", "-t", outdated, folder)
             self.assertEqual(write(cluster, [("GET", n) for n in range(COUNTERS)]), [b"400"] * COUNTERS)
 
