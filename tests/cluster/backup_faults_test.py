@@ -7,6 +7,7 @@ import random
 import re
 import subprocess
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 from backups import BackupTest, OtherShape, content, every_kind, write
 from cluster import Cluster, main, wait_until
@@ -198,6 +199,38 @@ class Faults(BackupTest):
             cluster.dev("start", "ap", check=False)
             self.assert_waits_for_us(cluster, folder, "ap", "--lost-region", "eu")
 
+    def assert_waits_for_node(self, cluster, survivor):
+        """Only the stopped node `survivor` keeps its disk, and with it the saved increment."""
+        folder = os.path.join(cluster.root, "backups")
+        write(cluster, [("INCRBY", "counter", 400)])
+        converge(cluster)
+        self.atoll(cluster, "backup", "--to", folder, "--region", "eu")
+        cluster.dev("down")
+        emptied = [node for node in cluster.names() if node != survivor]
+        for node in emptied:
+            cluster.wipe(node)
+        with ThreadPoolExecutor(len(emptied)) as pool:
+            list(pool.map(lambda node: cluster.dev("start", node, check=False), emptied))
+        restore = ["restore", folder, "--region", "eu", "--yes"]
+        early = cluster.run(*self.command(cluster, *restore, "--retry-limit", 10)[1:], check=False)
+        plan = cluster.atoll(*restore, "--lost-node", survivor, "--dry-run", check=False)
+        cluster.dev("down")  # Running nodes would exit when the survivor tells them of their earlier starts.
+        cluster.dev("up")
+        late = cluster.run(*self.command(cluster, *restore)[1:], check=False)
+        converge(cluster)
+        self.assertEqual((write(cluster, [("GET", "counter")]), late.returncode), ([b"400"], 0), late.stderr)
+        self.assertIn("--lost-node {}\nNothing was written".format(survivor), early.stderr)
+        self.assertIn("1 missing", plan)
+        self.assertIn("expected a node", self.refusal(cluster, *restore, "--lost-node", "eu"))
+
+    def test_a_restore_waits_for_a_stopped_node_of_its_region_that_may_have_saved_increments(self):
+        with OtherShape(4, regions="eu") as cluster:
+            self.assert_waits_for_node(cluster, "eu-3")
+
+    def test_a_restore_waits_for_a_stopped_node_of_another_region_that_may_have_saved_increments(self):
+        with OtherShape(4, regions="eu,us") as cluster:
+            self.assert_waits_for_node(cluster, "us-3")
+
     def test_a_region_that_has_the_saved_increments_restores_while_another_region_is_down(self):
         with OtherShape(4, regions="eu,us") as cluster:
             folder = self.back_up_counter_that_us_has(cluster)
@@ -247,6 +280,20 @@ class Faults(BackupTest):
                 self.assertEqual(write(cluster, [("GET", "counter")], "us-1"), [b"401"])
             self.atoll(cluster, "backup", "--to", folder, "--region", "us")
             self.assertIn('"region":"us"', cluster.run("backup", "list", folder, "--json").stdout)
+
+    def test_counters_are_restored_with_a_topology_file_that_lacks_a_node(self):
+        with Cluster(regions="eu", nodes=4, partitions=16) as cluster:
+            folder, outdated = (os.path.join(cluster.dir, name) for name in ("backups", "outdated.toml"))
+            write(cluster, [("INCRBY", n, 400) for n in range(COUNTERS)])
+            self.atoll(cluster, "backup", "--to", folder)
+            write(cluster, [("FLUSHALL",)])
+            with open(cluster.topology) as new, open(outdated, "w") as old:
+                old.writelines(part for part in re.split(r"(?m)^(?=\[)", new.read()) if '"eu-4"' not in part)
+            cluster.kill("eu-4")  # A client would learn of a node that coordinates.
+            for n in range(COUNTERS):
+                cluster.atoll("get", str(n), check=False)  # This waits for a failover.
+            cluster.run("restore", "-t", outdated, folder)
+            self.assertEqual(write(cluster, [("GET", n) for n in range(COUNTERS)]), [b"400"] * COUNTERS)
 
     def test_a_user_reaches_only_its_own_keys_and_is_refused_before_any_write(self):
         with Cluster(regions="eu", nodes=1, secure=True) as cluster:
