@@ -315,6 +315,7 @@ resp::Node facts_of(const DaemonOptions& options, const Daemon& daemon) {
   out.region_of = [&revision = daemon.revision](NodeNumber node) { return revision.region_name_of(node); };
   out.scripts = daemon.scripts;
   out.takes_transactions = [&daemon] { return daemon.engine->takes_transactions(); };
+  out.keeps_drafts_open = [&daemon] { return daemon.engine->keeps_drafts_open(); };
   out.subscriptions = daemon.subscriptions;
   out.audience = [&daemon](auto... channel) { return daemon.engine->audience(channel...); };
   out.lua_bytes = daemon.interpreter->state_bytes();

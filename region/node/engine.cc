@@ -17,6 +17,7 @@
 #include "region/node/report.h"
 #include "region/node/wan_port.h"
 #include "region/request/dispatch.h"
+#include "region/request/refusals.h"
 #include "region/request/request_revision.h"
 #include "wan/core/reach.h"
 
@@ -422,6 +423,7 @@ std::string Engine::status() const {
                      impl_->departures, impl_->cuts, impl_->broker);
 }
 bool Engine::takes_transactions() const { return impl_->node.state().takes_transactions(); }
+bool Engine::keeps_drafts_open() const { return impl_->node.state().keeps_drafts_open(); }
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);
 }

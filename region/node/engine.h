@@ -153,6 +153,8 @@ class Engine {
   std::string status() const;  // what Op::status answers
   // Whether EXEC may send a key's commands as one request. False while an older node may take part.
   bool takes_transactions() const;
+  // Returns whether every node of this region can keep the draft of a transaction open.
+  bool keeps_drafts_open() const;
   // Whether a session has seen a region before that region lost all of its disks.
   bool predates_disks(const region::SeenIn& seen) const;
   // Counts the subscribers that a message would have now. Errc::unavailable: pub/sub cannot be used.

@@ -43,8 +43,10 @@ inline std::optional<WatchAction> watch_action_of(const Request& watch) {
 
 // These numbers are sent between nodes, so they must never change.
 enum class TransactionFlag : uint8_t {
-  // Earlier versions drop the writes of a request with this flag. It accompanies `stays_open`, so that a
-  // version which does not know `stays_open` commits nothing.
+  // The request commits nothing, and locks the key against writes. Version 0.4 sends this flag without
+  // `stays_open`, to learn the replies to its encoded requests. The draft is then dropped, and a later
+  // request
+  // repeats the commands.
   uncommitted = 4,
   // The sender cannot pass the replies to its client yet, and asks for a small first portion of them.
   replies_later = 8,
@@ -76,6 +78,9 @@ inline uint32_t parts_before(const Request& request) {
 }
 inline void set_parts_before(Request& transaction, uint32_t parts) {
   transaction.amount |= int64_t{parts} << 32;
+}
+inline bool is_uncommitted(const Request& request) {
+  return has_flag(request, TransactionFlag::uncommitted) || has_flag(request, TransactionFlag::stays_open);
 }
 inline bool stays_open(const Request& request) { return has_flag(request, TransactionFlag::stays_open); }
 // Returns whether the request may run while another transaction has uncommitted writes (an open draft) on the
@@ -119,7 +124,7 @@ class TransactionCommands {
   virtual void answer(Response&& response) = 0;
   virtual size_t reply_bytes() const = 0;
   virtual std::vector<Bytes> take_replies() = 0;
-  // Ends a transaction request with `stays_open`, and returns the replies to the encoded requests in it.
+  // Ends an uncommitted transaction request, and returns the replies to the encoded requests in it.
   virtual std::vector<Bytes> end_part() = 0;
 };
 

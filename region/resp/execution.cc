@@ -40,6 +40,18 @@ bool needs_name(const std::deque<Step>& steps, const WatchedKeys& watched) {
   return !watched.tokens.empty() || std::ranges::find(steps, Step::Kind::combine, &Step::kind) != steps.end();
 }
 
+// The first step finds an older coordinator before anything has happened. A later step would find it too
+// late, so its transaction is refused in advance.
+Result<std::deque<Step>> first_steps(const TransactionPlan& plan, Grouping grouping, const Node& node) {
+  Result<std::deque<Step>> steps = plan.steps(grouping);
+  const auto combines_later = [](const Step& step) {
+    return step.kind == Step::Kind::combine && step.position > 0;
+  };
+  if (steps && std::ranges::any_of(*steps, combines_later) && !node.keeps_drafts_open())
+    return {Errc::version, std::string("NOTOFFERED ") + kOlderCoordinator};
+  return steps;
+}
+
 region::Response not_carried_out(region::Outcome outcome, Errc code, const std::string& why) {
   region::Response response;
   response.outcome = outcome;
@@ -77,7 +89,7 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
       messages_(transaction_->commands()),
       grant_(grant_of(node, session.who)),
       held_keys_(plan_, node, name_, grant_) {
-  if (!adopt(plan_.steps(grouping))) messages_.take();
+  if (!adopt(first_steps(plan_, grouping, node))) messages_.take();
   if (needs_name(steps_, watched_)) name_ = random_place(random);
 }
 

@@ -13,9 +13,6 @@ using region::TransactionFlag;
 
 // A key's hold (lock) expires after 2 seconds unless it is renewed, and reading other keys may take longer.
 constexpr Duration kHoldsRenewedEvery = Duration::millis(500);
-constexpr const char* kOlderCoordinator =
-    "a transaction with a command on several keys needs the same version on all nodes of the region; finish "
-    "the upgrade";
 
 bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
 

@@ -21,6 +21,10 @@
 
 namespace atolldb::resp {
 
+inline constexpr const char* kOlderCoordinator =
+    "a transaction with a command on several keys needs the same version on all nodes of the region; finish "
+    "the upgrade";
+
 class HeldKeys {
  public:
   static constexpr size_t kKeysMax = 256;  // Beyond this, keys are locked only to keep a key's update whole.

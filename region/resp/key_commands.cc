@@ -73,7 +73,7 @@ Result<const region::Request*> KeyCommands::next(const region::Request& transact
     return {
         Errc::busy,
         "the key has changed since a command on several keys has read it, and nothing was done to this key"};
-  stays_open_ = region::stays_open(transaction);
+  is_uncommitted_ = region::is_uncommitted(transaction);
   while (reply_bytes_ <= region::kTransactionReplyBytesMax) {
     if (answered_ == asked_.size()) {
       if (read_ == transaction.value.size()) return static_cast<const region::Request*>(nullptr);
@@ -143,17 +143,17 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
 }
 
 void KeyCommands::end_encoded(region::Response&& response) {
+  if (asked_.front().request.op == region::Op::type) {  // The remaining TTL would change the digest.
+    response.number = 0;
+    response.values.clear();
+  }
   const region::Response* const one[] = {&response};
   if (!expected_digest_.empty()) {
-    if (asked_.front().request.op == region::Op::type) {  // The digest does not cover the remaining TTL.
-      response.number = 0;
-      response.values.clear();
-    }
     has_other_digest_ = script_digest(region::encode_responses(one)) != expected_digest_;
     return;
   }
   reply_bytes_ +=
-      (stays_open_ ? replies_of_part_ : replies_).emplace_back(region::encode_responses(one)).size();
+      (is_uncommitted_ ? replies_of_part_ : replies_).emplace_back(region::encode_responses(one)).size();
 }
 
 std::vector<Bytes> KeyCommands::end_part() {

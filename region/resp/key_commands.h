@@ -44,7 +44,7 @@ class KeyCommands final : public region::TransactionCommands {
   CommandParser parser_;
   size_t read_ = 0;  // the bytes of the transaction's commands that have been parsed
   bool knows_texts_ = false;
-  bool stays_open_ = false;
+  bool is_uncommitted_ = false;
   // The digest of the response that a sender of version 0.4 expects to its encoded request, or empty.
   Bytes expected_digest_;
   bool has_other_digest_ = false;

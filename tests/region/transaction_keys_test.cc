@@ -3,6 +3,8 @@
 #include <set>
 #include <sstream>
 
+#include "region/request/request_codec.h"
+#include "region/resp/protocol/script_digest.h"
 #include "tests/region/transaction_world.h"
 
 namespace atolldb::testing {
@@ -258,17 +260,43 @@ TEST_CASE("transactions: a delayed request drops an open draft, the commit fails
   CHECK(world.ask(client, {"SCARD", "a"}) == ":1\r\n");
 }
 
-TEST_CASE("transactions: a node of version 0.4 asks for a preview, it is refused and holds nothing (G14)",
+TEST_CASE("transactions: a node of version 0.4 previews its commands, their commit does the same (G14)",
           "[region]") {
   TransactionWorld world;
-  region::Request preview{.op = region::Op::transaction, .key = Key("a"), .args = {"", "name"}};
+  RedisClient& client = world.connect(world.other);
+  for (int i = 0; i < 40; ++i) world.ask(client, {"SADD", "a", std::to_string(i)});
+  world.ask(client, {"EXPIRE", "a", "100"});
+  const region::Request read{.op = GENERATE(region::Op::smembers, region::Op::type), .key = Key("a")};
+  const Bytes pop = resp::encode({"SPOP", "a", "20"}), encoded = region::encode_requests(std::vector{read});
+  region::Request commit{
+      .op = region::Op::transaction, .key = Key("a"), .args = {"", "the name"}, .passes_holds = true};
+  region::Request preview = commit;
   set_flag(preview, region::TransactionFlag::uncommitted);
-  const region::Response refusal = world.call(world.other, preview);
-  CHECK(refusal.code == Errc::busy);
-  CHECK_THAT(refusal.message, Catch::Contains("finish the upgrade"));
-  const Instant began = world.now();
-  world.set(world.other, "a", "v");
-  CHECK(world.now() - began < Duration::seconds(1));
+  preview.value = pop + resp::encode({"", encoded});
+  const Words seen = world.call(world.other, preview).values;
+  REQUIRE(seen.size() == 1);
+  CHECK(world.call(world.other, preview).values == seen);
+  CHECK(world.ask(client, {"SCARD", "a"}) == ":40\r\n");
+  client.send({"SADD", "a", "late"});
+  client.pump();
+  world.run_for(Duration::millis(100));
+  CHECK_FALSE(client.pump());
+  commit.value = pop + resp::encode({"", encoded, resp::script_digest(seen.front())});
+  CHECK(world.call(world.other, commit).number == 1);
+  CHECK(world.reply(client) == ":1\r\n");
+  CHECK(world.ask(client, {"SCARD", "a"}) == ":21\r\n");
+}
+
+TEST_CASE("transactions: a later segment combines keys beside a node of version 0.4, nothing runs (G14)",
+          "[region]") {
+  TransactionWorld world;
+  RedisClient& client = world.connect(world.other);
+  client.node().keeps_drafts_open = [] { return false; };
+  CHECK_THAT(world.exec(client, {{"SET", "c", "v"}, {"ATOLL.QUORUM", "0", "0"}, {"SMOVE", "a", "b", "x"}}),
+             Catch::StartsWith("-EXECABORT nothing was done") && Catch::Contains("finish the upgrade"));
+  CHECK(world.ask(client, {"EXISTS", "c"}) == ":0\r\n");
+  CHECK(world.exec(client, {{"SET", "c", "v"}, {"ATOLL.QUORUM", "0", "0"}, {"SADD", "a", "x"}}) ==
+        "*3\r\n+OK\r\n+OK\r\n:1\r\n");
 }
 
 TEST_CASE("transactions: a context is read between two writes, no other client gets in between", "[region]") {

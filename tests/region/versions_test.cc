@@ -123,6 +123,22 @@ TEST_CASE("versions: the cluster has agreed on a newer form, this program exits 
   CHECK_THAT(at.node.work.fatal.value_or(""), Catch::Contains("install version 9.0.0"));
 }
 
+TEST_CASE("versions: during an upgrade, open drafts need every node of the region to be heard and new",
+          "[region]") {
+  Newcomer at;
+  at.node.compatibility.agreed = region::format_of(region::Feature::open_drafts) - 1;
+  for (const NodeNumber number : {at.second, at.third}) {
+    region::Peer& peer = *at.node.peers.find(number);
+    peer.local = true;
+    peer.heard = at.node.now.monotonic;
+    peer.forms = kForms;
+  }
+  CHECK(at.node.keeps_drafts_open());
+  SECTION("a node runs version 0.4") { at.node.peers.find(at.third)->forms = at.node.compatibility.agreed; }
+  SECTION("a node has not been heard") { at.node.peers.find(at.third)->heard = region::Peer().heard; }
+  CHECK_FALSE(at.node.keeps_drafts_open());
+}
+
 TEST_CASE("versions: before any agreement, transactions are taken unless a node is known to be old",
           "[region]") {
   Newcomer at;

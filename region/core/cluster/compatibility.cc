@@ -17,4 +17,13 @@ bool Compatibility::takes_transactions(const Peers& peers, bool is_joining) cons
   });
 }
 
+// A node that has not been heard may run an older version, unless the cluster is new.
+bool Compatibility::keeps_drafts_open(const Peers& peers, bool is_joining) const {
+  return has_agreed_on(Feature::open_drafts) || std::ranges::all_of(peers.all(), [&](const auto& entry) {
+           const Peer& peer = entry.second;
+           if (!peer.local) return true;
+           return peer.heard_of() ? has_feature(peer, Feature::open_drafts) : !has_agreed() && !is_joining;
+         });
+}
+
 }  // namespace atolldb::region

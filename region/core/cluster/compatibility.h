@@ -47,6 +47,8 @@ struct Compatibility {
   // Returns whether this node may send transactions. All versions can read their updates, so transactions
   // need no agreed format. They only need coordinators that understand the requests.
   bool takes_transactions(const Peers& peers, bool is_joining) const;
+  // Returns whether every node of this region can keep the draft of a transaction open.
+  bool keeps_drafts_open(const Peers& peers, bool is_joining) const;
 };
 
 inline bool has_feature(const Peer& peer, Feature feature) { return peer.forms >= format_of(feature); }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "crdt/encoding/digest.h"
 #include "crdt/replica/expiry.h"
 #include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/reads.h"
@@ -37,9 +38,15 @@ constexpr const char* kHoldHasEnded =
     "this command has not";
 constexpr const char* kDraftWasLost =
     "the command has lost its hold on one of its keys, and nothing was done to that key; try again";
-constexpr const char* kOlderSender =
-    "a transaction with a command on several keys needs the same version on all nodes of the region, and "
-    "nothing was done; finish the upgrade";
+
+// Version 0.4 sends the commands on a locked key several times, and expects the same random choices each
+// time.
+uint64_t seed_of(const Request& request, Prng& random) {
+  if (is_batched(request.op)) return 0;
+  if (!request.passes_holds || stays_open(request) || has_flag(request, TransactionFlag::continues))
+    return random.next();
+  return crdt::hash_of(name_of_transaction(request), request.key.bytes()).low;
+}
 
 uint64_t steps_of_turn(const NodeState& node, bool is_short) {
   return kStepsOfTurnByRow *
@@ -172,7 +179,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   }
   std::vector<Finished> finished;
   finished.push_back({waits_.take_first(key), std::move(ran->response), ran->wrote});
-  if (stays_open(finished.front().waiter.request)) {
+  if (is_uncommitted(finished.front().waiter.request)) {
     keep_open(std::move(finished.front()), open);
     return waits_.end_turn(key);
   }
@@ -207,9 +214,6 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   if (first.batch == nullptr &&
       !(continues && canary(Canary::lost_draft_commits) && !waits_.is_holder(request))) {
     if (term_.work.out.refused_forwards().overtakes(first.to)) return {Errc::unavailable, kWouldOvertake};
-    // An older node answers Errc::refused by running its single command again without a transaction.
-    if (has_flag(request, TransactionFlag::uncommitted) && !stays_open(request))
-      return {is_yielding(request) ? Errc::refused : Errc::busy, kOlderSender};
     const bool is_holder = waits_.is_holder(request);
     const bool is_held_by_other = !is_holder && waits_.is_held(request.key) && !is_plain_read(request);
     if ((continues && !is_holder) || is_held_by_other)
@@ -255,7 +259,7 @@ bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
 // Runs one request in the batch, and charges its scripts to the node's time budget for scripts.
 Result<Batch::Ran> KeyScheduler::run_request(Batch& batch, const Request& request, uint64_t& steps_left) {
   Work& work = term_.work;
-  auto ran = batch.run(request, is_batched(request.op) ? 0 : work.prng.next(), steps_left);
+  auto ran = batch.run(request, seed_of(request, work.prng), steps_left);
   const uint64_t steps = batch.take_script_steps();
   if (runs_script(request.op)) {
     const Interpreter& interpreter = *term_.node.host.interpreter;
@@ -284,8 +288,8 @@ bool KeyScheduler::may_follow(const Request& last, const KeyWaits::Waiter& next,
   if (is_batched(last.op)) return is_batched(request.op);
   if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
   if (runs_script(last.op)) return runs_script(request.op) && term_.work.scripts.has_time(term_.now());
-  return is_transaction(request.op) && !request.passes_holds &&
-         !has_flag(request, TransactionFlag::uncommitted) && !term_.work.kept_replies.is_full() &&
+  return is_transaction(request.op) && !request.passes_holds && !is_uncommitted(request) &&
+         !term_.work.kept_replies.is_full() &&
          (watch_token_of(request).empty() || watch_holds(term_, request));
 }
 
@@ -309,7 +313,7 @@ void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& o
     if (const auto update = draft.take_update(term_.next_dot()); update && !crdt::only_removes(*update))
       return waits_.refuse(part.waiter, {Errc::full, writes_.why_no_room()});
   open->note_expiry(term_.partition.data(), request.key);
-  waits_.begin_hold(request, open);
+  waits_.begin_hold(request, stays_open(request) ? open : nullptr);
   term_.partition.data().note_passed(draft.passed());
   if (!needs_confirming && !term_.is_damaged()) {
     term_.work.kept_replies.keep_rest(request, part.response, term_.work.prng, term_.now());

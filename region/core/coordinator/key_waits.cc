@@ -217,7 +217,7 @@ bool KeyWaits::blocks_reads(const Key& key) const {
 
 void KeyWaits::begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> open) {
   holds_[transaction.key] = {Bytes(name_of_transaction(transaction)), node_.now.monotonic + kHeldFor,
-                             !stays_open(transaction), std::move(open)};
+                             !is_uncommitted(transaction), std::move(open)};
   if (const auto at = waiting_.find(transaction.key); at != waiting_.end())
     std::stable_partition(at->second.begin(), at->second.end(), std::bind_front(&KeyWaits::goes_first, this));
 }

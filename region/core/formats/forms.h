@@ -31,6 +31,7 @@ enum class Feature : uint8_t {
   safe_expiry = 8,  // Writes leave expired values in place.
   // When a counter's old running totals are merged, those of its first incarnation stay separate (rule 40).
   whole_totals = 8,
+  open_drafts = 8,  // A coordinator keeps a transaction's draft between its requests (rule 24).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

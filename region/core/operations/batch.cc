@@ -86,7 +86,7 @@ Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t s
     if (!has_ended) return Ran{Progress::deferred};
   }
   if (!progress) return progress.error();
-  if (has_ended && stays_open(transaction))
+  if (has_ended && is_uncommitted(transaction))
     return Ran{Progress::ended, {.found = true, .values = commands_->end_part(), .number = kDraftIsOpen}};
   if (!has_ended || (is_first && prepare_update(steps_left) == Progress::paused))
     return Ran{Progress::paused};

@@ -212,6 +212,7 @@ struct NodeState {
     return (seen.region == region ? own.gap : work.sessions.gap(seen.region)).contains({seen.stamp});
   }
   bool takes_transactions() const { return compatibility.takes_transactions(peers, own.joining); }
+  bool keeps_drafts_open() const { return compatibility.keeps_drafts_open(peers, own.joining); }
   // Builds the error text for a feature that not every node supports yet. `what` begins the sentence.
   std::string why_not_agreed(const char* what) const {
     const std::vector<NodeNumber>& awaited = compatibility.awaited;

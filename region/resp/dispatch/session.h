@@ -87,6 +87,8 @@ struct Node {
   std::shared_ptr<region::KnownScripts> scripts = std::make_shared<region::KnownScripts>();
   // Whether all nodes run a key's commands as one update, and keep watches.
   std::function<bool()> takes_transactions = [] { return false; };
+  // Returns false if some coordinator of the region may be too old for commands that combine keys.
+  std::function<bool()> keeps_drafts_open = [] { return true; };
   std::shared_ptr<pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
   pubsub::Audience audience = [](pubsub::Kind, BytesView) { return Result<int64_t>(0); };
   std::function<std::vector<ClientState>()> clients = [] { return std::vector<ClientState>(); };
