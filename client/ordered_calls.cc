@@ -4,6 +4,7 @@
 
 #include "client/calls.h"
 #include "client/make_call.h"
+#include "region/request/arguments.h"
 #include "region/request/request_list.h"
 #include "region/request/request_resolve.h"
 
@@ -13,9 +14,9 @@ namespace {
 using region::Op;
 using region::Response;
 
-template <typename T>
-Call<T> with_amount(int64_t amount, Call<T> call) {
-  call.request.amount = amount;
+template <typename Argument, typename T>
+Call<T> with(auto value, Call<T> call) {
+  Argument::set(call.request, value);
   return call;
 }
 
@@ -76,7 +77,7 @@ Call<int64_t> zadd(BytesView key, const std::vector<ScoredMember>& members) {
 }
 
 Call<Unit> zadd(BytesView key, const ScoredMember& member, BytesView context) {
-  return with_amount(region::kOfSortedSet, hset(key, member.member, score_text(member.score), context));
+  return with<region::arg::OfSortedSet>(true, hset(key, member.member, score_text(member.score), context));
 }
 
 Call<std::optional<double>> zincrby(BytesView key, BytesView member, double amount) {
@@ -96,7 +97,7 @@ Call<std::optional<double>> zscore(BytesView key, BytesView member) {
 }
 
 Call<std::optional<int64_t>> zrank(BytesView key, BytesView member, bool descending) {
-  return with_amount(descending ? region::kDescending : 0, make(Op::zrank, key, take_rank, {Bytes(member)}));
+  return with<region::arg::Descending>(descending, make(Op::zrank, key, take_rank, {Bytes(member)}));
 }
 
 Call<int64_t> zcard(BytesView key) { return counted(Op::zcard, key, {}); }
@@ -105,8 +106,8 @@ Call<int64_t> zcount(BytesView key, const MemberRange& range) {
 }
 
 Call<std::vector<ScoredMember>> zrange(BytesView key, const MemberRange& range, const RangeOrder& order) {
-  auto call = with_amount(order.descending ? region::kDescending : 0,
-                          make(Op::zrange, key, take_scored, bounds_of(range)));
+  auto call =
+      with<region::arg::Descending>(order.descending, make(Op::zrange, key, take_scored, bounds_of(range)));
   call.request.args.push_back(std::to_string(order.offset));
   call.request.args.push_back(std::to_string(order.count));
   call.paged = true;
@@ -114,11 +115,11 @@ Call<std::vector<ScoredMember>> zrange(BytesView key, const MemberRange& range, 
 }
 
 Call<std::vector<ScoredMember>> zpopmin(BytesView key, int64_t count) {
-  return with_amount(count, make(Op::zpop, key, take_scored, {"min"}));
+  return with<region::arg::Count>(count, make(Op::zpop, key, take_scored, {"min"}));
 }
 
 Call<std::vector<ScoredMember>> zpopmax(BytesView key, int64_t count) {
-  return with_amount(count, make(Op::zpop, key, take_scored, {"max"}));
+  return with<region::arg::Count>(count, make(Op::zpop, key, take_scored, {"max"}));
 }
 
 // ---- lists
@@ -131,10 +132,10 @@ Call<int64_t> rpush(BytesView key, std::vector<Bytes> items) {
 }
 
 Call<std::vector<Bytes>> lpop(BytesView key, int64_t count) {
-  return with_amount(count, make(Op::lpop, key, take_values));
+  return with<region::arg::Count>(count, make(Op::lpop, key, take_values));
 }
 Call<std::vector<Bytes>> rpop(BytesView key, int64_t count) {
-  return with_amount(count, make(Op::rpop, key, take_values));
+  return with<region::arg::Count>(count, make(Op::rpop, key, take_values));
 }
 
 Call<int64_t> llen(BytesView key) { return counted(Op::llen, key, {}); }
@@ -154,7 +155,7 @@ Call<Unit> lset(BytesView key, int64_t index, BytesView item) {
 }
 
 Call<Unit> lset(BytesView key, BytesView position, BytesView item, BytesView context) {
-  return with_amount(region::kOfList, hset(key, position, item, context));
+  return with<region::arg::OfList>(true, hset(key, position, item, context));
 }
 
 Call<int64_t> linsert_before(BytesView key, BytesView pivot, BytesView item) {
@@ -162,11 +163,11 @@ Call<int64_t> linsert_before(BytesView key, BytesView pivot, BytesView item) {
 }
 
 Call<int64_t> linsert_after(BytesView key, BytesView pivot, BytesView item) {
-  return with_amount(region::kBehindPivot, linsert_before(key, pivot, item));
+  return with<region::arg::BehindPivot>(true, linsert_before(key, pivot, item));
 }
 
 Call<int64_t> lrem(BytesView key, BytesView item, int64_t count) {
-  return with_amount(count, with_value(item, counted(Op::lrem, key, {})));
+  return with<region::arg::RemovalLimit>(count, with_value(item, counted(Op::lrem, key, {})));
 }
 
 Call<int64_t> ltrim(BytesView key, int64_t first, int64_t last) {

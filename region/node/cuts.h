@@ -10,9 +10,6 @@
 
 namespace atolldb::node {
 
-// As the `amount` of a `cut` request: only the direct links are cut. Version 0.3 ignores the amount.
-inline constexpr int64_t kCutLinkOnly = 1;
-
 class Cuts {
  public:
   // Replaces an earlier cut from the same region.

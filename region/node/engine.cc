@@ -16,6 +16,7 @@
 #include "region/node/region_report.h"
 #include "region/node/report.h"
 #include "region/node/wan_port.h"
+#include "region/request/arguments.h"
 #include "region/request/dispatch.h"
 #include "region/request/refusals.h"
 #include "region/request/request_revision.h"
@@ -318,7 +319,7 @@ class Engine::Impl {
       const Status taken = revision ? node.handle_revision(node.state().now, *revision) : revision.error();
       if (!taken) response = region::rejected(taken.error());
     }
-    if (request.amount == region::kWithRegionReport)
+    if (region::arg::WithRegionReport::of(request))
       response.values.push_back(region::encode_report(region_report(node, streams)));
     response.value = region::encode_revision(node.state().revision);
   }
@@ -341,7 +342,7 @@ class Engine::Impl {
         if (region.id != node.state().region) named.push_back(region.id);
     for (const RegionId region : named) {
       if (cut_now)
-        cuts.cut(region, request.amount == kCutLinkOnly);
+        cuts.cut(region, region::arg::LinkOnly::of(request));
       else
         cuts.heal(region);
     }

@@ -23,9 +23,9 @@ constexpr size_t kListedNameBytes = 32;        // beside the name
 constexpr const char* kTooManyWait = "too many commands of pub/sub wait at this node; try again soon";
 
 Result<Kind> kind_of_request(const region::Request& request) {
-  if (request.amount >= 0 && request.amount < std::ssize(kKinds)) return static_cast<Kind>(request.amount);
-  return {Errc::invalid, "found the kind " + std::to_string(request.amount) +
-                             ", expected 0 for channels, 1 for patterns or 2 for shard channels"};
+  if (const std::optional<Kind> kind = KindArg::of(request)) return *kind;
+  return {Errc::invalid,
+          "found another kind, expected 0 for channels, 1 for patterns or 2 for shard channels"};
 }
 
 Status check_message(const region::Request& request) {
@@ -171,8 +171,7 @@ void Broker::reject(const Caller& caller, const Error& error) {
 // count in the reply.
 void Broker::publish(const Caller& caller, region::Request&& request) {
   if (const Status valid = check_message(request); !valid) return reject(caller, valid.error());
-  Message message{static_cast<Kind>(request.amount), std::move(request.key).bytes(),
-                  std::move(request.value)};
+  Message message{*kind_of_request(request), std::move(request.key).bytes(), std::move(request.value)};
   matches_.clear();
   directory_.topics().each_match(message.kind, message.channel, [this](const Bytes*, const auto& holders) {
     matches_.insert(matches_.end(), holders.begin(), holders.end());

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "crdt/encoding/fields.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::pubsub {
 
@@ -11,8 +12,7 @@ void fields(Io& io, Message& m) {
   io(m.kind, m.channel, m.payload);
 }
 
-Grant::Grant(const std::vector<region::KeyPattern>& channels)
-    : flags_(channels.empty() ? 0 : kPublishesWhereListed) {
+Grant::Grant(const std::vector<region::KeyPattern>& channels) {
   crdt::Writer writer(list_);
   for (const region::KeyPattern& pattern : channels) {
     writer.bin(pattern.text);
@@ -22,22 +22,21 @@ Grant::Grant(const std::vector<region::KeyPattern>& channels)
 
 Grant Grant::anywhere() {
   Grant grant;
-  grant.flags_ = kPublishesAnywhere;
+  grant.is_anywhere_ = true;
   return grant;
 }
 
 Grant Grant::of(const region::Request& request) {
-  if ((request.amount & kPublishesAnywhere) != 0) return anywhere();
+  if (region::arg::PublishesAnywhere::of(request)) return anywhere();
   Grant grant;
-  if (arguments_of(request).size() == request.args.size()) return grant;
-  grant.flags_ = kPublishesWhereListed;
-  grant.list_ = request.args.back();
+  if (arguments_of(request).size() != request.args.size()) grant.list_ = request.args.back();
   return grant;
 }
 
 void Grant::add_to(region::Request& request) const {
-  request.amount |= flags_;
-  if (flags_ == kPublishesWhereListed) request.args.push_back(list_);
+  region::arg::PublishesAnywhere::set(request, is_anywhere_);
+  region::arg::PublishesWhereListed::set(request, !list_.empty());
+  if (!list_.empty()) request.args.push_back(list_);
 }
 
 bool Grant::allows(BytesView channel) const {
@@ -46,11 +45,11 @@ bool Grant::allows(BytesView channel) const {
     const bool is_prefix = reader.boolean();
     if (reader.ok() && (is_prefix ? channel.starts_with(text) : channel == text)) return true;
   }
-  return flags_ == kPublishesAnywhere;
+  return is_anywhere_;
 }
 
 std::span<const Bytes> arguments_of(const region::Request& request) {
-  const bool has_list = (request.amount & kPublishesWhereListed) != 0 && !request.args.empty();
+  const bool has_list = region::arg::PublishesWhereListed::of(request) && !request.args.empty();
   return std::span(request.args).first(request.args.size() - (has_list ? 1 : 0));
 }
 

@@ -14,10 +14,6 @@
 
 namespace atolldb::pubsub {
 
-// Flags in the `amount` of a script or transaction. Without them, its scripts may not publish.
-inline constexpr int64_t kPublishesAnywhere = 256;
-inline constexpr int64_t kPublishesWhereListed = 512;  // The last argument lists the channels.
-
 inline constexpr size_t kScriptMessageBytesMax = 20U << 20;  // of one run; a message counts as an entry
 
 // Counts the subscribers of a channel. Errc::unavailable: pub/sub cannot be used.
@@ -36,7 +32,7 @@ class Grant {
   bool allows(BytesView channel) const;
 
  private:
-  int64_t flags_ = 0;
+  bool is_anywhere_ = false;
   Bytes list_;
 };
 

@@ -10,11 +10,14 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/glob.h"
 #include "crdt/base/result.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::pubsub {
 
 // On the wire: never renumber. Shard channels are a name space of their own, which no pattern matches.
 enum class Kind : uint8_t { channel = 0, pattern = 1, shard = 2 };
+using KindArg = region::arg::Choice<Kind::shard, region::Op::publish, region::Op::announce,
+                                    region::Op::channels, region::Op::subscribers>;
 inline constexpr std::array kKinds{Kind::channel, Kind::pattern, Kind::shard};
 
 inline constexpr size_t kNameBytesMax = 1024;

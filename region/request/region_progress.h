@@ -19,9 +19,6 @@
 
 namespace atolldb::region {
 
-// With this `amount`, Op::file also returns a RegionReport as its last value.
-inline constexpr int64_t kWithRegionReport = 1;
-
 struct ReplicaReport {
   PartitionId partition{};
   bool leads = false;  // The node is the partition's active coordinator.

@@ -95,7 +95,7 @@ struct Request {
   Key key;  // empty, it names a database for what is asked of all keys
   Bytes value;
   std::vector<Bytes> args;
-  int64_t amount = 0;
+  int64_t amount = 0;  // The increment of `add` and `hadd`. Other operations pack their arguments into it.
   Condition condition = Condition::none;
   Expiry expiry;          // set, expire, getex
   bool want_old = false;  // set: the value that was there comes back, and must have been a string

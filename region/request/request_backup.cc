@@ -8,6 +8,7 @@
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/fields.h"
 #include "crdt/rows/row_key.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::crdt {
 
@@ -106,7 +107,7 @@ Request dump_request(const Key& routing_key, const DumpQuery& query) {
   if (is_smaller)
     append_big_endian(request.args.emplace_back(),
                       query.shows_counters ? kOneKeyWithCounters : query.page_keys, kPageKeysBytes);
-  request.amount = query.database ? *query.database + 1 : 0;
+  if (query.database) arg::DatabasePlusOne::set(request, *query.database + 1);
   return request;
 }
 
@@ -114,7 +115,8 @@ Result<DumpQuery> dump_query_of(const Request& request) {
   if (request.args.size() > 2)
     return {Errc::invalid, "a dump takes a cursor and a page size; found " +
                                std::to_string(request.args.size()) + " arguments"};
-  if (request.amount < 0 || request.amount > kDatabases)
+  const int64_t selected = arg::DatabasePlusOne::of(request);
+  if (selected < 0 || selected > kDatabases)
     return {Errc::invalid, "a dump selects one of the databases 0 to 15, or all of them"};
   DumpQuery query;
   query.prefix = request.value;
@@ -126,7 +128,7 @@ Result<DumpQuery> dump_query_of(const Request& request) {
     query.page_keys =
         query.shows_counters ? 1 : static_cast<uint32_t>(std::min<uint64_t>(keys, kDumpKeysMax));
   }
-  if (request.amount > 0) query.database = static_cast<uint8_t>(request.amount - 1);
+  if (selected > 0) query.database = static_cast<uint8_t>(selected - 1);
   return query;
 }
 

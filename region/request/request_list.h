@@ -6,15 +6,9 @@
 #include <optional>
 
 #include "crdt/base/big_endian.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
-
-// Request::amount of `lpush` and `rpush`: nothing is pushed if the key does not exist.
-inline constexpr int64_t kOnlyIfListExists = 1;
-// Request::amount of `linsert`: the item goes behind the pivot, and not before it.
-inline constexpr int64_t kBehindPivot = 1;
-// Request::amount of `lmove`. Without a flag, the respective end is the left one.
-inline constexpr int64_t kMoveFromRight = 1, kMoveToRight = 2;
 
 // Request::value of `await_items` and `end_wait`.
 struct Wait {
@@ -35,7 +29,8 @@ struct Wait {
   }
 };
 
-// Response::number of `await_items`, and Request::amount of `end_wait`.
+// This is Response::number of `await_items`, and the argument of `end_wait`.
 enum class WaitEnd : uint8_t { woken = 0, timed_out = 1, unblocked = 2, abandoned = 3 };
+using WaitEndArg = arg::Choice<WaitEnd::abandoned, Op::end_wait>;
 
 }  // namespace atolldb::region

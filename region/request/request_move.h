@@ -1,10 +1,11 @@
 #pragma once
 // The requests with which the Redis port moves a member between two sets (docs/internals/replication.md,
-// rule 24). They are `sismember`, `sadd` and `srem` requests for one member, with a MoveStep in `amount` and
+// rule 24). They are `sismember`, `sadd` and `srem` requests for one member, with a MoveStep and
 // the move's name in `value`. A coordinator of version 0.4 ignores both fields.
 //
 // The *version* of a member names the additions that keep it in its set. Every addition changes the version.
 
+#include "region/request/arguments.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
@@ -25,17 +26,15 @@ enum class MoveStep : uint8_t {
   finish = 6,
 };
 
+using MoveStepArg = arg::Choice<MoveStep::finish, Op::sismember, Op::sadd, Op::srem>;
 inline constexpr size_t kMoveNameBytes = 16;
 
 inline bool takes_hold(MoveStep step) { return step == MoveStep::hold || step == MoveStep::hold_if_present; }
 
 inline MoveStep move_step_of(const Request& request) {
-  if (request.amount <= 0 || request.args.size() != 1) return MoveStep::none;
-  constexpr auto kFinish = static_cast<int64_t>(MoveStep::finish);
-  const bool is_step = request.op == Op::sismember
-                           ? request.amount < kFinish
-                           : request.amount == kFinish && (request.op == Op::sadd || request.op == Op::srem);
-  return is_step ? static_cast<MoveStep>(request.amount) : MoveStep::none;
+  const MoveStep step = MoveStepArg::of(request).value_or(MoveStep::none);
+  if (step == MoveStep::none || request.args.size() != 1) return MoveStep::none;
+  return (step == MoveStep::finish) != (request.op == Op::sismember) ? step : MoveStep::none;
 }
 
 inline BytesView name_of_move(const Request& step) { return BytesView(step.value).substr(0, kMoveNameBytes); }

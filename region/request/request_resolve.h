@@ -2,21 +2,15 @@
 // Decides which values a resolution of a conflict replaces: those that its user has seen, and no others. HTTP
 // and the command line share this rule. Contexts are those of Op::siblings and of ConflictEntry.
 
+#include "region/request/arguments.h"
 #include "region/request/request_conflict.h"
 
 namespace atolldb::region {
 
-// Flags in Request::amount of Op::set_context and Op::restore, for a user who has sent no context. The
-// coordinator journals each replaced value that has arrived since somebody may first have read the conflict,
-// unless the new value carries it on.
-inline constexpr int64_t kJournalLaterValues = 1;
-// The user may have read the conflict in another region, so the winning value counts as a later value too.
-inline constexpr int64_t kJournalWinner = 2;
-// For Op::set_context: the field is a member of a sorted set, or the position of a list's item, even if the
-// key has been deleted meanwhile.
-inline constexpr int64_t kOfSortedSet = 4, kOfList = 8;
-constexpr int64_t flag_of(crdt::Type type) {
-  return type == crdt::Type::zset ? kOfSortedSet : type == crdt::Type::list ? kOfList : 0;
+// Tells Op::set_context of which type of collection its field is a part.
+inline void set_type_of_field(Request& write, crdt::Type type) {
+  arg::OfSortedSet::set(write, type == crdt::Type::zset);
+  arg::OfList::set(write, type == crdt::Type::list);
 }
 
 // How much of what a read shows now is part of the resolution's value.
@@ -37,7 +31,7 @@ struct Resolution {
 Result<Resolution> resolution(KeyView key, BytesView now, BytesView seen, Kept kept);
 
 // The context to assume where only the conflict's id is known. It names the winning value too if there is no
-// third value, and must then be written with kJournalWinner. Otherwise the context names only the conflict's
+// third value, and must then be written with JournalWinner. Otherwise the context names only the conflict's
 // own value.
 Bytes assumed_context(const ConflictEntry& conflict, BytesView now);
 

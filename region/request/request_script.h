@@ -14,7 +14,6 @@ namespace atolldb::region {
 
 inline constexpr uint64_t kScriptStepsDefault = 100'000;
 inline constexpr size_t kScriptBytesMax = 64u << 10;  // of a script's text
-inline constexpr int64_t kScriptReadOnly = 1024;      // in the `amount` of a script without a key
 inline constexpr const char* kNoInterpreter = "this node runs no scripts";
 
 // The work left to one run of a script. All kinds of work count in steps, so that a script ends

@@ -2,7 +2,7 @@
 // The requests that EXEC and WATCH send to a key's coordinator (docs/internals/formats/client.md).
 //
 // Op::transaction and Op::transaction_read:
-// - value: the commands, in the Redis protocol. amount: kScriptResp3 and TransactionFlag.
+// - value: the commands, in the Redis protocol. The flags are arg::Resp3 and TransactionFlag.
 // - args[0]: a watch token that must still be valid, or empty.
 // - args[1]: the name under which the transaction claims watched keys and holds (locks) keys, or empty.
 // - Further args: the sources of the scripts that the commands name by their digests.
@@ -24,6 +24,7 @@
 #include <optional>
 #include <vector>
 
+#include "region/request/arguments.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
@@ -36,10 +37,7 @@ enum class WatchAction : uint8_t {
   release = 3,  // ends the claim
 };
 
-inline std::optional<WatchAction> watch_action_of(const Request& watch) {
-  const bool is_known = watch.amount >= 0 && watch.amount <= static_cast<int64_t>(WatchAction::release);
-  return is_known ? std::optional(static_cast<WatchAction>(watch.amount)) : std::nullopt;
-}
+using WatchActionArg = arg::Choice<WatchAction::release, Op::watch>;
 
 // These numbers are sent between nodes, so they must never change.
 enum class TransactionFlag : uint8_t {
@@ -71,13 +69,6 @@ inline bool has_flag(const Request& request, TransactionFlag flag) {
 }
 inline void set_flag(Request& transaction, TransactionFlag flag, bool is_set = true) {
   if (is_set) transaction.amount |= static_cast<int64_t>(flag);
-}
-// The upper 32 bits of `amount` count the earlier requests that have run commands on the open draft.
-inline uint32_t parts_before(const Request& request) {
-  return is_transaction(request.op) ? static_cast<uint32_t>(request.amount >> 32) : 0;
-}
-inline void set_parts_before(Request& transaction, uint32_t parts) {
-  transaction.amount |= int64_t{parts} << 32;
 }
 inline bool is_uncommitted(const Request& request) {
   return has_flag(request, TransactionFlag::uncommitted) || has_flag(request, TransactionFlag::stays_open);

@@ -4,6 +4,7 @@
 #include <array>
 #include <utility>
 
+#include "region/request/arguments.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
 
@@ -362,7 +363,7 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
       if (piece.combined_keys == 0) commands.add(transaction_->commands()[piece.command], piece, step.key);
   region::Request request =
       commit ? std::move(*commit) : request_of_group(step.key, step.writes, std::move(commands), name_);
-  if (protocol == Protocol::resp3) request.amount |= region::kScriptResp3;
+  region::arg::Resp3::set(request, protocol == Protocol::resp3);
   set_flag(request, TransactionFlag::replies_later, replies_must_wait(step));
   set_flag(request, TransactionFlag::goes_on, step.is_continued);
   set_flag(request, TransactionFlag::continues, step.continues);
@@ -389,7 +390,7 @@ region::Request Execution::watch_request(const Key& key, region::WatchAction act
   region::Request request;
   request.op = region::Op::watch;
   request.key = key;
-  request.amount = static_cast<int64_t>(action);
+  region::WatchActionArg::set(request, action);
   request.args = {watched_.tokens.at(key), name_};
   return request;
 }

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <span>
 
+#include "region/request/arguments.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::resp {
@@ -112,7 +113,7 @@ std::optional<region::Request> HeldKeys::commit_of(const Step& group) const {
   region::Request commit =
       request_of_group(group.key, group.writes, {.extra_ms = at->second.extra_ms}, name_);
   set_flag(commit, TransactionFlag::continues);
-  set_parts_before(commit, at->second.parts);
+  region::arg::PartsBefore::set(commit, at->second.parts);
   return commit;
 }
 
@@ -166,10 +167,10 @@ region::Request HeldKeys::part_of(KeyView key, GroupCommands&& commands, Protoco
   held.extra_ms += commands.extra_ms;
   region::Request part = open_request(key, std::move(commands), name_);
   set_flag(part, TransactionFlag::continues, held.parts > 0);
-  set_parts_before(part, held.parts);
+  region::arg::PartsBefore::set(part, held.parts);
   held.parts += part.value.empty() ? 0 : 1;
   part.passes_holds = true;
-  if (protocol == Protocol::resp3) part.amount |= region::kScriptResp3;
+  region::arg::Resp3::set(part, protocol == Protocol::resp3);
   if (held.sent > held.had_texts)
     add_scripts(part, plan_,
                 std::span(held.group->pieces).subspan(held.had_texts, held.sent - held.had_texts), node_,

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/request/arguments.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/portions.h"
@@ -21,7 +22,8 @@ Error malformed_transaction(const std::string& found) {
 Routine pop_in_portions(Conversation& c, const Node&) {
   region::Request sample = request_of(region::Op::sample, c.words[1]);
   sample.args.push_back(random_place(c.random));
-  sample.amount = std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1);
+  region::arg::Count::set(sample,
+                          std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1));
   region::Response drawn = co_await c.ask(std::move(sample));
   if (c.failed(drawn)) co_return;
   std::vector<Bytes>& members = drawn.values;
@@ -108,7 +110,7 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
     return malformed_transaction("a command on other keys");
   if (transaction.op == region::Op::transaction_read && (command->flags & Command::kWrite) != 0)
     return malformed_transaction("a write among reads");
-  session_.protocol = (transaction.amount & region::kScriptResp3) != 0 ? Protocol::resp3 : Protocol::resp2;
+  session_.protocol = region::arg::Resp3::of(transaction) ? Protocol::resp3 : Protocol::resp2;
   if (command->routine != nullptr || comes_in_portions(words) || pops_in_portions(words)) {
     begin_routine(transaction, *command, words);
     return ok();

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/request/arguments.h"
 #include "region/resp/protocol/script_digest.h"
 #include "region/script/commands.h"
 #include "region/script/libraries.h"
@@ -97,7 +98,7 @@ int run_protected(lua_State* lua) {
   set_texts(lua, "ARGV", pubsub::arguments_of(script));
   const bool ended_well = lua_pcall(lua, 0, 1, -2) == 0;
   spend(lua, 0);
-  const bool three = (script.amount & region::kScriptResp3) != 0;
+  const bool three = region::arg::Resp3::of(script);
   if (ended_well)
     outcome.ran.reply = reply_of(lua, three ? resp::Protocol::resp3 : resp::Protocol::resp2);
   else
@@ -168,13 +169,12 @@ void LuaInterpreter::execute(const CompiledScript& code, const region::Request& 
 
 region::Interpreter::Ran LuaInterpreter::run(const region::Request& script, const Context& context) {
   Outcome outcome;
-  outcome.read_only = script.op == region::Op::script_read || (script.amount & region::kScriptReadOnly) != 0;
+  outcome.read_only = script.op == region::Op::script_read || region::arg::ReadOnly::of(script);
   BytesView source = script.value;
   outcome.error = read_shebang(source, outcome.read_only);
   const CompiledScript* code = outcome.error ? nullptr : compiled(source, outcome);
   outcome.ran.compiled = code != nullptr;
-  if (code != nullptr && (script.amount & region::kScriptCheck) == 0)
-    execute(*code, script, context, outcome);
+  if (code != nullptr && !region::arg::OnlyCompile::of(script)) execute(*code, script, context, outcome);
   if (outcome.error) {
     resp::Output out;
     commands_->writer(out, resp::Protocol::resp2).error(*outcome.error);

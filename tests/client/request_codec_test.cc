@@ -6,10 +6,25 @@
 
 #include "crdt/base/prng.h"
 #include "crdt/encoding/wire.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
 
 // Programs that were compiled for version 0.3 pass requests with this layout to the shared library.
+TEST_CASE("request arguments: each keeps its released bits, and is absent from other operations",
+          "[client]") {
+  region::Request request{.op = region::Op::transaction};
+  region::arg::PartsBefore::set(request, UINT32_MAX);
+  CHECK(region::arg::PartsBefore::of(request) == UINT32_MAX);
+  region::arg::Resp3::set(request, true);
+  region::arg::PublishesAnywhere::set(request, true);
+  region::arg::PartsBefore::set(request, 2);
+  CHECK(request.amount == 0x2'0000'0101);
+  CHECK_FALSE(region::arg::Descending::of(request));
+  request.op = region::Op::del;
+  CHECK_FALSE(region::arg::OnlyTypeOf::of(request).has_value());
+}
+
 TEST_CASE("request: its members lie where version 0.3 has them", "[client]") {
   const Request request;
   const auto after_r = [&](const void* member) {

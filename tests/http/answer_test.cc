@@ -6,6 +6,7 @@
 #include "crdt/deltas/context_codec.h"
 #include "region/http/protocol/call.h"
 #include "region/http/protocol/encoding.h"
+#include "region/request/arguments.h"
 #include "region/request/request_conflict.h"
 
 namespace atolldb::http {
@@ -242,7 +243,7 @@ TEST_CASE("http answer: members and fields to remove, named where no proxy drops
   CHECK(node.call("GET", "/v1/set/s?member=a").status == 400);
   node.call("DELETE", "/v1/set/s");
   CHECK(node.asked.back().op == Op::del);
-  CHECK(node.asked.back().amount == static_cast<int64_t>(Op::scard));
+  CHECK(region::arg::OnlyTypeOf::of(node.asked.back()) == Op::scard);
 }
 
 TEST_CASE("http answer: a condition, looked at or refused") {

@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 #include <nlohmann/json.hpp>
 
+#include "region/request/arguments.h"
 #include "region/request/request_conflict.h"
 #include "tests/region/conditional.h"
 #include "tests/region/serving.h"
@@ -40,7 +41,7 @@ struct Expiring {
   int64_t expire(const Bytes& key, uint64_t seconds, uint32_t region, int64_t conditions = 0) {
     region::Request request = ask(Op::expire, key);
     if (seconds > 0) request.expiry = {Expiry::Kind::in, seconds * 1000};
-    request.amount = conditions;
+    region::arg::TtlConditions::set(request, conditions);
     const auto done = world.call(world.node(region, 1), std::move(request));
     REQUIRE(done.outcome == Outcome::done);
     return done.number;

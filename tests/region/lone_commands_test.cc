@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/request/arguments.h"
 #include "tests/region/transaction_world.h"
 
 namespace atolldb::testing {
@@ -78,7 +79,7 @@ TEST_CASE("lone commands: a list of several pages is rotated, LRANGE has each it
   for (const char letter : {'a', 'b', 'c'}) world.ask(client, {"RPUSH", "k", Bytes(5U << 20, letter)});
   client.on_request = [&](const region::Request&) {
     region::Request rotation = request_on_k(region::Op::lmove);
-    rotation.amount = region::kMoveToRight;
+    region::arg::ToRight::set(rotation, true);
     world.call(world.coordinator, rotation);
   };
   const Bytes reply = world.ask(client, {"LRANGE", "k", "0", "-1"});
@@ -321,7 +322,7 @@ TEST_CASE("lone commands: a forwarded command loses its reply or its coordinator
 TEST_CASE("deletions: the request names a type, it leaves a key of another type", "[region]") {
   TransactionWorld world;
   region::Request deletion = request_on_k(region::Op::del);
-  deletion.amount = static_cast<int64_t>(region::Op::scard);
+  region::arg::OnlyTypeOf::set(deletion, region::Op::scard);
   world.set(world.other, "k", "v");
   CHECK(world.call(world.other, deletion).code == Errc::wrong_type);
   world.call(world.other, request_on_k(region::Op::sreplace, {"m"}));

@@ -2,6 +2,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/prng.h"
+#include "region/request/arguments.h"
 #include "tests/crdt/evenness.h"
 #include "tests/region/serving.h"
 
@@ -17,7 +18,7 @@ Response at_random(World& world, Op op, const Bytes& key, int64_t amount, Prng& 
   region::Request request;
   request.op = op;
   request.key = key;
-  request.amount = amount;
+  region::arg::Count::set(request, amount);
   request.args.emplace_back();
   append_big_endian(request.args.front(), prng.next());
   append_big_endian(request.args.front(), prng.next());

@@ -223,7 +223,7 @@ TEST_CASE("set moves: a request does not come from the Redis port, it takes no h
   hold.op = Op::sismember;
   hold.key = "a";
   hold.args = {"job"};
-  hold.amount = static_cast<int64_t>(MoveStep::hold);
+  region::MoveStepArg::set(hold, MoveStep::hold);
   CHECK(world.call(world.other, hold).number == 0);
 }
 

@@ -54,7 +54,7 @@ struct Groups : Transactions {
       region::Response response = done();
       response.found = true;
       if (one.request.op == region::Op::watch) {
-        steps += kActions.at(static_cast<size_t>(one.request.amount));
+        steps += kActions.at(static_cast<size_t>(region::WatchActionArg::of(one.request).value()));
         response.value = "token";
       }
       steps += one.request.key.bytes();

@@ -19,7 +19,6 @@ struct ScriptRig {
     script.key = "k";
     script.value = text;
     script.args = std::move(arguments);
-    script.amount = flags;
     site.replica.set_time(now_ms);
     const Dot dot{site.actor, site.counter + 1};
     region::KeyDraft draft(site.replica, "k", {dot, crdt::Hlc::from_wall(now_ms)});
@@ -39,7 +38,6 @@ struct ScriptRig {
   script::LuaInterpreter interpreter;
   crdt::Site site{1};
   uint64_t now_ms = 1'000'000, seed = 0, steps = 0;
-  int64_t flags = 0;
 };
 
 }  // namespace atolldb::testing

@@ -24,7 +24,7 @@ class HeldMember : public ReplicaStage {
   static region::Request step(Op op, MoveStep kind, char move) {
     region::Request out = request(op, "jobs", Bytes(region::kMoveNameBytes, move));
     out.args = {"job"};
-    out.amount = static_cast<int64_t>(kind);
+    region::MoveStepArg::set(out, kind);
     region::mark_as_patient(out);
     return out;
   }
@@ -73,7 +73,7 @@ class OpenDraft : public ReplicaStage {
   Answer commit() {
     region::Request last = transaction({});
     set_flag(last, region::TransactionFlag::continues);
-    set_parts_before(last, 1);
+    region::arg::PartsBefore::set(last, 1);
     return start(y, std::move(last), Duration::seconds(1));
   }
 

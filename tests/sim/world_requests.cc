@@ -3,6 +3,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "region/request/arguments.h"
 #include "tests/sim/world_process.h"
 
 namespace atolldb::sim {
@@ -57,7 +58,7 @@ std::string World::ask(uint32_t i, region::Op op, const Key& key) {
 region::RegionReport World::report_on_regions(uint32_t i) {
   region::Request request;
   request.op = region::Op::file;
-  request.amount = region::kWithRegionReport;
+  region::arg::WithRegionReport::set(request, true);
   machines_[i].process->engine.handle_request(now_for(i), {"world"}, *region::Access().admit({}, request));
   flush(i, kNotCounted);
   return *region::decode_report(asked_->values.back());

@@ -8,6 +8,7 @@
 #include "crdt/replica/expiry.h"
 #include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/reads.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
 
@@ -225,8 +226,9 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
     // A duplicate of the transaction's first request must not replace the draft that later requests built up.
     if (drops_parts && stays_open(request) && !request.value.empty()) return {Errc::busy, kDraftWasLost};
     // A delayed request of an earlier attempt may have dropped the buffered writes, or added to them.
-    const bool only_renews = stays_open(request) && request.value.empty() && parts_before(request) == 0;
-    if (!only_renews && parts_before(request) != (first.batch ? first.batch->parts : 0))
+    const bool only_renews =
+        stays_open(request) && request.value.empty() && arg::PartsBefore::of(request) == 0;
+    if (!only_renews && arg::PartsBefore::of(request) != (first.batch ? first.batch->parts : 0))
       return {Errc::busy, kDraftWasLost};
   }
   term_.raise_to_seen(request);

@@ -17,7 +17,7 @@ namespace atolldb::region {
 
 // Only the Redis port may send the steps of an SMOVE, because only that port has checked the right to write.
 inline MoveStep step_of(const Request& request) {
-  return request.amount != 0 && is_patient(request) ? move_step_of(request) : MoveStep::none;
+  return MoveStepArg::belongs_to(request.op) && is_patient(request) ? move_step_of(request) : MoveStep::none;
 }
 
 class MemberHolds {

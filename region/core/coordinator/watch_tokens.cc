@@ -46,7 +46,7 @@ bool watch_holds(const Term& term, const Request& request) {
 // needs the replicas' confirmation, too. All other answers guarantee nothing, and are sent at once.
 void answer_watch(Term& term, ReadPath& reads, const Request& request, const ReplyTo& to, Instant deadline) {
   const BytesView claimant = name_of_transaction(request);
-  const std::optional<WatchAction> action = watch_action_of(request);
+  const std::optional<WatchAction> action = WatchActionArg::of(request);
   if (!action || claimant.size() > kClaimantBytesMax)
     return term.replies.reject(to, Errc::invalid,
                                "a watch has an action from 0 to 3, and a claim's name at most 32 bytes");

@@ -6,6 +6,7 @@
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/replies.h"
+#include "region/request/arguments.h"
 #include "region/request/request_list.h"
 
 namespace atolldb::region {
@@ -52,7 +53,8 @@ Response count_list_items(crdt::Replica& data, const Request& request) {
 Response get_range_of_items(crdt::Replica& data, const Request& request) {
   const auto range = list_range_of(request);
   if (!range) return rejected(range.error());
-  auto page = crdt::lists::page(data, request.key, *range, request.value, all_if_zero(request.amount));
+  auto page =
+      crdt::lists::page(data, request.key, *range, request.value, all_if_zero(arg::PageSize::of(request)));
   if (!page) return rejected(page.error());
   Response response;
   response.values = std::move(page->items);
@@ -93,21 +95,21 @@ Response find_items(crdt::Replica& data, const Request& request) {
 Result<crdt::Mutation> push_items(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
   return crdt::lists::push(data, {request.key, dot, stamp}, right_if(request.op == Op::rpush),
-                           {request.args.begin(), request.args.end()},
-                           (request.amount & kOnlyIfListExists) != 0);
+                           {request.args.begin(), request.args.end()}, arg::OnlyIfListExists::of(request));
 }
 
 Result<crdt::Mutation> pop_items(crdt::Replica& data, const Request& request, const Dot& dot,
                                  crdt::Hlc stamp) {
-  if (request.amount < 0) return {Errc::invalid, "value is out of range, must be positive"};
+  const int64_t count = arg::Count::of(request);
+  if (count < 0) return {Errc::invalid, "value is out of range, must be positive"};
   return crdt::lists::pop(data, {request.key, dot, stamp}, right_if(request.op == Op::rpop),
-                          magnitude_of(request.amount));
+                          magnitude_of(count));
 }
 
 Result<crdt::Mutation> move_item(crdt::Replica& data, const Request& request, const Dot& dot,
                                  crdt::Hlc stamp) {
-  return crdt::lists::move(data, {request.key, dot, stamp}, right_if((request.amount & kMoveFromRight) != 0),
-                           right_if((request.amount & kMoveToRight) != 0));
+  return crdt::lists::move(data, {request.key, dot, stamp}, right_if(arg::FromRight::of(request)),
+                           right_if(arg::ToRight::of(request)));
 }
 
 Result<crdt::Mutation> set_item(crdt::Replica& data, const Request& request, const Dot& dot,
@@ -119,14 +121,15 @@ Result<crdt::Mutation> set_item(crdt::Replica& data, const Request& request, con
 
 Result<crdt::Mutation> insert_item(crdt::Replica& data, const Request& request, const Dot& dot,
                                    crdt::Hlc stamp) {
-  return crdt::lists::insert(data, {request.key, dot, stamp}, right_if((request.amount & kBehindPivot) != 0),
+  return crdt::lists::insert(data, {request.key, dot, stamp}, right_if(arg::BehindPivot::of(request)),
                              request.args[0], request.value);
 }
 
 Result<crdt::Mutation> remove_equal_items(crdt::Replica& data, const Request& request, const Dot& dot,
                                           crdt::Hlc stamp) {
-  return crdt::lists::remove(data, {request.key, dot, stamp}, right_if(request.amount < 0),
-                             all_if_zero(request.amount), request.value);
+  const int64_t limit = arg::RemovalLimit::of(request);
+  return crdt::lists::remove(data, {request.key, dot, stamp}, right_if(limit < 0), all_if_zero(limit),
+                             request.value);
 }
 
 Result<crdt::Mutation> trim_items(crdt::Replica& data, const Request& request, const Dot& dot,

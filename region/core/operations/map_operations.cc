@@ -9,6 +9,7 @@
 #include "region/core/operations/mutate_conflicts.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
 
@@ -22,13 +23,14 @@ BytesView first_arg(const Request& request) {
   return request.args.empty() ? BytesView() : BytesView(request.args[0]);
 }
 
-// `amount` asks for a smaller page. As in Redis, a small map comes in one page nevertheless.
+// A request may ask for a smaller page. As in Redis, a small map comes in one page nevertheless.
 size_t fields_of_page(crdt::Replica& data, const Request& request) {
-  if (request.amount <= 0 || request.amount >= static_cast<int64_t>(kPageFields)) return kPageFields;
+  const int64_t wanted = arg::PageSize::of(request);
+  if (wanted <= 0 || wanted >= static_cast<int64_t>(kPageFields)) return kPageFields;
   if (request.args.empty())
     if (const auto all = crdt::maps::count(data, request.key); all && *all <= kWholeFieldsMax)
       return kPageFields;
-  return static_cast<size_t>(request.amount);
+  return static_cast<size_t>(wanted);
 }
 
 Result<crdt::Mutation> set_field_if(crdt::Replica& data, const Request& request, const Dot& dot,

@@ -14,6 +14,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
+#include "region/request/arguments.h"
 #include "region/request/request_conflict.h"
 #include "region/request/request_resolve.h"
 
@@ -89,9 +90,9 @@ class LaterValues {
 }  // namespace
 
 crdt::RowTag tag_of_field(crdt::Replica& data, const Request& request) {
-  if ((request.amount & kOfList) != 0) return crdt::RowTag::item;
+  if (arg::OfList::of(request)) return crdt::RowTag::item;
   const crdt::Type type = data.type(request.key);
-  if ((request.amount & kOfSortedSet) != 0 || type == crdt::Type::zset) return crdt::RowTag::scored;
+  if (arg::OfSortedSet::of(request) || type == crdt::Type::zset) return crdt::RowTag::scored;
   return type == crdt::Type::list ? crdt::RowTag::item : crdt::RowTag::field;
 }
 
@@ -102,7 +103,7 @@ Result<crdt::Mutation> resolve_without_context(Partition& partition, const Reque
   const std::optional<Bytes> field = request.args.size() == 2 ? std::optional(request.args[1]) : std::nullopt;
   const crdt::RowTag tag = tag_of_field(partition.data(), request);
   LaterValues(partition, request.key, field, tag)
-      .mark(*replaced, request.value, (request.amount & kJournalWinner) != 0);
+      .mark(*replaced, request.value, arg::JournalWinner::of(request));
   crdt::Replica& data = partition.data();
   if (field)
     return crdt::fields::set_with_context(data, request.key, {*field, request.value}, *replaced, dot, stamp,
@@ -128,7 +129,7 @@ Result<crdt::Mutation> restore_conflict(const NodeState& node, Partition& partit
                                  ": restore it there"};
   }
   Dot shown = args.size() == 2 ? crdt::unpack_dot(args[1]) : Dot{};
-  if (request.amount != 0 && !conflict.lost &&
+  if (arg::JournalLaterValues::of(request) && !conflict.lost &&
       LaterValues(partition, request.key, conflict.field, conflict.row).any())
     // write_back() journals the winning value unless `shown` is its dot. The conflict's own dot never is, so
     // the winning value, which the user may not have seen, goes to the conflict journal.

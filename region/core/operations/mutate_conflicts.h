@@ -5,7 +5,7 @@
 
 namespace atolldb::region {
 
-// Does what the handler of Op::set_context does, and obeys the flags in the request's `amount`.
+// Does what the handler of Op::set_context does, and obeys the request's flags about the conflict journal.
 Result<crdt::Mutation> resolve_without_context(Partition& partition, const Request& request, const Dot& dot,
                                                crdt::Hlc stamp);
 

@@ -7,6 +7,7 @@
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/reads.h"
+#include "region/request/arguments.h"
 #include "region/request/request_zset.h"
 
 namespace atolldb::region {
@@ -75,7 +76,7 @@ Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request
   const bool persists = !request.expiry.gives_deadline();
   const uint64_t until_ms = persists ? crdt::kNever : deadline_of(request.expiry, stamp);
   Result<crdt::Mutation> out = crdt::Mutation{};
-  if (life.present && holds(request.amount, life.until_ms, until_ms))
+  if (life.present && holds(arg::TtlConditions::of(request), life.until_ms, until_ms))
     out = until_ms > stamp.wall_ms() ? crdt::set_deadline(data, request.key, until_ms, dot, stamp)
                                      : data.del(request.key, dot, stamp);
   if (!out || !value) return out;
@@ -85,8 +86,7 @@ Result<crdt::Mutation> mutate_expiry(crdt::Replica& data, const Request& request
 }
 
 bool stores_beside_expired(const crdt::Replica& data, const Request& request) {
-  if (!has_trait(request.op, op_table::kRemovesIfEmpty) || request.amount != kOntoSource || !data.dated())
-    return false;
+  if (!arg::OntoSource::of(request) || !data.dated()) return false;
   const crdt::KeyState key(data, request.key, crdt::KeyState::to_read);
   const auto has_passed = [&key](const crdt::Timer& timer) { return !key.lifetimes().is_in_force(timer); };
   return key.expired() || (key.type() == crdt::Type::none && key.has_item_rows()) ||

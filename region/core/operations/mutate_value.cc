@@ -12,6 +12,7 @@
 #include "region/core/operations/mutate_conflicts.h"
 #include "region/core/operations/reads.h"
 #include "region/core/replica/partition.h"
+#include "region/request/arguments.h"
 #include "region/request/dispatch.h"
 #include "region/request/refusals.h"
 #include "region/request/request_resolve.h"
@@ -25,11 +26,10 @@ constexpr std::pair<Op, crdt::Type> kCountsOfTypes[] = {{Op::scard, crdt::Type::
                                                         {Op::llen, crdt::Type::list}};
 }  // namespace
 
-// If `amount` names SCARD, HLEN, ZCARD or LLEN, the key is deleted only if it has that operation's type.
 Result<crdt::Mutation> delete_key(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
   for (const auto& [count, type] : kCountsOfTypes)
-    if (request.amount == static_cast<int64_t>(count) &&
+    if (arg::OnlyTypeOf::of(request) == count &&
         crdt::KeyState(data, request.key, crdt::KeyState::to_read).is_other_than(type))
       return crdt::wrong_type();
   return data.del(request.key, dot, stamp);
@@ -55,7 +55,8 @@ Result<crdt::Mutation> execute_write(const NodeState& node, Partition& partition
     return crdt::sets::replace(partition.data(), request.key, {request.args.begin(), request.args.end()}, dot,
                                stamp, node.clears.merged_at_once_max);
   const auto of_value = [&] { return mutate_value(partition.data(), request, dot, stamp); };
-  if (request.op == Op::set_context && (request.amount & ~(kOfSortedSet | kOfList)) != 0 &&
+  if (request.op == Op::set_context &&
+      (arg::JournalLaterValues::of(request) || arg::JournalWinner::of(request)) &&
       has_right_arguments(request) && !has_condition(request))
     return resolve_without_context(partition, request, dot, stamp);
   if (info_of(request.op).site != OpSite::partition) return of_value();

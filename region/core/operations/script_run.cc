@@ -7,6 +7,7 @@
 #include "crdt/replica/key_rows.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
 
@@ -42,7 +43,7 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     // SETRANGE is charged in advance, because it pads the value in memory before any row is written.
     if (request.op == Op::setrange && !request.value.empty() &&
         !budget.spend_bytes(
-            static_cast<size_t>(std::clamp<int64_t>(request.amount, 0, crdt::kValueBytesMax))))
+            static_cast<size_t>(std::clamp<int64_t>(arg::Offset::of(request), 0, crdt::kValueBytesMax))))
       return {};
     auto mutation = draft_.prepare(request);
     if (!mutation) return rejected(mutation.error());

@@ -12,6 +12,7 @@
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/member_versions.h"
 #include "region/core/operations/replies.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
 
@@ -20,13 +21,14 @@ namespace {
 constexpr size_t kPageElements = 1000, kWholeElementsMax = 512;
 constexpr size_t kSampleBytes = 16u << 20;  // fits a frame with room to spare
 
-// `amount` asks for a smaller page. As in Redis, a small set comes in one page nevertheless.
+// A request may ask for a smaller page. As in Redis, a small set comes in one page nevertheless.
 size_t elements_of_page(crdt::Replica& data, const Request& request) {
-  if (request.amount <= 0 || request.amount >= static_cast<int64_t>(kPageElements)) return kPageElements;
+  const int64_t wanted = arg::PageSize::of(request);
+  if (wanted <= 0 || wanted >= static_cast<int64_t>(kPageElements)) return kPageElements;
   if (request.args.empty())
     if (const auto all = crdt::sets::count(data, request.key); all && *all <= kWholeElementsMax)
       return kPageElements;
-  return static_cast<size_t>(request.amount);
+  return static_cast<size_t>(wanted);
 }
 
 // At least so many members from a place in the set on, and round, or all where there are fewer: what some at
@@ -34,8 +36,8 @@ size_t elements_of_page(crdt::Replica& data, const Request& request) {
 constexpr size_t kDrawnAmong = 64;  // each costs a quarter of a microsecond
 
 // Each with all members that are drawn among; nothing: they are too large.
-Result<std::optional<std::vector<Bytes>>> neighbours(crdt::Replica& data, const Request& request) {
-  const auto wanted = static_cast<size_t>(request.amount);
+Result<std::optional<std::vector<Bytes>>> neighbours(crdt::Replica& data, const Request& request,
+                                                     size_t wanted) {
   const BytesView place = request.args[0];
   const size_t among = std::max(wanted, kDrawnAmong);
   auto behind = crdt::sets::members(data, request.key, place, among, kSampleBytes);
@@ -58,21 +60,21 @@ Result<std::optional<std::vector<Bytes>>> neighbours(crdt::Replica& data, const 
   return std::optional(std::move(out));
 }
 
-// `amount` members at random: what `sample` shows and `spop` removes. The client brings the chance along, as
+// Draws members at random: what `sample` shows and `spop` removes. The client brings the chance along, as
 // 16 random bytes: what a node answers follows from its events alone.
 Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request& request) {
   if (request.args.size() != 1 || request.args[0].size() != sizeof(crdt::RowId))
     return {Errc::invalid, "members at random take 16 random bytes, found " +
                                std::to_string(request.args.empty() ? 0 : request.args[0].size())};
-  if (request.amount < 0)
-    return {Errc::invalid, "so many members cannot be taken: " + std::to_string(request.amount)};
-  auto among = neighbours(data, request);
+  const int64_t count = arg::Count::of(request);
+  if (count < 0) return {Errc::invalid, "so many members cannot be taken: " + std::to_string(count)};
+  auto among = neighbours(data, request, static_cast<size_t>(count));
   if (!among) return among.error();
   size_t bytes = 0;
   if (*among) {
     std::vector<Bytes>& out = **among;
     Prng random(read_big_endian(BytesView(request.args[0]).substr(8)));
-    const size_t taken = std::min(out.size(), static_cast<size_t>(request.amount));
+    const size_t taken = std::min(out.size(), static_cast<size_t>(count));
     for (size_t i = 0; i < taken; ++i) {
       std::swap(out[i], out[i + random.below(out.size() - i)]);
       bytes += out[i].size();

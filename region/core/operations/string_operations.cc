@@ -8,6 +8,7 @@
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
 
@@ -104,8 +105,8 @@ Result<Mutation> append_to_string(crdt::Replica& data, const Request& request, c
 }
 
 Result<Mutation> set_range(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
-  if (request.amount < 0) return {Errc::invalid, "offset is out of range"};
-  const auto offset = static_cast<uint64_t>(request.amount);
+  if (arg::Offset::of(request) < 0) return {Errc::invalid, "offset is out of range"};
+  const auto offset = static_cast<uint64_t>(arg::Offset::of(request));
   auto found = string_at(data, request.key);
   if (!found) return found.error();
   Bytes value = found->value_or(Bytes());

@@ -6,6 +6,7 @@
 #include "crdt/types/zsets/zsets.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/replies.h"
+#include "region/request/arguments.h"
 #include "region/request/request_zset.h"
 
 namespace atolldb::region {
@@ -94,7 +95,7 @@ Result<zsets::Selection> selection_in(const Request& request) {
   Result<zsets::Range> range = range_in(request);
   if (!range) return range.error();
   zsets::Selection selection{std::move(*range)};
-  selection.range.descending = (request.amount & kDescending) != 0;
+  selection.range.descending = arg::Descending::of(request);
   for (size_t i = 3; i < request.args.size(); ++i) {
     const Result<int64_t> number = integer_argument(request.args[i]);
     if (!number) return number.error();
@@ -172,7 +173,7 @@ Response count_range_of_members(crdt::Replica& data, const Request& request) {
 }
 
 Response get_rank(crdt::Replica& data, const Request& request) {
-  const auto ranked = zsets::rank(data, request.key, request.args[0], (request.amount & kDescending) != 0);
+  const auto ranked = zsets::rank(data, request.key, request.args[0], arg::Descending::of(request));
   if (!ranked) return rejected(ranked.error());
   Response response;
   if (const std::optional<zsets::Ranked>& member = *ranked) {
@@ -189,25 +190,24 @@ Response get_range_of_members(crdt::Replica& data, const Request& request) {
   return response_with_page(zsets::select(data, request.key, *selection, request.value, kRangePage));
 }
 
-// `amount` asks for a smaller page. As in Redis, a small sorted set comes in one page nevertheless, and in
-// order.
+// As in Redis, a small sorted set comes in one page and in order, whatever page size the request asks for.
 Response get_page_of_scores(crdt::Replica& data, const Request& request) {
   if (request.args.empty())
     if (const auto all = crdt::maps::count(data, request.key, zsets::kTag); all && *all <= kWholeScanMax)
       return response_with_page(zsets::select(data, request.key, {}, {}, {}));
-  const uint64_t members = request.amount > 0
-                               ? std::min(static_cast<uint64_t>(request.amount), kScanPageMembers)
-                               : kScanPageMembers;
+  const int64_t wanted = arg::PageSize::of(request);
+  const uint64_t members =
+      wanted > 0 ? std::min(static_cast<uint64_t>(wanted), kScanPageMembers) : kScanPageMembers;
   const BytesView after = request.args.empty() ? BytesView() : BytesView(request.args[0]);
   return response_with_page(zsets::scan(data, request.key, after, {members, kRangePageBytes}));
 }
 
 Response sample_scored_members(crdt::Replica& data, const Request& request) {
-  if (request.args[0].size() != sizeof(crdt::RowId) || request.amount < 0)
+  const int64_t count = arg::Count::of(request);
+  if (request.args[0].size() != sizeof(crdt::RowId) || count < 0)
     return rejected(Errc::invalid, "random members take 16 random bytes and a count that is not negative");
   Prng random(read_big_endian(BytesView(request.args[0]).substr(sizeof(uint64_t))));
-  auto members =
-      zsets::sample(data, request.key, static_cast<uint64_t>(request.amount), random, kTakenAtOnce);
+  auto members = zsets::sample(data, request.key, static_cast<uint64_t>(count), random, kTakenAtOnce);
   if (!members) return rejected(members.error());
   return response_with_page(zsets::Page{std::move(*members), {}});
 }
@@ -216,18 +216,18 @@ Response sample_scored_members(crdt::Replica& data, const Request& request) {
 
 Result<crdt::Mutation> set_scores(crdt::Replica& data, const Request& request, const Dot& dot,
                                   crdt::Hlc stamp) {
-  if ((request.amount & ~kCountChanged) != 0)
+  if ((arg::ZaddOptions::of(request) & ~kCountChanged) != 0)
     return {Errc::invalid, "zadd takes no conditions; send them with zadd_if"};
   return set_scores_if(data, request, dot, stamp);
 }
 
 Result<crdt::Mutation> set_scores_if(crdt::Replica& data, const Request& request, const Dot& dot,
                                      crdt::Hlc stamp) {
-  if (const char* fault = fault_in_zadd(request.amount, request.args.size() / 2))
-    return {Errc::invalid, fault};
+  const int64_t options = arg::ZaddOptions::of(request);
+  if (const char* fault = fault_in_zadd(options, request.args.size() / 2)) return {Errc::invalid, fault};
   const auto pairs = pairs_in(request);
   if (!pairs) return pairs.error();
-  const auto has = [&](int64_t flag) { return (request.amount & flag) != 0; };
+  const auto has = [&](int64_t flag) { return (options & flag) != 0; };
   const zsets::Conditions conditions{has(kOnlyNew), has(kOnlyExisting), has(kOnlyGreater), has(kOnlyLess)};
   if (has(kIncrement)) return zsets::add(data, request.key, pairs->front(), conditions, dot, stamp);
   return zsets::set(data, request.key, *pairs, conditions, has(kCountChanged), dot, stamp);
@@ -251,13 +251,14 @@ Result<crdt::Mutation> remove_range_of_members(crdt::Replica& data, const Reques
   if (!range) return range.error();
   zsets::Selection selection{std::move(*range)};
   zsets::PageLimits limits = kTakenAtOnce;
-  const auto amount = static_cast<uint64_t>(request.amount);
-  if (amount != 0) limits.members = std::min(limits.members, request.amount > 0 ? amount : -amount);
+  const int64_t limit = arg::RemovalLimit::of(request);
+  const auto bits = static_cast<uint64_t>(limit);
+  if (limit != 0) limits.members = std::min(limits.members, limit > 0 ? bits : -bits);
   const Result<zsets::Page> page = zsets::select(data, request.key, selection, {}, limits);
   if (!page) return page.error();
   std::vector<Bytes> rest;
   if (!page->next.empty()) {
-    if (request.amount <= 0) return too_many_to_remove(limits);
+    if (limit <= 0) return too_many_to_remove(limits);
     const Result<uint64_t> all = zsets::count(data, request.key, selection.range);
     if (!all) return all.error();
     selection.offset = *all - 1;
@@ -275,9 +276,9 @@ Result<crdt::Mutation> pop_scored_members(crdt::Replica& data, const Request& re
                                           crdt::Hlc stamp) {
   const Bytes& end = request.args[0];
   if (end != "min" && end != "max") return unexpected_text(end, "min or max");
-  if (request.amount < 0)
-    return unexpected_text(std::to_string(request.amount), "a count that is not negative");
-  const zsets::Selection selection{{.descending = end == "max"}, 0, static_cast<uint64_t>(request.amount)};
+  const int64_t count = arg::Count::of(request);
+  if (count < 0) return unexpected_text(std::to_string(count), "a count that is not negative");
+  const zsets::Selection selection{{.descending = end == "max"}, 0, static_cast<uint64_t>(count)};
   Result<zsets::Page> page = zsets::select(data, request.key, selection, {}, kTakenAtOnce);
   if (!page) return page.error();
   if (!page->next.empty()) return too_many_to_remove(kTakenAtOnce);

@@ -4,6 +4,7 @@
 #include <string>
 
 #include "region/core/routing/job.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::region {
 
@@ -28,10 +29,10 @@ void Waiters::begin(const ReplyTo& to, const Request& request) {
     return reject(node_, work_, to, Errc::busy,
                   "the blocked clients of this node would wait for more than " + std::to_string(kKeysMax) +
                       " keys together; wait for fewer keys, or use another node");
-  const bool is_timed = request.amount > 0 && request.amount < kWaitMsMax;
+  const int64_t timeout_ms = arg::TimeoutMs::of(request);
+  const bool is_timed = timeout_ms > 0 && timeout_ms < kWaitMsMax;
   Waiter& waiter = waiters_[wait->connection];
-  waiter = {
-      to, *wait, {}, is_timed ? node_.now.monotonic + Duration::millis(request.amount) : Instant::never()};
+  waiter = {to, *wait, {}, is_timed ? node_.now.monotonic + Duration::millis(timeout_ms) : Instant::never()};
   for (const Bytes& key : request.args) waiter.keys.emplace(KeyView(key, request.key.database()));
   keys_ += waiter.keys.size();
   timeouts_.emplace(waiter.until, wait->connection);
@@ -45,7 +46,7 @@ void Waiters::end_by_request(const ReplyTo& to, const Request& request) {
   Response response;
   response.node = node_.self;
   response.found = at != waiters_.end();
-  if (response.found) end(at, static_cast<WaitEnd>(request.amount));
+  if (response.found) end(at, WaitEndArg::of(request).value_or(WaitEnd::timed_out));
   work_.out.reply(to, std::move(response));
 }
 

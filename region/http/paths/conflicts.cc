@@ -8,6 +8,7 @@
 #include "region/http/paths/listed_conflicts.h"
 #include "region/http/protocol/encoding.h"
 #include "region/http/protocol/exchange.h"
+#include "region/request/arguments.h"
 #include "region/request/request_resolve.h"
 
 namespace atolldb::http {
@@ -201,9 +202,12 @@ Result<Choice> choice_of(const Call& call) {
           "winning value"};
 }
 
+// Says how this node knows which values the caller has seen.
+enum class Basis : uint8_t { context, listing, id };
+
 // Writes `value` over what the resolution names. The key keeps its TTL.
 Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict, const Response& siblings,
-                        Bytes&& value, const region::Resolution& resolution, int64_t to_journal) {
+                        Bytes&& value, const region::Resolution& resolution, Basis basis) {
   Request write = exchange.request(Op::set_context);
   write.key = conflict.key;
   write.value = std::move(value);
@@ -211,7 +215,9 @@ Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict,
   write.expiry.kind = region::Expiry::Kind::keep;
   if (conflict.in_field) write.args.push_back(conflict.field);
   Request over_types = write;
-  write.amount = to_journal | region::flag_of(conflict.item_of);
+  region::arg::JournalLaterValues::set(write, basis != Basis::context);
+  region::arg::JournalWinner::set(write, basis == Basis::id);
+  region::set_type_of_field(write, conflict.item_of);
   const Response response = exchange.door.ask(std::move(write));
   if (failed(response)) return failure(response);
   with_listed(exchange.door, [&](ListedConflicts& listed) { listed.forget(conflict.id); });
@@ -265,9 +271,8 @@ Answer resolve(const Exchange& exchange) {
                    "this node cannot tell which values you have seen: GET the conflict again, and send its "
                    "context as Atoll-Context");
   }
-  const int64_t to_journal =
-      choice->context ? 0 : region::kJournalLaterValues | (seen ? 0 : region::kJournalWinner);
-  return write_resolution(exchange, conflict, siblings, std::move(value), *resolution, to_journal);
+  const Basis basis = choice->context ? Basis::context : seen ? Basis::listing : Basis::id;
+  return write_resolution(exchange, conflict, siblings, std::move(value), *resolution, basis);
 }
 
 Answer drop(const Exchange& exchange) {

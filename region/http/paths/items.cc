@@ -8,6 +8,7 @@
 #include "crdt/base/errc_name.h"
 #include "crdt/base/score.h"
 #include "region/http/protocol/encoding.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::http {
 
@@ -66,7 +67,7 @@ Answer remove_all(const Exchange& exchange, Op count, const char* type) {
   if (failed(size)) return failure(size);
   // The key may get another type meanwhile. Only a coordinator of version 0.4 or older does not check again.
   Request deletion = exchange.request(Op::del);
-  deletion.amount = static_cast<int64_t>(count);
+  region::arg::OnlyTypeOf::set(deletion, count);
   const Response response = exchange.door.ask(std::move(deletion));
   if (failed(response)) return failure(response);
   return response.number > 0 ? no_content() : not_found(type);

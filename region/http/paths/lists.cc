@@ -6,6 +6,7 @@
 #include "crdt/base/base64.h"
 #include "region/http/paths/items.h"
 #include "region/http/protocol/encoding.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::http {
 namespace {
@@ -29,7 +30,7 @@ Answer read_items(const Exchange& exchange) {
   Request request = exchange.request(Op::lrange);
   request.args = std::move(*indexes);
   request.value = std::move(*cursor);
-  request.amount = kPageItemsMax;
+  region::arg::PageSize::set(request, kPageItemsMax);
   const Response page = exchange.door.ask(std::move(request));
   if (failed(page)) return failure(page);
   if (page.number == 0 && is_first) return marked(not_found("list"), page);
@@ -54,7 +55,7 @@ Answer pop_items(const Exchange& exchange) {
   const auto count = pop_count_of(exchange);
   if (!left || !count) return invalid((left ? count.error() : left.error()).message);
   Request request = exchange.request(*left ? Op::lpop : Op::rpop);
-  request.amount = *count;
+  region::arg::Count::set(request, *count);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   return json_answer({{"items", items_json(response)}});
@@ -79,7 +80,7 @@ Answer remove_items(const Exchange& exchange) {
   if (!count) return invalid(count.error().message);
   Request request = exchange.request(Op::lrem);
   request.value = item->second;
-  request.amount = *count;
+  region::arg::RemovalLimit::set(request, *count);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   return json_answer({{"removed", response.number}});

@@ -8,6 +8,7 @@
 #include "crdt/base/base64.h"
 #include "region/http/paths/items.h"
 #include "region/http/protocol/encoding.h"
+#include "region/request/arguments.h"
 #include "region/request/request_zset.h"
 
 namespace atolldb::http {
@@ -68,7 +69,7 @@ Result<Request> range_request(const Exchange& exchange) {
   request.args = std::move(*range);
   request.args.insert(request.args.end(), {"0", std::to_string(*count)});
   request.value = std::move(*cursor);
-  request.amount = *reverse ? region::kDescending : 0;
+  region::arg::Descending::set(request, *reverse);
   return request;
 }
 
@@ -121,7 +122,7 @@ Answer pop_scored(const Exchange& exchange) {
   if (!lowest || !count) return invalid((lowest ? count.error() : lowest.error()).message);
   Request request = exchange.request(Op::zpop);
   request.args = {*lowest ? "min" : "max"};
-  request.amount = *count;
+  region::arg::Count::set(request, *count);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   return json_answer({{"members", scored_json(response)}});
@@ -133,7 +134,7 @@ Answer read_score(const Exchange& exchange) {
   if (!rank || !reverse) return invalid((rank ? reverse.error() : rank.error()).message);
   Request request = exchange.request(*rank ? Op::zrank : Op::zscore);
   request.args = {exchange.target.path[kMemberAt]};
-  request.amount = *rank && *reverse ? region::kDescending : 0;
+  region::arg::Descending::set(request, *rank && *reverse);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   json out{{"score", score_json(response.values.empty() ? response.value : response.values.front())}};
@@ -151,7 +152,7 @@ Answer set_score(const Exchange& exchange) {
   const bool only_new = *condition == Condition::absent;
   Request request = exchange.request(only_new ? Op::zadd_if : Op::zadd);
   request.args = {exchange.target.path[kMemberAt], std::move(*score)};
-  request.amount = only_new ? region::kOnlyNew : 0;
+  region::arg::ZaddOptions::set(request, only_new ? region::kOnlyNew : 0);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   if (only_new && response.number == 0) return not_met(*condition, "member");

@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <string>
 
+#include "region/request/arguments.h"
 #include "region/resp/commands/list_words.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
@@ -88,7 +89,7 @@ std::optional<Request> pop_at(BytesView end, bool of_sorted_set) {
   if (of_sorted_set ? !equals(end, "min") && !equals(end, "max") : !right) return std::nullopt;
   Request pop = request_of(of_sorted_set ? Op::zpop : right == true ? Op::rpop : Op::lpop, {});
   if (of_sorted_set) pop.args.push_back(lower(end));
-  pop.amount = 1;
+  region::arg::Count::set(pop, 1);
   return pop;
 }
 
@@ -110,8 +111,9 @@ PopCommand pop_of_many(const Words<Bytes>& words, size_t at, bool of_sorted_set)
   if (!pop) return {.fault = kSyntax};
   if (end_at + 1 < words.size()) {
     if (!equals(words[end_at + 1], "count") || end_at + 2 == words.size()) return {.fault = kSyntax};
-    pop->amount = parse_number(words[end_at + 2]).value_or(0);
-    if (pop->amount <= 0) return {.fault = "ERR count should be greater than 0"};
+    const int64_t count = parse_number(words[end_at + 2]).value_or(0);
+    if (count <= 0) return {.fault = "ERR count should be greater than 0"};
+    region::arg::Count::set(*pop, count);
     if (end_at + 3 < words.size()) return {.fault = kSyntax};
   }
   return {std::move(*pop), at + 1, static_cast<size_t>(keys),
@@ -119,10 +121,10 @@ PopCommand pop_of_many(const Words<Bytes>& words, size_t at, bool of_sorted_set)
 }
 
 // source destination ... timeout
-PopCommand pop_and_push(const Words<Bytes>& words, const std::optional<int64_t>& flags) {
-  if (!flags) return {.fault = kSyntax};
-  PopCommand command{.pop = request_of(Op::lmove, {}), .keys = 1, .write = write_moved_item};
-  command.pop.amount = *flags;
+PopCommand pop_and_push(const Words<Bytes>& words, BytesView from, BytesView to) {
+  std::optional<Request> move = move_request({}, from, to);
+  if (!move) return {.fault = kSyntax};
+  PopCommand command{.pop = std::move(*move), .keys = 1, .write = write_moved_item};
   read_timeout(words[words.size() - 1], command);
   return command;
 }
@@ -152,7 +154,7 @@ class BlockedPop {
     for (size_t i = 0; i < command_.keys; ++i)
       request.args.push_back(conversation_.words[command_.first_key + i]);
     request.value = wait_.encode();
-    request.amount = command_.timeout_ms == 0 ? 0 : ms_left();
+    region::arg::TimeoutMs::set(request, command_.timeout_ms == 0 ? 0 : ms_left());
     return request;
   }
 
@@ -230,10 +232,10 @@ Routine bzpopmax(Conversation& c, const Node& node) {
 }
 
 Routine blmove(Conversation& c, const Node& node) {
-  return pop_or_wait(c, node, pop_and_push(c.words, move_flags(c.words[3], c.words[4])));
+  return pop_or_wait(c, node, pop_and_push(c.words, c.words[3], c.words[4]));
 }
 Routine brpoplpush(Conversation& c, const Node& node) {
-  return pop_or_wait(c, node, pop_and_push(c.words, region::kMoveFromRight));
+  return pop_or_wait(c, node, pop_and_push(c.words, "right", "left"));
 }
 
 template <bool kIsSorted>

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/request/arguments.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/protocol/expiry.h"
 
@@ -141,7 +142,7 @@ void expire(Call& call, const TimeUnit& unit) {
     return call.reply.error(invalid_time(call.words[0]));
   Request request = request_of(Op::expire, call.words[1]);
   request.expiry = *amount > 0 ? expiry_of(unit, *amount) : Expiry{Expiry::Kind::at, 1};
-  request.amount = *conditions;
+  region::arg::TtlConditions::set(request, *conditions);
   call.ask(std::move(request), render_number);
 }
 void expire_in_seconds(Call& call) { expire(call, kTimeUnits[0]); }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/request/arguments.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/scan.h"
@@ -121,7 +122,7 @@ Routine hscan(Conversation& c, const Node&) {
   const auto options = scan_options(c, 2, false);
   if (!options) co_return;
   Request page = request_of(Op::hgetall, c.words[1]);
-  page.amount = options->page_items;
+  region::arg::PageSize::set(page, options->page_items);
   if (options->cursor != 0) page.args.push_back(item_place(options->cursor));
   const Response found = co_await c.ask(std::move(page));
   if (c.failed(found)) co_return;
@@ -142,7 +143,7 @@ class Drawn {
 
   Request next(BytesView key) const {
     Request page = request_of(Op::hgetall, key);
-    page.amount = static_cast<int64_t>(std::max(among_, kAmongMin));
+    region::arg::PageSize::set(page, static_cast<int64_t>(std::max(among_, kAmongMin)));
     if (!place_.empty()) page.args.push_back(place_);
     return page;
   }

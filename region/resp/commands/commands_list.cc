@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "region/request/arguments.h"
 #include "region/resp/commands/list_words.h"
 #include "region/resp/dispatch/commands.h"
 
@@ -12,11 +13,11 @@ using region::Op;
 using region::Request;
 using region::Response;
 
-template <Op kOp, int64_t kFlags>
+template <Op kOp, bool kOnlyIfExists>
 void push_to_list(Call& call) {
   Request request = request_of(kOp, call.words[1]);
   add_args(request, call.words.from(2));
-  request.amount = kFlags;
+  region::arg::OnlyIfListExists::set(request, kOnlyIfExists);
   call.ask(std::move(request), render_number);
 }
 
@@ -34,8 +35,9 @@ void pop_from_list(Call& call) {
     return call.reply.error("ERR wrong number of arguments for '" + lower(call.words[0]) + "' command");
   const bool has_count = call.words.size() == 3;
   Request request = request_of(kOp, call.words[1]);
-  request.amount = has_count ? parse_number(call.words[2]).value_or(-1) : 1;
-  if (request.amount < 0) return call.reply.error("ERR value is out of range, must be positive");
+  const int64_t count = has_count ? parse_number(call.words[2]).value_or(-1) : 1;
+  if (count < 0) return call.reply.error("ERR value is out of range, must be positive");
+  region::arg::Count::set(request, count);
   call.ask(std::move(request), render_popped_items, has_count ? 1 : 0);
 }
 
@@ -76,7 +78,7 @@ void linsert(Call& call) {
   const bool behind = equals(call.words[2], "after");
   if (!behind && !equals(call.words[2], "before")) return call.reply.error(kSyntax);
   Request request = request_of(Op::linsert, call.words[1]);
-  request.amount = behind ? region::kBehindPivot : 0;
+  region::arg::BehindPivot::set(request, behind);
   request.args.emplace_back(call.words[3]);
   request.value = call.words[4];
   call.ask(std::move(request), render_number);
@@ -86,7 +88,7 @@ void lrem(Call& call) {
   const auto count = parse_number(call.words[2]);
   if (!count) return call.reply.error(kNotANumber);
   Request request = request_of(Op::lrem, call.words[1]);
-  request.amount = *count;
+  region::arg::RemovalLimit::set(request, *count);
   request.value = call.words[3];
   call.ask(std::move(request), render_number);
 }
@@ -137,15 +139,14 @@ void lpos(Call& call) {
   call.ask(std::move(request), render_indexes, has_count ? 1 : 0);
 }
 
-void rotate_list(Call& call, const std::optional<int64_t>& flags) {
-  if (!flags) return call.reply.error(kSyntax);
-  Request request = request_of(Op::lmove, call.words[1]);
-  request.amount = *flags;
-  call.ask(std::move(request), render_value);
+void rotate_list(Call& call, BytesView from, BytesView to) {
+  std::optional<Request> request = move_request(call.words[1], from, to);
+  if (!request) return call.reply.error(kSyntax);
+  call.ask(std::move(*request), render_value);
 }
 
-void lmove(Call& call) { rotate_list(call, move_flags(call.words[3], call.words[4])); }
-void rpoplpush(Call& call) { rotate_list(call, region::kMoveFromRight); }
+void lmove(Call& call) { rotate_list(call, call.words[3], call.words[4]); }
+void rpoplpush(Call& call) { rotate_list(call, "right", "left"); }
 
 constexpr Command kListCommands[] = {
     {"lindex", 3, Command::kReadOnly, 1, 1, 1, "list", "Returns the item at an index of a list.", lindex,
@@ -160,9 +161,9 @@ constexpr Command kListCommands[] = {
     {"lpos", -3, Command::kReadOnly, 1, 1, 1, "list", "Returns the indexes of the items that equal a value.",
      lpos, nullptr},
     {"lpush", -3, Command::kFastWrite, 1, 1, 1, "list", "Prepends items to a list.",
-     push_to_list<Op::lpush, 0>, nullptr},
+     push_to_list<Op::lpush, false>, nullptr},
     {"lpushx", -3, Command::kFastWrite, 1, 1, 1, "list", "Prepends items to a list that exists.",
-     push_to_list<Op::lpush, region::kOnlyIfListExists>, nullptr},
+     push_to_list<Op::lpush, true>, nullptr},
     {"lrange", 4, Command::kReadOnly, 1, 1, 1, "list", "Returns a range of the items of a list.", nullptr,
      lrange},
     {"lrem", 4, Command::kWrite, 1, 1, 1, "list", "Removes the items that equal a value.", lrem, nullptr},
@@ -173,9 +174,9 @@ constexpr Command kListCommands[] = {
     {"rpoplpush", 3, Command::kWrite | Command::kSameKey, 1, 2, 1, "list",
      "Moves the last item of a list to the front of the same list.", rpoplpush, nullptr},
     {"rpush", -3, Command::kFastWrite, 1, 1, 1, "list", "Appends items to a list.",
-     push_to_list<Op::rpush, 0>, nullptr},
+     push_to_list<Op::rpush, false>, nullptr},
     {"rpushx", -3, Command::kFastWrite, 1, 1, 1, "list", "Appends items to a list that exists.",
-     push_to_list<Op::rpush, region::kOnlyIfListExists>, nullptr},
+     push_to_list<Op::rpush, true>, nullptr},
 };
 
 }  // namespace

@@ -94,7 +94,7 @@ Routine unsubscribe(Conversation& c, const Node& /*node*/) {
 
 Request question_about(Op op, pubsub::Kind kind, const Words<Bytes>& arguments) {
   Request request = request_of(op, BytesView());
-  request.amount = static_cast<int64_t>(kind);
+  pubsub::KindArg::set(request, kind);
   request.args.assign(arguments.begin(), arguments.end());
   return request;
 }

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/request/arguments.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/commands.h"
@@ -33,8 +34,8 @@ Request script_request(const Conversation& c, BytesView text, bool read_only) {
   request.value = text;
   const Words arguments = c.words.from(has_key ? 4 : 3);
   request.args.assign(arguments.begin(), arguments.end());
-  request.amount = c.reply.three() ? region::kScriptResp3 : 0;
-  if (read_only && !has_key) request.amount |= region::kScriptReadOnly;
+  region::arg::Resp3::set(request, c.reply.three());
+  region::arg::ReadOnly::set(request, read_only && !has_key);
   c.grant.add_to(request);
   return request;
 }
@@ -110,7 +111,7 @@ Routine load_script(Conversation& c, const Node& node) {
   const Bytes digest = script_digest(text);
   Request check = request_of(Op::script_alone, {});
   check.value = text;
-  check.amount = region::kScriptCheck;
+  region::arg::OnlyCompile::set(check, true);
   Response checked = co_await c.ask(std::move(check));
   if (!checked.found) {
     pass_on_reply(c, std::move(checked));

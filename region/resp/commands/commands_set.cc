@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <set>
 
+#include "region/request/arguments.h"
 #include "region/request/request_zset.h"
 #include "region/resp/commands/set_move.h"
 #include "region/resp/dispatch/commands.h"
@@ -141,7 +142,7 @@ Routine combine(Conversation& c, Combine how, size_t first_key, size_t keys, boo
   if (store) {
     Request request = request_of(Op::sreplace, c.words[1]);
     if (std::ranges::count(sets, BytesView(c.words[1]), &Operand::key) > 0)
-      request.amount = region::kOntoSource;
+      region::arg::OntoSource::set(request, true);
     request.args = std::move(united);
     if (how != Combine::all) request.args.assign(result.begin(), result.end());
     const Response done = co_await c.ask(std::move(request));
@@ -189,7 +190,7 @@ Routine sintercard(Conversation& c, const Node&) {
 Request members_at_random(Op op, BytesView key, int64_t count, Prng& random) {
   Request request = request_of(op, key);
   request.args.push_back(random_place(random));
-  request.amount = count;
+  region::arg::Count::set(request, count);
   return request;
 }
 
@@ -258,7 +259,7 @@ Routine sscan(Conversation& c, const Node&) {
   const auto options = scan_options(c, 2, false);
   if (!options) co_return;
   Request page = request_of(Op::smembers, c.words[1]);
-  page.amount = options->page_items;
+  region::arg::PageSize::set(page, options->page_items);
   if (options->cursor != 0) page.args.push_back(item_place(options->cursor));
   const Response found = co_await c.ask(std::move(page));
   if (c.failed(found)) co_return;

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <unordered_set>
 
+#include "region/request/arguments.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/repeated_reads.h"
@@ -76,7 +77,7 @@ void setrange(Call& call) {
   if (!offset) return call.reply.error(kNotANumber);
   if (*offset < 0) return call.reply.error("ERR offset is out of range");
   Request request = request_of(Op::setrange, call.words[1]);
-  request.amount = *offset;
+  region::arg::Offset::set(request, *offset);
   request.value = call.words[3];
   call.ask(std::move(request), render_number);
 }

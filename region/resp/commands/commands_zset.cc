@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
+#include "region/request/arguments.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/portions.h"
@@ -59,7 +60,7 @@ std::optional<Request> parse_zadd(Conversation& c) {
   if (const char* fault = region::fault_in_zadd(flags, left / 2)) return refuse(std::string("ERR ") + fault);
   const int64_t conditions = flags & ~(region::kCountChanged | region::kIncrement);
   Request request = request_of(conditions != 0 ? Op::zadd_if : Op::zadd, c.words[1]);
-  request.amount = flags;
+  region::arg::ZaddOptions::set(request, flags);
   request.args.reserve(left);
   for (size_t i = first; i < c.words.size(); i += 2) {
     const std::optional<double> score = parse_score_word(c.words[i]);
@@ -76,7 +77,7 @@ std::optional<Request> parse_zadd(Conversation& c) {
 Routine zadd(Conversation& c, const Node&) {
   std::optional<Request> request = parse_zadd(c);
   if (!request) co_return;
-  if (request->op == Op::zincrby || (request->amount & region::kIncrement) != 0) {
+  if (request->op == Op::zincrby || (region::arg::ZaddOptions::of(*request) & region::kIncrement) != 0) {
     const bool has_conditions = request->op == Op::zadd_if;
     Response done = co_await c.ask(std::move(*request));
     if (c.failed(done)) co_return;
@@ -116,7 +117,7 @@ constexpr int64_t kRemovedAtomicallyMax = 300'000;
 // its first request removes either the whole range or nothing.
 Routine remove_range(Conversation& c, const char* kind) {
   Request next = request_of(Op::zremrange, c.words[1]);
-  next.amount = static_cast<int64_t>(portion_size(c));
+  const auto limit = static_cast<int64_t>(portion_size(c));
   if (const char* error = add_range(next, kind, c.words[2], c.words[3])) {
     c.reply.error(error);
     co_return;
@@ -125,7 +126,7 @@ Routine remove_range(Conversation& c, const char* kind) {
   for (bool is_first = true; !next.args.empty(); is_first = false) {
     const bool wants_all = is_first && c.may_restart;
     Request portion = next;
-    if (wants_all) portion.amount = -portion.amount;
+    region::arg::RemovalLimit::set(portion, wants_all ? -limit : limit);
     Response done = co_await c.ask(std::move(portion));
     if (wants_all && done.outcome == region::Outcome::rejected && done.code == Errc::too_large) {
       Request size = next;
@@ -162,7 +163,7 @@ void pop_from_end(Call& call, const char* end) {
   if (!count || *count < 0) return call.reply.error("ERR value is out of range, must be positive");
   Request request = request_of(Op::zpop, call.words[1]);
   request.args.emplace_back(end);
-  request.amount = *count;
+  region::arg::Count::set(request, *count);
   call.ask(std::move(request), render_popped_members, has_count ? 1 : 0);
 }
 void zpopmin(Call& call) { pop_from_end(call, "min"); }
@@ -197,16 +198,16 @@ void count_range(Call& call, const char* kind) {
 void zcount(Call& call) { count_range(call, region::kByScore); }
 void zlexcount(Call& call) { count_range(call, region::kByLex); }
 
-void ask_for_rank(Call& call, int64_t direction) {
+void ask_for_rank(Call& call, bool descending) {
   Request request = request_of(Op::zrank, call.words[1]);
   request.args.emplace_back(call.words[2]);
-  request.amount = direction;
+  region::arg::Descending::set(request, descending);
   call.ask(std::move(request), [](Writer& reply, Response&& response, int64_t) {
     response.found ? reply.integer(response.number) : reply.null();
   });
 }
-void zrank(Call& call) { ask_for_rank(call, 0); }
-void zrevrank(Call& call) { ask_for_rank(call, region::kDescending); }
+void zrank(Call& call) { ask_for_rank(call, false); }
+void zrevrank(Call& call) { ask_for_rank(call, true); }
 
 // -- Reading many members
 
@@ -236,7 +237,7 @@ Routine zscan(Conversation& c, const Node&) {
   const auto options = scan_options(c, 2, false);
   if (!options) co_return;
   Request page = request_of(Op::zscan, c.words[1]);
-  page.amount = options->page_items;
+  region::arg::PageSize::set(page, options->page_items);
   if (options->cursor != 0) page.args.push_back(item_place(options->cursor));
   const Response found = co_await c.ask(std::move(page));
   if (c.failed(found)) co_return;
@@ -255,7 +256,7 @@ Routine zscan(Conversation& c, const Node&) {
 Request sample_of_members(Conversation& c, int64_t count) {
   Request request = request_of(Op::zsample, c.words[1]);
   request.args.push_back(random_place(c.random));
-  request.amount = count;
+  region::arg::Count::set(request, count);
   return request;
 }
 

@@ -5,6 +5,7 @@
 #include <cmath>
 #include <map>
 
+#include "region/request/arguments.h"
 #include "region/resp/commands/zset_words.h"
 #include "region/resp/dispatch/commands.h"
 
@@ -154,7 +155,7 @@ std::optional<Request> request_to_store(Conversation& c, std::vector<Bytes>&& pa
   }
   Request request = request_of(Op::zreplace, c.words[1]);
   request.args = std::move(pairs);
-  request.amount = is_source ? region::kOntoSource : 0;
+  region::arg::OntoSource::set(request, is_source);
   return request;
 }
 

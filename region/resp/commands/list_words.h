@@ -3,6 +3,7 @@
 
 #include <optional>
 
+#include "region/request/arguments.h"
 #include "region/resp/dispatch/command.h"
 
 namespace atolldb::resp {
@@ -13,11 +14,14 @@ inline std::optional<bool> is_right(BytesView word) {
   return equals(word, "right");
 }
 
-// Returns the flags of Op::lmove, or nothing if a word names no end.
-inline std::optional<int64_t> move_flags(BytesView from, BytesView to) {
+// Returns the request of LMOVE, or nothing if a word names no end.
+inline std::optional<region::Request> move_request(BytesView key, BytesView from, BytesView to) {
   const std::optional<bool> from_right = is_right(from), to_right = is_right(to);
   if (!from_right || !to_right) return std::nullopt;
-  return (*from_right ? region::kMoveFromRight : 0) | (*to_right ? region::kMoveToRight : 0);
+  region::Request request = request_of(region::Op::lmove, key);
+  region::arg::FromRight::set(request, *from_right);
+  region::arg::ToRight::set(request, *to_right);
+  return request;
 }
 
 inline void write_items(Writer& reply, std::vector<Bytes>&& items) {

@@ -33,7 +33,7 @@ struct Side {
 Request step_of_move(const Conversation& c, Op op, BytesView key, MoveStep step, BytesView name = {}) {
   Request request = request_of(op, key);
   request.args.push_back(c.words[3]);
-  request.amount = static_cast<int64_t>(step);
+  region::MoveStepArg::set(request, step);
   request.value = name;
   return request;
 }
@@ -112,7 +112,7 @@ Routine move_under_holds(Conversation& c, const Node& node) {
   Response removed;
   for (int attempt = 0; attempt < 2; ++attempt) {
     Request removal = step_of_move(c, Op::srem, source.key, MoveStep::finish, name + source.look.value);
-    if (!source.is_held()) removal.amount = 0;
+    if (!source.is_held()) region::MoveStepArg::set(removal, MoveStep::none);
     removed = co_await c.ask(std::move(removal));
     if (removed.outcome != region::Outcome::unknown || removed.code != Errc::unavailable || !source.is_held())
       break;

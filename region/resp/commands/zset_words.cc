@@ -8,6 +8,7 @@
 #include <cstdlib>
 
 #include "crdt/base/decimal.h"
+#include "region/request/arguments.h"
 
 namespace atolldb::resp {
 
@@ -120,7 +121,7 @@ std::optional<RangeQuery> parse_range_query(const Words<Bytes>& words, RangeForm
     return refuse(error);
   if (!by_rank)
     query.request.args.insert(query.request.args.end(), {std::to_string(offset), std::to_string(count)});
-  query.request.amount = form.descending ? region::kDescending : 0;
+  region::arg::Descending::set(query.request, form.descending);
   query.is_short = by_rank ? are_close(words[1], words[2]) : count >= 0 && count <= kShortRange;
   return query;
 }

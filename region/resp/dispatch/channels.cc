@@ -77,7 +77,7 @@ std::string text_of(const Error& error) {
 region::Request publish_request(pubsub::Message&& message) {
   region::Request request = request_of(region::Op::publish, message.channel);
   request.value = std::move(message.payload);
-  request.amount = static_cast<int64_t>(message.kind);
+  pubsub::KindArg::set(request, message.kind);
   return request;
 }
 

@@ -104,7 +104,7 @@ region::Request request_of(region::Op op, BytesView key) {
 region::Request request_to_end_wait(uint64_t connection, region::WaitEnd how) {
   region::Request request = request_of(region::Op::end_wait, {});
   request.value = region::Wait{.connection = connection}.encode();
-  request.amount = static_cast<int64_t>(how);
+  region::WaitEndArg::set(request, how);
   return request;
 }
 

@@ -5,6 +5,7 @@
 #include <set>
 #include <utility>
 
+#include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/request/request_backup.h"
 #include "region/request/request_revision.h"
@@ -73,8 +74,9 @@ Status Cluster::check_versions() const {
   };
   Calls calls(*client_);
   for (Key& key : region::routing_keys(topology_.placement)) {
-    calls.start({.op = region::Op::dump, .key = std::move(key), .amount = -1, .deadline_ms = kQuestionMs},
-                region().id, note);
+    region::Request probe{.op = region::Op::dump, .key = std::move(key), .deadline_ms = kQuestionMs};
+    region::arg::DatabasePlusOne::set(probe, -1);
+    calls.start(std::move(probe), region().id, note);
     if (Status ran = calls.run_until_at_most(kVersionProbesMax); !ran) return ran;
   }
   if (Status ran = calls.run_until_at_most(0); !ran || names.empty()) return ran;

@@ -14,6 +14,7 @@
 
 #include "crdt/base/base64.h"
 #include "crdt/base/utf8.h"
+#include "region/request/arguments.h"
 #include "region/request/request_resolve.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/progress.h"
@@ -106,7 +107,7 @@ bool agreed(const Globals& globals, const Chosen& args, const std::string& what)
 }
 
 // With --yes nobody checks the values that are printed, and they may be newer than the user's list.
-int64_t to_journal(const Chosen& args) { return args.yes && !args.context ? region::kJournalLaterValues : 0; }
+bool to_journal(const Chosen& args) { return args.yes && !args.context; }
 
 int done(const Globals& globals, const std::string& result) {
   if (globals.json)
@@ -183,7 +184,7 @@ int run_restore(const Globals& globals, const Chosen& args) {
   const auto entry = find(*cluster, args.id);
   if (!entry) return report(name, entry.error());
   Request request = region::restore(*entry, true);
-  request.amount = to_journal(args);
+  region::arg::JournalLaterValues::set(request, to_journal(args));
   if (args.as) {
     if (args.as->empty() || *args.as == entry->key.bytes())
       return report(name, {Errc::invalid, "--as: found " + shell_word(*args.as) + ", expected another key"});
@@ -393,7 +394,8 @@ int run_resolve(const Globals& globals, const Chosen& args) {
   const bool comes_back = choice->kept && choice->kept->what == Hidden::value;
   if (comes_back)
     write = region::restore(*choice->kept, region::names_shown(*choice->kept, resolution->context));
-  write.amount = to_journal(args) | (comes_back ? 0 : region::flag_of(*type));
+  region::arg::JournalLaterValues::set(write, to_journal(args));
+  if (!comes_back) region::set_type_of_field(write, *type);
   Response set = client.call(std::move(write));
   // Other types have no context: a plain set writes down what nobody was shown of them.
   over_types.op = Op::set;

@@ -8,7 +8,7 @@
 #include <filesystem>
 #include <iterator>
 
-#include "region/node/cuts.h"
+#include "region/request/arguments.h"
 #include "tools/atoll/base/clock.h"
 #include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/connect/node_calls.h"
@@ -281,7 +281,7 @@ Status DevCluster::tell(const NodeList& nodes, region::Op op, const std::vector<
   region::Request request;
   request.op = op;
   request.args.assign(regions.begin(), regions.end());
-  if (link_only) request.amount = node::kCutLinkOnly;
+  region::arg::LinkOnly::set(request, link_only && op == region::Op::cut);
   for (const NodeAnswer& answer : ask_nodes(topology_, numbers_of(nodes), request, Duration::seconds(5))) {
     if (answer.response && answer.response->outcome == region::Outcome::done) continue;
     const std::string why = answer.response ? answer.response->message : "no answer in 5 s";

@@ -7,6 +7,7 @@
 
 #include "region/core/formats/forms.h"
 #include "region/diagnosis/changes.h"
+#include "region/request/arguments.h"
 #include "topology/places.h"
 
 namespace atolldb::tools {
@@ -152,7 +153,7 @@ region::RegionReports ask_reports(const Revision& now) {
   const Topology present = now.with_leaving();
   region::Request request;
   request.op = region::Op::file;
-  request.amount = region::kWithRegionReport;
+  region::arg::WithRegionReport::set(request, true);
   region::RegionReports reports;
   for (const NodeAnswer& answer : ask_nodes(present, numbers_in(present), request, kReportWithin)) {
     if (!answer.response || answer.response->values.empty()) continue;

@@ -1,0 +1,101 @@
+#pragma once
+// The numeric arguments and the flags of operations. They share the field Request::amount, which only the
+// increments `add` and `hadd` use directly. Each argument is a type that names its bits and its operations:
+//
+//   arg::Count::set(request, 3);
+//   if (arg::Descending::of(request)) ...
+//
+// An argument reads as zero in a request of any other operation, so it cannot be mistaken for another
+// argument. The bits are sent over the network, and must never change (docs/internals/formats/client.md).
+
+#include <bit>
+#include <optional>
+
+#include "region/request/request.h"
+#include "region/request/request_zset.h"
+
+namespace atolldb::region::arg {
+
+template <typename T, int64_t kBits, Op... kOps>
+struct Field {
+  static constexpr int kShift = std::countr_zero(static_cast<uint64_t>(kBits));
+
+  static constexpr bool belongs_to(Op op) { return ((op == kOps) || ...); }
+  static T of(const Request& request) {
+    return static_cast<T>(belongs_to(request.op) ? (request.amount & kBits) >> kShift : 0);
+  }
+  static void set(Request& request, T value) {
+    ensure(belongs_to(request.op) || value == T{}, "the operation takes this argument");
+    request.amount = (request.amount & ~kBits) | (static_cast<int64_t>(value) << kShift);
+  }
+};
+
+template <Op... kOps>
+using Number = Field<int64_t, -1, kOps...>;
+template <int64_t kBit, Op... kOps>
+using Flag = Field<bool, kBit, kOps...>;
+
+// The argument is an enumerator. It reads as nothing if its number lies beyond kLast.
+template <auto kLast, Op... kOps>
+struct Choice : Field<decltype(kLast), -1, kOps...> {
+  static std::optional<decltype(kLast)> of(const Request& request) {
+    const int64_t number = Number<kOps...>::of(request);
+    if (number < 0 || number > static_cast<int64_t>(kLast)) return std::nullopt;
+    return static_cast<decltype(kLast)>(number);
+  }
+};
+
+// -- Numbers. The rows of operations.def say what they mean for each operation.
+
+using Count = Number<Op::sample, Op::spop, Op::zsample, Op::zpop, Op::lpop, Op::rpop>;
+using PageSize = Number<Op::smembers, Op::hgetall, Op::zscan, Op::lrange>;
+using RemovalLimit = Number<Op::lrem, Op::zremrange>;
+using Offset = Number<Op::setrange>;
+using TimeoutMs = Number<Op::await_items>;
+using DatabasePlusOne = Number<Op::dump>;
+
+// -- Keys and collections
+
+// This is `scard`, `hlen`, `zcard` or `llen`. The key is deleted only if it has that operation's type.
+using OnlyTypeOf = Choice<Op{UINT8_MAX}, Op::del>;
+// These two are sets of the public flags that begin with kIfNone, and with kOnlyNew.
+using TtlConditions = Number<Op::expire, Op::getex>;
+using ZaddOptions = Number<Op::zadd, Op::zadd_if>;
+using Descending = Flag<kDescending, Op::zrange, Op::zrank>;
+using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
+using OnlyIfListExists = Flag<1, Op::lpush, Op::rpush>;
+using BehindPivot = Flag<1, Op::linsert>;
+using FromRight = Flag<1, Op::lmove>;
+using ToRight = Flag<2, Op::lmove>;
+
+// -- Resolutions of conflicts (request_resolve.h)
+
+// The user has sent no context. The coordinator journals each replaced value that has arrived since somebody
+// may first have read the conflict, unless the new value carries it on.
+using JournalLaterValues = Flag<1, Op::set_context, Op::restore>;
+// The user may have read the conflict in another region, so the winning value counts as a later value too.
+using JournalWinner = Flag<2, Op::set_context>;
+// The field is a member of a sorted set, or the position of a list's item, even if the key has been deleted.
+using OfSortedSet = Flag<4, Op::set_context, Op::siblings>;
+using OfList = Flag<8, Op::set_context, Op::siblings>;
+
+// -- Scripts and transactions. The bits from 4 to 128 belong to TransactionFlag.
+
+template <int64_t kBit>
+using ProgramFlag =
+    Flag<kBit, Op::script, Op::script_read, Op::script_alone, Op::transaction, Op::transaction_read>;
+using Resp3 = ProgramFlag<kScriptResp3>;
+using OnlyCompile = ProgramFlag<kScriptCheck>;
+// Without one of these two flags, scripts may not publish (region/pubsub/script_messages.h).
+using PublishesAnywhere = ProgramFlag<256>;
+using PublishesWhereListed = ProgramFlag<512>;  // The last argument lists the channels.
+using ReadOnly = Flag<1024, Op::script_alone>;
+// This counts the earlier requests that have run commands on the open draft.
+using PartsBefore = Field<uint32_t, ~int64_t{UINT32_MAX}, Op::transaction, Op::transaction_read>;
+
+// -- One node
+
+using LinkOnly = Flag<1, Op::cut>;           // Only the direct links are cut. Version 0.3 ignores this flag.
+using WithRegionReport = Flag<1, Op::file>;  // The reply has a RegionReport as its last value.
+
+}  // namespace atolldb::region::arg
