@@ -102,23 +102,16 @@ Call<bool> persist(BytesView key) { return make(Op::expire, key, take_whether); 
 Call<Life> life(BytesView key) { return make(Op::type, key, take_life); }
 
 Call<Unit> set(BytesView key, BytesView value, BytesView context) {
-  auto call = make(Op::set_context, key, take_nothing);
-  call.request.value = value;
-  call.request.args.emplace_back(context);
-  return call;
+  return with_value(value, make(Op::set_context, key, take_nothing, {Bytes(context)}));
 }
 
 Call<Siblings> siblings(BytesView key) { return make(Op::siblings, key, take_siblings); }
 Call<Siblings> siblings(BytesView key, BytesView field) {
-  auto call = siblings(key);
-  call.request.args.emplace_back(field);
-  return call;
+  return make(Op::siblings, key, take_siblings, {Bytes(field)});
 }
 
 Call<Unit> hset(BytesView key, BytesView field, BytesView value, BytesView context) {
-  auto call = set(key, value, context);
-  call.request.args.emplace_back(field);
-  return call;
+  return with_value(value, make(Op::set_context, key, take_nothing, {Bytes(context), Bytes(field)}));
 }
 
 Call<int64_t> del(BytesView key) { return counted(Op::del, key, {}); }
@@ -138,10 +131,7 @@ Call<int64_t> srem(BytesView key, std::vector<Bytes> elements) {
 Call<int64_t> scard(BytesView key) { return counted(Op::scard, key, {}); }
 
 Call<std::vector<Bytes>> smembers(BytesView key) {
-  auto call = make(Op::smembers, key, take_values);
-  call.request.args.emplace_back();
-  call.paged = true;
-  return call;
+  return in_pages(make(Op::smembers, key, take_values, {Bytes()}));
 }
 
 Call<bool> sismember(BytesView key, BytesView element) {
@@ -160,22 +150,13 @@ Call<int64_t> hset(BytesView key, const Fields& fields) {
   return counted(Op::hset, key, std::move(args));
 }
 
-Call<Got> hget(BytesView key, BytesView field) {
-  auto call = make(Op::hget, key, take_got);
-  call.request.args.emplace_back(field);
-  return call;
-}
+Call<Got> hget(BytesView key, BytesView field) { return make(Op::hget, key, take_got, {Bytes(field)}); }
 
 Call<int64_t> hdel(BytesView key, std::vector<Bytes> fields) {
   return counted(Op::hdel, key, std::move(fields));
 }
 
-Call<Fields> hgetall(BytesView key) {
-  auto call = make(Op::hgetall, key, take_fields);
-  call.request.args.emplace_back();
-  call.paged = true;
-  return call;
-}
+Call<Fields> hgetall(BytesView key) { return in_pages(make(Op::hgetall, key, take_fields, {Bytes()})); }
 
 Call<int64_t> hlen(BytesView key) { return counted(Op::hlen, key, {}); }
 
@@ -199,10 +180,7 @@ Call<ConflictPage> conflicts(BytesView from) {
 Result<Call<std::vector<Conflict>>> conflict(BytesView id) {
   auto request = region::find_conflict(id);
   if (!request) return request.error();
-  auto call = make(Op::conflicts, {}, take_conflicts);
-  call.request.args = std::move(request->args);
-  call.paged = true;
-  return call;
+  return in_pages(make(Op::conflicts, {}, take_conflicts, std::move(request->args)));
 }
 
 Call<bool> restore(const Conflict& conflict) {

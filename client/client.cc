@@ -8,6 +8,7 @@
 #include "client/distance.h"
 #include "client/loop.h"
 #include "crdt/base/ensure.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::client {
 namespace {
@@ -125,13 +126,8 @@ Response Client::call(Request&& request, const Target& target) {
     out = std::move(response);
     answered.release();
   });
-  if (taken) {
-    answered.acquire();
-    return out;
-  }
-  out.outcome = region::Outcome::rejected;
-  out.code = Errc::busy;
-  out.message = "the client has reached its limit of requests in flight";
+  if (!taken) return region::rejected(Errc::busy, "the client has reached its limit of requests in flight");
+  answered.acquire();
   return out;
 }
 

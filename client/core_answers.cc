@@ -4,7 +4,7 @@
 #include <memory>
 
 #include "client/core.h"
-#include "region/request/request_behind.h"
+#include "region/request/refusals.h"
 #include "topology/places.h"
 
 namespace atolldb::client {

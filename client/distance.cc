@@ -44,31 +44,25 @@ region::Request ping() {
 void measure(Loop& loop, const std::shared_ptr<Measurement>& shared, const topology::Node& node) {
   const Target target{node.number, std::nullopt};
   const RegionId region = node.region;
-  const auto end = [shared, region](const region::Response& response, steady_clock::time_point start) {
+  const auto end = [shared, region](region::Outcome outcome, steady_clock::time_point start) {
     const std::lock_guard lock(shared->mutex);
     RoundTrip& best = shared->best[raw(region)];
     const auto took = steady_clock::now() - start;
-    if (response.outcome == region::Outcome::done) best = std::min(best.value_or(took), took);
+    if (outcome == region::Outcome::done) best = std::min(best.value_or(took), took);
     --shared->open;
     shared->changed.notify_all();
   };
   const auto second = [&loop, target, end](region::Response&& response) {
     const auto start = steady_clock::now();
     if (response.outcome != region::Outcome::done ||
-        !loop.send(ping(), target, [end, start](region::Response&& answer) { end(answer, start); })) {
-      response.outcome = region::Outcome::rejected;
-      end(response, start);
-    }
+        !loop.send(ping(), target, [end, start](region::Response&& answer) { end(answer.outcome, start); }))
+      end(region::Outcome::rejected, start);
   };
   {
     const std::lock_guard lock(shared->mutex);
     ++shared->open;
   }
-  if (!loop.send(ping(), target, second)) {
-    region::Response none;
-    none.outcome = region::Outcome::rejected;
-    end(none, steady_clock::now());
-  }
+  if (!loop.send(ping(), target, second)) end(region::Outcome::rejected, steady_clock::now());
 }
 
 bool share_host(const topology::Topology& topology, RegionId a, RegionId b) {

@@ -16,6 +16,7 @@
 
 #include "client/learned_topology.h"
 #include "crdt/base/ensure.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_revision.h"
 
@@ -102,12 +103,9 @@ bool Loop::forked() const { return forks_ != forks.load(std::memory_order_relaxe
 
 bool Loop::send(region::Request&& request, const Target& target, Callback&& callback) {
   if (forked()) {
-    region::Response response;
-    response.outcome = region::Outcome::rejected;
-    response.code = Errc::unavailable;
-    response.message =
-        "this client was opened before the process was forked; open a new client in the child process";
-    callback(std::move(response));
+    callback(region::rejected(
+        Errc::unavailable,
+        "this client was opened before the process was forked; open a new client in the child process"));
     return true;
   }
   if (in_flight_.fetch_add(1) >= in_flight_max_ || stopping_) {

@@ -27,6 +27,18 @@ inline Call<int64_t> counted(region::Op op, BytesView key, std::vector<Bytes> ar
   return make<int64_t>(op, key, take, std::move(args));
 }
 
+template <typename T>
+Call<T> with_value(BytesView value, Call<T> call) {
+  call.request.value = value;
+  return call;
+}
+
+template <typename T>
+Call<T> in_pages(Call<T> call) {
+  call.paged = true;
+  return call;
+}
+
 inline void take_nothing(region::Response&, Unit&) {}
 
 inline void take_values(region::Response& page, std::vector<Bytes>& values) {

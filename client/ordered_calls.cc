@@ -20,12 +20,6 @@ Call<T> with(auto value, Call<T> call) {
   return call;
 }
 
-template <typename T>
-Call<T> with_value(BytesView value, Call<T> call) {
-  call.request.value = value;
-  return call;
-}
-
 void take_decimal(Response& response, std::optional<Bytes>& sum) {
   if (!response.value.empty()) sum = std::move(response.value);
 }
@@ -110,8 +104,7 @@ Call<std::vector<ScoredMember>> zrange(BytesView key, const MemberRange& range, 
       with<region::arg::Descending>(order.descending, make(Op::zrange, key, take_scored, bounds_of(range)));
   call.request.args.push_back(std::to_string(order.offset));
   call.request.args.push_back(std::to_string(order.count));
-  call.paged = true;
-  return call;
+  return in_pages(std::move(call));
 }
 
 Call<std::vector<ScoredMember>> zpopmin(BytesView key, int64_t count) {
@@ -141,9 +134,7 @@ Call<std::vector<Bytes>> rpop(BytesView key, int64_t count) {
 Call<int64_t> llen(BytesView key) { return counted(Op::llen, key, {}); }
 
 Call<std::vector<Bytes>> lrange(BytesView key, int64_t first, int64_t last) {
-  auto call = make(Op::lrange, key, take_values, indexes(first, last));
-  call.paged = true;
-  return call;
+  return in_pages(make(Op::lrange, key, take_values, indexes(first, last)));
 }
 
 Call<std::optional<Bytes>> lindex(BytesView key, int64_t index) {

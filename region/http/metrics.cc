@@ -157,11 +157,7 @@ void add_users(Families& families, const Figures& figures) {
                     static_cast<double>(user.limited[info.limit]));
 }
 
-void add_regions(Families& families, const json& status) {
-  const auto regions = status.find("regions");
-  if (regions == status.end()) return;
-  const auto from = status.find("region");
-  const std::string here = from != status.end() && from->is_string() ? from->get<std::string>() : "";
+void add_regions(Families& families, const json& status, const json& regions) {
   constexpr std::array<std::array<const char*, 3>, 4> kGauges{{
       {"lag_entries", "atoll_region_lag_entries",
        "Updates committed here that the other region has not acknowledged."},
@@ -174,14 +170,13 @@ void add_regions(Families& families, const json& status) {
   for (const auto& [field, name, help] : kGauges) {
     MetricFamily& family = families.add(MetricType::Gauge, name, help);
     const double unit = std::string(field) == "behind_ms" ? 1e-3 : 1;
-    for (const auto& [other, region] : regions->items())
-      Families::set(family, {{"from", here}, {"to", other}}, unit * number(region, field));
+    for (const auto& [other, region] : regions.items())
+      Families::set(family, {{"from", status.value("region", "")}, {"to", other}},
+                    unit * number(region, field));
   }
 }
 
-void add_losses(Families& families, const json& status) {
-  const auto regions = status.find("regions");
-  if (regions == status.end()) return;
+void add_losses(Families& families, const json& status, const json& regions) {
   constexpr std::array<std::array<const char*, 3>, 4> kCounters{{
       {"streams_lost", "atoll_region_streams_lost_total",
        "Replication streams to the other region whose receiving node went down."},
@@ -194,7 +189,7 @@ void add_losses(Families& families, const json& status) {
   }};
   for (const auto& [field, name, help] : kCounters) {
     MetricFamily& family = families.add(MetricType::Counter, name, help);
-    for (const auto& [other, region] : regions->items())
+    for (const auto& [other, region] : regions.items())
       Families::set(family, {{"from", status.value("region", "")}, {"to", other}}, number(region, field));
   }
 }
@@ -215,24 +210,20 @@ ClientMetric convergence_of(const json& times, Labels&& labels) {
   return metric;
 }
 
-void add_convergence(Families& families, const json& status) {
-  const auto regions = status.find("regions");
-  if (regions == status.end()) return;
+void add_convergence(Families& families, const json& status, const json& regions) {
   MetricFamily& family = families.add(
       MetricType::Histogram, "atoll_convergence_seconds",
       "Time from the commit of an update in this region until the other region's acknowledgement arrives.");
-  for (const auto& [other, region] : regions->items())
+  for (const auto& [other, region] : regions.items())
     if (const auto times = region.find("convergence"); times != region.end())
       family.metric.push_back(convergence_of(*times, {{"from", status.value("region", "")}, {"to", other}}));
 }
 
-void add_detours(Families& families, const json& status) {
-  const auto regions = status.find("regions");
-  if (regions == status.end()) return;
+void add_detours(Families& families, const json& status, const json& regions) {
   MetricFamily& family =
       families.add(MetricType::Gauge, "atoll_region_detour",
                    "1 if this node reaches nodes of the other region through a third region.");
-  for (const auto& [other, region] : regions->items())
+  for (const auto& [other, region] : regions.items())
     Families::set(family, {{"from", status.value("region", "")}, {"to", other}},
                   size(region, "via") > 0 ? 1 : 0);
   families.counter("atoll_relayed_bytes_total", "Bytes that this node has relayed between two other regions.",
@@ -499,10 +490,9 @@ std::string metrics_text(const Figures& figures, BytesView status_text) {
   add_busy(families, figures);
   add_users(families, figures);
   add_pubsub(families, status.value("pubsub", json::object()));
-  add_regions(families, status);
-  add_losses(families, status);
-  add_convergence(families, status);
-  add_detours(families, status);
+  if (const auto regions = status.find("regions"); regions != status.end())
+    for (const auto add : {add_regions, add_losses, add_convergence, add_detours})
+      add(families, status, *regions);
   add_link_bytes(families, figures);
   add_failure_detector(families, status);
   add_healing(families, status);

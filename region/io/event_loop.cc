@@ -13,7 +13,7 @@
 #include <utility>
 
 #include "region/io/os/clock.h"
-#include "region/request/request_behind.h"
+#include "region/request/refusals.h"
 #include "wan/io/zap_handler.h"
 
 namespace atolldb::region {

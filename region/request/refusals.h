@@ -1,11 +1,22 @@
 #pragma once
-// Refusals that have no error code of their own. Nodes of versions 0.3 and 0.4 send them with a general code,
-// so only their messages tell them apart. No other file may examine the message of a response, and a new
-// refusal that a caller must recognize needs a code.
+// Builds refusals, and reads what released nodes can say only in a response's message. Versions 0.3 and 0.4
+// send some refusals with a general code, so only their messages tell them apart. No other file may examine
+// the message of a response, and a new refusal that a caller must recognize needs a code.
 
 #include "region/request/request.h"
 
 namespace atolldb::region {
+
+// Returns a response which says that the request was rejected and had no effect.
+inline Response rejected(Errc code, std::string message) {
+  return {.outcome = Outcome::rejected, .code = code, .message = std::move(message)};
+}
+inline Response rejected(const Error& error) { return rejected(error.code, error.message); }
+
+// Returns a response which says that the request may have taken effect, or may do so later.
+inline Response uncertain(Errc code, std::string message) {
+  return {.outcome = Outcome::unknown, .code = code, .message = std::move(message)};
+}
 
 inline constexpr const char* kTooManyLargeReplies =
     "this node has too many large replies in flight; try again soon";
@@ -26,6 +37,26 @@ inline bool is_unknown_operation(const Response& response) {
   return response.outcome == Outcome::rejected &&
          (response.message.find(kUnknownOperation) != std::string::npos ||
           response.message.find(kUnknownRight) != std::string::npos);
+}
+
+// How a node tells a C++ client which region a `Behind` means. A client numbers the regions by its own
+// topology file, which may be older or newer than the cluster's, so only the region's name is unambiguous.
+// Released clients refuse responses with new fields. The name therefore travels at the end of the message.
+inline constexpr std::string_view kBehindNameOpening = " [behind region ";
+
+inline void put_behind_name(Response& response, const std::string& region_name) {
+  response.message.append(kBehindNameOpening).append(region_name).push_back(']');
+}
+
+// Removes the name from the message. Returns nothing for the response of a node that sends no names.
+inline std::optional<std::string> take_behind_name(Response& response) {
+  std::string& message = response.message;
+  const size_t opening = message.rfind(kBehindNameOpening);
+  if (opening == std::string::npos || message.back() != ']') return std::nullopt;
+  std::string name = message.substr(opening + kBehindNameOpening.size());
+  name.pop_back();
+  message.resize(opening);
+  return name;
 }
 
 }  // namespace atolldb::region

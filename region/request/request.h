@@ -181,4 +181,10 @@ struct Response {
   std::optional<Behind> behind;  // of Errc::behind in a session, and of a stale answer
 };
 
+inline size_t bytes_of_values(const Response& response) {
+  size_t bytes = response.value.size();
+  for (const Bytes& value : response.values) bytes += value.size();
+  return bytes;
+}
+
 }  // namespace atolldb::region

@@ -244,28 +244,19 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
     if (equals(words.front(), "post") || equals(words.front(), "host:")) session_.closing = true;
     return refuse(unknown_command(words));
   }
-  if (!takes(command->arity, words.size())) {
+  const auto reject = [&](BytesView fault) {
     node_.statistics->reject(command->number);
-    return refuse(wrong_arity(*command));
-  }
-  if (const auto fault = subcommand_fault(*command, words)) {
-    node_.statistics->reject(command->number);
-    return refuse(*fault);
-  }
-  if (const auto fault = unfit_key(*command, words, session_.database)) {
-    node_.statistics->reject(command->number);
-    return refuse(*fault);
-  }
+    refuse(fault);
+  };
+  if (!takes(command->arity, words.size())) return reject(wrong_arity(command->name));
+  if (const auto fault = subcommand_fault(*command, words)) return reject(*fault);
+  if (const auto fault = unfit_key(*command, words, session_.database)) return reject(*fault);
   if (const auto fault = why_forbidden(*node_.access, session_.who, *command, words)) {
-    node_.statistics->reject(command->number);
     node_.note_refused(session_, command->name);
-    return refuse(*fault);
+    return reject(*fault);
   }
   if (session_.subscriber || session_.queued)
-    if (const auto fault = why_not_with_messages(*command)) {
-      node_.statistics->reject(command->number);
-      return refuse(*fault);
-    }
+    if (const auto fault = why_not_with_messages(*command)) return reject(*fault);
   session_.is_default |=
       !node_.access->is_open() && session_.who == region::Who{} && !is_for_anybody(*command, words);
   if (session_.queued && (command->flags & Command::kAtOnce) == 0) return queue(*command, words);
@@ -494,18 +485,11 @@ void Connection::answer(uint32_t number, uint32_t part, region::Response&& respo
     slot.reply_bytes = slot.reply.size();
     note_reply(slot.reply_bytes);
   } else {
-    if (!fits(slot, response)) {
-      response = {};
-      response.outcome = region::Outcome::rejected;
-      response.code = Errc::busy;
-      response.message = "this node's buffer for unread replies is full";
-    }
+    if (!fits(slot, response))
+      response = region::rejected(Errc::busy, "this node's buffer for unread replies is full");
     slot.held.shrink_to(0);
     Writer reply = writer(direct ? output_ : slot.reply, slot.protocol);
-    if (response.outcome == region::Outcome::done)
-      slot.render(reply, std::move(response), slot.option);
-    else
-      render_failure(reply, response);
+    render_outcome(reply, std::move(response), slot.render, slot.option);
     slot.reply_bytes = slot.reply.size();
     note_reply(direct ? output_.size() - before : slot.reply_bytes);
   }

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "region/request/arguments.h"
+#include "region/request/refusals.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
 
@@ -27,10 +28,8 @@ constexpr int kCombiningsRepeatedMax = 3;
 
 // Returns false for commands that are safe to repeat. EXEC may still reply with null after such commands.
 bool may_change_something(const Command& command) {
-  constexpr std::array<BytesView, 7> kHarmless = {"atoll.quorum", "atoll.token", "echo",   "ping",
-                                                  "script",       "time",        "unwatch"};
   return (command.flags & Command::kReadOnly) == 0 &&
-         std::ranges::find(kHarmless, BytesView(command.name)) == kHarmless.end();
+         !is_named(command, {"atoll.quorum", "atoll.token", "echo", "ping", "script", "time", "unwatch"});
 }
 
 bool awaits_commit(const Step& step) {
@@ -51,14 +50,6 @@ Result<std::deque<Step>> first_steps(const TransactionPlan& plan, Grouping group
   if (steps && std::ranges::any_of(*steps, combines_later) && !node.keeps_drafts_open())
     return {Errc::version, std::string("NOTOFFERED ") + kOlderCoordinator};
   return steps;
-}
-
-region::Response not_carried_out(region::Outcome outcome, Errc code, const std::string& why) {
-  region::Response response;
-  response.outcome = outcome;
-  response.code = code;
-  response.message = why;
-  return response;
 }
 
 // The statistics count this error later, once for each command that gets it as its reply.
@@ -246,10 +237,7 @@ Routine Execution::publish_messages(Conversation& c) {
     node_.statistics->begin(transaction_->commands()[command].command->number);
     Output output;
     Writer reply(output, protocol_, *node_.statistics);
-    if (responses[request].outcome == region::Outcome::done)
-      reply.integer(responses[request].number);
-    else
-      render_failure(reply, responses[request]);
+    render_outcome(reply, std::move(responses[request]), render_number);
     note_outcome(output.front(), true);
     replies_.set({command}, std::move(output));
   }
@@ -301,7 +289,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   GroupReplies replies(step, plan_, *node_.statistics, replies_, messages_);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request))) {
-    fail_group(step, replies, not_carried_out(region::Outcome::rejected, Errc::busy, kNoRoomForCommands));
+    fail_group(step, replies, region::rejected(Errc::busy, kNoRoomForCommands));
     co_return;
   }
   region::Response response = co_await c.ask(std::move(request));
@@ -315,7 +303,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   } else if (!response.found && guarded) {
     watch_failed_ = true;
   } else if (!replies.take(std::move(response))) {
-    fail_group(step, replies, not_carried_out(region::Outcome::unknown, Errc::corrupt, kWrongReplies));
+    fail_group(step, replies, region::uncertain(Errc::corrupt, kWrongReplies));
   } else {
     note_outcome({}, wrote);
     keep_if_incomplete(std::move(replies));
@@ -347,8 +335,8 @@ Routine Execution::fetch_replies(Conversation& c) {
   const std::string why = has_come ? kWrongReplies : response.message;
   if (!has_come || !replies.take(std::move(response))) {
     if (plan_.is_lone() && !has_changed_) stop("-BUSY the reply was lost: " + why);
-    replies.fail(error_reply(not_carried_out(region::Outcome::unknown, Errc::corrupt,
-                                             "the command was carried out, but its reply was lost: " + why)),
+    replies.fail(error_reply(region::uncertain(
+                     Errc::corrupt, "the command was carried out, but its reply was lost: " + why)),
                  !plan_.is_lone());
   }
   keep_if_incomplete(std::move(replies));

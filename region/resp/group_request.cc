@@ -1,7 +1,6 @@
 #include "region/resp/group_request.h"
 
 #include <algorithm>
-#include <array>
 #include <set>
 #include <utility>
 #include <vector>
@@ -22,27 +21,23 @@ constexpr size_t kLargeValuesMax = region::kTransactionReplyBytesMax / (16U << 2
 
 // DEL and UNLINK are listed, because the deletion of a hash reads all of its values.
 bool reads_values(const Command& command) {
-  constexpr std::array<BytesView, 10> kNames = {"del",      "unlink", "get",  "getdel", "getex",
-                                                "getrange", "getset", "hget", "hmget",  "mget"};
-  return std::ranges::find(kNames, BytesView(command.name)) != kNames.end();
+  return is_named(command,
+                  {"del", "unlink", "get", "getdel", "getex", "getrange", "getset", "hget", "hmget", "mget"});
 }
 
 bool walks_collection(const Command& command, const std::vector<BytesView>& words) {
   const BytesView name = command.name;
-  if (name == "spop" || name == "srandmember" || name == "hrandfield" || name == "zrandmember" ||
-      name.starts_with("zpop") || name == "lpop" || name == "rpop")
+  if (is_named(command,
+               {"spop", "srandmember", "hrandfield", "zrandmember", "zpopmin", "zpopmax", "lpop", "rpop"}))
     return words.size() > 2;
   if (name.starts_with("zrange") || name.starts_with("zrevrange")) return true;
-  constexpr std::array<BytesView, 6> kOfLists = {"lindex", "linsert", "lpos", "lrem", "lset", "ltrim"};
-  if (std::ranges::find(kOfLists, name) != kOfLists.end()) return true;
+  if (is_named(command, {"lindex", "linsert", "lpos", "lrem", "lset", "ltrim"})) return true;
   return command.routine != nullptr && (command.flags & (Command::kOneStep | Command::kScript)) == 0;
 }
 
 // Returns a pop's count. Removing a popped member takes as long as removing a member that the command names.
-size_t members_popped(const std::vector<BytesView>& words) {
-  constexpr std::array kPops = {"spop", "zpopmin", "zpopmax", "lpop", "rpop"};
-  const auto is_named = [&](const char* name) { return equals(words.front(), name); };
-  if (words.size() != 3 || std::ranges::none_of(kPops, is_named)) return 0;
+size_t members_popped(const Command& command, const std::vector<BytesView>& words) {
+  if (words.size() != 3 || !is_named(command, {"spop", "zpopmin", "zpopmax", "lpop", "rpop"})) return 0;
   return static_cast<size_t>(
       std::clamp<int64_t>(parse_number(words[2]).value_or(0), 0, region::kElementsMax));
 }
@@ -51,8 +46,7 @@ bool names_digest(const Command& command) { return BytesView(command.name).start
 
 void append_command(Bytes& out, const std::vector<BytesView>& words) {
   out.append("*").append(std::to_string(words.size())).append("\r\n");
-  for (const BytesView word : words)
-    out.append("$").append(std::to_string(word.size())).append("\r\n").append(word).append("\r\n");
+  for (const BytesView word : words) append_bulk(out, word);
 }
 
 }  // namespace
@@ -61,7 +55,7 @@ void GroupCommands::add(const QueuedCommand& queued, const Piece& piece, KeyView
   const std::vector<BytesView> words = words_of(queued, piece, key);
   append_command(bytes, words);
   const bool walks = piece.left_out == 0 && walks_collection(*queued.command, words);
-  extra_ms += (words.size() + members_popped(words)) / kWordsInMillisecond +
+  extra_ms += (words.size() + members_popped(*queued.command, words)) / kWordsInMillisecond +
               (walks ? kWholeCollectionMs : kCommandMs);
   value_reads += reads_values(*queued.command) ? 1 : 0;
 }

@@ -4,6 +4,7 @@
 #include <span>
 
 #include "region/request/arguments.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::resp {
@@ -200,8 +201,7 @@ region::Request HeldKeys::route(region::Request&& request, uint32_t command, Pro
 bool HeldKeys::accept(const region::Response& response, bool of_part) {
   if (response.outcome == region::Outcome::done) {
     if (!of_part || response.number == region::kDraftIsOpen) return true;
-    outcome_.failure = {
-        .outcome = region::Outcome::rejected, .code = Errc::version, .message = kOlderCoordinator};
+    outcome_.failure = region::rejected(Errc::version, kOlderCoordinator);
     return false;
   }
   if (!is_temporary(response.code)) {

@@ -20,11 +20,8 @@ Error malformed_transaction(const std::string& found) {
 
 // Has the effect and the errors of one `spop` request, but works in batches so the coordinator can pause.
 Routine pop_in_portions(Conversation& c, const Node&) {
-  region::Request sample = request_of(region::Op::sample, c.words[1]);
-  sample.args.push_back(random_place(c.random));
-  region::arg::Count::set(sample,
-                          std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1));
-  region::Response drawn = co_await c.ask(std::move(sample));
+  const auto count = std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1);
+  Response drawn = co_await c.ask(random_members(Op::sample, c.words[1], count, c.random));
   if (c.failed(drawn)) co_return;
   std::vector<Bytes>& members = drawn.values;
   if (members.size() > region::kElementsMax) {
@@ -203,10 +200,7 @@ void KeyCommands::answer(region::Response&& response) {
   if (render_ == nullptr) return end_encoded(std::move(response));
   Output output;
   Writer reply(output, session_.protocol, *node_.statistics);
-  if (response.outcome == region::Outcome::done)
-    render_(reply, std::move(response), option_);
-  else
-    render_failure(reply, response);
+  render_outcome(reply, std::move(response), render_, option_);
   end_command(std::move(output));
 }
 

@@ -18,10 +18,6 @@ constexpr BytesView kLineEnd = "\r\n";
 // Returns what stands between the first character of a reply and the end of its first line.
 BytesView first_line_of(BytesView reply) { return reply.substr(1, reply.find(kLineEnd) - 1); }
 
-Bytes bulk_reply(BytesView text) {
-  return ("$" + std::to_string(text.size())).append(kLineEnd).append(text).append(kLineEnd);
-}
-
 // Adds `more` to the number that follows the character at `at`.
 void add_to_number(Bytes& reply, size_t at, size_t more) {
   const BytesView digits = first_line_of(BytesView(reply).substr(at));
@@ -47,24 +43,20 @@ Bytes listing_with(BytesView name, Bytes&& walked, const std::vector<BytesView>&
     add_to_number(walked, 0, keys.size());
   } else if (name == "randomkey") {
     const bool is_null = walked.starts_with('_') || walked.starts_with("$-1");
-    if (is_null && !keys.empty()) return bulk_reply(keys.front());
+    if (is_null && !keys.empty()) append_bulk(walked.erase(), keys.front());
   } else {
     add_to_number(walked, name == "scan" ? walked.find('*', 1) : 0, keys.size());
-    for (const BytesView key : keys) walked += bulk_reply(key);
+    for (const BytesView key : keys) append_bulk(walked, key);
   }
   return std::move(walked);
 }
 
 }  // namespace
 
-bool lists_keys(const Command& command) {
-  const BytesView name = command.name;
-  return name == "dbsize" || name == "keys" || name == "scan" || name == "randomkey";
-}
+bool lists_keys(const Command& command) { return is_named(command, {"dbsize", "keys", "scan", "randomkey"}); }
 
 bool flushes_keys(const QueuedCommand& queued) {
-  const BytesView name = queued.command->name;
-  return (name == "flushdb" || name == "flushall") && is_flush(queued.words);
+  return is_named(*queued.command, {"flushdb", "flushall"}) && is_flush(queued.words);
 }
 
 std::vector<BytesView> words_for_left_out(const Command& command, KeyView key) {

@@ -15,10 +15,6 @@ namespace atolldb::resp {
 
 namespace {
 
-bool is_named(const Command& command, std::initializer_list<BytesView> names) {
-  return std::ranges::find(names, BytesView(command.name)) != names.end();
-}
-
 bool writes_keys(const Command& command) { return (command.flags & Command::kWrite) != 0; }
 
 // Returns whether the command does for each of its keys what it would do for that key alone.

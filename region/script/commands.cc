@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/ensure.h"
+#include "region/request/refusals.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/subcommands.h"
@@ -17,14 +18,10 @@ using resp::Command;
 constexpr uint64_t kCommandSteps = 120, kRefusedSteps = 500, kAnsweredValueSteps = 20, kPublishSteps = 100;
 constexpr size_t kWordShown = 128;
 
-bool is_one_of(const Command& command, std::initializer_list<BytesView> names) {
-  return std::ranges::find(names, BytesView(command.name)) != names.end();
-}
-
 // Atoll's own commands name updates, and a draft's have no names yet. The commands that store sets are of
 // several keys.
 bool is_for_scripts(const Command& command) {
-  if (is_one_of(command, {"echo", "ping", "publish", "select", "spublish", "time"})) return true;
+  if (is_named(command, {"echo", "ping", "publish", "select", "spublish", "time"})) return true;
   const bool has_keys = command.first_key != 0 || (command.flags & Command::kCountedKeys) != 0;
   return has_keys && (command.flags & (Command::kStores | Command::kScript)) == 0 &&
          BytesView(command.group) != "atoll";
@@ -32,7 +29,7 @@ bool is_for_scripts(const Command& command) {
 
 // A negative count asks for so many members at random, each as often as it comes.
 size_t repetitions(const Command& command, const std::vector<BytesView>& words) {
-  if (!is_one_of(command, {"srandmember", "hrandfield", "zrandmember"}) || words.size() < 3) return 0;
+  if (!is_named(command, {"srandmember", "hrandfield", "zrandmember"}) || words.size() < 3) return 0;
   return static_cast<size_t>(
       -std::clamp<int64_t>(resp::parse_number(words[2]).value_or(0), -resp::kRepeatedMax, 0));
 }
@@ -45,15 +42,13 @@ uint64_t own_steps(const Command& command, const std::vector<BytesView>& words) 
 // How often the command may pass over what its requests answer: for each letter of a pattern, or each
 // repetition.
 size_t passes_of(const Command& command, const std::vector<BytesView>& words) {
-  if (!is_one_of(command, {"sscan", "hscan", "zscan"})) return 1 + repetitions(command, words);
+  if (!is_named(command, {"sscan", "hscan", "zscan"})) return 1 + repetitions(command, words);
   size_t letters = 1;
   for (size_t i = 3; i < words.size(); ++i) letters += words[i].size();
   return letters;
 }
 
 }  // namespace
-
-Bytes joined(resp::Output&& output) { return std::move(output).joined(); }
 
 Commands::Commands() {
   node_.wall_us = [this] { return now_ms_ * 1000; };
@@ -100,7 +95,7 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
   if (const auto fault = why_not(run, words)) {
     run.budget.spend(kRefusedSteps);
     writer(out, run.protocol).error(*fault);
-    return joined(std::move(out));
+    return std::move(out).joined();
   }
   const Command& command = *resp::find_command(words.front());
   if (!run.budget.spend(own_steps(command, words))) return {};
@@ -110,7 +105,7 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
     run_handler(run, command, words, out);
   else
     run_routine(run, command, words, out);
-  return run.budget.spend_bytes(out.size()) ? joined(std::move(out)) : Bytes();
+  return run.budget.spend_bytes(out.size()) ? std::move(out).joined() : Bytes();
 }
 
 // The message leaves later, from the client's node. The reply counts the subscribers that this node knows
@@ -140,12 +135,8 @@ void Commands::run_handler(Run& run, const Command& command, const std::vector<B
                            resp::Output& out) {
   resp::Call call{resp::Words<BytesView>(words), session_, node_, run.random, writer(out, run.protocol)};
   command.run(call);
-  if (!call.request) return;
-  region::Response response = perform(run, *call.request, 0);
-  if (response.outcome == region::Outcome::done)
-    call.render(call.reply, std::move(response), call.option);
-  else
-    resp::render_failure(call.reply, response);
+  if (call.request)
+    resp::render_outcome(call.reply, perform(run, *call.request, 0), call.render, call.option);
 }
 
 void Commands::run_routine(Run& run, const Command& command, const std::vector<BytesView>& words,
@@ -170,9 +161,7 @@ region::Response Commands::perform(Run& run, region::Request& request, size_t pa
   run.budget.spend(kAnsweredValueSteps * response.values.size());
   for (const Bytes& value : response.values) run.budget.spend_bytes(passes * value.size());
   if (!run.budget.is_spent()) return response;
-  response = {};
-  response.outcome = region::Outcome::rejected;  // the command ends with it
-  return response;
+  return region::rejected(Errc::invalid, {});  // The refusal ends the command.
 }
 
 }  // namespace atolldb::script

@@ -45,7 +45,4 @@ class Commands {
   uint64_t now_ms_ = 0;
 };
 
-// All bytes of a reply.
-Bytes joined(resp::Output&& output);
-
 }  // namespace atolldb::script

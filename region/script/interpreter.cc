@@ -178,7 +178,7 @@ region::Interpreter::Ran LuaInterpreter::run(const region::Request& script, cons
   if (outcome.error) {
     resp::Output out;
     commands_->writer(out, resp::Protocol::resp2).error(*outcome.error);
-    outcome.ran.reply = joined(std::move(out));
+    outcome.ran.reply = std::move(out).joined();
   }
   outcome.ran.failed = outcome.error.has_value();
   return std::move(outcome.ran);

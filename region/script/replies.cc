@@ -202,7 +202,7 @@ void push_reply(lua_State* lua, BytesView& bytes) {
 Bytes reply_of(lua_State* lua, resp::Protocol protocol) {
   ReplyWriter writer(lua, protocol);
   writer.value(0);
-  return joined(std::move(writer.out));
+  return std::move(writer.out).joined();
 }
 
 }  // namespace atolldb::script

@@ -1,6 +1,6 @@
 // Reads of a session in a region that lacks what the session has seen (core.h).
 
-#include "region/request/request_behind.h"
+#include "region/request/refusals.h"
 #include "tests/client/core_world.h"
 
 namespace atolldb::client {

@@ -200,7 +200,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot());
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.op);
-  finish(std::move(finished), std::move(update));
+  finish(finished, std::move(update));
   if (ran_scripts) term_.work.scripts.spend_until(term_.node.host.interpreter->time_used());
   yields ? waits_.pause(key) : waits_.end_turn(key);
 }
@@ -321,14 +321,12 @@ void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& o
     term_.work.kept_replies.keep_rest(request, part.response, term_.work.prng, term_.now());
     return term_.replies.send(part.waiter.to, std::move(part.response));
   }
-  std::vector<Finished> one;
-  one.push_back(std::move(part));
-  finish(std::move(one), std::nullopt);
+  finish({&part, 1}, std::nullopt);
 }
 
 // Hands a batch's update to the Committer, and answers its requests. A request that has only read waits for
 // the update, too, because it may have seen the writes of the other requests.
-void KeyScheduler::finish(std::vector<Finished>&& all, std::optional<crdt::Delta>&& update) {
+void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update) {
   const auto refuse_all = [&](const Error& error) {
     for (const Finished& one : all) waits_.refuse(one.waiter, error);
   };
@@ -363,9 +361,8 @@ void KeyScheduler::read_snapshot(const Key& key) {
   if (!ended) return;
   if (ended->response.outcome != Outcome::done)
     return term_.replies.send(ended->waiter.to, std::move(ended->response));
-  std::vector<Finished> one;
-  one.push_back({std::move(ended->waiter), std::move(ended->response)});
-  finish(std::move(one), std::nullopt);
+  Finished read{std::move(ended->waiter), std::move(ended->response)};
+  finish({&read, 1}, std::nullopt);
 }
 
 }  // namespace atolldb::region

@@ -16,11 +16,9 @@ constexpr Duration kConfirmPatience = Duration::millis(100);
 constexpr size_t kAnswerBytesLarge = 4096;
 constexpr size_t kAnswerBytesMax = 96u << 20;  // half of what a link queues for one peer
 
-size_t bytes_of_values(const Response& response) {
-  size_t bytes = response.value.size();
-  for (const Bytes& value : response.values) bytes += value.size();
-  return bytes;
-}
+constexpr const char* kReadTimedOut = "the request timed out before enough replicas confirmed the read";
+constexpr const char* kWriteTimedOut =
+    "the request timed out before enough replicas acknowledged the write; it may have happened";
 }  // namespace
 
 bool PendingAnswers::is_paced(const Response& response) {
@@ -98,14 +96,8 @@ void PendingAnswers::expire() {
       ++at;
       continue;
     }
-    Response late =
-        rejected(Errc::timeout, "the request timed out before enough replicas confirmed the read");
-    if (at->write) {
-      late.outcome = Outcome::unknown;
-      late.message =
-          "the request timed out before enough replicas acknowledged the write; it may have happened";
-    }
-    replies_.send(at->to, std::move(late));
+    replies_.send(at->to, at->write ? uncertain(Errc::timeout, kWriteTimedOut)
+                                    : rejected(Errc::timeout, kReadTimedOut));
     forget(*at);
     at = answers_.erase(at);
   }

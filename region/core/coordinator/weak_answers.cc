@@ -129,8 +129,7 @@ void WeakAnswers::on_hint_kept(NodeNumber from, const HintKept& m) {
 // -- Timeouts
 
 void WeakAnswers::give_up(const Answer& answer, const char* why) {
-  Response response = rejected(Errc::timeout, why);
-  response.outcome = Outcome::unknown;
+  Response response = uncertain(Errc::timeout, why);
   response.node = node_.self;
   work_.out.reply(answer.to, std::move(response));
 }

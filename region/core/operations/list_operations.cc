@@ -5,6 +5,7 @@
 #include "crdt/types/lists/lists.h"
 #include "crdt/types/registers/register.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
 #include "region/request/request_list.h"
@@ -43,11 +44,7 @@ Result<int64_t> list_index_of(crdt::Replica& data, const Request& request) {
 // -- Reads
 
 Response count_list_items(crdt::Replica& data, const Request& request) {
-  const auto count = crdt::lists::count(data, request.key);
-  if (!count) return rejected(count.error());
-  Response response;
-  response.number = static_cast<int64_t>(*count);
-  return response;
+  return response_with_count(crdt::lists::count(data, request.key));
 }
 
 Response get_range_of_items(crdt::Replica& data, const Request& request) {
@@ -66,12 +63,7 @@ Response get_range_of_items(crdt::Replica& data, const Request& request) {
 Response get_item(crdt::Replica& data, const Request& request) {
   const auto index = list_index_of(data, request);
   if (!index) return rejected(index.error());
-  auto item = crdt::lists::get(data, request.key, *index);
-  if (!item) return rejected(item.error());
-  Response response;
-  response.found = item->has_value();
-  response.value = std::move(*item).value_or(Bytes());
-  return response;
+  return response_with_value(crdt::lists::get(data, request.key, *index));
 }
 
 Response find_items(crdt::Replica& data, const Request& request) {

@@ -8,6 +8,7 @@
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/mutate_conflicts.h"
 #include "region/core/operations/mutate_value.h"
+#include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
 
@@ -18,10 +19,6 @@ namespace {
 constexpr size_t kPageFields = 1000, kWholeFieldsMax = 256;
 constexpr size_t kPageBytes = 8u << 20;       // with one more value a frame holds it
 constexpr size_t kSiblingsBytes = 24u << 20;  // fits a frame with room to spare
-
-BytesView first_arg(const Request& request) {
-  return request.args.empty() ? BytesView() : BytesView(request.args[0]);
-}
 
 // A request may ask for a smaller page. As in Redis, a small map comes in one page nevertheless.
 size_t fields_of_page(crdt::Replica& data, const Request& request) {
@@ -48,12 +45,7 @@ Result<crdt::Mutation> set_field_if(crdt::Replica& data, const Request& request,
 }  // namespace
 
 Response get_field(crdt::Replica& data, const Request& request) {
-  auto value = crdt::maps::get(data, request.key, first_arg(request));
-  if (!value) return rejected(value.error());
-  Response response;
-  response.found = value->has_value();
-  if (*value) response.value = std::move(**value);
-  return response;
+  return response_with_value(crdt::maps::get(data, request.key, first_arg(request)));
 }
 
 Response get_fields(crdt::Replica& data, const Request& request) {
@@ -85,11 +77,7 @@ Response get_page_of_fields(crdt::Replica& data, const Request& request) {
 }
 
 Response count_fields(crdt::Replica& data, const Request& request) {
-  auto count = crdt::maps::count(data, request.key);
-  if (!count) return rejected(count.error());
-  Response response;
-  response.number = static_cast<int64_t>(*count);
-  return response;
+  return response_with_count(crdt::maps::count(data, request.key));
 }
 
 Result<crdt::Mutation> set_fields(crdt::Replica& data, const Request& request, const Dot& dot,

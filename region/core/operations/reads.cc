@@ -30,6 +30,15 @@ Error wrong_arguments(const Request& request) {
   return {Errc::invalid, std::move(message)};
 }
 
+Response response_with_count(const Result<uint64_t>& count) {
+  return count ? Response{.number = static_cast<int64_t>(*count)} : rejected(count.error());
+}
+
+Response response_with_value(Result<std::optional<Bytes>>&& value) {
+  if (!value) return rejected(value.error());
+  return {.found = value->has_value(), .value = std::move(*value).value_or(Bytes())};
+}
+
 Response read_value(crdt::Replica& data, const Request& request) {
   if (!has_right_arguments(request)) return rejected(wrong_arguments(request));
   const auto otherwise = [] { return rejected(needs_coordinator()); };

@@ -23,6 +23,13 @@ Response execute_read(const NodeState& node, Partition& partition, const Request
 // Answers a read of one key's value, whatever holds its rows.
 Response read_value(crdt::Replica& data, const Request& request);
 
+// These build the responses of handlers, or the refusal if the read has failed.
+Response response_with_count(const Result<uint64_t>& count);
+Response response_with_value(Result<std::optional<Bytes>>&& value);
+
+inline BytesView first_arg(const Request& request) {
+  return request.args.empty() ? BytesView() : BytesView(request.args[0]);
+}
 inline bool has_right_arguments(const Request& request) {
   return info_of(request.op).args.allow(request.args.size());
 }

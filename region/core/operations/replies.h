@@ -9,19 +9,10 @@
 #include "region/core/replica/partition.h"
 #include "region/core/state/node_state.h"
 #include "region/core/state/reply_to.h"
+#include "region/request/refusals.h"
 #include "region/request/request.h"
 
 namespace atolldb::region {
-
-// Returns a response which says that the request was rejected and had no effect.
-inline Response rejected(Errc code, std::string message) {
-  Response response;
-  response.outcome = Outcome::rejected;
-  response.code = code;
-  response.message = std::move(message);
-  return response;
-}
-inline Response rejected(const Error& error) { return rejected(error.code, error.message); }
 
 class Replies {
  public:

@@ -11,6 +11,7 @@
 #include "crdt/types/sets/sets.h"
 #include "region/core/operations/handlers.h"
 #include "region/core/operations/member_versions.h"
+#include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
 
@@ -35,16 +36,20 @@ size_t elements_of_page(crdt::Replica& data, const Request& request) {
 // random are drawn among. Of a few, whose hashes may leave any gaps, each is as likely as any other.
 constexpr size_t kDrawnAmong = 64;  // each costs a quarter of a microsecond
 
-// Each with all members that are drawn among; nothing: they are too large.
-Result<std::optional<std::vector<Bytes>>> neighbours(crdt::Replica& data, const Request& request,
-                                                     size_t wanted) {
+Error sample_too_large() {
+  return {Errc::too_large, "so many members have more than " + std::to_string(kSampleBytes >> 20) +
+                               " MiB together: take fewer at once"};
+}
+
+// Returns the members among which `wanted` members are drawn.
+Result<std::vector<Bytes>> neighbours(crdt::Replica& data, const Request& request, size_t wanted) {
   const BytesView place = request.args[0];
   const size_t among = std::max(wanted, kDrawnAmong);
   auto behind = crdt::sets::members(data, request.key, place, among, kSampleBytes);
   if (!behind) return behind.error();
   std::vector<Bytes> out = std::move(behind->elements);
-  if (out.size() >= among) return std::optional(std::move(out));
-  if (!behind->next.empty()) return out.size() < wanted ? std::nullopt : std::optional(std::move(out));
+  if (!behind->next.empty() && out.size() < wanted) return sample_too_large();
+  if (!behind->next.empty() || out.size() >= among) return out;
   auto before = crdt::sets::members(data, request.key, {}, among - out.size(), kSampleBytes);
   if (!before) return before.error();
   // A set that is taken whole has each member on one side of the place.
@@ -56,41 +61,37 @@ Result<std::optional<std::vector<Bytes>>> neighbours(crdt::Replica& data, const 
     }
     out.push_back(std::move(element));
   }
-  if (!all && out.size() < wanted) return std::optional<std::vector<Bytes>>();
-  return std::optional(std::move(out));
+  if (!all && out.size() < wanted) return sample_too_large();
+  return out;
 }
 
 // Draws members at random: what `sample` shows and `spop` removes. The client brings the chance along, as
 // 16 random bytes: what a node answers follows from its events alone.
 Result<std::vector<Bytes>> members_at_random(crdt::Replica& data, const Request& request) {
   if (request.args.size() != 1 || request.args[0].size() != sizeof(crdt::RowId))
-    return {Errc::invalid, "members at random take 16 random bytes, found " +
-                               std::to_string(request.args.empty() ? 0 : request.args[0].size())};
+    return {Errc::invalid,
+            "members at random take 16 random bytes, found " + std::to_string(first_arg(request).size())};
   const int64_t count = arg::Count::of(request);
   if (count < 0) return {Errc::invalid, "so many members cannot be taken: " + std::to_string(count)};
   auto among = neighbours(data, request, static_cast<size_t>(count));
   if (!among) return among.error();
   size_t bytes = 0;
-  if (*among) {
-    std::vector<Bytes>& out = **among;
-    Prng random(read_big_endian(BytesView(request.args[0]).substr(8)));
-    const size_t taken = std::min(out.size(), static_cast<size_t>(count));
-    for (size_t i = 0; i < taken; ++i) {
-      std::swap(out[i], out[i + random.below(out.size() - i)]);
-      bytes += out[i].size();
-    }
-    out.resize(taken);
-    if (bytes <= kSampleBytes) return std::move(out);
+  std::vector<Bytes>& out = *among;
+  Prng random(read_big_endian(BytesView(request.args[0]).substr(8)));
+  const size_t taken = std::min(out.size(), static_cast<size_t>(count));
+  for (size_t i = 0; i < taken; ++i) {
+    std::swap(out[i], out[i + random.below(out.size() - i)]);
+    bytes += out[i].size();
   }
-  return {Errc::too_large, "so many members have more than " + std::to_string(kSampleBytes >> 20) +
-                               " MiB together: take fewer at once"};
+  out.resize(taken);
+  if (bytes > kSampleBytes) return sample_too_large();
+  return among;
 }
 
 }  // namespace
 
 Response get_page_of_members(crdt::Replica& data, const Request& request) {
-  const BytesView after = request.args.empty() ? BytesView() : BytesView(request.args[0]);
-  auto page = crdt::sets::members(data, request.key, after, elements_of_page(data, request));
+  auto page = crdt::sets::members(data, request.key, first_arg(request), elements_of_page(data, request));
   if (!page) return rejected(page.error());
   Response response;
   response.values = std::move(page->elements);
@@ -99,8 +100,7 @@ Response get_page_of_members(crdt::Replica& data, const Request& request) {
 }
 
 Response contains_member(crdt::Replica& data, const Request& request) {
-  auto contained = crdt::sets::contains(data, request.key,
-                                        request.args.empty() ? BytesView() : BytesView(request.args[0]));
+  auto contained = crdt::sets::contains(data, request.key, first_arg(request));
   if (!contained) return rejected(contained.error());
   Response response;
   response.found = *contained;
@@ -138,11 +138,7 @@ Response contains_members(crdt::Replica& data, const Request& request) {
 }
 
 Response count_members(crdt::Replica& data, const Request& request) {
-  auto count = crdt::sets::count(data, request.key);
-  if (!count) return rejected(count.error());
-  Response response;
-  response.number = static_cast<int64_t>(*count);
-  return response;
+  return response_with_count(crdt::sets::count(data, request.key));
 }
 
 Response sample_members(crdt::Replica& data, const Request& request) {

@@ -27,18 +27,21 @@ Result<std::optional<Bytes>> string_at(crdt::Replica& data, KeyView key) {
   return std::optional<Bytes>(std::move(shown->value));
 }
 
-// The length that the value will have, and the value.
-Result<Mutation> set_value(crdt::Replica& data, const Request& request, Bytes&& value, const Dot& dot,
-                           crdt::Hlc stamp) {
-  auto mutation = crdt::strings::set(data, request.key, value, dot, stamp);
-  if (mutation) mutation->count = static_cast<int64_t>(value.size());
-  return mutation;
-}
-
 // Begins as Redis says it: programs look for these words.
 Error too_long() {
   return {Errc::too_large,
           "string exceeds maximum allowed size (" + std::to_string(crdt::kValueBytesMax) + " bytes)"};
+}
+
+// Writes the request's value into the string at `offset`, and counts the string's new length.
+Result<Mutation> write_at(crdt::Replica& data, const Request& request, Bytes&& value, uint64_t offset,
+                          const Dot& dot, crdt::Hlc stamp) {
+  if (offset + request.value.size() > crdt::kValueBytesMax) return too_long();
+  if (value.size() < offset) value.resize(offset);
+  value.replace(offset, request.value.size(), request.value);
+  auto mutation = crdt::strings::set(data, request.key, value, dot, stamp);
+  if (mutation) mutation->count = std::ssize(value);
+  return mutation;
 }
 
 Result<Mutation> set_if(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
@@ -94,14 +97,9 @@ Result<Mutation> append_to_string(crdt::Replica& data, const Request& request, c
   auto found = string_at(data, request.key);
   if (!found) return found.error();
   Bytes value = found->value_or(Bytes());
-  if (request.value.empty() && *found) {  // nothing to do
-    Mutation out;
-    out.count = static_cast<int64_t>(value.size());
-    return out;
-  }
-  value += request.value;
-  if (value.size() > crdt::kValueBytesMax) return too_long();
-  return set_value(data, request, std::move(value), dot, stamp);
+  if (request.value.empty() && *found) return Mutation{.count = std::ssize(value)};
+  const size_t end = value.size();
+  return write_at(data, request, std::move(value), end, dot, stamp);
 }
 
 Result<Mutation> set_range(crdt::Replica& data, const Request& request, const Dot& dot, crdt::Hlc stamp) {
@@ -110,16 +108,8 @@ Result<Mutation> set_range(crdt::Replica& data, const Request& request, const Do
   auto found = string_at(data, request.key);
   if (!found) return found.error();
   Bytes value = found->value_or(Bytes());
-  if (request.value.empty()) {
-    Mutation out;
-    out.count = static_cast<int64_t>(value.size());
-    return out;
-  }
-  if (offset > crdt::kValueBytesMax || offset + request.value.size() > crdt::kValueBytesMax)
-    return too_long();
-  if (value.size() < offset + request.value.size()) value.resize(offset + request.value.size());
-  value.replace(offset, request.value.size(), request.value);
-  return set_value(data, request, std::move(value), dot, stamp);
+  if (request.value.empty()) return Mutation{.count = std::ssize(value)};
+  return write_at(data, request, std::move(value), offset, dot, stamp);
 }
 
 Result<Mutation> get_and_delete(crdt::Replica& data, const Request& request, const Dot& dot,

@@ -5,6 +5,7 @@
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/zsets/zsets.h"
 #include "region/core/operations/handlers.h"
+#include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
 #include "region/request/request_zset.h"
@@ -124,13 +125,6 @@ Response response_with_page(Result<zsets::Page>&& page) {
   return response;
 }
 
-Response response_with_count(const Result<uint64_t>& count) {
-  if (!count) return rejected(count.error());
-  Response response;
-  response.number = static_cast<int64_t>(*count);
-  return response;
-}
-
 // -- Removing
 
 Result<crdt::Mutation> remove_listed(crdt::Replica& data, const Request& request,
@@ -198,8 +192,7 @@ Response get_page_of_scores(crdt::Replica& data, const Request& request) {
   const int64_t wanted = arg::PageSize::of(request);
   const uint64_t members =
       wanted > 0 ? std::min(static_cast<uint64_t>(wanted), kScanPageMembers) : kScanPageMembers;
-  const BytesView after = request.args.empty() ? BytesView() : BytesView(request.args[0]);
-  return response_with_page(zsets::scan(data, request.key, after, {members, kRangePageBytes}));
+  return response_with_page(zsets::scan(data, request.key, first_arg(request), {members, kRangePageBytes}));
 }
 
 Response sample_scored_members(crdt::Replica& data, const Request& request) {

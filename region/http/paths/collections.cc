@@ -13,9 +13,6 @@ namespace {
 
 using nlohmann::json;
 using region::Condition;
-using region::Op;
-using region::Request;
-using region::Response;
 
 constexpr int64_t kMost = INT64_MAX;
 
@@ -55,9 +52,7 @@ Answer remove_members(const Exchange& exchange) {
 }
 
 Answer is_member(const Exchange& exchange) {
-  Request request = exchange.request(Op::sismember);
-  request.args.push_back(exchange.target.path[kMemberAt]);
-  const Response response = exchange.door.ask(std::move(request));
+  const Response response = exchange.ask(Op::sismember, {exchange.target.path[kMemberAt]});
   if (failed(response)) return failure(response);
   return marked(response.found ? no_content() : not_found("member"), response);
 }
@@ -128,16 +123,7 @@ Answer fields(const Exchange& exchange) {
 Answer set_fields(const Exchange& exchange) {
   const char* const wrong =
       "found another body, expected a JSON object of fields and values, each a string or {\"base64\": ...}";
-  const json body = parse_body(exchange.call.body);
-  if (!body.is_object() || body.empty()) return wrong_body(exchange.call, wrong);
-  std::vector<Bytes> args;
-  for (const auto& [field, item] : body.items()) {
-    auto value = bytes_of(item);
-    if (!value) return invalid(wrong);
-    args.push_back(field);
-    args.push_back(std::move(*value));
-  }
-  return change(exchange, Op::hset, "added", std::move(args));
+  return add_pairs(exchange, Op::hset, bytes_of, wrong);
 }
 
 Answer remove_fields(const Exchange& exchange) {
@@ -145,15 +131,10 @@ Answer remove_fields(const Exchange& exchange) {
 }
 
 Answer field(const Exchange& exchange) {
-  Request request = exchange.request(Op::hget);
-  request.args.push_back(exchange.target.path[kMemberAt]);
-  Response response = exchange.door.ask(std::move(request));
+  Response response = exchange.ask(Op::hget, {exchange.target.path[kMemberAt]});
   if (failed(response)) return failure(response);
   if (!response.found) return marked(not_found("field"), response);
-  Answer out;
-  out.type = "application/octet-stream";
-  out.body = std::move(response.value);
-  return marked(std::move(out), response);
+  return marked(content("application/octet-stream", std::move(response.value)), response);
 }
 
 Answer set_field(const Exchange& exchange) {

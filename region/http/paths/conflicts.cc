@@ -5,6 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
+#include "region/http/paths/items.h"
 #include "region/http/paths/listed_conflicts.h"
 #include "region/http/protocol/encoding.h"
 #include "region/http/protocol/exchange.h"
@@ -16,9 +17,6 @@ namespace {
 
 using nlohmann::json;
 using region::ConflictEntry;
-using region::Op;
-using region::Request;
-using region::Response;
 
 constexpr size_t kIdAt = 2;  // of /v1/conflicts/{id}
 constexpr int64_t kLimitDefault = 100, kLimitMax = 1000;
@@ -133,9 +131,7 @@ Found find(const Exchange& exchange) {
   Response last;
   std::vector<ConflictEntry> found;
   for (Bytes next = request->args[0]; !next.empty();) {
-    Request one = exchange.request(Op::conflicts);
-    one.args = {std::move(next), id};
-    Response page = exchange.door.ask(std::move(one));
+    Response page = exchange.ask(Op::conflicts, {std::move(next), id});
     if (failed(page)) return {{}, failure(page), {}};
     last.stale = last.stale || page.stale;
     for (const Bytes& value : page.values) {
@@ -166,9 +162,7 @@ Answer restore(const Exchange& exchange) {
   Request request = exchange.request(Op::restore);
   request.key = found.entry->key;
   request.args = region::restore(*found.entry, false).args;
-  const Response response = exchange.door.ask(std::move(request));
-  if (failed(response)) return failure(response);
-  return response.number > 0 ? no_content() : not_found("conflict");
+  return change_existing(exchange, std::move(request), "conflict");
 }
 
 // The value that a read shows, and what it is made of.
@@ -284,9 +278,7 @@ Answer drop(const Exchange& exchange) {
   Request request = exchange.request(Op::drop_lost);
   request.key = found.entry->key;
   request.args = {found.entry->id};
-  const Response response = exchange.door.ask(std::move(request));
-  if (failed(response)) return failure(response);
-  return response.number > 0 ? no_content() : not_found("conflict");
+  return change_existing(exchange, std::move(request), "conflict");
 }
 
 constexpr std::array<const char*, 4> kListParameters{"cursor", "limit", "prefix", "state"};

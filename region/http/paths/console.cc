@@ -35,9 +35,7 @@ Answer get_console(const Exchange& exchange) {
   if (!exchange.door.has_console)
     return failure(404, "no_such_path",
                    "the console is turned off by `console` under [http] in the node's settings");
-  Answer out;
-  out.type = "text/html; charset=utf-8";
-  out.body = kConsolePage;
+  Answer out = content("text/html; charset=utf-8", Bytes(kConsolePage));
   out.headers = {{"Content-Security-Policy", std::string(kConsolePolicy)},
                  {"Cross-Origin-Opener-Policy", "same-origin"},
                  {"Referrer-Policy", "same-origin"},

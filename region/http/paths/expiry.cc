@@ -4,6 +4,7 @@
 #include <charconv>
 #include <nlohmann/json.hpp>
 
+#include "region/http/paths/items.h"
 #include "region/http/protocol/exchange.h"
 
 namespace atolldb::http {
@@ -11,9 +12,6 @@ namespace {
 
 using nlohmann::json;
 using region::Expiry;
-using region::Op;
-using region::Request;
-using region::Response;
 
 constexpr uint64_t kSecondsMax = region::kExpiryMsMax / 1000;
 
@@ -49,9 +47,7 @@ Answer get_expiry(const Exchange& exchange) {
 Answer change_expiry(const Exchange& exchange, const Expiry& expiry) {
   Request request = exchange.request(Op::expire);
   request.expiry = expiry;
-  const Response response = exchange.door.ask(std::move(request));
-  if (failed(response)) return failure(response);
-  return response.number > 0 ? no_content() : not_found(expiry.gives_deadline() ? "key" : "deadline");
+  return change_existing(exchange, std::move(request), expiry.gives_deadline() ? "key" : "deadline");
 }
 
 Answer put_expiry(const Exchange& exchange) {

@@ -73,10 +73,8 @@ Answer answer_gathered(const region::Response& response, const std::function<Ans
 }
 
 Answer ordered_answer(const nlohmann::ordered_json& value) {
-  Answer out;
-  out.type = "application/json";
-  out.body = value.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
-  return out;
+  return content("application/json",
+                 value.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace));
 }
 
 }  // namespace atolldb::http

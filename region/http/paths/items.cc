@@ -13,9 +13,6 @@
 namespace atolldb::http {
 
 using nlohmann::json;
-using region::Op;
-using region::Request;
-using region::Response;
 
 Answer wrong_body(const Call& call, const std::string& expected) {
   if (!has_too_many_items(call.body)) return invalid(expected);
@@ -40,11 +37,29 @@ Result<std::vector<Bytes>> members_of(const Call& call, const char* what) {
 }
 
 Answer change(const Exchange& exchange, Op op, const char* count, std::vector<Bytes>&& members) {
-  Request request = exchange.request(op);
-  request.args = std::move(members);
-  const Response response = exchange.door.ask(std::move(request));
+  const Response response = exchange.ask(op, std::move(members));
   if (failed(response)) return failure(response);
   return json_answer({{count, response.number}});
+}
+
+Answer add_pairs(const Exchange& exchange, Op op, std::optional<Bytes> (*read)(const json&),
+                 const char* expected) {
+  const json body = parse_body(exchange.call.body);
+  if (!body.is_object() || body.empty()) return wrong_body(exchange.call, expected);
+  std::vector<Bytes> args;
+  for (const auto& [name, item] : body.items()) {
+    auto value = read(item);
+    if (!value) return invalid(expected);
+    args.push_back(name);
+    args.push_back(std::move(*value));
+  }
+  return change(exchange, op, "added", std::move(args));
+}
+
+Answer change_existing(const Exchange& exchange, Request&& write, const char* what) {
+  const Response response = exchange.door.ask(std::move(write));
+  if (failed(response)) return failure(response);
+  return response.number > 0 ? no_content() : not_found(what);
 }
 
 Answer remove_some(const Exchange& exchange, Op remove, Op count, const char* parameter, const char* type) {
@@ -68,17 +83,11 @@ Answer remove_all(const Exchange& exchange, Op count, const char* type) {
   // The key may get another type meanwhile. Only a coordinator of version 0.4 or older does not check again.
   Request deletion = exchange.request(Op::del);
   region::arg::OnlyTypeOf::set(deletion, count);
-  const Response response = exchange.door.ask(std::move(deletion));
-  if (failed(response)) return failure(response);
-  return response.number > 0 ? no_content() : not_found(type);
+  return change_existing(exchange, std::move(deletion), type);
 }
 
 Answer remove_one(const Exchange& exchange, Op op, const char* what) {
-  Request request = exchange.request(op);
-  request.args.push_back(exchange.target.path[kMemberAt]);
-  const Response response = exchange.door.ask(std::move(request));
-  if (failed(response)) return failure(response);
-  return response.number > 0 ? no_content() : not_found(what);
+  return change_existing(exchange, exchange.request(op, {exchange.target.path[kMemberAt]}), what);
 }
 
 Result<Bytes> cursor_of(const Target& target) {

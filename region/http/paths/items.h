@@ -20,6 +20,11 @@ Result<std::vector<Bytes>> members_of(const Call& call, const char* what = "memb
 
 // Sends the members, and answers with the response's number under the name `count`.
 Answer change(const Exchange& exchange, region::Op op, const char* count, std::vector<Bytes>&& members);
+// Adds the names and values of the body, which is a JSON object. `read` converts each value.
+Answer add_pairs(const Exchange& exchange, Op op, std::optional<Bytes> (*read)(const nlohmann::json&),
+                 const char* expected);
+// Sends a write, and answers 404 if the write has found nothing to change.
+Answer change_existing(const Exchange& exchange, Request&& write, const char* what);
 // Removes the members or fields that the query or the body names, or the whole key if neither names any.
 // Proxies may drop the body of a DELETE, and never the query.
 Answer remove_some(const Exchange& exchange, region::Op remove, region::Op count, const char* parameter,

@@ -12,9 +12,6 @@ namespace atolldb::http {
 namespace {
 
 using nlohmann::json;
-using region::Op;
-using region::Request;
-using region::Response;
 
 json items_json(const Response& response) {
   json out = json::array();
@@ -98,7 +95,7 @@ Answer at_index(const Exchange& exchange, Op op) {
   if (failed(response)) return failure(response);
   if (op == Op::lset) return no_content();
   if (!response.found) return marked(not_found("item"), response);
-  return marked({200, "application/octet-stream", std::move(response.value), {}}, response);
+  return marked(content("application/octet-stream", std::move(response.value)), response);
 }
 
 Answer read_item(const Exchange& exchange) { return at_index(exchange, Op::lindex); }

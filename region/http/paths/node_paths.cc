@@ -10,17 +10,10 @@ namespace atolldb::http {
 namespace {
 
 using nlohmann::json;
-using region::Op;
 using region::Outcome;
-using region::Response;
 
 // The process lives and takes calls; whether it can serve them is /readyz.
-Answer healthz(const Exchange&) {
-  Answer out;
-  out.type = "text/plain";
-  out.body = "ok\n";
-  return out;
-}
+Answer healthz(const Exchange&) { return content("text/plain", "ok\n"); }
 
 // A load balancer goes by the status: during an upgrade all nodes refuse the same keys, and serve all others.
 Answer ready(const json& status) {
@@ -59,24 +52,14 @@ Answer readyz(const Exchange& exchange) {
 Answer status(const Exchange& exchange) {
   Response response = exchange.ask(Op::status);
   if (response.outcome != Outcome::done) return failure(response);
-  Answer out;
-  out.type = "application/json";
-  out.body = std::move(response.value);
-  return out;
+  return content("application/json", std::move(response.value));
 }
 
 // docs/openapi.json, as this node was built with it.
-Answer openapi(const Exchange&) {
-  Answer out;
-  out.type = "application/json";
-  out.body = kOpenApi;
-  return out;
-}
+Answer openapi(const Exchange&) { return content("application/json", Bytes(kOpenApi)); }
 
 Answer metrics(const Exchange& exchange) {
-  Answer out;
-  out.type = "text/plain; version=0.0.4; charset=utf-8";
-  out.body = exchange.door.metrics();
+  Answer out = content("text/plain; version=0.0.4; charset=utf-8", exchange.door.metrics());
   if (out.body.empty()) return failure(503, "timeout", "the node did not report its metrics in time");
   return out;
 }

@@ -16,9 +16,6 @@ namespace {
 
 using nlohmann::json;
 using region::Condition;
-using region::Op;
-using region::Request;
-using region::Response;
 
 // JSON has no infinities, so these are the strings "inf" and "-inf". A reply without a score yields null.
 json score_json(BytesView text) {
@@ -93,16 +90,7 @@ Answer read_scored(const Exchange& exchange) {
 Answer set_scores(const Exchange& exchange) {
   const char* const wrong =
       R"(found another body, expected a JSON object of members and scores, such as {"ada": 1.5})";
-  const json body = parse_body(exchange.call.body);
-  if (!body.is_object() || body.empty()) return wrong_body(exchange.call, wrong);
-  std::vector<Bytes> args;
-  for (const auto& [member, value] : body.items()) {
-    auto score = number_text(value);
-    if (!score) return invalid(wrong);
-    args.push_back(member);
-    args.push_back(std::move(*score));
-  }
-  return change(exchange, Op::zadd, "added", std::move(args));
+  return add_pairs(exchange, Op::zadd, number_text, wrong);
 }
 
 Answer remove_scored(const Exchange& exchange) {

@@ -12,9 +12,6 @@ namespace {
 
 using nlohmann::json;
 using region::Condition;
-using region::Op;
-using region::Request;
-using region::Response;
 
 constexpr const char* kBytes = "application/octet-stream";
 constexpr size_t kContextBytesMax = 6000;  // as base64 in a header line of at most 8192
@@ -63,12 +60,10 @@ Answer get(const Exchange& exchange) {
     if (failed(value)) return failure(value);
   }
   if (!value.found) return marked(not_found("value"), value);
-  Answer out;
-  out.type = kBytes;
+  Answer out = content(kBytes, std::move(value.value));
   if (!context.empty()) add_context(out, context);
   if (value.number > 0) out.headers.emplace_back("Atoll-Expires-In", expires_in(value.number));
   if (value.hidden > 0) out.headers.emplace_back("Atoll-Siblings", std::to_string(value.hidden));
-  out.body = std::move(value.value);
   return marked(std::move(out), value);
 }
 

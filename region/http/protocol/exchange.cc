@@ -10,8 +10,6 @@ namespace atolldb::http {
 using nlohmann::json;
 using region::Condition;
 using region::Outcome;
-using region::Request;
-using region::Response;
 
 namespace {
 
@@ -50,18 +48,16 @@ int status_of(const Response& response) {
 
 }  // namespace
 
-Request Exchange::request(region::Op op) const {
+Request Exchange::request(Op op, std::vector<Bytes>&& args) const {
   Request out = common;
   out.op = op;
+  out.args = std::move(args);
   out.needs_quorum = common.needs_quorum && region::is_read(op);  // The call writes what it reads.
   return out;
 }
 
 Answer failure(int status, const char* code, const std::string& message) {
-  Answer out;
-  out.status = status;
-  out.type = kJson;
-  out.body = json{{"error", message}, {"code", code}}.dump(-1, ' ', false, json::error_handler_t::replace);
+  Answer out = json_answer({{"error", message}, {"code", code}}, status);
   if (status == 503) out.headers.emplace_back("Retry-After", kRetrySeconds);
   return out;
 }
@@ -105,11 +101,11 @@ Answer no_content() {
   return out;
 }
 
+Answer content(const char* type, Bytes body) { return {.type = type, .body = std::move(body)}; }
+
 Answer json_answer(const json& value, int status) {
-  Answer out;
+  Answer out = content(kJson, value.dump(-1, ' ', false, json::error_handler_t::replace));
   out.status = status;
-  out.type = kJson;
-  out.body = value.dump(-1, ' ', false, json::error_handler_t::replace);
   return out;
 }
 

@@ -12,14 +12,18 @@
 
 namespace atolldb::http {
 
+using region::Op;
+using region::Request;
+using region::Response;
+
 struct Exchange {
   const Call& call;
   const Target& target;
   const Door& door;
   region::Request common;  // r, w, local and deadline, and the key where the path has one
 
-  region::Request request(region::Op op) const;
-  region::Response ask(region::Op op) const { return door.ask(request(op)); }
+  Request request(Op op, std::vector<Bytes>&& args = {}) const;
+  Response ask(Op op, std::vector<Bytes>&& args = {}) const { return door.ask(request(op, std::move(args))); }
 };
 
 inline bool failed(const region::Response& response) { return response.outcome != region::Outcome::done; }
@@ -37,6 +41,7 @@ Answer unauthorized(
     const char* message = "this node requires authentication: send a user name and a password");
 
 Answer no_content();
+Answer content(const char* type, Bytes body);
 Answer json_answer(const nlohmann::json& value, int status = 200);
 // Marks what was read below the topology's R.
 Answer marked(Answer&& answer, const region::Response& response);

@@ -6,13 +6,9 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
 // [values, what was added or null, other types that stand behind, the context that names them all]
 void siblings(Call& call) {
-  if (call.words.size() > 3) return call.reply.error(wrong_arity(*find_command("atoll.siblings")));
+  if (call.words.size() > 3) return call.reply.error(wrong_arity(call.words[0]));
   Request request = request_of(Op::siblings, call.words[1]);
   if (call.words.size() == 3) request.args.emplace_back(call.words[2]);
   call.ask(std::move(request), [](Writer& reply, Response&& response, int64_t) {
@@ -24,19 +20,10 @@ void siblings(Call& call) {
       if (const auto sum = region::after_letter(region::kAdded, one)) added = sum;
     }
     reply.map(4);
-    reply.bulk(BytesView("values"));
-    reply.array(values.size());
-    for (const BytesView value : values) reply.bulk(value);
-    reply.bulk(BytesView("added"));
-    if (added)
-      reply.bulk(*added);
-    else
-      reply.null();
-    reply.bulk(BytesView("behind"));
-    reply.array(types.size());
-    for (const BytesView type : types) reply.bulk(type);
-    reply.bulk(BytesView("context"));
-    reply.bulk(std::move(response.value));
+    reply.entry("values").strings(values);
+    reply.entry("added").bulk_or_null(added);
+    reply.entry("behind").strings(types);
+    reply.entry("context").bulk(std::move(response.value));
   });
 }
 
@@ -46,7 +33,7 @@ void context(Call& call) {
 }
 
 void set_over(Call& call) {
-  if (call.words.size() > 5) return call.reply.error(wrong_arity(*find_command("atoll.set")));
+  if (call.words.size() > 5) return call.reply.error(wrong_arity(call.words[0]));
   Request request = request_of(Op::set_context, call.words[1]);
   request.value = call.words[2];
   add_args(request, call.words.from(3));
@@ -64,7 +51,7 @@ void quorum(Call& call) {
     return;
   }
   const bool sloppy = call.words.size() == 4;
-  if (call.words.size() != 3 && !sloppy) return call.reply.error(wrong_arity(*find_command("atoll.quorum")));
+  if (call.words.size() != 3 && !sloppy) return call.reply.error(wrong_arity(call.words[0]));
   if (sloppy && !equals(call.words[3], "sloppy"))
     return call.reply.error("ERR found an unknown argument after r and w, expected SLOPPY");
   const auto r = parse_number(call.words[1]), w = parse_number(call.words[2]);
@@ -113,7 +100,7 @@ void continue_session(Session& session, const region::Seen& token, const Node& n
 void token(Call& call) {
   const auto& words = call.words;
   if (words.size() == 1) return call.answer_later(write_token);
-  if (words.size() > 3) return call.reply.error(wrong_arity(*find_command("atoll.token")));
+  if (words.size() > 3) return call.reply.error(wrong_arity(call.words[0]));
   if (words.size() == 2 && equals(words[1], "behind")) return call.answer_later(write_behind);
   const auto choice = on_behind_of(words.back());
   if (words.size() == 3 && !choice)

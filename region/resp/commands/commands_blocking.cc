@@ -14,9 +14,6 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
 using region::WaitEnd;
 
 constexpr const char* kPopAbandoned =
@@ -44,7 +41,7 @@ void write_key_and_item(Writer& reply, BytesView key, Response&& popped) {
 void write_key_and_items(Writer& reply, BytesView key, Response&& popped) {
   reply.array(2);
   reply.bulk(key);
-  write_items(reply, std::move(popped.values));
+  reply.strings(popped.values);
 }
 
 void write_moved_item(Writer& reply, BytesView, Response&& popped) { reply.bulk(std::move(popped.value)); }

@@ -8,7 +8,7 @@ namespace atolldb::resp {
 namespace {
 
 void ping(Call& call) {
-  if (call.words.size() > 2) return call.reply.error("ERR wrong number of arguments for 'ping' command");
+  if (call.words.size() > 2) return call.reply.error(wrong_arity("ping"));
   if (call.session.subscriber && !call.reply.three()) {  // Such a client reads every reply as a message.
     call.reply.array(2);
     call.reply.bulk(BytesView("pong"));
@@ -110,20 +110,13 @@ void hello(Call& call) {
   call.session.protocol = protocol;
   call.reply.set_protocol(protocol);
   call.reply.map(7);
-  const auto pair = [&](const char* key, BytesView value) {
-    call.reply.bulk(BytesView(key));
-    call.reply.bulk(value);
-  };
-  pair("server", "redis");
-  pair("version", kRedisVersion);
-  call.reply.bulk(BytesView("proto"));
-  call.reply.integer(static_cast<int64_t>(protocol));
-  call.reply.bulk(BytesView("id"));
-  call.reply.integer(static_cast<int64_t>(call.session.id));
-  pair("mode", "standalone");
-  pair("role", "master");
-  call.reply.bulk(BytesView("modules"));
-  call.reply.array(0);
+  call.reply.entry("server").bulk(BytesView("redis"));
+  call.reply.entry("version").bulk(BytesView(kRedisVersion));
+  call.reply.entry("proto").integer(static_cast<int64_t>(protocol));
+  call.reply.entry("id").integer(static_cast<int64_t>(call.session.id));
+  call.reply.entry("mode").bulk(BytesView("standalone"));
+  call.reply.entry("role").bulk(BytesView("master"));
+  call.reply.entry("modules").array(0);
   if (user) end_forbidden_subscriptions(call);
 }
 

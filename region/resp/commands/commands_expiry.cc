@@ -9,9 +9,6 @@
 namespace atolldb::resp {
 
 using region::Expiry;
-using region::Op;
-using region::Request;
-using region::Response;
 
 namespace {
 
@@ -150,8 +147,6 @@ void expire_in_ms(Call& call) { expire(call, kTimeUnits[1]); }
 void expire_at_second(Call& call) { expire(call, kTimeUnits[2]); }
 void expire_at_ms(Call& call) { expire(call, kTimeUnits[3]); }
 
-void persist(Call& call) { call.ask(request_of(Op::expire, call.words[1]), render_number); }
-
 // `unit`: in milliseconds; rounded as Redis does.
 void render_time(Writer& reply, const Response& response, std::optional<int64_t> ms, int64_t unit) {
   if (!response.found) return reply.integer(-2);
@@ -164,10 +159,6 @@ void render_until(Writer& reply, Response&& response, int64_t unit) {
   render_time(reply, response, response.values.empty() ? std::nullopt : parse_number(response.values[0]),
               unit);
 }
-void ttl(Call& call) { call.ask(request_of(Op::type, call.words[1]), render_left, kSecond); }
-void pttl(Call& call) { call.ask(request_of(Op::type, call.words[1]), render_left, 1); }
-void expiretime(Call& call) { call.ask(request_of(Op::type, call.words[1]), render_until, kSecond); }
-void pexpiretime(Call& call) { call.ask(request_of(Op::type, call.words[1]), render_until, 1); }
 
 constexpr Command kExpiryCommands[] = {
     {"expire", -3, Command::kFastWrite, 1, 1, 1, "generic", "Sets a key's TTL in seconds: NX, XX, GT, LT.",
@@ -176,21 +167,24 @@ constexpr Command kExpiryCommands[] = {
      "Sets a key's expiry time as a Unix time in seconds.", expire_at_second, nullptr},
     {"expiretime", 2, Command::kRead, 1, 1, 1, "generic",
      "Returns a key's expiry time as a Unix time in seconds; -1 without a TTL, -2 for a missing key.",
-     expiretime, nullptr},
+     plain<Op::type, render_until, kSecond>, nullptr},
     {"getex", -2, Command::kFastWrite, 1, 1, 1, "string",
      "Returns a value and changes its TTL: EX, PX, EXAT, PXAT, PERSIST.", getex, nullptr},
-    {"persist", 2, Command::kFastWrite, 1, 1, 1, "generic", "Removes a key's TTL.", persist, nullptr},
+    {"persist", 2, Command::kFastWrite, 1, 1, 1, "generic", "Removes a key's TTL.",
+     plain<Op::expire, render_number>, nullptr},
     {"pexpire", -3, Command::kFastWrite, 1, 1, 1, "generic", "EXPIRE in milliseconds.", expire_in_ms,
      nullptr},
     {"pexpireat", -3, Command::kFastWrite, 1, 1, 1, "generic", "EXPIREAT in milliseconds.", expire_at_ms,
      nullptr},
-    {"pexpiretime", 2, Command::kRead, 1, 1, 1, "generic", "EXPIRETIME in milliseconds.", pexpiretime,
-     nullptr},
+    {"pexpiretime", 2, Command::kRead, 1, 1, 1, "generic", "EXPIRETIME in milliseconds.",
+     plain<Op::type, render_until, 1>, nullptr},
     {"psetex", 4, Command::kWrite, 1, 1, 1, "string", "SETEX in milliseconds.", psetex, nullptr},
-    {"pttl", 2, Command::kRead, 1, 1, 1, "generic", "TTL in milliseconds.", pttl, nullptr},
+    {"pttl", 2, Command::kRead, 1, 1, 1, "generic", "TTL in milliseconds.", plain<Op::type, render_left, 1>,
+     nullptr},
     {"setex", 4, Command::kWrite, 1, 1, 1, "string", "Sets a value with a TTL in seconds.", setex, nullptr},
     {"ttl", 2, Command::kRead, 1, 1, 1, "generic",
-     "Returns a key's remaining TTL in seconds; -1 without a TTL, -2 for a missing key.", ttl, nullptr},
+     "Returns a key's remaining TTL in seconds; -1 without a TTL, -2 for a missing key.",
+     plain<Op::type, render_left, kSecond>, nullptr},
 };
 
 }  // namespace

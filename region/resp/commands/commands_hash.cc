@@ -10,26 +10,17 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
 Request request_with_field(Op op, BytesView key, BytesView field) {
   Request request = request_of(op, key);
   request.args.emplace_back(field);
   return request;
 }
 
-void hset_with(Call& call, Render render) {
-  if (call.words.size() % 2 != 0)
-    return call.reply.error("ERR wrong number of arguments for '" + lower(call.words[0]) + "' command");
-  Request request = request_of(Op::hset, call.words[1]);
-  add_args(request, call.words.from(2));
-  call.ask(std::move(request), render);
+template <Render kRender>
+void hset(Call& call) {
+  if (call.words.size() % 2 != 0) return call.reply.error(wrong_arity(call.words[0]));
+  plain<Op::hset, kRender>(call);
 }
-
-void hset(Call& call) { hset_with(call, render_number); }
-void hmset(Call& call) { hset_with(call, render_ok); }
 
 void hsetnx(Call& call) {
   Request request = request_with_field(Op::hset, call.words[1], call.words[2]);
@@ -38,37 +29,10 @@ void hsetnx(Call& call) {
   call.ask(std::move(request), render_number);
 }
 
-void hget(Call& call) { call.ask(request_with_field(Op::hget, call.words[1], call.words[2]), render_value); }
-void hexists(Call& call) {
-  call.ask(request_with_field(Op::hget, call.words[1], call.words[2]), render_found);
-}
-void hlen(Call& call) { call.ask(request_of(Op::hlen, call.words[1]), render_number); }
-
-void hstrlen(Call& call) {
-  call.ask(request_with_field(Op::hget, call.words[1], call.words[2]),
-           [](Writer& reply, Response&& response, int64_t) {
-             reply.integer(static_cast<int64_t>(response.value.size()));
-           });
-}
-
-void hmget(Call& call) {
-  Request request = request_of(Op::hmget, call.words[1]);
-  add_args(request, call.words.from(2));
-  call.ask(std::move(request), [](Writer& reply, Response&& response, int64_t) {
-    reply.array(response.values.size());
-    for (const Bytes& value : response.values) {
-      if (const auto present = region::after_letter(region::kPresent, value))
-        reply.bulk(*present);
-      else
-        reply.null();
-    }
-  });
-}
-
-void hdel(Call& call) {
-  Request request = request_of(Op::hdel, call.words[1]);
-  add_args(request, call.words.from(2));
-  call.ask(std::move(request), render_number);
+void render_fields(Writer& reply, Response&& response, int64_t) {
+  reply.array(response.values.size());
+  for (const Bytes& value : response.values)
+    reply.bulk_or_null(region::after_letter(region::kPresent, value));
 }
 
 void hincrby(Call& call) {
@@ -90,19 +54,10 @@ void hincrbyfloat(Call& call) {
 
 enum class Show { all, fields, values };
 
-// The pages show one state if they are read inside a transaction (lone_command.h).
 Routine show(Conversation& c, Show what) {
-  std::vector<Bytes> items;
-  Bytes place;
-  do {
-    Request page = request_of(Op::hgetall, c.words[1]);
-    if (!place.empty()) page.args.push_back(std::move(place));
-    Response found = co_await c.ask(std::move(page));
-    if (c.failed(found)) co_return;
-    c.keep(found);
-    std::move(found.values.begin(), found.values.end(), std::back_inserter(items));
-    place = std::move(found.value);
-  } while (!place.empty());
+  Response all = co_await c.ask_pages(request_of(Op::hgetall, c.words[1]));
+  if (c.failed(all)) co_return;
+  std::vector<Bytes>& items = all.values;
   if (what == Show::all)
     c.reply.map(items.size() / 2);
   else
@@ -118,22 +73,7 @@ Routine show_map(Conversation& c, const Node&) {
   return show(c, what);
 }
 
-Routine hscan(Conversation& c, const Node&) {
-  const auto options = scan_options(c, 2, false);
-  if (!options) co_return;
-  Request page = request_of(Op::hgetall, c.words[1]);
-  region::arg::PageSize::set(page, options->page_items);
-  if (options->cursor != 0) page.args.push_back(item_place(options->cursor));
-  const Response found = co_await c.ask(std::move(page));
-  if (c.failed(found)) co_return;
-  std::vector<BytesView> shown;
-  for (size_t i = 0; i + 1 < found.values.size(); i += 2)
-    if (options->takes(found.values[i])) shown.insert(shown.end(), {found.values[i], found.values[i + 1]});
-  c.reply.array(2);
-  c.reply.bulk(std::to_string(item_cursor(found.value)));
-  c.reply.array(shown.size());
-  for (const BytesView item : shown) c.reply.bulk(item);
-}
+Routine hscan(Conversation& c, const Node&) { return scan_items(c, Op::hgetall); }
 
 // Fields that some at random are drawn among: all of a small map; of a large one a page or more of neighbours
 // in hash order, from a random place on, and round.
@@ -237,9 +177,12 @@ Routine hrandfield(Conversation& c, const Node&) {
 }
 
 constexpr Command kHashCommands[] = {
-    {"hdel", -3, Command::kFastWrite, 1, 1, 1, "hash", "Deletes fields of a hash.", hdel, nullptr},
-    {"hexists", 3, Command::kRead, 1, 1, 1, "hash", "Returns whether a hash has a field.", hexists, nullptr},
-    {"hget", 3, Command::kRead, 1, 1, 1, "hash", "Returns the value of a field.", hget, nullptr},
+    {"hdel", -3, Command::kFastWrite, 1, 1, 1, "hash", "Deletes fields of a hash.",
+     plain<Op::hdel, render_number>, nullptr},
+    {"hexists", 3, Command::kRead, 1, 1, 1, "hash", "Returns whether a hash has a field.",
+     plain<Op::hget, render_found>, nullptr},
+    {"hget", 3, Command::kRead, 1, 1, 1, "hash", "Returns the value of a field.",
+     plain<Op::hget, render_value>, nullptr},
     {"hgetall", 2, Command::kReadOnly, 1, 1, 1, "hash", "Returns all fields of a hash and their values.",
      nullptr, show_map<Show::all>},
     {"hincrby", 4, Command::kFastWrite, 1, 1, 1, "hash", "Adds a number to a field.", hincrby, nullptr},
@@ -247,17 +190,19 @@ constexpr Command kHashCommands[] = {
      hincrbyfloat, nullptr},
     {"hkeys", 2, Command::kReadOnly, 1, 1, 1, "hash", "Returns all fields of a hash.", nullptr,
      show_map<Show::fields>},
-    {"hlen", 2, Command::kRead, 1, 1, 1, "hash", "Returns how many fields a hash has.", hlen, nullptr},
-    {"hmget", -3, Command::kRead, 1, 1, 1, "hash", "Returns the values of several fields.", hmget, nullptr},
-    {"hmset", -4, Command::kFastWrite, 1, 1, 1, "hash", "Sets fields of a hash.", hmset, nullptr},
+    {"hlen", 2, Command::kRead, 1, 1, 1, "hash", "Returns how many fields a hash has.",
+     plain<Op::hlen, render_number>, nullptr},
+    {"hmget", -3, Command::kRead, 1, 1, 1, "hash", "Returns the values of several fields.",
+     plain<Op::hmget, render_fields>, nullptr},
+    {"hmset", -4, Command::kFastWrite, 1, 1, 1, "hash", "Sets fields of a hash.", hset<render_ok>, nullptr},
     {"hrandfield", -2, Command::kReadOnly, 1, 1, 1, "hash", "Returns fields at random.", nullptr, hrandfield},
     {"hscan", -3, Command::kReadOnly, 1, 1, 1, "hash", "Iterates over the fields of a hash.", nullptr, hscan},
     {"hset", -4, Command::kFastWrite, 1, 1, 1, "hash", "Sets fields of a hash, and returns how many are new.",
-     hset, nullptr},
+     hset<render_number>, nullptr},
     {"hsetnx", 4, Command::kFastWrite, 1, 1, 1, "hash", "Sets a field if it does not exist.", hsetnx,
      nullptr},
-    {"hstrlen", 3, Command::kRead, 1, 1, 1, "hash", "Returns the length of a field's value.", hstrlen,
-     nullptr},
+    {"hstrlen", 3, Command::kRead, 1, 1, 1, "hash", "Returns the length of a field's value.",
+     plain<Op::hget, render_length>, nullptr},
     {"hvals", 2, Command::kReadOnly, 1, 1, 1, "hash", "Returns the values of all fields.", nullptr,
      show_map<Show::values>},
 };

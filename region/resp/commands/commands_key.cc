@@ -11,10 +11,6 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
 // As Redis calls them.
 BytesView redis_type(BytesView type) { return type == "map" ? BytesView("hash") : type; }
 
@@ -67,8 +63,7 @@ Routine scan(Conversation& c, const Node& node) {
            walk.asked() < kScanPartitionsMax);
   c.reply.array(2);
   c.reply.bulk(std::to_string(walk.cursor()));
-  c.reply.array(shown.size());
-  for (Bytes& key : shown) c.reply.bulk(std::move(key));
+  c.reply.strings(shown);
 }
 
 constexpr size_t kKeysBytesMax = 64u << 20;
@@ -92,8 +87,7 @@ Routine keys(Conversation& c, const Node& node) {
                   " bytes together; use SCAN");
     co_return;
   } while (!walk.ended());
-  c.reply.array(shown.size());
-  for (Bytes& key : shown) c.reply.bulk(std::move(key));
+  c.reply.strings(shown);
 }
 
 constexpr size_t kPickedAmong = 1000;

@@ -9,10 +9,6 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
 template <Op kOp, bool kOnlyIfExists>
 void push_to_list(Call& call) {
   Request request = request_of(kOp, call.words[1]);
@@ -23,16 +19,13 @@ void push_to_list(Call& call) {
 
 // `has_count`: the command has named a count, and expects an array.
 void render_popped_items(Writer& reply, Response&& response, int64_t has_count) {
-  if (has_count != 0)
-    return response.found ? write_items(reply, std::move(response.values)) : reply.null_array();
-  if (response.values.empty()) return reply.null();
-  reply.bulk(std::move(response.values.front()));
+  if (has_count == 0) return render_first(reply, std::move(response), 0);
+  response.found ? reply.strings(response.values) : reply.null_array();
 }
 
 template <Op kOp>
 void pop_from_list(Call& call) {
-  if (call.words.size() > 3)
-    return call.reply.error("ERR wrong number of arguments for '" + lower(call.words[0]) + "' command");
+  if (call.words.size() > 3) return call.reply.error(wrong_arity(call.words[0]));
   const bool has_count = call.words.size() == 3;
   Request request = request_of(kOp, call.words[1]);
   const int64_t count = has_count ? parse_number(call.words[2]).value_or(-1) : 1;
@@ -41,30 +34,11 @@ void pop_from_list(Call& call) {
   call.ask(std::move(request), render_popped_items, has_count ? 1 : 0);
 }
 
-void llen(Call& call) { call.ask(request_of(Op::llen, call.words[1]), render_number); }
-
-void lindex(Call& call) {
-  Request request = request_of(Op::lindex, call.words[1]);
-  add_args(request, call.words.from(2));
-  call.ask(std::move(request), render_value);
-}
-
-// The pages show one state if they are read inside a transaction (lone_command.h).
 Routine lrange(Conversation& c, const Node&) {
-  std::vector<Bytes> items;
-  Bytes cursor;
-  do {
-    Request request = request_of(Op::lrange, c.words[1]);
-    request.args = {c.words[2], c.words[3]};
-    request.value = std::move(cursor);
-    Response page = co_await c.ask(std::move(request));
-    if (c.failed(page)) co_return;
-    c.keep(page);
-    items.insert(items.end(), std::make_move_iterator(page.values.begin()),
-                 std::make_move_iterator(page.values.end()));
-    cursor = std::move(page.value);
-  } while (!cursor.empty());
-  write_items(c.reply, std::move(items));
+  Request request = request_of(Op::lrange, c.words[1]);
+  request.args = {c.words[2], c.words[3]};
+  Response all = co_await c.ask_pages(std::move(request));
+  if (!c.failed(all)) c.reply.strings(all.values);
 }
 
 void lset(Call& call) {
@@ -91,12 +65,6 @@ void lrem(Call& call) {
   region::arg::RemovalLimit::set(request, *count);
   request.value = call.words[3];
   call.ask(std::move(request), render_number);
-}
-
-void ltrim(Call& call) {
-  Request request = request_of(Op::ltrim, call.words[1]);
-  add_args(request, call.words.from(2));
-  call.ask(std::move(request), render_ok);
 }
 
 void render_indexes(Writer& reply, Response&& response, int64_t has_count) {
@@ -149,11 +117,12 @@ void lmove(Call& call) { rotate_list(call, call.words[3], call.words[4]); }
 void rpoplpush(Call& call) { rotate_list(call, "right", "left"); }
 
 constexpr Command kListCommands[] = {
-    {"lindex", 3, Command::kReadOnly, 1, 1, 1, "list", "Returns the item at an index of a list.", lindex,
-     nullptr},
+    {"lindex", 3, Command::kReadOnly, 1, 1, 1, "list", "Returns the item at an index of a list.",
+     plain<Op::lindex, render_value>, nullptr},
     {"linsert", 5, Command::kWrite, 1, 1, 1, "list", "Inserts an item beside another item of a list.",
      linsert, nullptr},
-    {"llen", 2, Command::kRead, 1, 1, 1, "list", "Returns the length of a list.", llen, nullptr},
+    {"llen", 2, Command::kRead, 1, 1, 1, "list", "Returns the length of a list.",
+     plain<Op::llen, render_number>, nullptr},
     {"lmove", 5, Command::kWrite | Command::kSameKey, 1, 2, 1, "list",
      "Moves an item from one end of a list to an end of the same list.", lmove, nullptr},
     {"lpop", -2, Command::kFastWrite, 1, 1, 1, "list", "Removes the first items of a list, and returns them.",
@@ -168,7 +137,8 @@ constexpr Command kListCommands[] = {
      lrange},
     {"lrem", 4, Command::kWrite, 1, 1, 1, "list", "Removes the items that equal a value.", lrem, nullptr},
     {"lset", 4, Command::kWrite, 1, 1, 1, "list", "Replaces the item at an index of a list.", lset, nullptr},
-    {"ltrim", 4, Command::kWrite, 1, 1, 1, "list", "Removes the items outside a range.", ltrim, nullptr},
+    {"ltrim", 4, Command::kWrite, 1, 1, 1, "list", "Removes the items outside a range.",
+     plain<Op::ltrim, render_ok>, nullptr},
     {"rpop", -2, Command::kFastWrite, 1, 1, 1, "list", "Removes the last items of a list, and returns them.",
      pop_from_list<Op::rpop>, nullptr},
     {"rpoplpush", 3, Command::kWrite | Command::kSameKey, 1, 2, 1, "list",

@@ -12,23 +12,16 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
 template <pubsub::Kind kKind>
 void publish(Call& call) {
   call.ask(publish_request({kKind, Bytes(call.words[1]), Bytes(call.words[2])}), render_number);
 }
 
-// `name` is nullptr if there was nothing to unsubscribe from.
-void confirm_subscription(Conversation& c, const Bytes* name, int64_t count) {
+// `name` is absent if there was nothing to unsubscribe from.
+void confirm_subscription(Conversation& c, std::optional<BytesView> name, int64_t count) {
   c.reply.push(3);
   c.reply.bulk(lower(c.words[0]));
-  if (name != nullptr)
-    c.reply.bulk(BytesView(*name));
-  else
-    c.reply.null();
+  c.reply.bulk_or_null(name);
   c.reply.integer(count);
 }
 
@@ -65,7 +58,7 @@ Routine subscribe(Conversation& c, const Node& node) {
     drop_names(session, kKind, added);
     co_return;
   }
-  for (size_t i = 0; i < counts.size(); ++i) confirm_subscription(c, &c.words[i + 1], counts[i]);
+  for (size_t i = 0; i < counts.size(); ++i) confirm_subscription(c, c.words[i + 1], counts[i]);
 }
 
 int64_t subscriptions_left(const Subscriber* subscriber, pubsub::Kind kind) {
@@ -81,10 +74,10 @@ Routine unsubscribe(Conversation& c, const Node& /*node*/) {
   std::vector<Bytes> names(c.words.begin() + 1, c.words.end());
   if (names.empty() && subscriber != nullptr)
     names.assign(subscriber->names(kKind).begin(), subscriber->names(kKind).end());
-  if (names.empty()) confirm_subscription(c, nullptr, before);
+  if (names.empty()) confirm_subscription(c, std::nullopt, before);
   for (const Bytes& name : names) {
     if (subscriber != nullptr) subscriber->remove(kKind, name);
-    confirm_subscription(c, &name, subscriptions_left(subscriber, kKind));
+    confirm_subscription(c, name, subscriptions_left(subscriber, kKind));
   }
   if (subscriptions_left(subscriber, kKind) == before) co_return;
   if (subscriber->empty()) session.subscriber.reset();
@@ -116,12 +109,10 @@ Routine list_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
   Response listed = co_await c.ask(std::move(request));
   if (c.failed(listed)) co_return;
   std::erase_if(listed.values, [&](const Bytes& name) { return !may_know_of(node, who, kind, name); });
-  if (kind == pubsub::Kind::pattern) {
+  if (kind == pubsub::Kind::pattern)
     c.reply.integer(std::ssize(listed.values));
-    co_return;
-  }
-  c.reply.array(listed.values.size());
-  for (Bytes& name : listed.values) c.reply.bulk(std::move(name));
+  else
+    c.reply.strings(listed.values);
 }
 
 Routine count_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
@@ -136,10 +127,8 @@ Routine count_subscribed(Conversation& c, const Node& node, pubsub::Kind kind) {
   if (c.failed(counted)) co_return;
   counted.values.resize(names.size());
   c.reply.array(2 * names.size());
-  for (size_t i = 0; i < names.size(); ++i) {
-    c.reply.bulk(BytesView(names[i]));
-    c.reply.integer(parse_number(counted.values[i]).value_or(0));
-  }
+  for (size_t i = 0; i < names.size(); ++i)
+    c.reply.entry(names[i]).integer(parse_number(counted.values[i]).value_or(0));
 }
 
 Routine help_on_pubsub(Conversation& c) {

@@ -12,10 +12,6 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
 constexpr size_t kScriptArgumentBytesMax = 20u << 20;  // the largest value and some more fit a frame
 
 std::optional<std::string> too_long(BytesView text) {
@@ -61,19 +57,6 @@ std::vector<Request> publications_of(Conversation& c, Response& ran) {
   return requests;
 }
 
-// The text is known from now on: clients send EVALSHA behind an EVAL without waiting for its reply.
-template <bool read_only>
-Routine eval(Conversation& c, const Node& node) {
-  const Bytes digest = script_digest(c.words[1]);
-  const bool is_new = node.scripts->find(digest) == nullptr;
-  node.scripts->add(digest, c.words[1]);
-  Response ran = co_await c.ask(script_request(c, c.words[1], read_only));
-  if (is_new && ran.outcome == region::Outcome::done && !ran.found) node.scripts->forget(digest);
-  if (std::vector<Request> requests = publications_of(c, ran); !requests.empty())
-    co_await c.ask_all(std::move(requests));
-  pass_on_reply(c, std::move(ran));
-}
-
 Request lookup_of(const Node& node, const Words<Bytes>& digests) {
   Request request = request_of(Op::find_scripts, {});
   for (const Bytes& digest : digests)
@@ -82,21 +65,24 @@ Request lookup_of(const Node& node, const Words<Bytes>& digests) {
   return request;
 }
 
-template <bool read_only>
-Routine evalsha(Conversation& c, const Node& node) {
-  const Bytes digest = lower(c.words[1]);
+// After EVAL, the text is known at once: clients send EVALSHA behind an EVAL without waiting for its reply.
+template <bool by_digest, bool read_only>
+Routine eval(Conversation& c, const Node& node) {
+  const Bytes digest = by_digest ? lower(c.words[1]) : script_digest(c.words[1]);
   const Bytes* text = node.scripts->find(digest);
-  if (text == nullptr) {
+  const bool is_new = !by_digest && text == nullptr;
+  if (!by_digest) {
+    text = &c.words[1];
+    node.scripts->add(digest, *text);
+  } else if (text == nullptr) {
     c.asks_again = true;
     Request lookup = lookup_of(node, std::span(&digest, 1));
     co_await c.ask(std::move(lookup));
     text = node.scripts->find(digest);
   }
-  if (text == nullptr) {
-    c.reply.error("NOSCRIPT No matching script. Please use EVAL.");
-    co_return;
-  }
+  if (text == nullptr) co_return c.reply.error("NOSCRIPT No matching script. Please use EVAL.");
   Response ran = co_await c.ask(script_request(c, *text, read_only));
+  if (is_new && ran.outcome == region::Outcome::done && !ran.found) node.scripts->forget(digest);
   if (std::vector<Request> requests = publications_of(c, ran); !requests.empty())
     co_await c.ask_all(std::move(requests));
   pass_on_reply(c, std::move(ran));
@@ -162,13 +148,13 @@ constexpr uint32_t kEval = Command::kScript | Command::kOneStep;
 
 constexpr Command kScriptCommands[] = {
     {"eval", -3, kEval | Command::kWrite, 0, 0, 0, "scripting", "Runs a Lua script on one key.", nullptr,
-     eval<false>},
+     eval<false, false>},
     {"eval_ro", -3, kEval | Command::kReadOnly, 0, 0, 0, "scripting", "EVAL for a script that only reads.",
-     nullptr, eval<true>},
+     nullptr, eval<false, true>},
     {"evalsha", -3, kEval | Command::kWrite, 0, 0, 0, "scripting", "Runs a known script, named by its SHA-1.",
-     nullptr, evalsha<false>},
+     nullptr, eval<true, false>},
     {"evalsha_ro", -3, kEval | Command::kReadOnly, 0, 0, 0, "scripting",
-     "EVALSHA for a script that only reads.", nullptr, evalsha<true>},
+     "EVALSHA for a script that only reads.", nullptr, eval<true, true>},
     {"script", -2, 0, 0, 0, 0, "scripting", "Manages the script cache: LOAD, EXISTS, FLUSH.", nullptr,
      about_scripts, kOfScript},
 };

@@ -10,10 +10,6 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
 std::vector<const char*> flags_of(const Command& command) {
   std::vector<const char*> out;
   if (command.flags & Command::kWrite) out.push_back("write");
@@ -55,14 +51,10 @@ void write_info(Writer& reply, const Command* command) {
 }
 
 void write_docs(Writer& reply, const Command& command) {
-  reply.bulk(BytesView(command.name));
-  reply.map(3);
-  reply.bulk(BytesView("summary"));
-  reply.bulk(BytesView(command.summary));
-  reply.bulk(BytesView("group"));
-  reply.bulk(BytesView(command.group));
-  reply.bulk(BytesView("arity"));
-  reply.integer(command.arity);
+  reply.entry(command.name).map(3);
+  reply.entry("summary").bulk(BytesView(command.summary));
+  reply.entry("group").bulk(BytesView(command.group));
+  reply.entry("arity").integer(command.arity);
 }
 
 void docs(Call& call) {
@@ -95,8 +87,7 @@ void get_keys(Call& call) {
   const auto count = counted ? parse_number(words[key_count_at(*found)]) : std::optional(std::ssize(keys));
   if (count != std::ssize(keys) - (stores ? 1 : 0) || (keys.empty() && !is_script))
     return call.reply.error("ERR Invalid arguments specified for command");
-  call.reply.array(keys.size());
-  for (const BytesView key : keys) call.reply.bulk(key);
+  call.reply.strings(keys);
 }
 
 void write_all_infos(Call& call) {
@@ -170,10 +161,7 @@ void get_settings(Call& call) {
                             [&](BytesView pattern) { return matches(lower(pattern), setting.first); }))
       shown.push_back(std::move(setting));
   call.reply.map(shown.size());
-  for (const auto& [name, value] : shown) {
-    call.reply.bulk(BytesView(name));
-    call.reply.bulk(BytesView(value));
-  }
+  for (const auto& [name, value] : shown) call.reply.entry(name).bulk(value);
 }
 
 constexpr Subcommand kOfConfig[] = {{"get", -3, "<pattern> ...", get_settings}};

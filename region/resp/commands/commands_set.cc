@@ -12,33 +12,9 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
-void ask_with_elements(Call& call, Op op) {
-  Request request = request_of(op, call.words[1]);
-  add_args(request, call.words.from(2));
-  call.ask(std::move(request), render_number);
-}
-
-void sadd(Call& call) { ask_with_elements(call, Op::sadd); }
-void srem(Call& call) { ask_with_elements(call, Op::srem); }
-void scard(Call& call) { call.ask(request_of(Op::scard, call.words[1]), render_number); }
-
-void sismember(Call& call) {
-  Request request = request_of(Op::sismember, call.words[1]);
-  request.args.emplace_back(call.words[2]);
-  call.ask(std::move(request), render_found);
-}
-
-void smismember(Call& call) {
-  Request request = request_of(Op::smismember, call.words[1]);
-  add_args(request, call.words.from(2));
-  call.ask(std::move(request), [](Writer& reply, Response&& response, int64_t) {
-    reply.array(response.values.size());
-    for (const Bytes& there : response.values) reply.integer(there == "1" ? 1 : 0);
-  });
+void render_memberships(Writer& reply, Response&& response, int64_t) {
+  reply.array(response.values.size());
+  for (const Bytes& there : response.values) reply.integer(there == "1" ? 1 : 0);
 }
 
 using Members = std::set<Bytes>;
@@ -187,25 +163,13 @@ Routine sintercard(Conversation& c, const Node&) {
   return combine(c, Combine::intersection, 2, count, false, limit);
 }
 
-Request members_at_random(Op op, BytesView key, int64_t count, Prng& random) {
-  Request request = request_of(op, key);
-  request.args.push_back(random_place(random));
-  region::arg::Count::set(request, count);
-  return request;
-}
-
-void render_one(Writer& reply, Response&& response, int64_t) {
-  if (response.values.empty()) return reply.null();
-  reply.bulk(std::move(response.values.front()));
-}
-
 void spop(Call& call) {
   if (call.words.size() > 3) return call.reply.error(kSyntax);
   if (call.words.size() == 2)
-    return call.ask(members_at_random(Op::spop, call.words[1], 1, call.random), render_one);
+    return call.ask(random_members(Op::spop, call.words[1], 1, call.random), render_first);
   const auto count = parse_number(call.words[2]);
   if (!count || *count < 0) return call.reply.error("ERR value is out of range, must be positive");
-  call.ask(members_at_random(Op::spop, call.words[1], *count, call.random),
+  call.ask(random_members(Op::spop, call.words[1], *count, call.random),
            [](Writer& reply, Response&& response, int64_t) {
              reply.set(response.values.size());
              for (Bytes& member : response.values) reply.bulk(std::move(member));
@@ -221,8 +185,8 @@ Routine srandmember(Conversation& c, const Node&) {
     co_return;
   }
   if (c.words.size() == 2) {
-    Response one = co_await c.ask(members_at_random(Op::sample, c.words[1], 1, c.random));
-    if (!c.failed(one)) render_one(c.reply, std::move(one), 0);
+    Response one = co_await c.ask(random_members(Op::sample, c.words[1], 1, c.random));
+    if (!c.failed(one)) render_first(c.reply, std::move(one), 0);
     co_return;
   }
   const auto count = parse_number(c.words[2]);
@@ -232,15 +196,11 @@ Routine srandmember(Conversation& c, const Node&) {
   }
   const int64_t wanted = std::abs(*count);
   const int64_t among = *count < 0 ? std::max(wanted, kDrawnAmong) : wanted;
-  Response found = co_await c.ask(members_at_random(Op::sample, c.words[1], among, c.random));
+  Response found = co_await c.ask(random_members(Op::sample, c.words[1], among, c.random));
   if (*count < 0 && found.code == Errc::too_large)  // some of them will do: they may come again
-    found = co_await c.ask(members_at_random(Op::sample, c.words[1], kFewLarge, c.random));
+    found = co_await c.ask(random_members(Op::sample, c.words[1], kFewLarge, c.random));
   if (c.failed(found)) co_return;
-  if (*count >= 0 || found.values.empty()) {
-    c.reply.array(found.values.size());
-    for (const Bytes& member : found.values) c.reply.bulk(BytesView(member));
-    co_return;
-  }
+  if (*count >= 0 || found.values.empty()) co_return c.reply.strings(found.values);
   std::vector<BytesView> shown(static_cast<size_t>(wanted));  // a negative count: members may come again
   size_t bytes = 0;
   for (BytesView& member : shown) {
@@ -251,30 +211,16 @@ Routine srandmember(Conversation& c, const Node&) {
     c.reply.error(kTooManyAgain);
     co_return;
   }
-  c.reply.array(shown.size());
-  for (const BytesView member : shown) c.reply.bulk(member);
+  c.reply.strings(shown);
 }
 
-Routine sscan(Conversation& c, const Node&) {
-  const auto options = scan_options(c, 2, false);
-  if (!options) co_return;
-  Request page = request_of(Op::smembers, c.words[1]);
-  region::arg::PageSize::set(page, options->page_items);
-  if (options->cursor != 0) page.args.push_back(item_place(options->cursor));
-  const Response found = co_await c.ask(std::move(page));
-  if (c.failed(found)) co_return;
-  std::vector<BytesView> shown;
-  for (const Bytes& member : found.values)
-    if (options->takes(member)) shown.push_back(member);
-  c.reply.array(2);
-  c.reply.bulk(std::to_string(item_cursor(found.value)));
-  c.reply.array(shown.size());
-  for (const BytesView member : shown) c.reply.bulk(member);
-}
+Routine sscan(Conversation& c, const Node&) { return scan_items(c, Op::smembers); }
 
 constexpr Command kSetCommands[] = {
-    {"sadd", -3, Command::kFastWrite, 1, 1, 1, "set", "Adds members to a set.", sadd, nullptr},
-    {"scard", 2, Command::kRead, 1, 1, 1, "set", "Returns how many members a set has.", scard, nullptr},
+    {"sadd", -3, Command::kFastWrite, 1, 1, 1, "set", "Adds members to a set.",
+     plain<Op::sadd, render_number>, nullptr},
+    {"scard", 2, Command::kRead, 1, 1, 1, "set", "Returns how many members a set has.",
+     plain<Op::scard, render_number>, nullptr},
     {"sdiff", -2, Command::kReadOnly, 1, -1, 1, "set", "Members of the first set and of no other.", nullptr,
      show<Combine::difference>},
     {"sdiffstore", -3, Command::kWrite | Command::kStores, 1, -1, 1, "set",
@@ -285,18 +231,19 @@ constexpr Command kSetCommands[] = {
      "Returns how many members all sets have.", nullptr, sintercard},
     {"sinterstore", -3, Command::kWrite | Command::kStores, 1, -1, 1, "set",
      "Stores the intersection of sets in a key.", nullptr, store<Combine::intersection>},
-    {"sismember", 3, Command::kRead, 1, 1, 1, "set", "Returns whether a set has a member.", sismember,
-     nullptr},
+    {"sismember", 3, Command::kRead, 1, 1, 1, "set", "Returns whether a set has a member.",
+     plain<Op::sismember, render_found>, nullptr},
     {"smembers", 2, Command::kReadOnly, 1, 1, 1, "set", "Returns all members of a set.", nullptr, smembers},
     {"smismember", -3, Command::kRead, 1, 1, 1, "set", "Returns whether a set has each of several members.",
-     smismember, nullptr},
+     plain<Op::smismember, render_memberships>, nullptr},
     {"smove", 4, Command::kWrite | Command::kLooksFirst, 1, 2, 1, "set", "Moves a member to another set.",
      nullptr, smove},
     {"spop", -2, Command::kFastWrite, 1, 1, 1, "set", "Removes members at random, and returns them.", spop,
      nullptr},
     {"srandmember", -2, Command::kReadOnly | Command::kOneStep, 1, 1, 1, "set", "Returns members at random.",
      nullptr, srandmember},
-    {"srem", -3, Command::kFastWrite, 1, 1, 1, "set", "Removes members from a set.", srem, nullptr},
+    {"srem", -3, Command::kFastWrite, 1, 1, 1, "set", "Removes members from a set.",
+     plain<Op::srem, render_number>, nullptr},
     {"sscan", -3, Command::kReadOnly, 1, 1, 1, "set", "Iterates over the members of a set.", nullptr, sscan},
     {"sunion", -2, Command::kReadOnly, 1, -1, 1, "set", "Members of any of the sets.", nullptr,
      show<Combine::all>},

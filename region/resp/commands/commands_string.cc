@@ -13,9 +13,6 @@ namespace atolldb::resp {
 namespace {
 
 using region::Condition;
-using region::Op;
-using region::Request;
-using region::Response;
 
 void get(Call& call) { call.ask(request_of(Op::get, call.words[1]), render_value); }
 
@@ -64,8 +61,6 @@ void getset(Call& call) {
   call.ask(std::move(request), render_value);
 }
 
-void getdel(Call& call) { call.ask(request_of(Op::getdel, call.words[1]), render_value); }
-
 void append(Call& call) {
   Request request = request_of(Op::append, call.words[1]);
   request.value = call.words[2];
@@ -80,12 +75,6 @@ void setrange(Call& call) {
   region::arg::Offset::set(request, *offset);
   request.value = call.words[3];
   call.ask(std::move(request), render_number);
-}
-
-void strlen(Call& call) {
-  call.ask(request_of(Op::get, call.words[1]), [](Writer& reply, Response&& response, int64_t) {
-    reply.integer(static_cast<int64_t>(response.value.size()));
-  });
 }
 
 // From and to as Redis counts them: negative ones from the end, both included.
@@ -126,12 +115,8 @@ Routine mget(Conversation& c, const Node&) {
     values.resize(copies, Response(values.front()));
   }
   c.reply.array(values.size());
-  for (Response& value : values) {
-    if (value.outcome == region::Outcome::done)
-      render_value(c.reply, std::move(value), 0);
-    else
-      c.reply.null();  // of another type
-  }
+  // A key of another type is not `found`, and so yields null.
+  for (Response& value : values) render_value(c.reply, std::move(value), 0);
 }
 
 std::vector<Request> sets_of(const Words<Bytes>& words) {
@@ -140,21 +125,15 @@ std::vector<Request> sets_of(const Words<Bytes>& words) {
   return requests;
 }
 
-bool pairs_are_whole(Conversation& c) {
-  if (c.words.size() % 2 == 1) return true;
-  c.reply.error("ERR wrong number of arguments for '" + lower(c.words[0]) + "' command");
-  return false;
-}
-
 Routine mset(Conversation& c, const Node&) {
-  if (!pairs_are_whole(c)) co_return;
+  if (c.words.size() % 2 == 0) co_return c.reply.error(wrong_arity(c.words[0]));
   const std::vector<Response> done = co_await c.ask_all(sets_of(c.words));
   if (!c.any_write_failed(done)) c.reply.ok();
 }
 
 // Atomic for each key: one that appears meanwhile is left alone, and the answer says so.
 Routine msetnx(Conversation& c, const Node&) {
-  if (!pairs_are_whole(c)) co_return;
+  if (c.words.size() % 2 == 0) co_return c.reply.error(wrong_arity(c.words[0]));
   std::vector<Request> looks;
   for (size_t i = 1; i < c.words.size(); i += 2) looks.push_back(request_of(Op::type, c.words[i]));
   const std::vector<Response> there = co_await c.ask_all(std::move(looks));
@@ -225,7 +204,7 @@ constexpr Command kStringCommands[] = {
      nullptr},
     {"get", 2, Command::kRead, 1, 1, 1, "string", "Returns the value of a key.", get, nullptr},
     {"getdel", 2, Command::kFastWrite, 1, 1, 1, "string", "Returns the value of a key and deletes it.",
-     getdel, nullptr},
+     plain<Op::getdel, render_value>, nullptr},
     {"getrange", 4, Command::kRead | Command::kOneStep, 1, 1, 1, "string", "Returns a part of a value.",
      nullptr, getrange},
     {"getset", 3, Command::kFastWrite, 1, 1, 1, "string", "Sets a value and returns the previous value.",
@@ -246,7 +225,8 @@ constexpr Command kStringCommands[] = {
      nullptr},
     {"setrange", 4, Command::kWrite, 1, 1, 1, "string", "Writes into a value, and returns its length.",
      setrange, nullptr},
-    {"strlen", 2, Command::kRead, 1, 1, 1, "string", "Returns the length of a value.", strlen, nullptr},
+    {"strlen", 2, Command::kRead, 1, 1, 1, "string", "Returns the length of a value.",
+     plain<Op::get, render_length>, nullptr},
     {"substr", 4, Command::kRead | Command::kOneStep, 1, 1, 1, "string", "Returns a part of a value.",
      nullptr, getrange},
 };

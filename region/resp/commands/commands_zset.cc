@@ -12,10 +12,6 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
 // -- Writing scores
 
 void render_new_score(Writer& reply, Response&& response, int64_t) {
@@ -104,12 +100,6 @@ Routine zadd(Conversation& c, const Node&) {
 
 // -- Removing
 
-void zrem(Call& call) {
-  Request request = request_of(Op::zrem, call.words[1]);
-  add_args(request, call.words.from(2));
-  call.ask(std::move(request), render_number);
-}
-
 // A transaction would not remove more members within its timeout.
 constexpr int64_t kRemovedAtomicallyMax = 300'000;
 
@@ -179,16 +169,6 @@ void render_scores(Writer& reply, Response&& response, int64_t as_array) {
   for (const Bytes& score : response.values) score.empty() ? reply.null() : write_score(reply, score);
 }
 
-void ask_for_scores(Call& call, bool as_array) {
-  Request request = request_of(Op::zscore, call.words[1]);
-  add_args(request, call.words.from(2));
-  call.ask(std::move(request), render_scores, as_array ? 1 : 0);
-}
-void zscore(Call& call) { ask_for_scores(call, false); }
-void zmscore(Call& call) { ask_for_scores(call, true); }
-
-void zcard(Call& call) { call.ask(request_of(Op::zcard, call.words[1]), render_number); }
-
 void count_range(Call& call, const char* kind) {
   Request request = request_of(Op::zcount, call.words[1]);
   if (const char* error = add_range(request, kind, call.words[2], call.words[3]))
@@ -215,16 +195,8 @@ Routine show_range(Conversation& c, RangeForm form) {
   std::optional<RangeQuery> query = parse_range_query(c.words.from(1), form, c.reply);
   if (!query) co_return;
   c.asks_again = !query->is_short;
-  std::vector<Bytes> pairs;
-  do {
-    Request page = query->request;
-    Response found = co_await c.ask(std::move(page));
-    if (c.failed(found)) co_return;
-    c.keep(found);
-    std::ranges::move(found.values, std::back_inserter(pairs));
-    query->request.value = std::move(found.value);
-  } while (!query->request.value.empty());
-  write_members(c.reply, std::move(pairs), query->with_scores);
+  Response all = co_await c.ask_pages(std::move(query->request));
+  if (!c.failed(all)) write_members(c.reply, std::move(all.values), query->with_scores);
 }
 Routine zrange(Conversation& c, const Node&) { return show_range(c, {}); }
 Routine zrevrange(Conversation& c, const Node&) { return show_range(c, {region::kByRank, true}); }
@@ -233,32 +205,7 @@ Routine zrevrangebyscore(Conversation& c, const Node&) { return show_range(c, {r
 Routine zrangebylex(Conversation& c, const Node&) { return show_range(c, {region::kByLex, false}); }
 Routine zrevrangebylex(Conversation& c, const Node&) { return show_range(c, {region::kByLex, true}); }
 
-Routine zscan(Conversation& c, const Node&) {
-  const auto options = scan_options(c, 2, false);
-  if (!options) co_return;
-  Request page = request_of(Op::zscan, c.words[1]);
-  region::arg::PageSize::set(page, options->page_items);
-  if (options->cursor != 0) page.args.push_back(item_place(options->cursor));
-  const Response found = co_await c.ask(std::move(page));
-  if (c.failed(found)) co_return;
-  std::vector<size_t> shown;
-  for (size_t i = 0; i + 1 < found.values.size(); i += 2)
-    if (options->takes(found.values[i])) shown.push_back(i);
-  c.reply.array(2);
-  c.reply.bulk(std::to_string(item_cursor(found.value)));
-  c.reply.array(2 * shown.size());
-  for (const size_t i : shown) {
-    c.reply.bulk(BytesView(found.values[i]));
-    c.reply.bulk(redis_score(found.values[i + 1]));
-  }
-}
-
-Request sample_of_members(Conversation& c, int64_t count) {
-  Request request = request_of(Op::zsample, c.words[1]);
-  request.args.push_back(random_place(c.random));
-  region::arg::Count::set(request, count);
-  return request;
-}
+Routine zscan(Conversation& c, const Node&) { return scan_items(c, Op::zscan, redis_score); }
 
 // Draws `count` times among the pairs. Returns false if the result is too large.
 bool draw_with_repetition(std::vector<Bytes>& pairs, int64_t count, Prng& random) {
@@ -290,13 +237,13 @@ Routine zrandmember(Conversation& c, const Node&) {
   }
   const bool repeats = *count < -1;
   c.asks_again = repeats;
-  Response found = co_await c.ask(
-      sample_of_members(c, repeats ? std::clamp(-*count, kAmongMin, kAmongMax) : std::abs(*count)));
+  const int64_t among = repeats ? std::clamp(-*count, kAmongMin, kAmongMax) : std::abs(*count);
+  Response found = co_await c.ask(random_members(Op::zsample, c.words[1], among, c.random));
   if (repeats && found.outcome != region::Outcome::done && found.code == Errc::too_large)
-    found = co_await c.ask(sample_of_members(c, kAmongLarge));
+    found = co_await c.ask(random_members(Op::zsample, c.words[1], kAmongLarge, c.random));
   if (c.failed(found)) co_return;
   if (c.words.size() == 2)
-    found.values.empty() ? c.reply.null() : c.reply.bulk(std::move(found.values.front()));
+    render_first(c.reply, std::move(found), 0);
   else if (repeats && !draw_with_repetition(found.values, -*count, c.random))
     c.reply.error(kTooManyAgain);
   else
@@ -311,7 +258,7 @@ constexpr Command kSortedSetCommands[] = {
     {"zadd", -4, Command::kFastWrite | Command::kOneStep | Command::kPortions, 1, 1, 1, kSortedSetGroup,
      "Adds members to a sorted set, or changes their scores.", nullptr, zadd},
     {"zcard", 2, Command::kRead, 1, 1, 1, kSortedSetGroup, "Returns how many members a sorted set has.",
-     zcard, nullptr},
+     plain<Op::zcard, render_number>, nullptr},
     {"zcount", 4, Command::kRead, 1, 1, 1, kSortedSetGroup, "Counts the members in a range of scores.",
      zcount, nullptr},
     {"zincrby", 4, Command::kFastWrite, 1, 1, 1, kSortedSetGroup, "Adds a number to a member's score.",
@@ -319,7 +266,7 @@ constexpr Command kSortedSetCommands[] = {
     {"zlexcount", 4, Command::kRead, 1, 1, 1, kSortedSetGroup, "Counts the members in a lexical range.",
      zlexcount, nullptr},
     {"zmscore", -3, Command::kRead, 1, 1, 1, kSortedSetGroup, "Returns the scores of several members.",
-     zmscore, nullptr},
+     plain<Op::zscore, render_scores, 1>, nullptr},
     {"zpopmax", -2, Command::kFastWrite, 1, 1, 1, kSortedSetGroup, "Removes and returns the highest members.",
      zpopmax, nullptr},
     {"zpopmin", -2, Command::kFastWrite, 1, 1, 1, kSortedSetGroup, "Removes and returns the lowest members.",
@@ -334,8 +281,8 @@ constexpr Command kSortedSetCommands[] = {
      nullptr, zrangebyscore},
     {"zrank", 3, Command::kRead, 1, 1, 1, kSortedSetGroup,
      "Returns a member's rank, counted from the lowest.", zrank, nullptr},
-    {"zrem", -3, Command::kFastWrite, 1, 1, 1, kSortedSetGroup, "Removes members from a sorted set.", zrem,
-     nullptr},
+    {"zrem", -3, Command::kFastWrite, 1, 1, 1, kSortedSetGroup, "Removes members from a sorted set.",
+     plain<Op::zrem, render_number>, nullptr},
     {"zremrangebylex", 4, kRemovesRange, 1, 1, 1, kSortedSetGroup, "Removes the members in a lexical range.",
      nullptr, zremrangebylex},
     {"zremrangebyrank", 4, kRemovesRange, 1, 1, 1, kSortedSetGroup,
@@ -352,8 +299,8 @@ constexpr Command kSortedSetCommands[] = {
      "Returns a member's rank, counted from the highest.", zrevrank, nullptr},
     {"zscan", -3, Command::kReadOnly, 1, 1, 1, kSortedSetGroup, "Iterates over the members of a sorted set.",
      nullptr, zscan},
-    {"zscore", 3, Command::kRead, 1, 1, 1, kSortedSetGroup, "Returns the score of a member.", zscore,
-     nullptr},
+    {"zscore", 3, Command::kRead, 1, 1, 1, kSortedSetGroup, "Returns the score of a member.",
+     plain<Op::zscore, render_scores>, nullptr},
 };
 
 }  // namespace

@@ -12,10 +12,6 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
-using region::Request;
-using region::Response;
-
 using Scores = std::map<Bytes, double>;
 
 enum class SetOperation : uint8_t { all, intersection, difference };
@@ -205,17 +201,10 @@ Routine zrangestore(Conversation& c, const Node&) {
   const RangeForm form{.takes_with_scores = false};
   std::optional<RangeQuery> query = parse_range_query(c.words.from(2), form, c.reply);
   if (!query) co_return;
-  std::vector<Bytes> pairs;
-  do {
-    Request page = query->request;
-    Response found = co_await c.ask(std::move(page));
-    if (c.failed(found)) co_return;
-    c.keep(found);
-    std::ranges::move(found.values, std::back_inserter(pairs));
-    query->request.value = std::move(found.value);
-  } while (!query->request.value.empty());
-  const auto count = static_cast<int64_t>(pairs.size() / 2);
-  std::optional<Request> request = request_to_store(c, std::move(pairs), c.words[1] == c.words[2]);
+  Response all = co_await c.ask_pages(std::move(query->request));
+  if (c.failed(all)) co_return;
+  const int64_t count = std::ssize(all.values) / 2;
+  std::optional<Request> request = request_to_store(c, std::move(all.values), c.words[1] == c.words[2]);
   if (!request) co_return;
   const Response done = co_await c.ask(std::move(*request));
   if (!c.failed(done)) c.reply.integer(count);

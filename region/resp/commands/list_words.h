@@ -24,9 +24,4 @@ inline std::optional<region::Request> move_request(BytesView key, BytesView from
   return request;
 }
 
-inline void write_items(Writer& reply, std::vector<Bytes>&& items) {
-  reply.array(items.size());
-  for (Bytes& item : items) reply.bulk(std::move(item));
-}
-
 }  // namespace atolldb::resp

@@ -8,9 +8,6 @@ namespace atolldb::resp {
 namespace {
 
 using region::MoveStep;
-using region::Op;
-using region::Request;
-using region::Response;
 
 // A hold (a lock on the member) lasts for 2 seconds, and the connection renews it once a second. If taking
 // the holds has lasted this long, the move first checks that it still holds the source.

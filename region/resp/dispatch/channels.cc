@@ -3,12 +3,13 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/request/refusals.h"
+
 namespace atolldb::resp {
 
 pubsub::Kind kind_of(const Command& command) {
-  const BytesView name = command.name;
-  if (name == "psubscribe" || name == "punsubscribe") return pubsub::Kind::pattern;
-  const bool is_sharded = name == "ssubscribe" || name == "sunsubscribe" || name == "spublish";
+  if (is_named(command, {"psubscribe", "punsubscribe"})) return pubsub::Kind::pattern;
+  const bool is_sharded = is_named(command, {"ssubscribe", "sunsubscribe", "spublish"});
   return is_sharded ? pubsub::Kind::shard : pubsub::Kind::channel;
 }
 
@@ -66,13 +67,7 @@ std::optional<std::string> why_no_messages(const Node& node) {
   return subscribers ? std::nullopt : std::optional(text_of(subscribers.error()));
 }
 
-std::string text_of(const Error& error) {
-  region::Response response;
-  response.outcome = region::Outcome::rejected;
-  response.code = error.code;
-  response.message = error.message;
-  return failure_text(response);
-}
+std::string text_of(const Error& error) { return failure_text(region::rejected(error)); }
 
 region::Request publish_request(pubsub::Message&& message) {
   region::Request request = request_of(region::Op::publish, message.channel);
@@ -83,16 +78,15 @@ region::Request publish_request(pubsub::Message&& message) {
 
 Bytes render_message(const pubsub::Message& message, const Bytes* pattern) {
   Bytes out = pattern != nullptr ? "4\r\n" : "3\r\n";
-  const auto add = [&out](BytesView text) {
-    out.append("$").append(std::to_string(text.size())).append("\r\n").append(text).append("\r\n");
-  };
   constexpr size_t kFramingBytes = 64;
   out.reserve(kFramingBytes + (pattern != nullptr ? pattern->size() : 0) + message.channel.size() +
               message.payload.size());
-  add(pattern != nullptr ? "pmessage" : message.kind == pubsub::Kind::shard ? "smessage" : "message");
-  if (pattern != nullptr) add(*pattern);
-  add(message.channel);
-  add(message.payload);
+  append_bulk(out, pattern != nullptr                    ? "pmessage"
+                   : message.kind == pubsub::Kind::shard ? "smessage"
+                                                         : "message");
+  if (pattern != nullptr) append_bulk(out, *pattern);
+  append_bulk(out, message.channel);
+  append_bulk(out, message.payload);
   return out;
 }
 

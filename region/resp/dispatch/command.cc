@@ -5,6 +5,7 @@
 #include <iterator>
 #include <unordered_map>
 
+#include "region/request/arguments.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/commands.h"
 
@@ -90,8 +91,8 @@ std::optional<std::string> unfit_key(const Command& command, const std::vector<B
   return std::nullopt;
 }
 
-std::string wrong_arity(const Command& command) {
-  return std::string("ERR wrong number of arguments for '") + command.name + "' command";
+std::string wrong_arity(BytesView name) {
+  return "ERR wrong number of arguments for '" + lower(name) + "' command";
 }
 
 region::Request request_of(region::Op op, BytesView key) {
@@ -105,6 +106,13 @@ region::Request request_to_end_wait(uint64_t connection, region::WaitEnd how) {
   region::Request request = request_of(region::Op::end_wait, {});
   request.value = region::Wait{.connection = connection}.encode();
   region::WaitEndArg::set(request, how);
+  return request;
+}
+
+Request random_members(Op op, BytesView key, int64_t count, Prng& random) {
+  Request request = request_of(op, key);
+  request.args.push_back(random_place(random));
+  region::arg::Count::set(request, count);
   return request;
 }
 

@@ -96,7 +96,7 @@ const char* why_not_offered(BytesView name);
 // Reply for a name that is not, and for a wrong number of words. Of what Redis has it does not begin with
 // ERR: some libraries answer `false` for that, which their callers take for a result.
 std::string unknown_command(const std::vector<BytesView>& words);
-std::string wrong_arity(const Command& command);
+std::string wrong_arity(BytesView name);
 // Reply to a command of several keys, one of which is too long or the cluster's own: nothing is done for the
 // others either. The same for what script_fault() finds.
 std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
@@ -105,6 +105,9 @@ std::optional<std::string> unfit_key(const Command& command, const std::vector<B
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words);
 // Reply to EVAL or one of its kind that no node can run, such as one of several keys.
 std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words);
+inline bool is_named(const Command& command, std::initializer_list<BytesView> names) {
+  return std::ranges::find(names, BytesView(command.name)) != names.end();
+}
 // Whether a command, or subcommand, of this arity takes so many words.
 constexpr bool takes(int arity, size_t words) {
   const auto count = static_cast<int>(words);
@@ -122,6 +125,15 @@ region::Request request_to_end_wait(uint64_t connection, region::WaitEnd how);
 inline void add_args(region::Request& request, const Words<BytesView>& words) {
   request.args.assign(words.begin(), words.end());
 }
+// This is the handler of every command whose words behind the key are the arguments of its operation.
+template <Op kOp, Render kRender, int64_t kOption = 0>
+void plain(Call& call) {
+  Request request = request_of(kOp, call.words[1]);
+  add_args(request, call.words.from(2));
+  call.ask(std::move(request), kRender, kOption);
+}
+// Returns the request of an operation that draws `count` members at random.
+Request random_members(Op op, BytesView key, int64_t count, Prng& random);
 bool equals(BytesView word, const char* option);  // options in any case
 Bytes lower(BytesView word);
 // As Redis reads numbers: decimal, no blanks, no plus, no leading zeros.

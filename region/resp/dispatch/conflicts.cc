@@ -8,9 +8,6 @@ namespace atolldb::resp {
 namespace {
 
 using region::ConflictEntry;
-using region::Op;
-using region::Request;
-using region::Response;
 
 constexpr const char* kUsage =
     "ERR found an unknown argument, expected a cursor with MATCH pattern and COUNT n, or GET id, RESTORE id, "
@@ -19,34 +16,19 @@ constexpr size_t kCountDefault = 100;
 constexpr int kPagesMax = 256;  // that one call looks at: most keys are in no conflict
 
 void write(Writer& reply, const Node& node, const ConflictEntry& entry) {
-  const auto text = [&](const char* name, BytesView value) {
-    reply.bulk(BytesView(name));
-    reply.bulk(value);
-  };
   reply.map(12);
-  text("id", entry.id);
-  reply.bulk(BytesView("database"));
-  reply.integer(entry.key.database());
-  text("key", entry.key.bytes());
-  text("state", entry.lost ? "lost" : "open");
-  text("type", kind_of(entry));
-  reply.bulk(BytesView("field"));
-  if (entry.in_field)
-    reply.bulk(BytesView(entry.field));
-  else
-    reply.null();
-  reply.bulk(BytesView("time_ms"));
-  reply.integer(static_cast<int64_t>(entry.wall_ms));
-  const std::set<std::string> regions = region::regions_of(entry, node.region_of);
-  reply.bulk(BytesView("regions"));
-  reply.array(regions.size());
-  for (const std::string& region : regions) reply.bulk(BytesView(region));
-  text("value", entry.value);
-  reply.bulk(BytesView("value_bytes"));
-  reply.integer(static_cast<int64_t>(entry.value_bytes));
-  text("shown", entry.shown);
-  reply.bulk(BytesView("shown_bytes"));
-  reply.integer(static_cast<int64_t>(entry.shown_bytes));
+  reply.entry("id").bulk(entry.id);
+  reply.entry("database").integer(entry.key.database());
+  reply.entry("key").bulk(entry.key.bytes());
+  reply.entry("state").bulk(BytesView(entry.lost ? "lost" : "open"));
+  reply.entry("type").bulk(BytesView(kind_of(entry)));
+  reply.entry("field").bulk_or_null(entry.in_field ? std::optional<BytesView>(entry.field) : std::nullopt);
+  reply.entry("time_ms").integer(static_cast<int64_t>(entry.wall_ms));
+  reply.entry("regions").strings(region::regions_of(entry, node.region_of));
+  reply.entry("value").bulk(entry.value);
+  reply.entry("value_bytes").integer(static_cast<int64_t>(entry.value_bytes));
+  reply.entry("shown").bulk(entry.shown);
+  reply.entry("shown_bytes").integer(static_cast<int64_t>(entry.shown_bytes));
 }
 
 struct Wanted {
@@ -115,15 +97,11 @@ Routine one(Conversation& c, const Node& node) {
     c.reply.error("ERR " + request.error().message);
     co_return;
   }
+  const Response all = co_await c.ask_pages(std::move(*request));
+  if (c.failed(all)) co_return;
   std::vector<ConflictEntry> found;
-  while (true) {
-    Response page = co_await c.ask(Request(*request));
-    if (c.failed(page)) co_return;
-    for (const Bytes& value : page.values)
-      if (auto entry = region::decode_conflict(value)) found.push_back(std::move(*entry));
-    if (page.value.empty()) break;
-    request->args[0] = std::move(page.value);
-  }
+  for (const Bytes& value : all.values)
+    if (auto entry = region::decode_conflict(value)) found.push_back(std::move(*entry));
   if (found.size() > 1) {
     c.reply.error("ERR several conflicts have this id prefix, expected a longer prefix");
     co_return;

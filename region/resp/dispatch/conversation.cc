@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "region/request/refusals.h"
 #include "region/resp/dispatch/render.h"
 
 namespace atolldb::resp {
@@ -15,19 +16,6 @@ namespace {
 
 constexpr size_t kApartBytes = 80;  // of a value in a vector or a tree
 
-size_t bytes_of(const region::Response& response) {
-  size_t bytes = response.value.size();
-  for (const Bytes& value : response.values) bytes += value.size();
-  return bytes;
-}
-
-void refuse(region::Response& response, Errc code, std::string&& message) {
-  response = {};
-  response.outcome = region::Outcome::rejected;
-  response.code = code;
-  response.message = std::move(message);
-}
-
 }  // namespace
 
 void Conversation::keep(size_t bytes, size_t values) {
@@ -35,7 +23,9 @@ void Conversation::keep(size_t bytes, size_t values) {
   kept_ += bytes + values * kApartBytes;
 }
 
-void Conversation::keep(const region::Response& answer) { keep(bytes_of(answer), answer.values.size()); }
+void Conversation::keep(const region::Response& answer) {
+  keep(bytes_of_values(answer), answer.values.size());
+}
 
 void Conversation::begin(std::vector<region::Request>&& requests) {
   asked_ = std::move(requests);
@@ -57,11 +47,29 @@ std::vector<Conversation::Asked> Conversation::take_asked() {
 void Conversation::answer(uint32_t number, region::Response&& response) {
   if (!left_out.empty() && asked_[number].op == region::Op::keys) remove_left_out(asked_[number], response);
   if (region::reads_key(asked_[number].op)) bound(response);
+  if (paging_ && ask_next_page(response)) return;
   answers_[number] = std::move(response);
   if (++answered_ < asked_.size()) return;
   asked_.clear();
   sent_ = answered_ = 0;
   routine_->resume();
+}
+
+// Returns false after the last page, which then gets the values of all pages.
+bool Conversation::ask_next_page(Response& page) {
+  keep(page);
+  std::ranges::move(page.values, std::back_inserter(paging_->values));
+  if (page.outcome != region::Outcome::done || page.value.empty()) {
+    page.values = std::move(paging_->values);
+    paging_.reset();
+    return false;
+  }
+  // The cursor of a range is in `value`, and any other cursor is the first argument.
+  Request& next = paging_->next;
+  if (next.args.empty()) next.args.emplace_back();
+  (next.op == Op::lrange || next.op == Op::zrange ? next.value : next.args.front()) = std::move(page.value);
+  begin({next});
+  return true;
 }
 
 // Keys and their types alternate in a page.
@@ -76,15 +84,15 @@ void Conversation::remove_left_out(const region::Request& request, region::Respo
 }
 
 void Conversation::bound(region::Response& response) {
-  const size_t bytes = bytes_of(response), held = bytes + response.values.size() * kApartBytes;
+  const size_t bytes = bytes_of_values(response), held = bytes + response.values.size() * kApartBytes;
   answer_bytes_ += bytes;
   if (answer_bytes_ > kAnswerBytesMax || hold_.bytes() - command_bytes_ + held > kHeldBytesMax)
-    refuse(response, Errc::too_large,
-           "the values that this command reads are larger than " + std::to_string(kAnswerBytesMax >> 20) +
-               " MiB together, or too many; read fewer at once");
+    response = region::rejected(Errc::too_large, "the values that this command reads are larger than " +
+                                                     std::to_string(kAnswerBytesMax >> 20) +
+                                                     " MiB together, or too many; read fewer at once");
   else if (!hold_.grow(held))
-    refuse(response, Errc::busy,
-           "this node's buffer for values that commands are reading is full; try again soon");
+    response = region::rejected(
+        Errc::busy, "this node's buffer for values that commands are reading is full; try again soon");
 }
 
 bool Conversation::failed(const region::Response& response) {
@@ -107,11 +115,9 @@ bool Conversation::any_write_failed(const std::vector<region::Response>& respons
                                   [&](const auto& one) { return is_done(one) && one.number != 0; });
   const auto failed = std::find_if_not(responses.begin(), responses.end(), is_done);
   if (failed == responses.end() || (done == 0 && !some_done_before)) return any_failed(responses);
-  region::Response partly = *failed;
-  partly.outcome = region::Outcome::unknown;
-  partly.message = "done for " + std::to_string(done) + " of " + std::to_string(responses.size()) +
-                   " keys, and not for others: " + failed->message;
-  return this->failed(partly);
+  const std::string partly = "done for " + std::to_string(done) + " of " + std::to_string(responses.size());
+  return this->failed(
+      region::uncertain(failed->code, partly + " keys, and not for others: " + failed->message));
 }
 
 }  // namespace atolldb::resp

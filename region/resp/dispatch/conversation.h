@@ -13,6 +13,7 @@
 
 #include <coroutine>
 #include <exception>
+#include <memory>
 #include <optional>
 #include <span>
 #include <utility>
@@ -23,6 +24,7 @@
 #include "region/pubsub/script_messages.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
+#include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/writer.h"
 #include "region/resp/protocol/output.h"
 #include "region/resp/protocol/room.h"
@@ -144,6 +146,13 @@ class Conversation {
     begin(std::move(one));
     return Awaiter{*this};
   }
+  // Asks for one page after the other. The answer has the values of all pages, or is the first failure. The
+  // pages show one state if they are read inside a transaction (lone_command.h).
+  auto ask_pages(Request&& first) {
+    paging_ = std::make_unique<Paging>(Paging{first, {}});
+    return ask(std::move(first));
+  }
+
   // Of the answers to the last question, so much is kept while the next one is asked; without a word it is
   // all let go.
   void keep(const region::Response& answer);
@@ -172,12 +181,19 @@ class Conversation {
   bool has_more_to_ask() const { return sent_ < asked_.size(); }
 
  private:
+  struct Paging {
+    Request next;
+    std::vector<Bytes> values;
+  };
+
   void begin(std::vector<region::Request>&& requests);
+  bool ask_next_page(Response& page);
   // Refuses an answer for which there is no room.
   void bound(region::Response& response);
   void remove_left_out(const region::Request& request, region::Response& page) const;
 
   std::optional<Routine> routine_;
+  std::unique_ptr<Paging> paging_;  // This is set during ask_pages().
   std::vector<region::Request> asked_;
   std::vector<region::Response> answers_;
   size_t sent_ = 0, answered_ = 0, questions_ = 0;

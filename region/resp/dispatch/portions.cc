@@ -5,10 +5,7 @@
 namespace atolldb::resp {
 namespace {
 
-using region::Op;
 using region::Outcome;
-using region::Request;
-using region::Response;
 
 struct Kind {
   const char* name;

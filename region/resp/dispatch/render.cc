@@ -60,6 +60,13 @@ void render_found(Writer& reply, region::Response&& response, int64_t) {
   reply.integer(response.found ? 1 : 0);
 }
 
+void render_length(Writer& reply, Response&& response, int64_t) { reply.integer(std::ssize(response.value)); }
+
+void render_first(Writer& reply, Response&& response, int64_t) {
+  if (response.values.empty()) return reply.null();
+  reply.bulk(std::move(response.values.front()));
+}
+
 void render_ok(Writer& reply, region::Response&&, int64_t) { reply.ok(); }
 
 }  // namespace atolldb::resp

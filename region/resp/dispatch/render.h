@@ -6,6 +6,10 @@
 
 namespace atolldb::resp {
 
+using region::Op;
+using region::Request;
+using region::Response;
+
 // `option` is the command's own.
 using Render = void (*)(Writer& reply, region::Response&& response, int64_t option);
 
@@ -14,6 +18,12 @@ using Render = void (*)(Writer& reply, region::Response&& response, int64_t opti
 // happened.
 std::string failure_text(const region::Response& response);
 void render_failure(Writer& reply, const region::Response& response);
+
+// Renders the response with `render`, or as an error if its request was not done.
+inline void render_outcome(Writer& reply, Response&& response, Render render, int64_t option = 0) {
+  if (response.outcome != region::Outcome::done) return render_failure(reply, response);
+  render(reply, std::move(response), option);
+}
 
 // The reply to an increment that a retry has found by its request id. The sum of then is not kept, and the
 // present one may include the increments of others.
@@ -26,6 +36,8 @@ void render_number(Writer& reply, region::Response&& response, int64_t option); 
 void render_decimal(Writer& reply, region::Response&& response, int64_t option);  // value, as a number
 void render_sum(Writer& reply, region::Response&& response, int64_t option);      // value, as a string
 void render_found(Writer& reply, region::Response&& response, int64_t option);    // 1 or 0
+void render_length(Writer& reply, region::Response&& response, int64_t option);   // the size of the value
+void render_first(Writer& reply, region::Response&& response, int64_t option);    // values[0], or null
 void render_ok(Writer& reply, region::Response&& response, int64_t option);
 
 }  // namespace atolldb::resp

@@ -3,6 +3,7 @@
 #include <charconv>
 
 #include "crdt/base/big_endian.h"
+#include "region/request/arguments.h"
 #include "region/resp/dispatch/command.h"
 
 namespace atolldb::resp {
@@ -16,17 +17,6 @@ Bytes big_endian(uint64_t number) {
   append_big_endian(out, number);
   return out;
 }
-
-uint64_t number_of(BytesView bytes) {
-  uint64_t number = 0;
-  for (size_t i = 0; i < 8 && i < bytes.size(); ++i)
-    number = number << 8 | static_cast<unsigned char>(bytes[i]);
-  return number;
-}
-
-}  // namespace
-
-namespace {
 
 // As Redis reads them, with strtoul(): a sign is allowed, nothing at all is 0, and -1 is the highest.
 std::optional<uint64_t> parse_cursor(BytesView word) {
@@ -71,9 +61,32 @@ std::optional<ScanOptions> scan_options(Conversation& c, size_t first, bool with
   return out;
 }
 
+Routine scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value)) {
+  const auto options = scan_options(c, 2, false);
+  if (!options) co_return;
+  Request request = request_of(op, c.words[1]);
+  region::arg::PageSize::set(request, options->page_items);
+  if (options->cursor != 0) request.args.push_back(item_place(options->cursor));
+  Response page = co_await c.ask(std::move(request));
+  if (c.failed(page)) co_return;
+  const size_t width = op == Op::smembers ? 1 : 2;
+  std::vector<Bytes> shown;
+  for (size_t i = 0; i + width <= page.values.size(); i += width) {
+    if (!options->takes(page.values[i])) continue;
+    shown.push_back(std::move(page.values[i]));
+    if (width == 2)
+      shown.push_back(show != nullptr ? show(page.values[i + 1]) : std::move(page.values[i + 1]));
+  }
+  c.reply.array(2);
+  c.reply.bulk(std::to_string(item_cursor(page.value)));
+  c.reply.strings(shown);
+}
+
 Bytes key_place(uint64_t cursor) { return big_endian(cursor << kHashBitsLeftOut); }
 uint64_t key_cursor(BytesView place) {
-  return place.empty() ? 0 : std::max<uint64_t>(1, number_of(place) >> kHashBitsLeftOut);
+  return place.empty()
+             ? 0
+             : std::max<uint64_t>(1, read_big_endian(place.substr(0, sizeof(uint64_t))) >> kHashBitsLeftOut);
 }
 
 Bytes item_place(uint64_t cursor) {
@@ -81,6 +94,8 @@ Bytes item_place(uint64_t cursor) {
   const bool whole = cursor > kItemCursorMax;  // of a node of an earlier version: 64 bits of the id
   return big_endian(whole ? cursor - 1 : cursor * kItemStep - 1) + Bytes(8, '\xff');
 }
-uint64_t item_cursor(BytesView place) { return place.empty() ? 0 : number_of(place) / kItemStep + 1; }
+uint64_t item_cursor(BytesView place) {
+  return place.empty() ? 0 : read_big_endian(place.substr(0, sizeof(uint64_t))) / kItemStep + 1;
+}
 
 }  // namespace atolldb::resp

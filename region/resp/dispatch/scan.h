@@ -26,6 +26,9 @@ struct ScanOptions {
 // says so.
 std::optional<ScanOptions> scan_options(Conversation& c, size_t first, bool with_type);
 
+// Runs SSCAN, HSCAN or ZSCAN with the operation that reads a page. `show` converts the value of each item.
+Routine scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value) = nullptr);
+
 // Among all keys: the upper 48 bits of a key's hash.
 inline constexpr uint64_t kKeyCursorMax = UINT64_MAX >> 16;
 Bytes key_place(uint64_t cursor);

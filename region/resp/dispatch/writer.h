@@ -3,6 +3,7 @@
 // is written as it always was (a map as an array of twice the length, null as a null bulk string).
 
 #include <cstdint>
+#include <optional>
 
 #include "crdt/base/bytes.h"
 #include "region/resp/dispatch/statistics.h"
@@ -11,6 +12,10 @@
 namespace atolldb::resp {
 
 enum class Protocol : uint8_t { resp2 = 2, resp3 = 3 };
+
+inline void append_bulk(Bytes& out, BytesView text) {
+  out.append("$").append(std::to_string(text.size())).append("\r\n").append(text).append("\r\n");
+}
 
 class Writer {
  public:
@@ -25,6 +30,17 @@ class Writer {
   void integer(int64_t number) { line(':', number); }
   void bulk(BytesView value);
   void bulk(Bytes&& value);
+  void bulk_or_null(std::optional<BytesView> value) { value ? bulk(*value) : null(); }
+  // Writes an array of strings. The strings of a mutable container are moved out of it.
+  void strings(auto&& values) {
+    array(values.size());
+    for (auto& value : values) bulk(std::move(value));
+  }
+  // Writes the name of a map's entry. The next reply is the entry's value.
+  Writer& entry(BytesView name) {
+    bulk(name);
+    return *this;
+  }
   void real(BytesView digits);    // a double
   void verbatim(BytesView text);  // text for people
   void null();
