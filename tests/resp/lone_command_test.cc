@@ -26,6 +26,16 @@ struct Lone : Fixture {
 
 }  // namespace
 
+TEST_CASE("RESP lone command: SRANDMEMBER may ask a second time, a later write does not overtake it",
+          "[resp]") {
+  Lone at;
+  at.send({"SRANDMEMBER", "k", "-2"});
+  at.send({"DEL", "k"});
+  CHECK(at.asked.size() == 1);
+  at.answer(at.next(), {.values = {"m"}});
+  CHECK(at.next().request.op == region::Op::del);
+}
+
 TEST_CASE("RESP lone command: the collection is small, the command is one ordinary request", "[resp]") {
   Lone at;
   at.send(GENERATE(std::vector<Bytes>{"HGETALL", "k"}, std::vector<Bytes>{"SMEMBERS", "k"},

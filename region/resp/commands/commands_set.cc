@@ -196,6 +196,7 @@ Routine srandmember(Conversation& c, const Node&) {
   }
   const int64_t wanted = std::abs(*count);
   const int64_t among = *count < 0 ? std::max(wanted, kDrawnAmong) : wanted;
+  c.asks_again = *count < 0;
   Response found = co_await c.ask(random_members(Op::sample, c.words[1], among, c.random));
   if (*count < 0 && found.code == Errc::too_large)  // some of them will do: they may come again
     found = co_await c.ask(random_members(Op::sample, c.words[1], kFewLarge, c.random));
