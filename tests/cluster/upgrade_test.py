@@ -170,6 +170,30 @@ class From04(Upgrade, ClusterTest):
             Expiring(ports, region + ":window", ttl=0.3, in_transaction=True, rests_after=10),
             Expiring(ports, region + ":plain window", ttl=0.3, in_transaction=False, rests_after=10)]
 
+    def test_transaction_that_combines_keys_in_a_mixed_region_is_never_torn_g14(self):
+        with Cluster(regions="eu", program=self.release()) as cluster:
+            cluster.program = ATOLL
+            for upgraded in ("eu-1", "eu-2"):
+                cluster.kill(upgraded)
+                cluster.start(upgraded)
+            for node in cluster.names():
+                with self.subTest(node), Client(cluster.port(node)) as client:
+                    for turn in range(30):
+                        self.combine(client, "{}:{}:".format(node, turn), may_refuse=node != "eu-3")
+
+    def combine(self, client, prefix, may_refuse):
+        first, source, copy = (prefix + name for name in ("first", "source", "copy"))
+        client.call("SADD", source, *range(20))
+        self.assertEqual(client.call("SMOVE", source, copy, 0), 1)
+        self.assertEqual(client.call("SUNIONSTORE", source, source, copy), 20)
+        for command in (("MULTI",), ("SET", first, 1), ("ATOLL.QUORUM", 2, 2), ("SPOP", source, 5),
+                        ("SUNIONSTORE", copy, source)):
+            client.call(*command)
+        reply = client.call("EXEC")
+        is_refused = may_refuse and isinstance(reply, Error) and "finish the upgrade" in str(reply)
+        found = [client.call("EXISTS", first), client.call("SCARD", source), client.call("SINTERCARD", 2, source, copy)]
+        self.assertEqual(found, [0, 20, 1] if is_refused else [1, 15, 15], reply)
+
 
 if __name__ == "__main__":
     main()
