@@ -16,7 +16,9 @@
 #include "region/node/region_report.h"
 #include "region/node/report.h"
 #include "region/node/wan_port.h"
+#include "region/request/arguments.h"
 #include "region/request/dispatch.h"
+#include "region/request/refusals.h"
 #include "region/request/request_revision.h"
 #include "wan/core/reach.h"
 
@@ -317,7 +319,7 @@ class Engine::Impl {
       const Status taken = revision ? node.handle_revision(node.state().now, *revision) : revision.error();
       if (!taken) response = region::rejected(taken.error());
     }
-    if (request.amount == region::kWithRegionReport)
+    if (region::arg::WithRegionReport::of(request))
       response.values.push_back(region::encode_report(region_report(node, streams)));
     response.value = region::encode_revision(node.state().revision);
   }
@@ -340,7 +342,7 @@ class Engine::Impl {
         if (region.id != node.state().region) named.push_back(region.id);
     for (const RegionId region : named) {
       if (cut_now)
-        cuts.cut(region, request.amount == kCutLinkOnly);
+        cuts.cut(region, region::arg::LinkOnly::of(request));
       else
         cuts.heal(region);
     }
@@ -422,6 +424,7 @@ std::string Engine::status() const {
                      impl_->departures, impl_->cuts, impl_->broker);
 }
 bool Engine::takes_transactions() const { return impl_->node.state().takes_transactions(); }
+bool Engine::keeps_drafts_open() const { return impl_->node.state().keeps_drafts_open(); }
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);
 }

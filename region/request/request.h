@@ -95,7 +95,7 @@ struct Request {
   Key key;  // empty, it names a database for what is asked of all keys
   Bytes value;
   std::vector<Bytes> args;
-  int64_t amount = 0;
+  int64_t amount = 0;  // The increment of `add` and `hadd`. Other operations pack their arguments into it.
   Condition condition = Condition::none;
   Expiry expiry;          // set, expire, getex
   bool want_old = false;  // set: the value that was there comes back, and must have been a string
@@ -180,5 +180,11 @@ struct Response {
   Bytes token;               // to clients: the same as a token of one piece, to be joined (request_token.h)
   std::optional<Behind> behind;  // of Errc::behind in a session, and of a stale answer
 };
+
+inline size_t bytes_of_values(const Response& response) {
+  size_t bytes = response.value.size();
+  for (const Bytes& value : response.values) bytes += value.size();
+  return bytes;
+}
 
 }  // namespace atolldb::region

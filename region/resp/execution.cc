@@ -4,6 +4,8 @@
 #include <array>
 #include <utility>
 
+#include "region/request/arguments.h"
+#include "region/request/refusals.h"
 #include "region/request/request_own_keys.h"
 #include "region/resp/dispatch/channels.h"
 
@@ -26,10 +28,8 @@ constexpr int kCombiningsRepeatedMax = 3;
 
 // Returns false for commands that are safe to repeat. EXEC may still reply with null after such commands.
 bool may_change_something(const Command& command) {
-  constexpr std::array<BytesView, 7> kHarmless = {"atoll.quorum", "atoll.token", "echo",   "ping",
-                                                  "script",       "time",        "unwatch"};
   return (command.flags & Command::kReadOnly) == 0 &&
-         std::ranges::find(kHarmless, BytesView(command.name)) == kHarmless.end();
+         !is_named(command, {"atoll.quorum", "atoll.token", "echo", "ping", "script", "time", "unwatch"});
 }
 
 bool awaits_commit(const Step& step) {
@@ -40,12 +40,16 @@ bool needs_name(const std::deque<Step>& steps, const WatchedKeys& watched) {
   return !watched.tokens.empty() || std::ranges::find(steps, Step::Kind::combine, &Step::kind) != steps.end();
 }
 
-region::Response not_carried_out(region::Outcome outcome, Errc code, const std::string& why) {
-  region::Response response;
-  response.outcome = outcome;
-  response.code = code;
-  response.message = why;
-  return response;
+// The first step finds an older coordinator before anything has happened. A later step would find it too
+// late, so its transaction is refused in advance.
+Result<std::deque<Step>> first_steps(const TransactionPlan& plan, Grouping grouping, const Node& node) {
+  Result<std::deque<Step>> steps = plan.steps(grouping);
+  const auto combines_later = [](const Step& step) {
+    return step.kind == Step::Kind::combine && step.position > 0;
+  };
+  if (steps && std::ranges::any_of(*steps, combines_later) && !node.keeps_drafts_open())
+    return {Errc::version, std::string("NOTOFFERED ") + kOlderCoordinator};
+  return steps;
 }
 
 // The statistics count this error later, once for each command that gets it as its reply.
@@ -77,7 +81,7 @@ Execution::Execution(std::shared_ptr<const Transaction> transaction, WatchedKeys
       messages_(transaction_->commands()),
       grant_(grant_of(node, session.who)),
       held_keys_(plan_, node, name_, grant_) {
-  if (!adopt(plan_.steps(grouping))) messages_.take();
+  if (!adopt(first_steps(plan_, grouping, node))) messages_.take();
   if (needs_name(steps_, watched_)) name_ = random_place(random);
 }
 
@@ -233,10 +237,7 @@ Routine Execution::publish_messages(Conversation& c) {
     node_.statistics->begin(transaction_->commands()[command].command->number);
     Output output;
     Writer reply(output, protocol_, *node_.statistics);
-    if (responses[request].outcome == region::Outcome::done)
-      reply.integer(responses[request].number);
-    else
-      render_failure(reply, responses[request]);
+    render_outcome(reply, std::move(responses[request]), render_number);
     note_outcome(output.front(), true);
     replies_.set({command}, std::move(output));
   }
@@ -288,7 +289,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   GroupReplies replies(step, plan_, *node_.statistics, replies_, messages_);
   Hold held(*node_.room);
   if (!held.grow(region::bytes_of(request))) {
-    fail_group(step, replies, not_carried_out(region::Outcome::rejected, Errc::busy, kNoRoomForCommands));
+    fail_group(step, replies, region::rejected(Errc::busy, kNoRoomForCommands));
     co_return;
   }
   region::Response response = co_await c.ask(std::move(request));
@@ -302,7 +303,7 @@ Routine Execution::run_group(Conversation& c, const Step& step, bool guarded) {
   } else if (!response.found && guarded) {
     watch_failed_ = true;
   } else if (!replies.take(std::move(response))) {
-    fail_group(step, replies, not_carried_out(region::Outcome::unknown, Errc::corrupt, kWrongReplies));
+    fail_group(step, replies, region::uncertain(Errc::corrupt, kWrongReplies));
   } else {
     note_outcome({}, wrote);
     keep_if_incomplete(std::move(replies));
@@ -334,8 +335,8 @@ Routine Execution::fetch_replies(Conversation& c) {
   const std::string why = has_come ? kWrongReplies : response.message;
   if (!has_come || !replies.take(std::move(response))) {
     if (plan_.is_lone() && !has_changed_) stop("-BUSY the reply was lost: " + why);
-    replies.fail(error_reply(not_carried_out(region::Outcome::unknown, Errc::corrupt,
-                                             "the command was carried out, but its reply was lost: " + why)),
+    replies.fail(error_reply(region::uncertain(
+                     Errc::corrupt, "the command was carried out, but its reply was lost: " + why)),
                  !plan_.is_lone());
   }
   keep_if_incomplete(std::move(replies));
@@ -350,7 +351,7 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
       if (piece.combined_keys == 0) commands.add(transaction_->commands()[piece.command], piece, step.key);
   region::Request request =
       commit ? std::move(*commit) : request_of_group(step.key, step.writes, std::move(commands), name_);
-  if (protocol == Protocol::resp3) request.amount |= region::kScriptResp3;
+  region::arg::Resp3::set(request, protocol == Protocol::resp3);
   set_flag(request, TransactionFlag::replies_later, replies_must_wait(step));
   set_flag(request, TransactionFlag::goes_on, step.is_continued);
   set_flag(request, TransactionFlag::continues, step.continues);
@@ -377,7 +378,7 @@ region::Request Execution::watch_request(const Key& key, region::WatchAction act
   region::Request request;
   request.op = region::Op::watch;
   request.key = key;
-  request.amount = static_cast<int64_t>(action);
+  region::WatchActionArg::set(request, action);
   request.args = {watched_.tokens.at(key), name_};
   return request;
 }

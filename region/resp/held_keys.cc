@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <span>
 
+#include "region/request/arguments.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::resp {
@@ -13,9 +15,6 @@ using region::TransactionFlag;
 
 // A key's hold (lock) expires after 2 seconds unless it is renewed, and reading other keys may take longer.
 constexpr Duration kHoldsRenewedEvery = Duration::millis(500);
-constexpr const char* kOlderCoordinator =
-    "a transaction with a command on several keys needs the same version on all nodes of the region; finish "
-    "the upgrade";
 
 bool is_combined(const Piece& piece) { return piece.combined_keys > 0; }
 
@@ -115,7 +114,7 @@ std::optional<region::Request> HeldKeys::commit_of(const Step& group) const {
   region::Request commit =
       request_of_group(group.key, group.writes, {.extra_ms = at->second.extra_ms}, name_);
   set_flag(commit, TransactionFlag::continues);
-  set_parts_before(commit, at->second.parts);
+  region::arg::PartsBefore::set(commit, at->second.parts);
   return commit;
 }
 
@@ -169,10 +168,10 @@ region::Request HeldKeys::part_of(KeyView key, GroupCommands&& commands, Protoco
   held.extra_ms += commands.extra_ms;
   region::Request part = open_request(key, std::move(commands), name_);
   set_flag(part, TransactionFlag::continues, held.parts > 0);
-  set_parts_before(part, held.parts);
+  region::arg::PartsBefore::set(part, held.parts);
   held.parts += part.value.empty() ? 0 : 1;
   part.passes_holds = true;
-  if (protocol == Protocol::resp3) part.amount |= region::kScriptResp3;
+  region::arg::Resp3::set(part, protocol == Protocol::resp3);
   if (held.sent > held.had_texts)
     add_scripts(part, plan_,
                 std::span(held.group->pieces).subspan(held.had_texts, held.sent - held.had_texts), node_,
@@ -202,8 +201,7 @@ region::Request HeldKeys::route(region::Request&& request, uint32_t command, Pro
 bool HeldKeys::accept(const region::Response& response, bool of_part) {
   if (response.outcome == region::Outcome::done) {
     if (!of_part || response.number == region::kDraftIsOpen) return true;
-    outcome_.failure = {
-        .outcome = region::Outcome::rejected, .code = Errc::version, .message = kOlderCoordinator};
+    outcome_.failure = region::rejected(Errc::version, kOlderCoordinator);
     return false;
   }
   if (!is_temporary(response.code)) {

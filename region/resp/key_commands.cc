@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "region/request/arguments.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_script.h"
 #include "region/resp/dispatch/portions.h"
@@ -19,10 +20,8 @@ Error malformed_transaction(const std::string& found) {
 
 // Has the effect and the errors of one `spop` request, but works in batches so the coordinator can pause.
 Routine pop_in_portions(Conversation& c, const Node&) {
-  region::Request sample = request_of(region::Op::sample, c.words[1]);
-  sample.args.push_back(random_place(c.random));
-  sample.amount = std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1);
-  region::Response drawn = co_await c.ask(std::move(sample));
+  const auto count = std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1);
+  Response drawn = co_await c.ask(random_members(Op::sample, c.words[1], count, c.random));
   if (c.failed(drawn)) co_return;
   std::vector<Bytes>& members = drawn.values;
   if (members.size() > region::kElementsMax) {
@@ -73,7 +72,7 @@ Result<const region::Request*> KeyCommands::next(const region::Request& transact
     return {
         Errc::busy,
         "the key has changed since a command on several keys has read it, and nothing was done to this key"};
-  stays_open_ = region::stays_open(transaction);
+  is_uncommitted_ = region::is_uncommitted(transaction);
   while (reply_bytes_ <= region::kTransactionReplyBytesMax) {
     if (answered_ == asked_.size()) {
       if (read_ == transaction.value.size()) return static_cast<const region::Request*>(nullptr);
@@ -108,7 +107,7 @@ Status KeyCommands::begin_command(const region::Request& transaction) {
     return malformed_transaction("a command on other keys");
   if (transaction.op == region::Op::transaction_read && (command->flags & Command::kWrite) != 0)
     return malformed_transaction("a write among reads");
-  session_.protocol = (transaction.amount & region::kScriptResp3) != 0 ? Protocol::resp3 : Protocol::resp2;
+  session_.protocol = region::arg::Resp3::of(transaction) ? Protocol::resp3 : Protocol::resp2;
   if (command->routine != nullptr || comes_in_portions(words) || pops_in_portions(words)) {
     begin_routine(transaction, *command, words);
     return ok();
@@ -143,17 +142,17 @@ Status KeyCommands::begin_encoded(const region::Request& transaction, const std:
 }
 
 void KeyCommands::end_encoded(region::Response&& response) {
+  if (asked_.front().request.op == region::Op::type) {  // The remaining TTL would change the digest.
+    response.number = 0;
+    response.values.clear();
+  }
   const region::Response* const one[] = {&response};
   if (!expected_digest_.empty()) {
-    if (asked_.front().request.op == region::Op::type) {  // The digest does not cover the remaining TTL.
-      response.number = 0;
-      response.values.clear();
-    }
     has_other_digest_ = script_digest(region::encode_responses(one)) != expected_digest_;
     return;
   }
   reply_bytes_ +=
-      (stays_open_ ? replies_of_part_ : replies_).emplace_back(region::encode_responses(one)).size();
+      (is_uncommitted_ ? replies_of_part_ : replies_).emplace_back(region::encode_responses(one)).size();
 }
 
 std::vector<Bytes> KeyCommands::end_part() {
@@ -201,10 +200,7 @@ void KeyCommands::answer(region::Response&& response) {
   if (render_ == nullptr) return end_encoded(std::move(response));
   Output output;
   Writer reply(output, session_.protocol, *node_.statistics);
-  if (response.outcome == region::Outcome::done)
-    render_(reply, std::move(response), option_);
-  else
-    render_failure(reply, response);
+  render_outcome(reply, std::move(response), render_, option_);
   end_command(std::move(output));
 }
 

@@ -5,9 +5,11 @@
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
+#include "region/http/paths/items.h"
 #include "region/http/paths/listed_conflicts.h"
 #include "region/http/protocol/encoding.h"
 #include "region/http/protocol/exchange.h"
+#include "region/request/arguments.h"
 #include "region/request/request_resolve.h"
 
 namespace atolldb::http {
@@ -15,9 +17,6 @@ namespace {
 
 using nlohmann::json;
 using region::ConflictEntry;
-using region::Op;
-using region::Request;
-using region::Response;
 
 constexpr size_t kIdAt = 2;  // of /v1/conflicts/{id}
 constexpr int64_t kLimitDefault = 100, kLimitMax = 1000;
@@ -132,9 +131,7 @@ Found find(const Exchange& exchange) {
   Response last;
   std::vector<ConflictEntry> found;
   for (Bytes next = request->args[0]; !next.empty();) {
-    Request one = exchange.request(Op::conflicts);
-    one.args = {std::move(next), id};
-    Response page = exchange.door.ask(std::move(one));
+    Response page = exchange.ask(Op::conflicts, {std::move(next), id});
     if (failed(page)) return {{}, failure(page), {}};
     last.stale = last.stale || page.stale;
     for (const Bytes& value : page.values) {
@@ -165,9 +162,7 @@ Answer restore(const Exchange& exchange) {
   Request request = exchange.request(Op::restore);
   request.key = found.entry->key;
   request.args = region::restore(*found.entry, false).args;
-  const Response response = exchange.door.ask(std::move(request));
-  if (failed(response)) return failure(response);
-  return response.number > 0 ? no_content() : not_found("conflict");
+  return change_existing(exchange, std::move(request), "conflict");
 }
 
 // The value that a read shows, and what it is made of.
@@ -201,9 +196,12 @@ Result<Choice> choice_of(const Call& call) {
           "winning value"};
 }
 
+// Says how this node knows which values the caller has seen.
+enum class Basis : uint8_t { context, listing, id };
+
 // Writes `value` over what the resolution names. The key keeps its TTL.
 Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict, const Response& siblings,
-                        Bytes&& value, const region::Resolution& resolution, int64_t to_journal) {
+                        Bytes&& value, const region::Resolution& resolution, Basis basis) {
   Request write = exchange.request(Op::set_context);
   write.key = conflict.key;
   write.value = std::move(value);
@@ -211,7 +209,9 @@ Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict,
   write.expiry.kind = region::Expiry::Kind::keep;
   if (conflict.in_field) write.args.push_back(conflict.field);
   Request over_types = write;
-  write.amount = to_journal | region::flag_of(conflict.item_of);
+  region::arg::JournalLaterValues::set(write, basis != Basis::context);
+  region::arg::JournalWinner::set(write, basis == Basis::id);
+  region::set_type_of_field(write, conflict.item_of);
   const Response response = exchange.door.ask(std::move(write));
   if (failed(response)) return failure(response);
   with_listed(exchange.door, [&](ListedConflicts& listed) { listed.forget(conflict.id); });
@@ -265,9 +265,8 @@ Answer resolve(const Exchange& exchange) {
                    "this node cannot tell which values you have seen: GET the conflict again, and send its "
                    "context as Atoll-Context");
   }
-  const int64_t to_journal =
-      choice->context ? 0 : region::kJournalLaterValues | (seen ? 0 : region::kJournalWinner);
-  return write_resolution(exchange, conflict, siblings, std::move(value), *resolution, to_journal);
+  const Basis basis = choice->context ? Basis::context : seen ? Basis::listing : Basis::id;
+  return write_resolution(exchange, conflict, siblings, std::move(value), *resolution, basis);
 }
 
 Answer drop(const Exchange& exchange) {
@@ -279,9 +278,7 @@ Answer drop(const Exchange& exchange) {
   Request request = exchange.request(Op::drop_lost);
   request.key = found.entry->key;
   request.args = {found.entry->id};
-  const Response response = exchange.door.ask(std::move(request));
-  if (failed(response)) return failure(response);
-  return response.number > 0 ? no_content() : not_found("conflict");
+  return change_existing(exchange, std::move(request), "conflict");
 }
 
 constexpr std::array<const char*, 4> kListParameters{"cursor", "limit", "prefix", "state"};

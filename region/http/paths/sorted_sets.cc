@@ -8,6 +8,7 @@
 #include "crdt/base/base64.h"
 #include "region/http/paths/items.h"
 #include "region/http/protocol/encoding.h"
+#include "region/request/arguments.h"
 #include "region/request/request_zset.h"
 
 namespace atolldb::http {
@@ -15,9 +16,6 @@ namespace {
 
 using nlohmann::json;
 using region::Condition;
-using region::Op;
-using region::Request;
-using region::Response;
 
 // JSON has no infinities, so these are the strings "inf" and "-inf". A reply without a score yields null.
 json score_json(BytesView text) {
@@ -68,7 +66,7 @@ Result<Request> range_request(const Exchange& exchange) {
   request.args = std::move(*range);
   request.args.insert(request.args.end(), {"0", std::to_string(*count)});
   request.value = std::move(*cursor);
-  request.amount = *reverse ? region::kDescending : 0;
+  region::arg::Descending::set(request, *reverse);
   return request;
 }
 
@@ -92,16 +90,7 @@ Answer read_scored(const Exchange& exchange) {
 Answer set_scores(const Exchange& exchange) {
   const char* const wrong =
       R"(found another body, expected a JSON object of members and scores, such as {"ada": 1.5})";
-  const json body = parse_body(exchange.call.body);
-  if (!body.is_object() || body.empty()) return wrong_body(exchange.call, wrong);
-  std::vector<Bytes> args;
-  for (const auto& [member, value] : body.items()) {
-    auto score = number_text(value);
-    if (!score) return invalid(wrong);
-    args.push_back(member);
-    args.push_back(std::move(*score));
-  }
-  return change(exchange, Op::zadd, "added", std::move(args));
+  return add_pairs(exchange, Op::zadd, number_text, wrong);
 }
 
 Answer remove_scored(const Exchange& exchange) {
@@ -121,7 +110,7 @@ Answer pop_scored(const Exchange& exchange) {
   if (!lowest || !count) return invalid((lowest ? count.error() : lowest.error()).message);
   Request request = exchange.request(Op::zpop);
   request.args = {*lowest ? "min" : "max"};
-  request.amount = *count;
+  region::arg::Count::set(request, *count);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   return json_answer({{"members", scored_json(response)}});
@@ -133,7 +122,7 @@ Answer read_score(const Exchange& exchange) {
   if (!rank || !reverse) return invalid((rank ? reverse.error() : rank.error()).message);
   Request request = exchange.request(*rank ? Op::zrank : Op::zscore);
   request.args = {exchange.target.path[kMemberAt]};
-  request.amount = *rank && *reverse ? region::kDescending : 0;
+  region::arg::Descending::set(request, *rank && *reverse);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   json out{{"score", score_json(response.values.empty() ? response.value : response.values.front())}};
@@ -151,7 +140,7 @@ Answer set_score(const Exchange& exchange) {
   const bool only_new = *condition == Condition::absent;
   Request request = exchange.request(only_new ? Op::zadd_if : Op::zadd);
   request.args = {exchange.target.path[kMemberAt], std::move(*score)};
-  request.amount = only_new ? region::kOnlyNew : 0;
+  region::arg::ZaddOptions::set(request, only_new ? region::kOnlyNew : 0);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
   if (only_new && response.number == 0) return not_met(*condition, "member");
