@@ -1,12 +1,10 @@
-#include "region/diagnosis/access_remarks.h"
-
 #include <algorithm>
 #include <map>
 
+#include "region/diagnosis/checks.h"
+
 namespace atolldb::diagnosis {
 namespace {
-
-using Json = nlohmann::ordered_json;
 
 // Of the file of users. Empty: the node has none, or is of a version that cannot have one.
 std::string access_of(const Json& node) {
@@ -21,7 +19,7 @@ std::string why_open(const Json& node) {
 
 void append(std::string& list, const std::string& item) { list += (list.empty() ? "" : ", ") + item; }
 
-bool has_users(const std::vector<Json>& nodes) {
+bool has_users(const Reports& nodes) {
   return std::ranges::any_of(
       nodes, [](const Json& node) { return node.contains("forbidden") || !access_of(node).empty(); });
 }
@@ -29,7 +27,7 @@ bool has_users(const std::vector<Json>& nodes) {
 bool refuses_clients(const Json& node) { return !node.value("why_refusing", "").empty(); }
 
 // Names the nodes that serve without a certificate while other nodes have one.
-std::string find_missing_certificates(const std::vector<Json>& nodes) {
+std::string find_missing_certificates(const Reports& nodes) {
   const auto has_one = [](const Json& node) { return lists(node, "protections", "certificate"); };
   std::string names;
   for (const Json& node : nodes)
@@ -53,24 +51,24 @@ bool serves_without(const Json& node, std::string_view protection) {
          !refuses_clients(node);
 }
 
-std::vector<std::string> find_refusing_nodes(const std::vector<Json>& nodes) {
+Lines find_refusing_nodes(const Reports& nodes) {
   std::map<std::string, std::string> names;  // by reason
   for (const Json& node : nodes)
     if (refuses_clients(node)) append(names[node.value("why_refusing", "")], node.value("node", ""));
-  std::vector<std::string> lines;
+  Lines lines;
   lines.reserve(names.size());
   for (const auto& [why, refusing] : names) lines.emplace_back(refusing).append(": ").append(why);
   return lines;
 }
 
-std::vector<std::string> find_missing_users(const std::vector<Json>& nodes) {
+Lines find_missing_users(const Reports& nodes) {
   const bool answered = std::ranges::any_of(
       nodes, [](const Json& node) { return !node.contains("unreachable") && !refuses_clients(node); });
   if (!answered || has_users(nodes)) return {};
   return {"everybody who reaches the nodes may do everything: see `atoll access --help`"};
 }
 
-std::vector<std::string> find_access_remarks(const std::vector<Json>& nodes) {
+Lines find_access_remarks(const Reports& nodes) {
   std::map<std::string, std::string> files;  // nodes by the digest of their file
   std::string open;
   std::vector<std::string> faults, certificates;
@@ -86,7 +84,7 @@ std::vector<std::string> find_access_remarks(const std::vector<Json>& nodes) {
     if (node.value("admits_everybody", true) && !refuses_clients(node))
       append(open, name + " (" + why_open(node) + ")");
   }
-  std::vector<std::string> lines = std::move(certificates);
+  Lines lines = std::move(certificates);
   if (std::string line = find_missing_certificates(nodes); !line.empty()) lines.push_back(std::move(line));
   if (!has_users(nodes)) return lines;
   lines.insert(lines.end(), faults.begin(), faults.end());

@@ -1,6 +1,6 @@
-#include "region/diagnosis/changes.h"
-
 #include <set>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 
@@ -25,8 +25,8 @@ std::string describe_progress(const topology::Revision& now, RegionId region) {
   return name + " has left the cluster, and the other regions pass its last writes on to each other";
 }
 
-std::vector<std::string> find_region_changes(const topology::Revision& now) {
-  std::vector<std::string> lines;
+Lines find_region_changes(const topology::Revision& now) {
+  Lines lines;
   for (const topology::RegionState& state : now.regions)
     if (state.step != topology::RegionStep::gone)
       lines.push_back(describe_progress(now, state.region) +
@@ -34,22 +34,21 @@ std::vector<std::string> find_region_changes(const topology::Revision& now) {
   return lines;
 }
 
-std::vector<std::string> find_regions_apart(const std::vector<nlohmann::ordered_json>& nodes) {
+Lines find_regions_apart(const Reports& nodes) {
   std::set<std::string> lines;
   for (const auto& node : nodes)
-    for (const auto& name : node.value("regions_apart", nlohmann::ordered_json::array()))
+    for (const auto& name : node.value("regions_apart", Json::array()))
       lines.insert("region " + name.get<std::string>() +
                    " was given up, but runs as a separate cluster and may still accept writes: see "
                    "docs/operations/regions.md#two-regions-gave-each-other-up");
   return {lines.begin(), lines.end()};
 }
 
-std::vector<std::string> find_changes(const topology::Revision& now,
-                                      const std::vector<nlohmann::ordered_json>& nodes) {
-  std::vector<std::string> lines = find_region_changes(now);
+Lines find_changes(const topology::Revision& now, const Reports& nodes) {
+  Lines lines = find_region_changes(now);
   if (!now.moves() || now.moves_automatically()) return lines;  // A steward reports its own changes.
   size_t moving = 0;
-  for (const auto& node : nodes) moving += node.value("moving", nlohmann::ordered_json::array()).size();
+  for (const auto& node : nodes) moving += node.value("moving", Json::array()).size();
   lines.push_back("partitions are on their way to where topology file number " + std::to_string(now.number) +
                   " has them (the nodes report " + std::to_string(moving) +
                   " that still move); `atoll topology apply --resume` follows them and ends the change");

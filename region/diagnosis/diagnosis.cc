@@ -2,17 +2,7 @@
 
 #include <algorithm>
 
-#include "region/diagnosis/access_remarks.h"
-#include "region/diagnosis/changes.h"
-#include "region/diagnosis/differing.h"
-#include "region/diagnosis/folding.h"
-#include "region/diagnosis/healing.h"
-#include "region/diagnosis/lost_messages.h"
-#include "region/diagnosis/remarks.h"
-#include "region/diagnosis/suspected.h"
-#include "region/diagnosis/unreached.h"
-#include "region/diagnosis/unserved.h"
-#include "region/diagnosis/weak_writes.h"
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 namespace {
@@ -28,7 +18,7 @@ constexpr const char* kWatchLag =
 
 }  // namespace
 
-Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohmann::ordered_json>& nodes,
+Diagnosis diagnose(const topology::Topology& topology, const Reports& nodes,
                    const std::vector<std::string>& changes) {
   const Unserved unserved = find_unserved(topology, nodes);
   Diagnosis out;
@@ -41,7 +31,7 @@ Diagnosis diagnose(const topology::Topology& topology, const std::vector<nlohman
     else
       out.findings.push_back({Severity::warning, line, kCheckLink});
   }
-  const auto add = [&out](Severity severity, const std::vector<std::string>& lines, const char* advice = "") {
+  const auto add = [&out](Severity severity, const Lines& lines, const char* advice = "") {
     for (const std::string& line : lines) out.findings.push_back({severity, line, advice});
     out.fails |= severity == Severity::failure && !lines.empty();
   };

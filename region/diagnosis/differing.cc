@@ -1,16 +1,13 @@
-#include "region/diagnosis/differing.h"
-
 #include <map>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 namespace {
 
-using Json = nlohmann::ordered_json;
-
 // "the nodes run different versions: 0.2.0 on eu-1, eu-2; older on eu-3"; nothing where all say the same.
 // `silent`: what is said for a version that does not have the field; empty: it is left out.
-std::vector<std::string> groups_of(const std::vector<Json>& nodes, const char* field, const std::string& what,
-                                   const std::string& silent) {
+Lines groups_of(const Reports& nodes, const char* field, const std::string& what, const std::string& silent) {
   std::map<std::string, std::string> names;  // by what they say
   for (const Json& node : nodes) {
     const std::string said = node.value(field, silent);
@@ -26,7 +23,7 @@ std::vector<std::string> groups_of(const std::vector<Json>& nodes, const char* f
 
 }  // namespace
 
-std::vector<std::string> find_differing(const std::vector<Json>& nodes) {
+Lines find_differing(const Reports& nodes) {
   std::vector<std::string> out = groups_of(nodes, "version", "the nodes run different versions", "older");
   const auto files = groups_of(nodes, "topology", "the nodes have different topology files", "");
   out.insert(out.end(), files.begin(), files.end());

@@ -1,8 +1,8 @@
-#include "region/diagnosis/folding.h"
-
 #include <cstdint>
 #include <map>
 #include <utility>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 namespace {
@@ -22,15 +22,15 @@ std::string fold_obstacle_text(const std::string& node, const std::string& reaso
 
 }  // namespace
 
-std::vector<std::string> find_fold_obstacles(const std::vector<nlohmann::ordered_json>& nodes) {
+Lines find_fold_obstacles(const Reports& nodes) {
   std::map<std::string, uint64_t> held_up;
   for (const auto& node : nodes) {
-    const auto folding = node.value("folding", nlohmann::ordered_json::object());
-    for (const auto& obstacle : folding.value("obstacles", nlohmann::ordered_json::array()))
+    const auto folding = node.value("folding", Json::object());
+    for (const auto& obstacle : folding.value("obstacles", Json::array()))
       held_up[fold_obstacle_text(obstacle.value("node", ""), obstacle.value("reason", ""))] +=
           obstacle.value("partitions", uint64_t{0});
   }
-  std::vector<std::string> lines;
+  Lines lines;
   lines.reserve(held_up.size());
   for (const auto& [why, vectors] : held_up)
     lines.push_back("folding of finished starts waits in " + std::to_string(vectors) +

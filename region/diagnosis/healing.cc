@@ -1,27 +1,26 @@
-#include "region/diagnosis/healing.h"
-
 #include <algorithm>
 #include <cstdint>
 
+#include "region/diagnosis/checks.h"
 #include "topology/revision.h"
 
 namespace atolldb::diagnosis {
 namespace {
 
 // Returns an object that all nodes report alike, as the node with the latest revision has it.
-nlohmann::ordered_json latest_of(const std::vector<nlohmann::ordered_json>& nodes, const char* field) {
-  const auto rank = [field](const nlohmann::ordered_json& node) {
+Json latest_of(const Reports& nodes, const char* field) {
+  const auto rank = [field](const Json& node) {
     return node.contains(field) ? node.value("file_number", uint64_t{0}) + 1 : 0;
   };
   const auto latest = std::ranges::max_element(nodes, {}, rank);
-  const auto none = nlohmann::ordered_json::object();
+  const auto none = Json::object();
   return latest == nodes.end() ? none : latest->value(field, none);
 }
 
-bool region_heals(const std::vector<nlohmann::ordered_json>& nodes, const std::string& name) {
+bool region_heals(const Reports& nodes, const std::string& name) {
   const auto own =
       std::ranges::find_if(nodes, [&](const auto& node) { return node.value("node", "") == name; });
-  return own != nodes.end() && std::ranges::any_of(nodes, [&](const nlohmann::ordered_json& node) {
+  return own != nodes.end() && std::ranges::any_of(nodes, [&](const Json& node) {
            return node.value("region", "") == own->value("region", "") && node.contains("healing") &&
                   node["healing"].value("state", "off") != "off";
          });
@@ -29,8 +28,7 @@ bool region_heals(const std::vector<nlohmann::ordered_json>& nodes, const std::s
 
 }  // namespace
 
-topology::Topology ring_topology(const topology::Topology& file,
-                                 const std::vector<nlohmann::ordered_json>& nodes) {
+topology::Topology ring_topology(const topology::Topology& file, const Reports& nodes) {
   topology::OutNodes out;
   const auto reported = latest_of(nodes, "nodes_out");
   for (const auto& [name, by] : reported.items())
@@ -38,9 +36,8 @@ topology::Topology ring_topology(const topology::Topology& file,
   return without_out(file, out);
 }
 
-std::vector<std::string> find_healing(const topology::Topology& file,
-                                      const std::vector<nlohmann::ordered_json>& nodes) {
-  std::vector<std::string> lines;
+Lines find_healing(const topology::Topology& file, const Reports& nodes) {
+  Lines lines;
   const auto add = [&lines](const std::string& line) {
     if (std::ranges::count(lines, line) == 0) lines.push_back(line);
   };
@@ -52,7 +49,7 @@ std::vector<std::string> find_healing(const topology::Topology& file,
           (region_heals(nodes, name) ? "It comes back by itself once it runs"
                                      : "Start it, and bring it back with `atoll node in " + name + "`"));
   for (const auto& node : nodes) {
-    const auto healing = node.value("healing", nlohmann::ordered_json::object());
+    const auto healing = node.value("healing", Json::object());
     const std::string state = healing.value("state", "");
     const std::string region = node.value("region", "");
     if (state == "moving") add(region + ": " + healing.value("text", ""));
@@ -60,7 +57,7 @@ std::vector<std::string> find_healing(const topology::Topology& file,
     // A region without a spare node has nothing to count towards.
     const topology::Region* home = file.find_region(region);
     if (state != "idle" || home == nullptr || home->nodes.size() <= home->n) continue;
-    const auto missing = healing.value("missing_s", nlohmann::ordered_json::object());
+    const auto missing = healing.value("missing_s", Json::object());
     for (const auto& [name, seconds] : missing.items())
       if (!out.contains(name) && !held.contains(name))
         add(region + ": " + name + " has been missing for " + seconds.dump() +
@@ -69,8 +66,8 @@ std::vector<std::string> find_healing(const topology::Topology& file,
   return lines;
 }
 
-std::vector<std::string> find_orders(const std::vector<nlohmann::ordered_json>& nodes) {
-  std::vector<std::string> lines;
+Lines find_orders(const Reports& nodes) {
+  Lines lines;
   const auto out = latest_of(nodes, "nodes_out");
   for (const auto& [name, by] : out.items())
     if (by == "by_hand")

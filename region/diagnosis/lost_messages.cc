@@ -1,14 +1,14 @@
-#include "region/diagnosis/lost_messages.h"
-
 #include <cstdint>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 
-std::vector<std::string> find_lost_messages(const std::vector<nlohmann::ordered_json>& nodes) {
+Lines find_lost_messages(const Reports& nodes) {
   constexpr int64_t kShownForMs = 60'000;
-  std::vector<std::string> lines;
+  Lines lines;
   for (const auto& node : nodes) {
-    const auto pubsub = node.value("pubsub", nlohmann::ordered_json::object());
+    const auto pubsub = node.value("pubsub", Json::object());
     const auto last = pubsub.find("last_loss_ms");
     if (last == pubsub.end() || !last->is_number() || last->get<int64_t>() > kShownForMs) continue;
     lines.push_back(

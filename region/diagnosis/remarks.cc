@@ -1,5 +1,3 @@
-#include "region/diagnosis/remarks.h"
-
 #include <algorithm>
 #include <cstdint>
 #include <cstdlib>
@@ -7,6 +5,7 @@
 #include <set>
 
 #include "crdt/base/human_bytes.h"
+#include "region/diagnosis/checks.h"
 #include "topology/wording.h"
 
 namespace atolldb::diagnosis {
@@ -17,12 +16,11 @@ constexpr uint64_t kAloneForMs = 10'000;
 constexpr uint64_t kExpiredMany = 1'000, kExpiredCountedMax = 10'000;  // Nodes stop counting at the maximum.
 
 // Returns the names that any report lists in `field`, as "eu-3, us-1", or an empty string.
-std::string find_names(const std::vector<nlohmann::ordered_json>& nodes, const char* field) {
+std::string find_names(const Reports& nodes, const char* field) {
   std::set<std::string> names;
   for (const auto& node : nodes) {
     if (node.value("standing", "") == "joining") continue;  // It has not heard from its peers yet.
-    for (const auto& name : node.value(field, nlohmann::ordered_json::array()))
-      names.insert(name.get<std::string>());
+    for (const auto& name : node.value(field, Json::array())) names.insert(name.get<std::string>());
   }
   return joined(names);
 }
@@ -32,7 +30,7 @@ struct Alone {
 };
 
 // Counts each region's writes that no other region has, if the oldest of them is at least kAloneForMs old.
-std::map<std::string, Alone> find_alone(const std::vector<nlohmann::ordered_json>& nodes) {
+std::map<std::string, Alone> find_alone(const Reports& nodes) {
   std::map<std::string, Alone> out;
   for (const auto& node : nodes) {
     Alone& alone = out[node.value("region", "")];
@@ -44,12 +42,11 @@ std::map<std::string, Alone> find_alone(const std::vector<nlohmann::ordered_json
 }
 
 // Counts, for each pair of nodes, the partitions whose rows differ. Either node may have reported them.
-std::map<std::pair<std::string, std::string>, size_t> find_damaged(
-    const std::vector<nlohmann::ordered_json>& nodes) {
+std::map<std::pair<std::string, std::string>, size_t> find_damaged(const Reports& nodes) {
   std::map<std::pair<std::string, std::string>, size_t> out;
   for (const auto& node : nodes) {
     const std::string name = node.value("node", "");
-    const auto differing = node.value("differing", nlohmann::ordered_json::object());
+    const auto differing = node.value("differing", Json::object());
     for (const auto& [other, partitions] : differing.items()) {
       size_t& count = out[std::minmax(name, other)];
       count = std::max(count, partitions.size());
@@ -58,13 +55,9 @@ std::map<std::pair<std::string, std::string>, size_t> find_damaged(
   return out;
 }
 
-std::string partitions_text(size_t count) {
-  return std::to_string(count) + (count == 1 ? " partition" : " partitions");
-}
-
 // Returns a remark if no node has a secret for session tokens, or if the nodes' secrets differ. Nodes of
 // older versions do not report their secret, and are skipped.
-std::string find_token_keys(const std::vector<nlohmann::ordered_json>& nodes) {
+std::string find_token_keys(const Reports& nodes) {
   std::map<std::string, std::string> names;  // by secret
   const std::string none = "no token.key";
   for (const auto& node : nodes) {
@@ -85,27 +78,27 @@ std::string find_token_keys(const std::vector<nlohmann::ordered_json>& nodes) {
 
 }  // namespace
 
-std::vector<std::string> find_lasting_differences(const std::vector<nlohmann::ordered_json>& nodes) {
-  std::vector<std::string> lines;
+Lines find_lasting_differences(const Reports& nodes) {
+  Lines lines;
   for (const auto& [pair, count] : find_damaged(nodes))
     lines.push_back(
-        pair.first + " and " + pair.second + " hold different rows in " + partitions_text(count) +
+        pair.first + " and " + pair.second + " hold different rows in " + counted(count, "partition") +
         ", though they have had the same updates: the replicas vote on a repair, for which all of "
         "them may have to run");
   for (const auto& node : nodes) {
     const std::string name = node.value("node", "");
-    const auto lacking = node.value("lacking", nlohmann::ordered_json::object());
+    const auto lacking = node.value("lacking", Json::object());
     for (const auto& [other, partitions] : lacking.items())
-      lines.push_back(name + " lacks updates in " + partitions_text(partitions.size()) + " that " + other +
-                      " has and no node was sending: it is fetching them");
+      lines.push_back(name + " lacks updates in " + counted(partitions.size(), "partition") + " that " +
+                      other + " has and no node was sending: it is fetching them");
     if (node.value("leaves_missing", uint64_t{0}) > 0)
       lines.push_back(name + " has damaged or missing rows: it is asking the other replicas for them");
   }
   return lines;
 }
 
-std::vector<std::string> find_remarks(const std::vector<nlohmann::ordered_json>& nodes) {
-  std::vector<std::string> lines;
+Lines find_remarks(const Reports& nodes) {
+  Lines lines;
   if (const std::string awaited = find_names(nodes, "awaits_upgrade_of"); !awaited.empty())
     lines.push_back(
         "TTLs and databases other than 0 are refused until these nodes run a version that supports them: " +

@@ -1,9 +1,8 @@
-#include "region/diagnosis/suspected.h"
-
 #include <cmath>
 #include <cstdint>
 #include <map>
 
+#include "region/diagnosis/checks.h"
 #include "topology/wording.h"
 
 namespace atolldb::diagnosis {
@@ -14,7 +13,7 @@ constexpr size_t kSuspectersNamed = 4;
 // Nodes do not start at the same moment, so a peer that was never heard is not reported for this long.
 constexpr int64_t kStartsWithinMs = 10'000;
 
-std::string strength_of(const nlohmann::ordered_json& suspicion) {
+std::string strength_of(const Json& suspicion) {
   const std::string reason = suspicion.value("reason", "");
   if (reason == "never_heard") return "never heard";
   if (reason == "does_not_hear") return "it does not hear that node";
@@ -23,16 +22,16 @@ std::string strength_of(const nlohmann::ordered_json& suspicion) {
 
 }  // namespace
 
-std::vector<std::string> find_suspected(const std::vector<nlohmann::ordered_json>& nodes) {
+Lines find_suspected(const Reports& nodes) {
   std::map<std::string, std::vector<std::string>> suspecters;
-  for (const nlohmann::ordered_json& node : nodes)
-    for (const nlohmann::ordered_json& one : node.value("suspicions", nlohmann::ordered_json::array())) {
+  for (const Json& node : nodes)
+    for (const Json& one : node.value("suspicions", Json::array())) {
       const int64_t for_ms = one.value("for_ms", int64_t{0});
       if (one.value("reason", "") == "never_heard" && for_ms < kStartsWithinMs) continue;
       suspecters[one.value("peer", "")].push_back(node.value("node", "") + " for " +
                                                   rounded_duration(for_ms) + " (" + strength_of(one) + ")");
     }
-  std::vector<std::string> lines;
+  Lines lines;
   for (const auto& [peer, all] : suspecters) {
     std::string& line = lines.emplace_back(peer + " is suspected to be down by ");
     for (size_t i = 0; i < std::min(all.size(), kSuspectersNamed); ++i) line += (i > 0 ? ", " : "") + all[i];

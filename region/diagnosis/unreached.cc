@@ -1,16 +1,14 @@
-#include "region/diagnosis/unreached.h"
-
 #include <algorithm>
 #include <cstdint>
 #include <map>
 #include <set>
 #include <utility>
 
+#include "region/diagnosis/checks.h"
+
 namespace atolldb::diagnosis {
 
 namespace {
-
-using Json = nlohmann::ordered_json;
 
 // Nodes that start, and links that are healed, take less; the nodes' logs say nothing before.
 constexpr int64_t kLastsMs = 10'000;
@@ -23,7 +21,7 @@ bool is_unreached(const Json& peer) {
 
 using RegionPair = std::pair<std::string, std::string>;
 
-std::set<RegionPair> cut_pairs(const std::vector<Json>& nodes) {
+std::set<RegionPair> cut_pairs(const Reports& nodes) {
   std::set<RegionPair> pairs;
   for (const Json& node : nodes) {
     const std::string home = node.value("region", "");
@@ -36,14 +34,14 @@ std::set<RegionPair> cut_pairs(const std::vector<Json>& nodes) {
 
 }  // namespace
 
-std::vector<std::string> find_cuts(const std::vector<Json>& nodes) {
-  std::vector<std::string> lines;
+Lines find_cuts(const Reports& nodes) {
+  Lines lines;
   for (const auto& [one, other] : cut_pairs(nodes))
     lines.push_back("the link between " + one + " and " + other + " is cut: `atoll dev heal` restores it");
   return lines;
 }
 
-std::vector<std::string> find_regions_away(const std::vector<Json>& nodes) {
+Lines find_regions_away(const Reports& nodes) {
   std::map<RegionPair, bool> heard;  // by the region that is heard, and the region that listens
   for (const Json& node : nodes) {
     if (node.value("standing", "") == "joining") continue;  // It has not heard the others yet.
@@ -58,7 +56,7 @@ std::vector<std::string> find_regions_away(const std::vector<Json>& nodes) {
     std::string& names = listeners[pair.first];
     names += (names.empty() ? "" : ", ") + pair.second;
   }
-  std::vector<std::string> lines;
+  Lines lines;
   lines.reserve(listeners.size());
   for (const auto& [name, names] : listeners)
     lines.push_back("region " + name + " is away: nothing of it arrives in " + names +
@@ -66,7 +64,7 @@ std::vector<std::string> find_regions_away(const std::vector<Json>& nodes) {
   return lines;
 }
 
-std::vector<std::string> find_lagging(const std::vector<Json>& nodes) {
+Lines find_lagging(const Reports& nodes) {
   std::map<RegionPair, int64_t> behind_ms;  // by the region that lags, and the region that it lags behind
   for (const Json& node : nodes) {
     const Json regions = node.value("regions", Json::object());
@@ -75,7 +73,7 @@ std::vector<std::string> find_lagging(const std::vector<Json>& nodes) {
       if (region.value("connected", false)) most = std::max(most, region.value("behind_ms", int64_t{0}));
     }
   }
-  std::vector<std::string> lines;
+  Lines lines;
   for (const auto& [pair, ms] : behind_ms)
     if (ms >= kLastsMs)
       lines.push_back(pair.first + " is " + std::to_string(ms / 1000) + " s behind " + pair.second +
@@ -90,7 +88,7 @@ std::string via_text(const Json& region) {
   return text;
 }
 
-std::vector<std::string> find_detours(const std::vector<Json>& nodes) {
+Lines find_detours(const Reports& nodes) {
   std::set<std::string> lines;
   for (const Json& node : nodes) {
     const Json regions = node.value("regions", Json::object());
@@ -102,8 +100,8 @@ std::vector<std::string> find_detours(const std::vector<Json>& nodes) {
   return {lines.begin(), lines.end()};
 }
 
-std::vector<std::string> find_unreached(const std::vector<Json>& nodes) {
-  std::vector<std::string> lines;
+Lines find_unreached(const Reports& nodes) {
+  Lines lines;
   for (const Json& to : nodes) {
     if (!to.contains("peers")) continue;
     std::string senders;

@@ -1,18 +1,16 @@
-#include "region/diagnosis/unserved.h"
 
 #include <algorithm>
 #include <map>
 #include <set>
 #include <utility>
 
-#include "region/diagnosis/healing.h"
+#include "region/diagnosis/checks.h"
 #include "topology/ring.h"
 #include "topology/wording.h"
 
 namespace atolldb::diagnosis {
 namespace {
 
-using Json = nlohmann::ordered_json;
 constexpr size_t kNamed = 5;
 
 struct Answer {
@@ -22,7 +20,7 @@ struct Answer {
   std::map<uint32_t, std::string> why;
 };
 
-std::map<std::string, Answer> by_node(const std::vector<Json>& nodes) {
+std::map<std::string, Answer> by_node(const Reports& nodes) {
   std::map<std::string, Answer> out;
   for (const Json& node : nodes) {
     const std::string standing = node.value("standing", "vote");
@@ -41,7 +39,7 @@ std::map<std::string, Answer> by_node(const std::vector<Json>& nodes) {
 }
 
 // Returns whether all nodes use this topology file. Otherwise the file may place the partitions wrongly.
-bool is_theirs(const topology::Topology& topology, const std::vector<Json>& nodes) {
+bool is_theirs(const topology::Topology& topology, const Reports& nodes) {
   const std::string own = topology.file_digest();
   return std::ranges::all_of(nodes, [&](const Json& node) { return node.value("topology", own) == own; });
 }
@@ -79,7 +77,7 @@ std::string find_unwritable(const topology::Topology& topology, const topology::
 
 }  // namespace
 
-Unserved find_unserved(const topology::Topology& file, const std::vector<Json>& nodes) {
+Unserved find_unserved(const topology::Topology& file, const Reports& nodes) {
   const std::map<std::string, Answer> answers = by_node(nodes);
   const bool theirs = is_theirs(file, nodes);
   const topology::Topology topology = ring_topology(file, nodes);

@@ -1,8 +1,7 @@
-#include "region/diagnosis/weak_writes.h"
-
 #include <cstdint>
 
 #include "crdt/base/human_bytes.h"
+#include "region/diagnosis/checks.h"
 #include "topology/wording.h"
 
 namespace atolldb::diagnosis {
@@ -17,11 +16,11 @@ std::string counted_with_age(uint64_t count, const char* noun, uint64_t oldest_m
 
 }  // namespace
 
-std::vector<std::string> find_weak_writes(const std::vector<nlohmann::ordered_json>& nodes) {
-  std::vector<std::string> lines;
+Lines find_weak_writes(const Reports& nodes) {
+  Lines lines;
   for (const auto& node : nodes) {
     const std::string name = node.value("node", "");
-    const auto weak = node.value("weak", nlohmann::ordered_json::object());
+    const auto weak = node.value("weak", Json::object());
     const auto figure = [&weak](const char* field) { return weak.value(field, uint64_t{0}); };
     if (figure("writes") > 0 && (figure("writes_ms") >= kWeakWriteWaitsMs || node.value("unserved", 0) > 0))
       lines.push_back(name + " holds " +

@@ -1,8 +1,8 @@
 // What `atoll status` says of who is admitted.
 
-#include "region/diagnosis/access_remarks.h"
-
 #include <catch2/catch.hpp>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 namespace {

@@ -1,8 +1,8 @@
 // What the answers of all nodes say together of their topology files and versions.
 
-#include "region/diagnosis/differing.h"
-
 #include <catch2/catch.hpp>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 namespace {

@@ -1,9 +1,8 @@
 // What the reports of all nodes say together of nodes that are out, and of the stewards.
 
-#include "region/diagnosis/healing.h"
-
 #include <catch2/catch.hpp>
 
+#include "region/diagnosis/checks.h"
 #include "tests/topology/small_topology.h"
 
 namespace atolldb::diagnosis {

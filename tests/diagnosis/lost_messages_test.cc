@@ -1,8 +1,8 @@
 // What `atoll status` says of published messages that were lost.
 
-#include "region/diagnosis/lost_messages.h"
-
 #include <catch2/catch.hpp>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 

@@ -1,8 +1,8 @@
 // What is said of disks and clocks below the table of `atoll status`.
 
-#include "region/diagnosis/remarks.h"
-
 #include <catch2/catch.hpp>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 namespace {

@@ -1,6 +1,6 @@
-#include "region/diagnosis/suspected.h"
-
 #include <catch2/catch.hpp>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 

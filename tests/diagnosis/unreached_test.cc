@@ -1,8 +1,8 @@
 // What the answers of all nodes say together of connections that carry nothing.
 
-#include "region/diagnosis/unreached.h"
-
 #include <catch2/catch.hpp>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 

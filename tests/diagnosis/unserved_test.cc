@@ -1,10 +1,9 @@
 // What the answers of all nodes say together of partitions that nobody serves.
 
-#include "region/diagnosis/unserved.h"
-
 #include <catch2/catch.hpp>
 #include <set>
 
+#include "region/diagnosis/checks.h"
 #include "tools/atoll/connect/dev_layout.h"
 
 namespace atolldb::diagnosis {

@@ -1,8 +1,8 @@
 // What `atoll status` says of weak writes and hints.
 
-#include "region/diagnosis/weak_writes.h"
-
 #include <catch2/catch.hpp>
+
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::diagnosis {
 

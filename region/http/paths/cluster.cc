@@ -4,9 +4,8 @@
 #include <map>
 #include <tuple>
 
-#include "region/diagnosis/changes.h"
+#include "region/diagnosis/checks.h"
 #include "region/diagnosis/diagnosis.h"
-#include "region/diagnosis/suspected.h"
 #include "region/http/paths/console.h"
 #include "region/http/paths/gathered.h"
 

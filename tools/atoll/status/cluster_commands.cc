@@ -13,9 +13,8 @@
 #include <vector>
 
 #include "crdt/base/human_bytes.h"
+#include "region/diagnosis/checks.h"
 #include "region/diagnosis/diagnosis.h"
-#include "region/diagnosis/remarks.h"
-#include "region/diagnosis/unreached.h"
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"

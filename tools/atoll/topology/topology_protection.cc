@@ -4,7 +4,7 @@
 #include <array>
 #include <string_view>
 
-#include "region/diagnosis/access_remarks.h"
+#include "region/diagnosis/checks.h"
 
 namespace atolldb::tools {
 namespace {

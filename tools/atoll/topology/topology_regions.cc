@@ -6,7 +6,7 @@
 #include <functional>
 
 #include "region/core/formats/forms.h"
-#include "region/diagnosis/changes.h"
+#include "region/diagnosis/checks.h"
 #include "topology/places.h"
 
 namespace atolldb::tools {

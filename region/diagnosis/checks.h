@@ -1,0 +1,85 @@
+#pragma once
+// Declares the checks that diagnose() runs on the status reports of a cluster's nodes. A check returns one
+// line for each finding. docs/operations/monitoring.md and troubleshooting.md explain the findings.
+
+#include <nlohmann/json.hpp>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "topology/revision.h"
+
+namespace atolldb::diagnosis {
+
+using Json = nlohmann::ordered_json;
+// Holds each node's reply to `status`. A report lacks fields if its node is older or has not answered.
+using Reports = std::vector<Json>;
+using Lines = std::vector<std::string>;
+
+// Reports problems with users and certificates (docs/operations/users.md). Unreachable nodes are skipped.
+Lines find_access_remarks(const Reports& nodes);
+// Names the nodes that refuse clients because they are less protected than their cluster, and the remedy.
+Lines find_refusing_nodes(const Reports& nodes);
+// Returns one line if no node has a users file.
+Lines find_missing_users(const Reports& nodes);
+// Returns whether this field of a node's report is a list that contains `name`.
+bool lists(const Json& node, const char* field, std::string_view name);
+// Returns whether the node serves clients without the protection, although no operator has asked for that.
+bool serves_without(const Json& node, std::string_view protection);
+
+// Says which step of a topology change a region is at, without a final period. The region must not be gone.
+std::string describe_progress(const topology::Revision& now, RegionId region);
+// Names each region that is being added or removed.
+Lines find_region_changes(const topology::Revision& now);
+// Names each region that was declared dead, but runs as a separate cluster.
+Lines find_regions_apart(const Reports& nodes);
+// Returns the `changes` argument of diagnose(), as far as a node knows it without asking other nodes.
+Lines find_changes(const topology::Revision& now, const Reports& nodes);
+
+// Returns `file` without the nodes that are out of the ring in its regions' lists, so it has the rings in
+// use.
+topology::Topology ring_topology(const topology::Topology& file, const Reports& nodes);
+// Reports what automatic re-replication does or waits for, and which nodes it has taken out of the ring
+// (docs/operations/self-healing.md).
+Lines find_healing(const topology::Topology& file, const Reports& nodes);
+// Names the nodes for which an operator has run `atoll node out` or `atoll node hold`.
+Lines find_orders(const Reports& nodes);
+
+// Names the nodes that run with different topology files or versions.
+Lines find_differing(const Reports& nodes);
+// Reports disks that fill up, clocks that are off, and nodes that need an upgrade.
+Lines find_remarks(const Reports& nodes);
+// Names replicas that differ although no update is in flight between them. Any line makes `atoll status`
+// fail.
+Lines find_lasting_differences(const Reports& nodes);
+// Names each node and reason that keeps the version vector entries of finished processes from being folded.
+Lines find_fold_obstacles(const Reports& nodes);
+// Names the nodes that have lately dropped or missed published messages.
+Lines find_lost_messages(const Reports& nodes);
+// Names the nodes that hold acknowledged writes which the other replicas lack, and the nodes that keep hints.
+Lines find_weak_writes(const Reports& nodes);
+
+// Names each node that is suspected to be down, and says by whom, how strongly and for how long.
+Lines find_suspected(const Reports& nodes);
+// Names each node that answers `status`, but that other nodes have been unable to reach for a while.
+Lines find_unreached(const Reports& nodes);
+// Names each pair of regions whose link `atoll dev cut` has cut.
+Lines find_cuts(const Reports& nodes);
+// Names each region from which some other region receives nothing, unless their link was cut.
+Lines find_regions_away(const Reports& nodes);
+// Names each region that is connected to another region, and is at least ten seconds behind that region.
+Lines find_lagging(const Reports& nodes);
+// Names each region that reaches another region through a third region.
+Lines find_detours(const Reports& nodes);
+// Returns the relaying regions in an entry of a report's `regions`, such as "ap and sa", or an empty string.
+std::string via_text(const Json& region);
+
+struct Unserved {
+  size_t partitions = 0;  // Counts the partitions that all their reachable replicas report as unserved.
+  bool refuses_requests = false;  // Some partitions are not served, or take no writes.
+  Lines lines;  // The lines also name nodes that cannot reach a coordinator which other nodes reach.
+};
+// Finds the partitions that no node serves.
+Unserved find_unserved(const topology::Topology& file, const Reports& nodes);
+
+}  // namespace atolldb::diagnosis
