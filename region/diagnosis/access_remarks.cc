@@ -6,7 +6,7 @@
 namespace atolldb::diagnosis {
 namespace {
 
-// Of the file of users. Empty: the node has none, or is of a version that cannot have one.
+// Returns the digest of the node's users file, or "" if the node has no such file or is too old to have one.
 std::string access_of(const Json& node) {
   const auto found = node.find("access");
   return found != node.end() && found->is_string() ? found->get<std::string>() : "";
@@ -52,7 +52,7 @@ bool serves_without(const Json& node, std::string_view protection) {
 }
 
 Lines find_refusing_nodes(const Reports& nodes) {
-  std::map<std::string, std::string> names;  // by reason
+  std::map<std::string, std::string> names;  // Maps each reason to the names of its nodes.
   for (const Json& node : nodes)
     if (refuses_clients(node)) append(names[node.value("why_refusing", "")], node.value("node", ""));
   Lines lines;
@@ -69,7 +69,7 @@ Lines find_missing_users(const Reports& nodes) {
 }
 
 Lines find_access_remarks(const Reports& nodes) {
-  std::map<std::string, std::string> files;  // nodes by the digest of their file
+  std::map<std::string, std::string> files;  // Maps a users file's digest to the names of its nodes.
   std::string open;
   std::vector<std::string> faults, certificates;
   for (const Json& node : nodes) {

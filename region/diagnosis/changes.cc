@@ -46,7 +46,7 @@ Lines find_regions_apart(const Reports& nodes) {
 
 Lines find_changes(const topology::Revision& now, const Reports& nodes) {
   Lines lines = find_region_changes(now);
-  if (!now.moves() || now.moves_automatically()) return lines;  // A steward reports its own changes.
+  if (!now.moves() || now.moves_automatically()) return lines;  // find_healing() reports automatic moves.
   size_t moving = 0;
   for (const auto& node : nodes) moving += node.value("moving", Json::array()).size();
   lines.push_back("partitions are on their way to where topology file number " + std::to_string(now.number) +

@@ -36,8 +36,7 @@ Lines find_regions_apart(const Reports& nodes);
 // Returns the `changes` argument of diagnose(), as far as a node knows it without asking other nodes.
 Lines find_changes(const topology::Revision& now, const Reports& nodes);
 
-// Returns `file` without the nodes that are out of the ring in its regions' lists, so it has the rings in
-// use.
+// Returns `file` with the rings in use: its regions do not list the nodes that are out of the ring.
 topology::Topology ring_topology(const topology::Topology& file, const Reports& nodes);
 // Reports what automatic re-replication does or waits for, and which nodes it has taken out of the ring
 // (docs/operations/self-healing.md).
@@ -49,8 +48,7 @@ Lines find_orders(const Reports& nodes);
 Lines find_differing(const Reports& nodes);
 // Reports disks that fill up, clocks that are off, and nodes that need an upgrade.
 Lines find_remarks(const Reports& nodes);
-// Names replicas that differ although no update is in flight between them. Any line makes `atoll status`
-// fail.
+// Names replicas that differ although no update is in flight. Any such line makes `atoll status` fail.
 Lines find_lasting_differences(const Reports& nodes);
 // Names each node and reason that keeps the version vector entries of finished processes from being folded.
 Lines find_fold_obstacles(const Reports& nodes);

@@ -2,10 +2,10 @@
 // Says what is wrong with a cluster, judging by the status reports of its nodes. `atoll status` prints the
 // findings below its table, and the console shows them first.
 //
-// To add a diagnosis, write a function in this folder that returns one sentence for each finding, and give it
-// a row in diagnosis.cc. The function must accept reports that lack its fields: older nodes do not send
-// them, and a node that has not answered has only "node", "region" and "unreachable". The console adds
-// "votes" for a node that is up but has not reported.
+// To add a diagnosis, declare a function in checks.h that returns one sentence for each finding, and give it
+// a row in diagnosis.cc. The function must accept reports that lack its fields: older nodes do not send them,
+// and a node that has not answered has only "node", "region" and "unreachable". The console adds "votes" for
+// a node that is up but has not reported.
 
 #include <cstdint>
 #include <nlohmann/json.hpp>

@@ -5,10 +5,10 @@
 namespace atolldb::diagnosis {
 namespace {
 
-// "the nodes run different versions: 0.2.0 on eu-1, eu-2; older on eu-3"; nothing where all say the same.
-// `silent`: what is said for a version that does not have the field; empty: it is left out.
+// If the nodes differ in `field`, returns a line such as "`what`: 0.2.0 on eu-1, eu-2; older on eu-3". A node
+// without the field counts as having the value `silent`, or is skipped if `silent` is empty.
 Lines groups_of(const Reports& nodes, const char* field, const std::string& what, const std::string& silent) {
-  std::map<std::string, std::string> names;  // by what they say
+  std::map<std::string, std::string> names;  // Maps each value to the names of its nodes.
   for (const Json& node : nodes) {
     const std::string said = node.value(field, silent);
     if (node.contains("unreachable") || said.empty()) continue;

@@ -54,7 +54,7 @@ Lines find_healing(const topology::Topology& file, const Reports& nodes) {
     const std::string region = node.value("region", "");
     if (state == "moving") add(region + ": " + healing.value("text", ""));
     if (state == "waiting") add(region + ": re-replication waits: " + healing.value("text", ""));
-    // A region without a spare node has nothing to count towards.
+    // A region without a spare node cannot re-replicate, so it gets no countdown.
     const topology::Region* home = file.find_region(region);
     if (state != "idle" || home == nullptr || home->nodes.size() <= home->n) continue;
     const auto missing = healing.value("missing_s", Json::object());

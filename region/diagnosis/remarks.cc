@@ -58,7 +58,7 @@ std::map<std::pair<std::string, std::string>, size_t> find_damaged(const Reports
 // Returns a remark if no node has a secret for session tokens, or if the nodes' secrets differ. Nodes of
 // older versions do not report their secret, and are skipped.
 std::string find_token_keys(const Reports& nodes) {
-  std::map<std::string, std::string> names;  // by secret
+  std::map<std::string, std::string> names;  // Maps each secret to the names of its nodes.
   const std::string none = "no token.key";
   for (const auto& node : nodes) {
     const auto key = node.find("token_key");

@@ -10,10 +10,10 @@ namespace atolldb::diagnosis {
 
 namespace {
 
-// Nodes that start, and links that are healed, take less; the nodes' logs say nothing before.
+// Shorter outages are normal while a node starts or a link recovers, and the nodes do not log them either.
 constexpr int64_t kLastsMs = 10'000;
 
-// Version 0.1 does not tell for how long.
+// Version 0.1 does not report "unreached_ms", so its outages always count as long.
 bool is_unreached(const Json& peer) {
   return !peer.value("reached", true) && !peer.contains("via") &&
          peer.value("unreached_ms", kLastsMs) >= kLastsMs;
@@ -42,7 +42,7 @@ Lines find_cuts(const Reports& nodes) {
 }
 
 Lines find_regions_away(const Reports& nodes) {
-  std::map<RegionPair, bool> heard;  // by the region that is heard, and the region that listens
+  std::map<RegionPair, bool> heard;  // The key is the sending and the receiving region.
   for (const Json& node : nodes) {
     if (node.value("standing", "") == "joining") continue;  // It has not heard the others yet.
     const Json regions = node.value("regions", Json::object());
@@ -65,7 +65,7 @@ Lines find_regions_away(const Reports& nodes) {
 }
 
 Lines find_lagging(const Reports& nodes) {
-  std::map<RegionPair, int64_t> behind_ms;  // by the region that lags, and the region that it lags behind
+  std::map<RegionPair, int64_t> behind_ms;  // The key is the lagging and the leading region.
   for (const Json& node : nodes) {
     const Json regions = node.value("regions", Json::object());
     for (const auto& [name, region] : regions.items()) {

@@ -19,7 +19,7 @@ using ReportState = region::NodeReport::State;
 
 // The node's event loop answers at once. If it hangs, the caller must not hold a worker of /healthz for long.
 constexpr uint32_t kClusterDeadlineMs = 1000;
-// A node that is up owes its report for longer than this only if something is wrong.
+// A healthy node that is up sends its report within this time.
 constexpr uint64_t kOverdueMs = 5000;
 // Every node has noticed the death of another node after this time.
 constexpr uint64_t kNoticedWithinMs = 11'000;
@@ -35,8 +35,8 @@ const char* severity_name(Severity severity) {
   return severity == Severity::warning ? "warning" : "note";
 }
 
-// Whether the node is alive for all that the reports say, although the observer does not hear it. A report
-// lists only the peers that are not healthy.
+// Returns whether the reports suggest that the node is alive, although the observer does not hear it. A
+// report lists only the peers that are not healthy.
 bool is_only_cut_off(const Gathered& cluster, const Gathered::Node& silent) {
   return std::ranges::any_of(cluster.nodes, [&](const Gathered::Node& witness) {
     if (witness.state != ReportState::reported) return false;
@@ -101,7 +101,7 @@ std::vector<ListedFinding> find_missing_reports(const Gathered& cluster,
   return out;
 }
 
-// The reports in the form in which `atoll status` gives them to the diagnoses.
+// Converts the reports to the form that diagnose() expects.
 std::vector<OrderedJson> statuses_of(const Gathered& cluster) {
   std::vector<OrderedJson> out;
   for (const Gathered::Node& node : cluster.nodes) {
