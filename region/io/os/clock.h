@@ -16,12 +16,14 @@ inline Now system_now() {
           static_cast<uint64_t>(duration_cast<std::chrono::milliseconds>(wall).count())};
 }
 
-// The processor time of the calling thread. Unlike system_now(), this is a system call.
-inline Duration thread_time() {
+inline Duration read_clock(clockid_t clock) {
   timespec time{};
-  clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+  clock_gettime(clock, &time);
   return Duration::seconds(time.tv_sec) + Duration::nanos(time.tv_nsec);
 }
+
+// Returns the processor time of the calling thread. Unlike system_now(), this is a system call.
+inline Duration thread_time() { return read_clock(CLOCK_THREAD_CPUTIME_ID); }
 
 inline Duration monotonic_time() {
   return {std::chrono::nanoseconds(std::chrono::steady_clock::now().time_since_epoch()).count()};

@@ -1,36 +1,24 @@
 #include "region/io/os/file_watch.h"
 
-#include <pthread.h>
 #include <sys/stat.h>
 
-#include <chrono>
 #include <utility>
+
+#include "region/io/os/periodic_thread.h"
 
 namespace atolldb::region {
 
 namespace {
-constexpr auto kLookAtFileEvery = std::chrono::milliseconds(500);
+constexpr Duration kLookAtFileEvery = Duration::millis(500);
 constexpr int kSameLooks = 2;
-constexpr int kChangedLooks = 6;  // by then a file that changes all the time is read as it is
+constexpr int kChangedLooks = 6;  // A file that keeps changing is read after this many checks.
 }  // namespace
 
 FileWatch::FileWatch(std::vector<std::string> paths) : paths_(std::move(paths)), read_(look()) {}
 
-FileWatch::~FileWatch() {
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  stop_.notify_one();
-  if (thread_.joinable()) thread_.join();
-}
-
 void FileWatch::start(const char* name, std::function<void(bool)> on_look) {
   on_look_ = std::move(on_look);
-  thread_ = std::thread([this, name] {
-    pthread_setname_np(pthread_self(), name);
-    run();
-  });
+  thread_ = start_periodic_thread(name, kLookAtFileEvery, [this] { poll(); });
 }
 
 std::vector<FileWatch::Look> FileWatch::look() const {
@@ -45,25 +33,18 @@ std::vector<FileWatch::Look> FileWatch::look() const {
   return out;
 }
 
-void FileWatch::run() {
-  std::vector<Look> before = read_;
-  int same = 0, changed = 0;
-  std::unique_lock lock(mutex_);
-  while (!stop_.wait_for(lock, kLookAtFileEvery, [this] { return stopping_; })) {
-    lock.unlock();
-    std::vector<Look> now = look();
-    same = now == before ? same + 1 : 0;
-    changed = now != read_ ? changed + 1 : 0;
-    if (now != read_ && (same >= kSameLooks || changed >= kChangedLooks)) {
-      changed = 0;
-      read_ = now;
-      on_look_(true);
-    } else if (now == read_) {
-      on_look_(false);
-    }
-    before = std::move(now);
-    lock.lock();
+void FileWatch::poll() {
+  std::vector<Look> now = look();
+  same_looks_ = now == previous_ ? same_looks_ + 1 : 0;
+  changed_looks_ = now != read_ ? changed_looks_ + 1 : 0;
+  if (now == read_) {
+    on_look_(false);
+  } else if (same_looks_ >= kSameLooks || changed_looks_ >= kChangedLooks) {
+    changed_looks_ = 0;
+    read_ = now;
+    on_look_(true);
   }
+  previous_ = std::move(now);
 }
 
 }  // namespace atolldb::region

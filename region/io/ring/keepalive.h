@@ -7,7 +7,6 @@
 // a loop that waits for a dead disk, and a loop that never ends all fall silent.
 
 #include <atomic>
-#include <condition_variable>
 #include <ctime>
 #include <functional>
 #include <mutex>
@@ -25,25 +24,20 @@ class Keepalive {
 
   // The event loop's thread constructs the object. `send` is called on another thread.
   explicit Keepalive(std::function<void(BytesView)> send);
-  ~Keepalive();
-  Keepalive(const Keepalive&) = delete;
-  Keepalive& operator=(const Keepalive&) = delete;
 
   void note_turn(Instant now) { turn_ns_.store(now.ns, std::memory_order_relaxed); }
   void set_heartbeat(Heartbeat heartbeat);
 
  private:
-  void run();
-  Duration loop_time() const;
+  void send_if_held();
 
   const std::function<void(BytesView)> send_;
   clockid_t loop_clock_{};
+  Duration used_;                    // The loop had used this much processor time at the last check.
   std::atomic<int64_t> turn_ns_{0};  // when the loop's latest turn began
   std::mutex mutex_;
-  std::condition_variable stopped_;
   Heartbeat heartbeat_;
-  bool stopping_ = false;
-  std::thread thread_;
+  std::jthread thread_;
 };
 
 }  // namespace atolldb::region
