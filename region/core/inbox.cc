@@ -258,6 +258,27 @@ void Inbox::on(const Relay& m) {
   wan_messages_.push_back({m.origin, m.message, true});
 }
 
+void Inbox::on(const Hint& m) { hints_.on_hint(from_, m); }
+void Inbox::on(const HintKept& m) { coordinators_.weak_answers().on_hint_kept(from_, m); }
+void Inbox::on(const Handoff& m) { hints_.on_handoff(from_, m); }
+void Inbox::on(const HandedOff& m) { hints_.on_handed_off(from_, m); }
+void Inbox::on(const AskFold& m) { folding_.on(from_, m); }
+void Inbox::on(const FoldAnswer& m) { folding_.on(from_, m); }
+void Inbox::on(const AskSurvey& m) { steward_.on(from_, m); }
+void Inbox::on(const Survey& m) { steward_.on(from_, m); }
+void Inbox::on(const AskFileVote& m) { steward_.on(from_, m); }
+void Inbox::on(const FileVoted& m) { steward_.on(from_, m); }
+void Inbox::on(const AskReport& m) { reports_.on_asked(from_, m); }
+void Inbox::on(const Report& m) { reports_.on_report(from_, process_, m); }
+void Inbox::on(const Delivered& m) { compare(m); }
+void Inbox::on(const AskLeafVote& m) { compare(m); }
+void Inbox::on(const LeafVote& m) { compare(m); }
+void Inbox::on(const AskHotKeys& m) { hot_.on_asked(from_, m); }
+void Inbox::on(const HotAnswer& m) { hot_.on_answer(from_, m); }
+void Inbox::on(const ItemWait& m) { waiters_.on(from_, m); }
+void Inbox::on(const AskScripts& m) { lookups_.on_asked(from_, m); }
+void Inbox::on(const Scripts& m) { lookups_.on_answer(from_, m); }
+
 void Inbox::on_wan(BytesView message) { wan_messages_.push_back({from_, message}); }
 
 }  // namespace atolldb::region

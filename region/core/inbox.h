@@ -1,6 +1,6 @@
 #pragma once
-// Who in a node gets what the others say. Messages to a replica go to its acceptor (acceptor.h), those to a
-// coordinator to that one (coordinator.h); rules are those of docs/internals/replication.md.
+// Passes each message of a peer to the part of the node that handles it, such as a replica's Acceptor or a
+// partition's Coordinator. Rule numbers refer to docs/internals/replication.md.
 
 #include <functional>
 #include <utility>
@@ -33,10 +33,10 @@ class Inbox final : private MessageHandler {
   struct WanMessage {
     NodeNumber from{};
     BytesView bytes;
-    bool relayed = false;  // it came through another node of this region
+    bool relayed = false;  // The message came through another node of this region.
   };
 
-  // `hurry`: something is to be done soon.
+  // Calling `hurry` asks the node to run its next tick soon.
   Inbox(const NodeState& node, Work& work, ClusterReports& reports, HeldPartitions& partitions,
         Coordinators& coordinators, Moves& moves, Exchanges& exchanges, Hints& hints, Folding& folding,
         Memory& memory, Router& router, Versions& versions, Fitness& fitness, Upkeep& upkeep,
@@ -62,71 +62,21 @@ class Inbox final : private MessageHandler {
         steward_(steward),
         hurry_(std::move(hurry)) {}
 
-  // Who speaks, and which of its processes.
+  // Sets the node and the process that have sent the following messages.
   void begin(NodeNumber from, uint32_t process) {
     from_ = from;
     process_ = process;
   }
-  Status take(BytesView frame) { return dispatch(frame, *this); }
   Status take(BytesView& messages, size_t bytes) { return dispatch_some(messages, bytes, *this); }
-  // Of the frame, as views of it.
+  // Returns the frame's messages for wan/core. The messages are views into the frame.
   std::vector<WanMessage> take_wan_messages() { return std::exchange(wan_messages_, {}); }
   uint32_t process() const { return process_; }
 
  private:
-  void on(const Append& m) override;
-  void on(const Ack& m) override;
-  void on(const Fenced& m) override;
-  void on(const Prepare& m) override;
-  void on(const Promise& m) override;
-  void on(const Late& m) override;
-  void on(const Confirm& m) override;
-  void on(const Stands& m) override;
-  void on(const Progress& m) override;
-  void on(const Hello& m) override;
-  void on(const Position& m) override;
-  void on(const NeedExchange& m) override;
-  void on(const Offer& m) override;
-  void on(const Pull& m) override;
-  void on(const Chunk& m) override;
-  void on(const PullGone& m) override;
-  void on(const Forward& m) override;
-  void on(const ForwardReply& m) override;
-  void on(const Hint& m) override { hints_.on_hint(from_, m); }
-  void on(const HintKept& m) override { coordinators_.weak_answers().on_hint_kept(from_, m); }
-  void on(const Handoff& m) override { hints_.on_handoff(from_, m); }
-  void on(const HandedOff& m) override { hints_.on_handed_off(from_, m); }
-  void on(const Refuse& m) override;
-  void on(const Relay& m) override;
-  void on(const Handover& m) override;
-  void on(const SendAgain& m) override;
-  void on(const ProgressLost& m) override;
-  void on(const Raise& m) override;
-  void on(const Raised& m) override;
-  void on(const AskLeaf& m) override;
-  void on(const Leaf& m) override;
-  void on(const Configuration& m) override;
-  void on(const Hearing& m) override;
-  void on(const AskHorizon& m) override;
-  void on(const Horizon& m) override;
-  void on(const AskFold& m) override { folding_.on(from_, m); }
-  void on(const FoldAnswer& m) override { folding_.on(from_, m); }
-  void on(const Revised& m) override;
-  void on(const AskSurvey& m) override { steward_.on(from_, m); }
-  void on(const Survey& m) override { steward_.on(from_, m); }
-  void on(const AskFileVote& m) override { steward_.on(from_, m); }
-  void on(const FileVoted& m) override { steward_.on(from_, m); }
-  void on(const AskReport& m) override { reports_.on_asked(from_, m); }
-  void on(const Report& m) override { reports_.on_report(from_, process_, m); }
-  void on(const Compare& m) override;
-  void on(const Delivered& m) override { compare(m); }
-  void on(const AskLeafVote& m) override { compare(m); }
-  void on(const LeafVote& m) override { compare(m); }
-  void on(const AskHotKeys& m) override { hot_.on_asked(from_, m); }
-  void on(const HotAnswer& m) override { hot_.on_answer(from_, m); }
-  void on(const ItemWait& m) override { waiters_.on(from_, m); }
-  void on(const AskScripts& m) override { lookups_.on_asked(from_, m); }
-  void on(const Scripts& m) override { lookups_.on_answer(from_, m); }
+  // Every message has a handler, so a new message without one fails to link.
+#define X(number, name, Message) void on(const Message& m) override;
+  ATOLL_PEER_MESSAGES(X)
+#undef X
   void on_wan(BytesView message) override;
 
   template <typename Message>
@@ -137,7 +87,7 @@ class Inbox final : private MessageHandler {
   void append_with_own_value(const Append& m);
   Partition* hear_of(PartitionId id, const Epoch& epoch);
   Partition* admit_sender(PartitionId id, const Epoch& epoch);
-  // Of the partition that a message is about; nullptr: its sender does not count there.
+  // Returns the acceptor of the message's partition, or nullptr if the sender must be ignored.
   template <typename Message>
   Acceptor* admit_to_acceptor(const Message& m) {
     return admit_sender(m.partition, m.epoch) != nullptr ? &partitions_.acceptor(m.partition) : nullptr;

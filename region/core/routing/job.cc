@@ -4,16 +4,17 @@
 
 #include "crdt/base/ensure.h"
 #include "crdt/rows/row_key.h"
+#include "region/core/operations/replies.h"
 
 namespace atolldb::region {
 
 namespace {
 constexpr size_t kRequestBytes = 8, kDoorBytes = 1;
-constexpr size_t kWaitingJobBytesMax = 64u << 20;  // of a node
+constexpr size_t kWaitingJobBytesMax = 64u << 20;  // The limit applies to the whole node.
 }  // namespace
 
-// Doors give the requests of a connection names that differ in the last eight bytes only (resp_server.h).
-// Shorter names belong to requests that have no order among themselves.
+// The client ids of one connection's requests differ only in their last eight bytes (resp_server.h). Requests
+// with shorter ids need not keep any order.
 bool is_ordered(const Job& job) {
   return job.to.token == 0 && job.to.client.size() > kDoorBytes + kRequestBytes;
 }
@@ -32,10 +33,7 @@ bool prefetch_rows(const NodeState& node, const Job& job) {
 
 void reject(const NodeState& node, Work& work, const ReplyTo& to, Errc code, std::string message,
             NodeNumber coordinator) {
-  Response response;
-  response.outcome = Outcome::rejected;
-  response.code = code;
-  response.message = std::move(message);
+  Response response = rejected(code, std::move(message));
   response.node = node.self;
   response.coordinator = coordinator;
   work.out.reply(to, std::move(response));
