@@ -75,9 +75,7 @@ class Engine::Impl {
     node.host().certificate_fault = config.certificate_fault;
     node.host().regions_apart = config.regions_apart;
     node.host().status_report = [this, traffic = config.traffic] {
-      region::Response status;
-      answer_status({}, status);
-      return console_report(status.value, traffic(), node.state().now.monotonic.ns / 1'000'000);
+      return console_report(status(), traffic(), node.state().now.monotonic.ns / 1'000'000);
     };
     node.host().key_report = [this](KeyView key) { return console_inspect_json(node, key); };
     node.host().interpreter = config.interpreter;
@@ -192,6 +190,10 @@ class Engine::Impl {
     return true;
   }
 
+  std::string status() {
+    return status_json(node, streams, reach, detours, health, departures, cuts, broker);
+  }
+
   // Some clients ask for the key counts whenever they connect, so the counts are cached for a second.
   const region::KeyCounts& keys() {
     const Instant now = node.state().now.monotonic;
@@ -221,7 +223,7 @@ class Engine::Impl {
   // These functions and take_file() handle the operations marked `engine` in region/request/operations.def.
   static void answer_ping(const region::Request& /*request*/, region::Response& /*response*/) {}
   void answer_status(const region::Request& request, region::Response& response) {
-    response.value = status_json(node, streams, reach, detours, health, departures, cuts, broker);
+    response.value = status();
     if (!request.args.empty())
       for (const uint64_t count : keys()) response.values.push_back(std::to_string(count));
   }
@@ -259,10 +261,7 @@ class Engine::Impl {
   // Replaces the response with an error while any partition is damaged, because its rows cannot be trusted.
   void refuse_if_damaged(region::Response& response) {
     if (node.state().held.damaged.empty()) return;
-    response = {};
-    response.outcome = region::Outcome::rejected;
-    response.code = Errc::unavailable;
-    response.message = region::kBeingRepaired;
+    response = region::rejected(Errc::unavailable, region::kBeingRepaired);
   }
 
   // Lists the keys that have a value on this node, in row order, starting at the cursor (a row key).
@@ -327,10 +326,9 @@ class Engine::Impl {
     for (const Bytes& name : request.args) {
       const topology::Region* region = node.state().topology.find_region(name);
       if (region == nullptr || region->id == node.state().region) {
-        response.outcome = region::Outcome::rejected;
-        response.code = Errc::invalid;
-        response.message = region == nullptr ? "there is no region '" + name + "' in the topology"
-                                             : "this node is in region '" + name + "' itself";
+        response = region::rejected(Errc::invalid, region == nullptr
+                                                       ? "there is no region '" + name + "' in the topology"
+                                                       : "this node is in region '" + name + "' itself");
         return;
       }
       named.push_back(region->id);
@@ -417,10 +415,7 @@ void Engine::handle_stranger_refused(NodeNumber by) {
   impl_->node.protection().note_refuses_strangers(by);
   impl_->node.judge_protection();
 }
-std::string Engine::status() const {
-  return status_json(impl_->node, impl_->streams, impl_->reach, impl_->detours, impl_->health,
-                     impl_->departures, impl_->cuts, impl_->broker);
-}
+std::string Engine::status() const { return impl_->status(); }
 bool Engine::takes_transactions() const { return impl_->node.state().takes_transactions(); }
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);

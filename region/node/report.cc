@@ -11,10 +11,7 @@
 #include "crdt/types/strings/strings.h"
 #include "region/core/operations/reads.h"
 #include "region/node/broker_port.h"
-#include "region/node/folding_report.h"
-#include "region/node/healing_report.h"
-#include "region/node/suspicions.h"
-#include "region/node/weak_report.h"
+#include "region/node/status_sections.h"
 #include "region/request/request_conflict.h"
 #include "topology/known_nodes.h"
 
@@ -27,7 +24,7 @@ constexpr size_t kExpiredCountedMax = 10'000;
 constexpr size_t kUnservedMax = 16;
 constexpr Duration kSaysItsVersionWithin = Duration::seconds(5);  // Older versions never report a version.
 
-// How much of a key an inspection shows. `item_bytes` limits members, fields and their values.
+// Limits how much of a key an inspection shows. `item_bytes` limits members, fields and their values.
 struct InspectLimits {
   size_t items = 0, value_bytes = 0, item_bytes = 0;
   // The reported item count stops here. Replicas keep different numbers of rows for removed items, but still

@@ -1,0 +1,23 @@
+#pragma once
+// Writes the sections of a node's status that describe one mechanism each
+// (docs/internals/formats/reports.md).
+
+#include <nlohmann/json.hpp>
+
+#include "region/core/node.h"
+
+namespace atolldb::node {
+
+// Adds the list `suspicions` and the failure detector's counters to a status, and phi to each entry of its
+// `peers` (docs/operations/monitoring.md).
+void add_suspicions(const region::NodeState& state, nlohmann::json& status);
+// Reports the size of the version vectors, and what keeps their obsolete entries from being folded.
+nlohmann::json folding_json(const region::Node& node);
+// These three report the nodes that are out of the ring or held, and the state of automatic re-replication.
+nlohmann::json nodes_out_json(const region::NodeState& state);
+nlohmann::json nodes_held_json(const region::NodeState& state);
+nlohmann::json healing_json(const region::NodeState& state, const region::Steward& steward);
+// Reports the node's weak writes and hints.
+nlohmann::json weak_json(const region::Node& node);
+
+}  // namespace atolldb::node
