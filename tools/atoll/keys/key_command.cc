@@ -2,8 +2,6 @@
 
 #include <unistd.h>
 
-#include <CLI/CLI.hpp>
-
 #include "crdt/base/utf8.h"
 #include "tools/atoll/base/shell_state.h"
 #include "tools/atoll/base/words.h"
@@ -20,9 +18,8 @@ Bytes without_lines(Bytes text) {
   return text;
 }
 
-// A connected client, or the exit status after the error was told.
-std::shared_ptr<Client> connect(const std::string& command, const Globals& globals, const Whom& whom,
-                                int& status) {
+// Opens a client, or reuses the client that the shell has opened with the same options.
+Result<std::shared_ptr<Client>> connect(const Globals& globals, const Whom& whom) {
   const ShellState::Key key{topology_path(globals), key_file(),    whom.region,       whom.node,
                             whom.any_region,        whom.local,    whom.database,     whom.deadline_ms,
                             whom.quorum.r,          whom.quorum.w, whom.quorum.sloppy};
@@ -30,15 +27,9 @@ std::shared_ptr<Client> connect(const std::string& command, const Globals& globa
     if (const auto open = globals.shell->clients.find(key); open != globals.shell->clients.end())
       return open->second;
   const auto topology = load_topology(globals);
-  if (!topology) {
-    status = report(command, topology.error());
-    return nullptr;
-  }
+  if (!topology) return topology.error();
   auto opened = Client::open(*topology, options_for(whom), whom.quorum);
-  if (!opened) {
-    status = report(command, opened.error());
-    return nullptr;
-  }
+  if (!opened) return opened.error();
   std::shared_ptr<Client> client = std::move(*opened);
   if (globals.shell != nullptr) globals.shell->clients[key] = client;
   return client;
@@ -46,23 +37,18 @@ std::shared_ptr<Client> connect(const std::string& command, const Globals& globa
 
 }  // namespace
 
-CLI::App& add_command(CLI::App& app, Globals& globals, const std::string& name, const std::string& help,
-                      const std::shared_ptr<KeyArgs>& args, bool reads, const KeyRunner& run) {
-  CLI::App& command = *app.add_subcommand(name, help);
-  add_common_options(command, globals);
-  add_whom_options(command, args->whom, reads);
-  command.callback([&globals, &command, name, args, run] {
+KeyCommand::KeyCommand(CLI::App& app, Globals& globals, const char* name, bool reads, const char* help,
+                       const KeyRunner& run)
+    : command_(*app.add_subcommand(name, help)) {
+  add_common_options(command_, globals);
+  add_whom_options(command_, args_->whom, reads);
+  command_.callback([&globals, &command = command_, name, args = args_, run] {
     if (globals.shell != nullptr) fill_from_shell(command, *globals.shell, args->whom);
-    const auto client = connect(name, globals, args->whom, globals.exit_status);
-    if (!client) return;
-    globals.exit_status = run_in_session(name, globals, args->whom, *client,
-                                         [&](client::Caller& caller) { return run(caller, globals, *args); });
+    const auto client = connect(globals, args->whom);
+    const auto call = [&](client::Caller& caller) { return run(caller, globals, *args); };
+    globals.exit_status =
+        client ? run_in_session(name, globals, args->whom, **client, call) : report(name, client.error());
   });
-  return command;
-}
-
-void add_raw(CLI::App& command, KeyArgs& args) {
-  command.add_flag("--raw", args.raw, "Print only the value's bytes, without a trailing newline");
 }
 
 int tell_count(const std::string& command, const Globals& globals, const KeyArgs& args,

@@ -1,6 +1,7 @@
 #pragma once
-// What the commands on one key share: their arguments, their connection, and how they print a reply.
+// Defines the arguments of the commands on one key, connects these commands, and prints their replies.
 
+#include <CLI/CLI.hpp>
 #include <functional>
 #include <iostream>
 #include <memory>
@@ -24,20 +25,84 @@ struct KeyArgs {
   int64_t start = 0, stop = -1;         // The indexes or ranks of a range.
   std::optional<std::string> min, max;  // The scores of a range.
   client::RangeOrder order;
-  uint64_t lives_ms = 0;  // 0: for ever
-  bool raw = false;       // a value's bytes and nothing else
+  uint64_t lives_ms = 0;  // This is the TTL, or 0 for none.
+  bool raw = false;       // Only the value's bytes are printed.
   Whom whom;
 };
 
 using KeyRunner = std::function<int(client::Caller&, const Globals&, const KeyArgs&)>;
 
-// Adds a subcommand whose callback connects and runs.
-CLI::App& add_command(CLI::App& app, Globals& globals, const std::string& name, const std::string& help,
-                      const std::shared_ptr<KeyArgs>& args, bool reads, const KeyRunner& run);
-void add_raw(CLI::App& command, KeyArgs& args);
+// Adds a subcommand that connects to the cluster and calls `run`. The methods add arguments in their order.
+class KeyCommand {
+ public:
+  KeyCommand(CLI::App& app, Globals& globals, const char* name, bool reads, const char* help,
+             const KeyRunner& run);
 
-void register_sorted_sets(CLI::App& app, Globals& globals);
-void register_lists(CLI::App& app, Globals& globals);
+  template <typename T>
+  KeyCommand& required(const char* name, T KeyArgs::*member, const char* help) {
+    command_.add_option(name, (*args_).*member, help)->required();
+    return *this;
+  }
+  // Adds an argument whose text `parse` converts. `parse` may throw CLI::ValidationError.
+  template <typename T, typename Parse>
+  CLI::Option* parsed(const char* name, T KeyArgs::*member, Parse parse, const char* help) {
+    const auto store = [args = args_, member, parse](const std::string& text) {
+      (*args).*member = parse(text);
+    };
+    return command_.add_option_function<std::string>(name, store, help);
+  }
+  KeyCommand& range() {
+    command_.add_option("start", args_->start, "The first position; 0 is the beginning (default: 0)");
+    command_.add_option("stop", args_->stop, "The last position; -1 is the end (default: -1)");
+    return *this;
+  }
+  KeyCommand& count() {
+    command_.add_option("count", args_->amount, "The most to remove (default: 1)")
+        ->check(CLI::Range(int64_t{1}, INT64_MAX));
+    return *this;
+  }
+  KeyCommand& reverse() {
+    command_.add_flag("--reverse", args_->order.descending, "Begin at the highest score");
+    return *this;
+  }
+  KeyCommand& bounds() {
+    command_.add_option("--min", args_->min, "Select by score, from this one on; (5 leaves out 5")
+        ->type_name("SCORE")
+        ->excludes("start");
+    command_.add_option("--max", args_->max, "Select by score, up to this one; (5 leaves out 5")
+        ->type_name("SCORE")
+        ->excludes("start");
+    command_.add_option("--limit", args_->order.count, "Print at most this many members")
+        ->check(CLI::Range(int64_t{1}, INT64_MAX));
+    return *this;
+  }
+  void raw() {
+    command_.add_flag("--raw", args_->raw, "Print only the value's bytes, without a trailing newline");
+  }
+
+ private:
+  std::shared_ptr<KeyArgs> args_ = std::make_shared<KeyArgs>();
+  CLI::App& command_;
+};
+
+// Adds subcommands whose first argument is a key.
+struct KeyCommands {
+  KeyCommand read(const char* name, const char* help, const KeyRunner& run) const {
+    return KeyCommand(app, globals, name, true, help, run).required("key", &KeyArgs::key, "The key");
+  }
+  KeyCommand write(const char* name, const char* help, const KeyRunner& run) const {
+    return KeyCommand(app, globals, name, false, help, run).required("key", &KeyArgs::key, "The key");
+  }
+
+  CLI::App& app;
+  Globals& globals;
+};
+
+void register_sorted_sets(const KeyCommands& add);
+void register_lists(const KeyCommands& add);
+
+// Returns the exit status of a command that fails if it finds nothing.
+inline int if_found(int status, bool found) { return status != 0 || found ? status : kFailedStatus; }
 
 template <typename T>
 void note_stale(const client::Reply<T>& reply) {
@@ -62,7 +127,7 @@ nlohmann::ordered_json json_of(BytesView key, const client::Reply<T>& reply) {
   return out;
 }
 
-// Prints the reply: with --json whatever came of it, otherwise `text` on success. Returns the exit status.
+// Prints `text` on success, or any outcome as JSON with --json. Returns the exit status.
 template <typename T>
 int tell(const std::string& command, const Globals& globals, BytesView key, const client::Reply<T>& reply,
          const nlohmann::ordered_json& more, const std::string& text) {
@@ -86,12 +151,22 @@ int tell_counted(const std::string& command, const Globals& globals, const KeyAr
   return tell(command, globals, args.key, reply, nlohmann::ordered_json::object(), "OK");
 }
 
+// Prints the lines, which may be none, or `more` with --json.
+template <typename T>
+int tell_lines(const std::string& command, const Globals& globals, const KeyArgs& args,
+               const client::Reply<T>& reply, const nlohmann::ordered_json& more, const std::string& lines) {
+  if (globals.json || !reply.done()) return tell(command, globals, args.key, reply, more, "");
+  std::cout << lines;
+  note_stale(reply);
+  return 0;
+}
+
 // Prints a count, which --json calls `name`.
 int tell_count(const std::string& command, const Globals& globals, const KeyArgs& args,
                const client::Reply<int64_t>& reply, const char* name);
 
-// A value as it is printed. Text ends as a line; other bytes are written as they are, so that a file or
-// another command gets them back. A terminal obeys none of them, and a shell's answers stay a line each.
+// Formats a value for printing. Text gets a final newline, and binary data stays unchanged for files and
+// pipes. Control characters are escaped at a terminal, and newlines are escaped in the output of a shell.
 std::string shown_value(const Globals& globals, const KeyArgs& args, const std::optional<Bytes>& value);
 
 // Prints a value, or that there is none.
@@ -99,10 +174,8 @@ template <typename T>
 int tell_value(const std::string& command, const Globals& globals, const KeyArgs& args,
                const client::Reply<T>& reply, const std::optional<Bytes>& value,
                const nlohmann::ordered_json& more) {
-  if (globals.json || !reply.done()) return tell(command, globals, args.key, reply, more, "");
-  std::cout << shown_value(globals, args, value);
-  note_stale(reply);
-  return 0;
+  return tell_lines(command, globals, args, reply, more,
+                    globals.json ? "" : shown_value(globals, args, value));
 }
 
 // Returns [{"value": ...}, ...].

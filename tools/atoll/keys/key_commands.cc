@@ -69,9 +69,9 @@ int run_set(Caller& client, const Globals& globals, const KeyArgs& args) {
 
 int run_expire(Caller& client, const Globals& globals, const KeyArgs& args) {
   const auto reply = client.expire(args.key, std::chrono::milliseconds(args.lives_ms));
-  const int status =
-      tell("expire", globals, args.key, reply, {{"found", reply.value}}, reply.value ? "OK" : "(nil)");
-  return status != 0 || reply.value ? status : kFailedStatus;
+  return if_found(
+      tell("expire", globals, args.key, reply, {{"found", reply.value}}, reply.value ? "OK" : "(nil)"),
+      reply.value);
 }
 
 int run_persist(Caller& client, const Globals& globals, const KeyArgs& args) {
@@ -90,8 +90,7 @@ int run_ttl(Caller& client, const Globals& globals, const KeyArgs& args) {
     seconds << std::fixed << std::setprecision(3) << static_cast<double>(life.left->count()) / 1000 << " s";
     text = seconds.str();
   }
-  const int status = tell("ttl", globals, args.key, reply, more, text);
-  return status != 0 || life.present ? status : kFailedStatus;
+  return if_found(tell("ttl", globals, args.key, reply, more, text), life.present);
 }
 
 int run_siblings(Caller& client, const Globals& globals, const KeyArgs& args) {
@@ -103,8 +102,7 @@ int run_siblings(Caller& client, const Globals& globals, const KeyArgs& args) {
     if (all.added) more["added"] = *all.added;
     more["behind"] = all.behind;
     more["context"] = base64(all.context);
-    const int status = tell("siblings", globals, args.key, reply, more, "");
-    return status != 0 || found ? status : kFailedStatus;
+    return if_found(tell("siblings", globals, args.key, reply, more, ""), found);
   }
   for (size_t i = 0; i < all.values.size(); ++i)
     std::cout << (i == 0 ? "shown   " : "sibling ") << printable(all.values[i]) << "\n";
@@ -130,10 +128,45 @@ int run_del(Caller& client, const Globals& globals, const KeyArgs& args) {
   return status;
 }
 
+// Prints the result of an increment. `Sum` is an integer, or the text of a decimal number.
+template <typename Sum>
 int tell_sum(const std::string& command, const Globals& globals, const KeyArgs& args,
-             const Reply<std::optional<int64_t>>& reply) {
+             const Reply<std::optional<Sum>>& reply) {
   if (!reply.value) return tell_counted(command, globals, args, reply);
-  return tell(command, globals, args.key, reply, {{"value", *reply.value}}, std::to_string(*reply.value));
+  const Json more = {{"value", *reply.value}};
+  return tell(command, globals, args.key, reply, more, text_of(more, "value"));
+}
+
+int run_incr(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_sum("incr", globals, args, client.add(args.key, args.amount));
+}
+
+int run_decr(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_sum("decr", globals, args, client.add(args.key, -args.amount));
+}
+
+int run_hincrby(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_sum("hincrby", globals, args, client.hadd(args.key, args.field, args.amount));
+}
+
+int run_incrbyfloat(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_sum("incrbyfloat", globals, args, client.add_decimal(args.key, args.value));
+}
+
+int run_hincrbyfloat(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_sum("hincrbyfloat", globals, args, client.hadd_decimal(args.key, args.field, args.value));
+}
+
+int run_sadd(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_count("sadd", globals, args, client.sadd(args.key, args.elements), "added");
+}
+
+int run_srem(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_count("srem", globals, args, client.srem(args.key, args.elements), "removed");
+}
+
+int run_hdel(Caller& client, const Globals& globals, const KeyArgs& args) {
+  return tell_count("hdel", globals, args, client.hdel(args.key, args.elements), "removed");
 }
 
 int run_hset(Caller& client, const Globals& globals, const KeyArgs& args) {
@@ -144,8 +177,7 @@ int run_hset(Caller& client, const Globals& globals, const KeyArgs& args) {
   std::vector<std::pair<Bytes, Bytes>> fields;
   for (size_t i = 0; i < args.elements.size(); i += 2)
     fields.emplace_back(args.elements[i], args.elements[i + 1]);
-  const Reply<int64_t> reply = client.hset(args.key, fields);
-  return tell("hset", globals, args.key, reply, {{"added", reply.value}}, std::to_string(reply.value));
+  return tell_count("hset", globals, args, client.hset(args.key, fields), "added");
 }
 
 int run_hget(Caller& client, const Globals& globals, const KeyArgs& args) {
@@ -153,8 +185,8 @@ int run_hget(Caller& client, const Globals& globals, const KeyArgs& args) {
   Json more = {{"found", reply.value.value.has_value()}};
   if (reply.value.value) put_bytes(more, "value", *reply.value.value);
   more["stale"] = reply.stale;
-  const int status = tell_value("hget", globals, args, reply, reply.value.value, more);
-  return status != 0 || reply.value.value ? status : kFailedStatus;
+  return if_found(tell_value("hget", globals, args, reply, reply.value.value, more),
+                  reply.value.value.has_value());
 }
 
 int run_hgetall(Caller& client, const Globals& globals, const KeyArgs& args) {
@@ -171,11 +203,7 @@ int run_hgetall(Caller& client, const Globals& globals, const KeyArgs& args) {
     put_bytes(one, "value", value);
     fields.push_back(one);
   }
-  if (!globals.json && reply.done()) {
-    note_stale(reply);
-    return 0;
-  }
-  return tell("hgetall", globals, args.key, reply, {{"fields", fields}}, "");
+  return tell_lines("hgetall", globals, args, reply, {{"fields", fields}}, "");
 }
 
 int run_smembers(Caller& client, const Globals& globals, const KeyArgs& args) {
@@ -193,7 +221,7 @@ int run_smembers(Caller& client, const Globals& globals, const KeyArgs& args) {
   return tell("smembers", globals, args.key, reply, {{text ? "members" : "members_base64", members}}, "");
 }
 
-// Throws CLI::ValidationError. The least number is left out: decr negates.
+// Throws CLI::ValidationError for an invalid number. INT64_MIN is refused, because `decr` cannot negate it.
 int64_t parse_amount(const std::string& text) {
   int64_t amount = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), amount);
@@ -210,201 +238,86 @@ uint64_t parse_span(const std::string& text) {
   return ms;
 }
 
-void register_strings(CLI::App& app, Globals& globals) {
-  auto get = std::make_shared<KeyArgs>();
-  CLI::App& get_command = add_command(app, globals, "get", "Print the value of a key", get, true, run_get);
-  get_command.add_option("key", get->key, "The key")->required();
-  add_raw(get_command, *get);
-
-  auto set = std::make_shared<KeyArgs>();
-  CLI::App& set_command = add_command(app, globals, "set", "Set a key to a value", set, false, run_set);
-  set_command.add_option("key", set->key, "The key")->required();
-  set_command.add_option("value", set->value, "The value; - reads the value from standard input")->required();
-  set_command.add_option(
-      "--context", set->context,
-      "A context from \"atoll siblings\"; overwrite only the siblings that this context names");
-  set_command
-      .add_option_function<std::string>(
-          "--expires-in", [set = set.get()](const std::string& text) { set->lives_ms = parse_span(text); },
-          "The key's TTL, such as 90s, 30m, 2h or 7d (default: no TTL)")
+void register_strings(const KeyCommands& add) {
+  add.read("get", "Print the value of a key", run_get).raw();
+  KeyCommand set = add.write("set", "Set a key to a value", run_set);
+  set.required("value", &KeyArgs::value, "The value; - reads the value from standard input");
+  set.parsed("--context", &KeyArgs::context, std::identity(),
+             "A context from \"atoll siblings\"; overwrite only the siblings that this context names");
+  set.parsed("--expires-in", &KeyArgs::lives_ms, parse_span,
+             "The key's TTL, such as 90s, 30m, 2h or 7d (default: no TTL)")
       ->type_name("SPAN")
       ->excludes("--context");
-
-  auto siblings = std::make_shared<KeyArgs>();
-  add_command(app, globals, "siblings",
-              "Print all concurrent values of a key, and the context that identifies them", siblings, true,
-              run_siblings)
-      .add_option("key", siblings->key, "The key")
-      ->required();
-
-  auto del = std::make_shared<KeyArgs>();
-  add_command(app, globals, "del", "Delete keys, and print how many existed", del, false, run_del)
-      .add_option("keys", del->keys, "The keys")
-      ->required();
+  add.read("siblings", "Print all concurrent values of a key, and the context that identifies them",
+           run_siblings);
+  KeyCommand(add.app, add.globals, "del", false, "Delete keys, and print how many existed", run_del)
+      .required("keys", &KeyArgs::keys, "The keys");
 }
 
-void register_expiry(CLI::App& app, Globals& globals) {
-  auto expire = std::make_shared<KeyArgs>();
-  CLI::App& expire_command =
-      add_command(app, globals, "expire", "Set a key's TTL", expire, false, run_expire);
-  expire_command.add_option("key", expire->key, "The key")->required();
-  expire_command
-      .add_option_function<std::string>(
-          "time", [expire = expire.get()](const std::string& text) { expire->lives_ms = parse_span(text); },
-          "The TTL, such as 90s, 30m, 2h or 7d")
+void register_expiry(const KeyCommands& add) {
+  add.write("expire", "Set a key's TTL", run_expire)
+      .parsed("time", &KeyArgs::lives_ms, parse_span, "The TTL, such as 90s, 30m, 2h or 7d")
       ->required();
-  auto persist = std::make_shared<KeyArgs>();
-  add_command(app, globals, "persist", "Remove a key's TTL", persist, false, run_persist)
-      .add_option("key", persist->key, "The key")
-      ->required();
-  auto ttl = std::make_shared<KeyArgs>();
-  add_command(app, globals, "ttl", "Print a key's remaining TTL", ttl, true, run_ttl)
-      .add_option("key", ttl->key, "The key")
-      ->required();
+  add.write("persist", "Remove a key's TTL", run_persist);
+  add.read("ttl", "Print a key's remaining TTL", run_ttl);
 }
 
-void register_counters(CLI::App& app, Globals& globals) {
-  auto incr = std::make_shared<KeyArgs>();
-  CLI::App& incr_command =
-      add_command(app, globals, "incr", "Increment a counter exactly once, and print the new value", incr,
-                  false, [](Caller& client, const Globals& g, const KeyArgs& args) {
-                    return tell_sum("incr", g, args, client.add(args.key, args.amount));
-                  });
-  auto decr = std::make_shared<KeyArgs>();
-  CLI::App& decr_command =
-      add_command(app, globals, "decr", "Decrement a counter exactly once, and print the new value", decr,
-                  false, [](Caller& client, const Globals& g, const KeyArgs& args) {
-                    return tell_sum("decr", g, args, client.add(args.key, -args.amount));
-                  });
-  const auto add_amount = [](CLI::App& command, KeyArgs& args) {
-    command.add_option("key", args.key, "The key")->required();
-    command.add_option_function<std::string>(
-        "amount", [&args](const std::string& text) { args.amount = parse_amount(text); },
-        "The amount (default: 1); write -- before a negative amount");
-  };
-  add_amount(incr_command, *incr);
-  add_amount(decr_command, *decr);
+void register_counters(const KeyCommands& add) {
+  const char* const amount = "The amount (default: 1); write -- before a negative amount";
+  add.write("incr", "Increment a counter exactly once, and print the new value", run_incr)
+      .parsed("amount", &KeyArgs::amount, parse_amount, amount);
+  add.write("decr", "Decrement a counter exactly once, and print the new value", run_decr)
+      .parsed("amount", &KeyArgs::amount, parse_amount, amount);
 }
 
-int tell_decimal(const std::string& command, const Globals& globals, const KeyArgs& args,
-                 const Reply<std::optional<Bytes>>& reply) {
-  if (reply.value) return tell(command, globals, args.key, reply, {{"value", *reply.value}}, *reply.value);
-  return tell_counted(command, globals, args, reply);
+void register_decimals(const KeyCommands& add) {
+  add.write("incrbyfloat", "Add a decimal number to a counter exactly once, and print the new value",
+            run_incrbyfloat)
+      .required("amount", &KeyArgs::value, "The amount, such as 0.1 or -2.5e3");
+  add.write("hincrbyfloat", "Add a decimal number to a hash field exactly once, and print the new value",
+            run_hincrbyfloat)
+      .required("field", &KeyArgs::field, "The field")
+      .required("amount", &KeyArgs::value, "The amount, such as 0.1 or -2.5e3");
 }
 
-void register_decimals(CLI::App& app, Globals& globals) {
-  auto of_key = std::make_shared<KeyArgs>(), of_field = std::make_shared<KeyArgs>();
-  CLI::App& key_command = add_command(
-      app, globals, "incrbyfloat", "Add a decimal number to a counter exactly once, and print the new value",
-      of_key, false, [](Caller& client, const Globals& g, const KeyArgs& args) {
-        return tell_decimal("incrbyfloat", g, args, client.add_decimal(args.key, args.value));
-      });
-  key_command.add_option("key", of_key->key, "The key")->required();
-  key_command.add_option("amount", of_key->value, "The amount, such as 0.1 or -2.5e3")->required();
-  CLI::App& field_command = add_command(
-      app, globals, "hincrbyfloat",
-      "Add a decimal number to a hash field exactly once, and print the new value", of_field, false,
-      [](Caller& client, const Globals& g, const KeyArgs& args) {
-        return tell_decimal("hincrbyfloat", g, args, client.hadd_decimal(args.key, args.field, args.value));
-      });
-  field_command.add_option("key", of_field->key, "The key")->required();
-  field_command.add_option("field", of_field->field, "The field")->required();
-  field_command.add_option("amount", of_field->value, "The amount, such as 0.1 or -2.5e3")->required();
+void register_sets(const KeyCommands& add) {
+  add.write("sadd", "Add members to a set, and print how many were new", run_sadd)
+      .required("elements", &KeyArgs::elements, "The members");
+  add.write("srem", "Remove members from a set, and print how many existed", run_srem)
+      .required("elements", &KeyArgs::elements, "The members");
+  add.read("smembers",
+           "Print the members of a set, sorted, one per line; a newline in a member appears as \\x0a",
+           run_smembers);
 }
 
-void register_sets(CLI::App& app, Globals& globals) {
-  const auto add_elements = [](CLI::App& command, KeyArgs& args) {
-    command.add_option("key", args.key, "The key")->required();
-    command.add_option("elements", args.elements, "The members")->required();
-  };
-  auto sadd = std::make_shared<KeyArgs>();
-  add_elements(
-      add_command(
-          app, globals, "sadd", "Add members to a set, and print how many were new", sadd, false,
-          [](Caller& client, const Globals& g, const KeyArgs& args) {
-            const auto reply = client.sadd(args.key, args.elements);
-            return tell("sadd", g, args.key, reply, {{"added", reply.value}}, std::to_string(reply.value));
-          }),
-      *sadd);
-  auto srem = std::make_shared<KeyArgs>();
-  add_elements(
-      add_command(
-          app, globals, "srem", "Remove members from a set, and print how many existed", srem, false,
-          [](Caller& client, const Globals& g, const KeyArgs& args) {
-            const auto reply = client.srem(args.key, args.elements);
-            return tell("srem", g, args.key, reply, {{"removed", reply.value}}, std::to_string(reply.value));
-          }),
-      *srem);
-  auto smembers = std::make_shared<KeyArgs>();
-  add_command(app, globals, "smembers",
-              "Print the members of a set, sorted, one per line; a newline in a member appears as \\x0a",
-              smembers, true, run_smembers)
-      .add_option("key", smembers->key, "The key")
-      ->required();
-}
-
-void register_maps(CLI::App& app, Globals& globals) {
-  const auto add_key = [](CLI::App& command, KeyArgs& args) {
-    command.add_option("key", args.key, "The key")->required();
-  };
-  const auto add_field = [&](CLI::App& command, KeyArgs& args) {
-    add_key(command, args);
-    command.add_option("field", args.field, "The field")->required();
-  };
-  auto hset = std::make_shared<KeyArgs>();
-  CLI::App& hset_command = add_command(
-      app, globals, "hset", "Set fields of a hash, and print how many were new", hset, false, run_hset);
-  add_key(hset_command, *hset);
-  hset_command.add_option("fields", hset->elements, "Pairs of a field and its value")->required();
-
-  auto hget = std::make_shared<KeyArgs>();
-  CLI::App& hget_command =
-      add_command(app, globals, "hget", "Print the value of a hash field", hget, true, run_hget);
-  add_field(hget_command, *hget);
-  add_raw(hget_command, *hget);
-
-  auto hdel = std::make_shared<KeyArgs>();
-  CLI::App& hdel_command = add_command(
-      app, globals, "hdel", "Delete fields of a hash, and print how many existed", hdel, false,
-      [](Caller& client, const Globals& g, const KeyArgs& args) {
-        const auto reply = client.hdel(args.key, args.elements);
-        return tell("hdel", g, args.key, reply, {{"removed", reply.value}}, std::to_string(reply.value));
-      });
-  add_key(hdel_command, *hdel);
-  hdel_command.add_option("fields", hdel->elements, "The fields")->required();
-
-  auto hgetall = std::make_shared<KeyArgs>();
-  add_key(add_command(app, globals, "hgetall",
-                      "Print the fields of a hash, sorted, one per line, with a tab before each value",
-                      hgetall, true, run_hgetall),
-          *hgetall);
-
-  auto hincrby = std::make_shared<KeyArgs>();
-  CLI::App& hincrby_command =
-      add_command(app, globals, "hincrby", "Increment a hash field exactly once, and print the new value",
-                  hincrby, false, [](Caller& client, const Globals& g, const KeyArgs& args) {
-                    return tell_sum("hincrby", g, args, client.hadd(args.key, args.field, args.amount));
-                  });
-  add_field(hincrby_command, *hincrby);
-  hincrby_command
-      .add_option_function<std::string>(
-          "amount",
-          [hincrby = hincrby.get()](const std::string& text) { hincrby->amount = parse_amount(text); },
-          "The amount; write -- before a negative amount")
+void register_maps(const KeyCommands& add) {
+  add.write("hset", "Set fields of a hash, and print how many were new", run_hset)
+      .required("fields", &KeyArgs::elements, "Pairs of a field and its value");
+  add.read("hget", "Print the value of a hash field", run_hget)
+      .required("field", &KeyArgs::field, "The field")
+      .raw();
+  add.write("hdel", "Delete fields of a hash, and print how many existed", run_hdel)
+      .required("fields", &KeyArgs::elements, "The fields");
+  add.read("hgetall", "Print the fields of a hash, sorted, one per line, with a tab before each value",
+           run_hgetall);
+  add.write("hincrby", "Increment a hash field exactly once, and print the new value", run_hincrby)
+      .required("field", &KeyArgs::field, "The field")
+      .parsed("amount", &KeyArgs::amount, parse_amount, "The amount; write -- before a negative amount")
       ->required();
 }
 
 }  // namespace
 
 void register_keys(CLI::App& app, Globals& globals) {
-  register_strings(app, globals);
-  register_expiry(app, globals);
-  register_counters(app, globals);
-  register_sets(app, globals);
-  register_maps(app, globals);
-  register_decimals(app, globals);
-  register_sorted_sets(app, globals);
-  register_lists(app, globals);
+  const KeyCommands add{app, globals};
+  register_strings(add);
+  register_expiry(add);
+  register_counters(add);
+  register_sets(add);
+  register_maps(add);
+  register_decimals(add);
+  register_sorted_sets(add);
+  register_lists(add);
 }
 
 }  // namespace atolldb::tools

@@ -1,6 +1,5 @@
 // The commands of sorted sets and lists. Their arguments have the order that they have in Redis.
 
-#include <CLI/CLI.hpp>
 #include <cmath>
 
 #include "tools/atoll/base/words.h"
@@ -14,67 +13,6 @@ using client::Caller;
 using client::Reply;
 using client::ScoredMember;
 using Json = nlohmann::ordered_json;
-
-// A subcommand whose first argument is the key. The functions add further arguments in their order.
-class OrderedCommand {
- public:
-  enum Kind : uint8_t { reads, writes };
-
-  OrderedCommand(CLI::App& app, Globals& globals, const char* name, Kind kind, const char* help,
-                 const KeyRunner& run)
-      : command_(add_command(app, globals, name, help, args_, kind == reads, run)) {
-    required("key", &KeyArgs::key, "The key");
-  }
-
-  template <typename T>
-  OrderedCommand& required(const char* name, T KeyArgs::*member, const char* help) {
-    command_.add_option(name, (*args_).*member, help)->required();
-    return *this;
-  }
-  OrderedCommand& range() {
-    command_.add_option("start", args_->start, "The first position; 0 is the beginning (default: 0)");
-    command_.add_option("stop", args_->stop, "The last position; -1 is the end (default: -1)");
-    return *this;
-  }
-  OrderedCommand& count() {
-    command_.add_option("count", args_->amount, "The most to remove (default: 1)")
-        ->check(CLI::Range(int64_t{1}, INT64_MAX));
-    return *this;
-  }
-  OrderedCommand& reverse() {
-    command_.add_flag("--reverse", args_->order.descending, "Begin at the highest score");
-    return *this;
-  }
-  OrderedCommand& bounds() {
-    command_.add_option("--min", args_->min, "Select by score, from this one on; (5 leaves out 5")
-        ->type_name("SCORE")
-        ->excludes("start");
-    command_.add_option("--max", args_->max, "Select by score, up to this one; (5 leaves out 5")
-        ->type_name("SCORE")
-        ->excludes("start");
-    command_.add_option("--limit", args_->order.count, "Print at most this many members")
-        ->check(CLI::Range(int64_t{1}, INT64_MAX));
-    return *this;
-  }
-  void raw() { add_raw(command_, *args_); }
-
- private:
-  std::shared_ptr<KeyArgs> args_ = std::make_shared<KeyArgs>();
-  CLI::App& command_;
-};
-
-// Prints the lines, which may be none, or `more` with --json.
-template <typename T>
-int tell_lines(const std::string& command, const Globals& globals, const KeyArgs& args, const Reply<T>& reply,
-               const Json& more, const std::string& lines) {
-  if (globals.json || !reply.done()) return tell(command, globals, args.key, reply, more, "");
-  std::cout << lines;
-  note_stale(reply);
-  return 0;
-}
-
-// Returns the exit status of a command that fails if it finds nothing.
-int if_found(int status, bool found) { return status != 0 || found ? status : kFailedStatus; }
 
 // ---- sorted sets
 
@@ -217,73 +155,50 @@ int run_ltrim(Caller& client, const Globals& globals, const KeyArgs& args) {
 
 }  // namespace
 
-void register_sorted_sets(CLI::App& app, Globals& globals) {
-  using Added = OrderedCommand;
-  Added(app, globals, "zadd", Added::writes,
-        "Set scores in a sorted set, and print how many members were new", run_zadd)
+void register_sorted_sets(const KeyCommands& add) {
+  add.write("zadd", "Set scores in a sorted set, and print how many members were new", run_zadd)
       .required("members", &KeyArgs::elements, "Pairs of a score and its member; write -- before -inf");
-  Added(app, globals, "zincrby", Added::writes,
-        "Increment a member's score exactly once, and print the new score", run_zincrby)
+  add.write("zincrby", "Increment a member's score exactly once, and print the new score", run_zincrby)
       .required("amount", &KeyArgs::value, "The amount, such as 1 or -2.5")
       .required("member", &KeyArgs::field, "The member");
-  Added(app, globals, "zrem", Added::writes, "Remove members from a sorted set, and print how many existed",
-        run_zrem)
+  add.write("zrem", "Remove members from a sorted set, and print how many existed", run_zrem)
       .required("members", &KeyArgs::elements, "The members");
-  Added(app, globals, "zscore", Added::reads, "Print the score of a member of a sorted set", run_zscore)
+  add.read("zscore", "Print the score of a member of a sorted set", run_zscore)
       .required("member", &KeyArgs::field, "The member");
-  Added(app, globals, "zrank", Added::reads, "Print the rank of a member of a sorted set, counted from 0",
-        run_zrank)
+  add.read("zrank", "Print the rank of a member of a sorted set, counted from 0", run_zrank)
       .required("member", &KeyArgs::field, "The member")
       .reverse();
-  Added(app, globals, "zrange", Added::reads,
-        "Print members of a sorted set in order, with a tab before each score", run_zrange)
+  add.read("zrange", "Print members of a sorted set in order, with a tab before each score", run_zrange)
       .range()
       .bounds()
       .reverse();
-  Added(app, globals, "zpopmin", Added::writes, "Remove and print the members with the lowest scores",
-        run_zpop<true>)
-      .count();
-  Added(app, globals, "zpopmax", Added::writes, "Remove and print the members with the highest scores",
-        run_zpop<false>)
-      .count();
-  const Added zcard(app, globals, "zcard", Added::reads, "Print the number of members of a sorted set",
-                    run_zcard);
+  add.write("zpopmin", "Remove and print the members with the lowest scores", run_zpop<true>).count();
+  add.write("zpopmax", "Remove and print the members with the highest scores", run_zpop<false>).count();
+  add.read("zcard", "Print the number of members of a sorted set", run_zcard);
 }
 
-void register_lists(CLI::App& app, Globals& globals) {
-  using Added = OrderedCommand;
+void register_lists(const KeyCommands& add) {
   const char* const index = "The index; 0 is the first item, and -1 the last";
-  Added(app, globals, "lpush", Added::writes, "Add items at the left end of a list, and print the new length",
-        run_push<true>)
+  add.write("lpush", "Add items at the left end of a list, and print the new length", run_push<true>)
       .required("items", &KeyArgs::elements, "The items");
-  Added(app, globals, "rpush", Added::writes,
-        "Add items at the right end of a list, and print the new length", run_push<false>)
+  add.write("rpush", "Add items at the right end of a list, and print the new length", run_push<false>)
       .required("items", &KeyArgs::elements, "The items");
-  Added(app, globals, "lpop", Added::writes, "Remove and print items from the left end of a list",
-        run_pop<true>)
-      .count();
-  Added(app, globals, "rpop", Added::writes, "Remove and print items from the right end of a list",
-        run_pop<false>)
-      .count();
-  Added(app, globals, "lrange", Added::reads,
-        "Print items of a list, one per line; a newline in an item appears as \\x0a", run_lrange)
+  add.write("lpop", "Remove and print items from the left end of a list", run_pop<true>).count();
+  add.write("rpop", "Remove and print items from the right end of a list", run_pop<false>).count();
+  add.read("lrange", "Print items of a list, one per line; a newline in an item appears as \\x0a", run_lrange)
       .range();
-  Added(app, globals, "lindex", Added::reads, "Print one item of a list", run_lindex)
-      .required("index", &KeyArgs::start, index)
-      .raw();
-  Added(app, globals, "lset", Added::writes, "Replace one item of a list", run_lset)
+  add.read("lindex", "Print one item of a list", run_lindex).required("index", &KeyArgs::start, index).raw();
+  add.write("lset", "Replace one item of a list", run_lset)
       .required("index", &KeyArgs::start, index)
       .required("item", &KeyArgs::value, "The new item; - reads the item from standard input");
-  Added(app, globals, "lrem", Added::writes,
-        "Remove equal items from a list, and print how many were removed", run_lrem)
+  add.write("lrem", "Remove equal items from a list, and print how many were removed", run_lrem)
       .required("count", &KeyArgs::amount,
                 "The most to remove; 0 means all, and a negative count begins at the right")
       .required("item", &KeyArgs::value, "The item");
-  Added(app, globals, "ltrim", Added::writes,
-        "Keep only a range of a list, and print how many items were removed", run_ltrim)
+  add.write("ltrim", "Keep only a range of a list, and print how many items were removed", run_ltrim)
       .required("start", &KeyArgs::start, "The index of the first item to keep")
       .required("stop", &KeyArgs::stop, "The index of the last item to keep; -1 is the last item");
-  const Added llen(app, globals, "llen", Added::reads, "Print the length of a list", run_llen);
+  add.read("llen", "Print the length of a list", run_llen);
 }
 
 }  // namespace atolldb::tools
