@@ -122,8 +122,8 @@ TEST_CASE("dev files: cuts, written and read; none without a file", "[tools]") {
 TEST_CASE("dev files: the lock, held by one at a time", "[tools]") {
   const Scratch scratch;
   REQUIRE(write_cluster_files(scratch.paths(), small_spec()));
-  { REQUIRE(DirectoryLock::acquire(scratch.paths())); }
-  const auto again = DirectoryLock::acquire(scratch.paths());
+  { REQUIRE(lock_directory(scratch.paths())); }
+  const auto again = lock_directory(scratch.paths());
   CHECK(again);
 }
 

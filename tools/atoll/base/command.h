@@ -1,6 +1,6 @@
 #pragma once
-// The `atoll` command: one file a subcommand, each registered here. A subcommand's callback returns the exit
-// status through Globals; errors go to stderr, machine output to stdout when --json is given.
+// Declares the functions that add the subcommands of `atoll`. A subcommand's callback returns its exit status
+// through Globals. Errors go to standard error, and the output of --json goes to standard output.
 
 #include <string>
 
@@ -13,10 +13,10 @@ namespace atolldb::tools {
 struct ShellState;
 
 struct Globals {
-  std::string topology_file = "topology.toml";  // -t; `atoll dev` clusters: DIR/topology.toml
+  std::string topology_file = "topology.toml";  // This is -t. A dev cluster has DIR/topology.toml.
   bool json = false;
   int exit_status = 0;
-  ShellState* shell = nullptr;  // of the shell whose line this is
+  ShellState* shell = nullptr;  // This is set if the command is a line of `atoll shell`.
 };
 
 // Adds -t/--topology, --key and --json, which every subcommand takes.
@@ -33,11 +33,14 @@ void register_dev(CLI::App& app, Globals& globals);   // dev up | status | kill 
 void register_keys(CLI::App& app, Globals& globals);  // get set del incr decr sadd srem smembers
 void register_key_list(CLI::App& app, Globals& globals);  // keys
 void register_cluster(CLI::App& app, Globals& globals);   // status, digest, inspect
-void register_hot(CLI::App& app, Globals& globals);       // hot
-void register_bench(CLI::App& app, Globals& globals);     // bench
-void register_drill(CLI::App& app, Globals& globals);     // drill
-void register_backup(CLI::App& app, Globals& globals);    // backup, restore, export
-void register_import(CLI::App& app, Globals& globals);    // import
-void register_shell(CLI::App& app, Globals& globals);     // shell
+void register_inspect(CLI::App& app, Globals& globals);
+void register_conflicts(CLI::App& app, Globals& globals);
+void register_conflict_actions(CLI::App& conflicts, Globals& globals);
+void register_hot(CLI::App& app, Globals& globals);     // hot
+void register_bench(CLI::App& app, Globals& globals);   // bench
+void register_drill(CLI::App& app, Globals& globals);   // drill
+void register_backup(CLI::App& app, Globals& globals);  // backup, restore, export
+void register_import(CLI::App& app, Globals& globals);  // import
+void register_shell(CLI::App& app, Globals& globals);   // shell
 
 }  // namespace atolldb::tools

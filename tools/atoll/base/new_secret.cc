@@ -15,6 +15,11 @@
 
 namespace atolldb::tools {
 
+Status fill_random(void* bytes, size_t size) {
+  if (::getrandom(bytes, size, 0) == static_cast<ssize_t>(size)) return ok();
+  return {Errc::io, std::string("cannot get random bytes: ") + std::strerror(errno)};
+}
+
 Result<KeyPair> make_key_pair() {
   std::array<char, 41> public_key{}, secret_key{};
   if (zmq_curve_keypair(public_key.data(), secret_key.data()) != 0)
@@ -26,8 +31,7 @@ Result<KeyPair> make_key_pair() {
 Result<std::string> make_password() {
   constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyz234567";  // Each letter carries five bits.
   std::array<uint8_t, 32> bytes{};
-  if (::getrandom(bytes.data(), bytes.size(), 0) != static_cast<ssize_t>(bytes.size()))
-    return {Errc::io, std::string("cannot get random bytes: ") + std::strerror(errno)};
+  if (const Status filled = fill_random(bytes.data(), bytes.size()); !filled) return filled.error();
   std::string out;
   for (const uint8_t byte : bytes) out += kLetters[byte % kLetters.size()];
   return out;
@@ -35,8 +39,7 @@ Result<std::string> make_password() {
 
 Result<std::string> random_hex(size_t bytes) {
   std::string random(bytes, '\0');
-  if (::getrandom(random.data(), bytes, 0) != static_cast<ssize_t>(bytes))
-    return {Errc::io, std::string("cannot get random bytes: ") + std::strerror(errno)};
+  if (const Status filled = fill_random(random.data(), bytes); !filled) return filled.error();
   return hex_digits_of(random);
 }
 

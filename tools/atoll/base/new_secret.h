@@ -9,16 +9,17 @@
 namespace atolldb::tools {
 
 struct KeyPair {
-  std::string public_key, secret_key;  // of CURVE, 40 characters each
+  std::string public_key, secret_key;  // These are CURVE keys of 40 characters each.
 };
+Status fill_random(void* bytes, size_t size);
 Result<KeyPair> make_key_pair();
 
-// 160 random bits in letters and digits, which no URL, shell or settings file needs to escape.
+// Returns 160 random bits as letters and digits, which no URL, shell or settings file needs to escape.
 Result<std::string> make_password();
 
-// So many random bytes in hexadecimal digits.
+// Returns `bytes` random bytes as hexadecimal digits.
 Result<std::string> random_hex(size_t bytes);
-// Of token.key, which authenticates session tokens: the same on every node, and unknown to clients.
+// The secret in token.key authenticates session tokens. All nodes share it, and clients do not know it.
 inline constexpr size_t kTokenSecretBytes = 32;
 
 // Creates `path` and its folders, readable by its owner only. An existing file is never touched: it may be

@@ -1,4 +1,4 @@
-#include "tools/atoll/conflicts/conflict_actions.h"
+// `atoll conflicts show`, `restore`, `drop` and `resolve` explain and settle conflicts.
 
 #include <unistd.h>
 
@@ -16,6 +16,7 @@
 #include "crdt/base/utf8.h"
 #include "region/request/request_resolve.h"
 #include "tools/atoll/base/clock.h"
+#include "tools/atoll/base/command.h"
 #include "tools/atoll/base/progress.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
@@ -24,6 +25,7 @@
 #include "tools/atoll/conflicts/conflict_walk.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/value_argument.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -39,15 +41,15 @@ using topology::Topology;
 
 struct Chosen {
   std::string id, key, field, region, prefix;
-  uint8_t database = 0;                  // of `key`
-  std::optional<uint8_t> only_in;        // of those that are chosen by prefix and age; nothing: all
-  std::optional<std::string> as, value;  // a value of "-": from standard input
-  std::optional<std::string> context;    // of a listed conflict, in base64
+  uint8_t database = 0;                  // This is the database of `key`.
+  std::optional<uint8_t> only_in;        // Limits --prefix and --older to one database.
+  std::optional<std::string> as, value;  // The value "-" means standard input.
+  std::optional<std::string> context;    // This is a listed conflict's context, in base64.
   uint64_t older_ms = 0;
   bool yes = false;
 };
 
-// A connected client beside its topology.
+// Holds a connected client and its topology.
 struct Asked {
   Topology topology;
   std::unique_ptr<Client> client;
@@ -64,7 +66,7 @@ Result<Asked> connect(const Globals& globals, const Chosen& args) {
   return Asked{std::move(*topology), std::move(*client)};
 }
 
-// The conflict whose id begins so, with its whole value.
+// Fetches the conflict whose id begins with `id`, including its whole value.
 Result<ConflictEntry> find(Asked& cluster, const std::string& id) {
   auto request = region::find_conflict(id);
   if (!request) return request.error();
@@ -91,7 +93,7 @@ Result<ConflictEntry> find(Asked& cluster, const std::string& id) {
                      : " yet: the index is being built, ask again soon")};
 }
 
-// Whether to go on: asks at a terminal, unless told not to. Elsewhere somebody has to have said --yes.
+// Returns whether the user confirms the action. Without a terminal, only --yes confirms it.
 bool agreed(const Globals& globals, const Chosen& args, const std::string& what) {
   if (!globals.json) std::cout << what << "\n";
   if (args.yes) return true;
@@ -129,7 +131,7 @@ int run_show(const Globals& globals, const Chosen& args) {
   return 0;
 }
 
-// The request that writes the value to another key, with the value's expiry time.
+// Returns the request that writes the conflict's value to another key, with the value's expiry time.
 Result<Request> write_to(Client& client, const ConflictEntry& entry, const std::string& key) {
   Request request;
   request.key = Key(key, entry.key.database());
@@ -141,10 +143,7 @@ Result<Request> write_to(Client& client, const ConflictEntry& entry, const std::
     return {Errc::too_large, "the key has more in conflict than fits an answer; resolve others first"};
   if (entry.what == Hidden::element) {
     // A member of an existing set expires with that set.
-    Request type;
-    type.op = Op::type;
-    type.key = request.key;
-    const Response target = client.call(std::move(type));
+    const Response target = client.call({.op = Op::type, .key = request.key});
     if (target.outcome != Outcome::done) return Error{target.code, target.message};
     if (target.found) request.expiry = {};
     request.op = Op::sadd;
@@ -169,7 +168,7 @@ std::string plan_of(const ConflictEntry& entry, const std::string& as) {
   return "writes " + what + " to " + at + over;
 }
 
-// Lost increments come back where they were counted; all else anywhere.
+// Lost increments must be restored in the region that counted them. Any region can restore other values.
 client::Target target_of(const Asked& cluster, const ConflictEntry& entry) {
   const topology::Node* counted = cluster.topology.find(entry.dot.actor.node);
   const bool there = entry.lost && entry.what == Hidden::added && counted != nullptr;
@@ -204,27 +203,20 @@ int run_restore(const Globals& globals, const Chosen& args) {
 }
 
 Response drop(Client& client, const Key& key, std::vector<Bytes>&& ids) {
-  Request request;
-  request.op = Op::drop_lost;
-  request.key = key;
-  request.args = std::move(ids);
-  return client.call(std::move(request));
+  return client.call({.op = Op::drop_lost, .key = key, .args = std::move(ids)});
 }
 
-// "database 0", "databases 0, 3"
+// Returns a text such as "database 0" or "databases 0, 3".
 std::string databases_text(const std::set<uint8_t>& databases) {
-  std::string out;
-  for (const uint8_t database : databases)
-    out += (out.empty() ? (databases.size() == 1 ? "database " : "databases ") : ", ") +
-           std::to_string(database);
-  return out;
+  return (databases.size() == 1 ? "database " : "databases ") +
+         joined(databases, [](uint8_t database) { return std::to_string(database); });
 }
 
 // Removes the records of all lost values that are chosen by prefix and age.
 int drop_many(const Globals& globals, Asked& cluster, const Chosen& args) {
   const std::string name = "conflicts drop";
   const uint64_t now = wall_now_ms();
-  std::map<Key, std::vector<Bytes>> chosen;  // ids, by key
+  std::map<Key, std::vector<Bytes>> chosen;  // Maps each key to the ids of its conflicts.
   std::set<uint8_t> databases;
   size_t all = 0;
   const auto whole = ConflictWalk::run(
@@ -286,10 +278,10 @@ int run_drop(const Globals& globals, const Chosen& args) {
 
 struct Choice {
   Bytes value;
-  std::optional<ConflictEntry> kept;  // the conflict that has it
+  std::optional<ConflictEntry> kept;  // This is set if the value comes from a conflict.
 };
 
-// The value that is to stand: one that is given, that of a conflict, or the one that is shown.
+// Returns the value to keep: that of --value, that of the conflict in --keep, or else the winning value.
 Result<Choice> choose(const Globals& globals, Asked& cluster, const Chosen& args,
                       const client::Siblings& siblings) {
   if (args.value) {
@@ -308,7 +300,7 @@ Result<Choice> choose(const Globals& globals, Asked& cluster, const Chosen& args
   return Choice{entry->value, std::move(*entry)};
 }
 
-// "2 values and increments of 5"
+// Returns a text such as "2 values and increments of 5".
 std::string contents_of(const client::Siblings& siblings) {
   const size_t values = siblings.values.size();
   std::string out = values == 0 ? "" : std::to_string(values) + (values == 1 ? " value" : " values");
@@ -323,7 +315,7 @@ bool is_settled(const client::Siblings& siblings) {
          region::kept_by_shown(siblings.values[0], siblings.added) == region::Kept::sibling_and_increments;
 }
 
-// Which of the values go: those that --context names, or else all that were read.
+// Decides which siblings are replaced: those that --context names, or else all that were read.
 Result<region::Resolution> resolution_of(const Chosen& args, const client::Siblings& siblings) {
   const std::optional<Bytes> seen = args.context ? base64_decoded(*args.context) : siblings.context;
   if (!seen)
@@ -335,7 +327,7 @@ Result<region::Resolution> resolution_of(const Chosen& args, const client::Sibli
   return region::resolution(KeyView(args.key, args.database), siblings.context, *seen, kept);
 }
 
-// Shows the values that go, because they may differ from those in an earlier list.
+// Lists the values that will be replaced, because they may differ from those in an earlier listing.
 std::string plan_of(const std::string& place, const Bytes& value, const client::Siblings& siblings,
                     bool replaces_all) {
   constexpr size_t kShownBytes = 200;
@@ -384,18 +376,18 @@ int run_resolve(const Globals& globals, const Chosen& args) {
   Request write;
   write.key = Key(args.key, args.database);
   write.value = choice->value;
-  write.expiry.kind = region::Expiry::Kind::keep;  // what is kept expires when it would have
+  write.expiry.kind = region::Expiry::Kind::keep;  // The kept value keeps its expiry time.
   Request over_types = write;
   write.op = Op::set_context;
   write.args = {resolution->context};
   if (!args.field.empty()) write.args.push_back(args.field);
-  // A hidden value has a deadline of its own, which comes back with it.
+  // A losing sibling has its own expiry time, which is restored with it.
   const bool comes_back = choice->kept && choice->kept->what == Hidden::value;
   if (comes_back)
     write = region::restore(*choice->kept, region::names_shown(*choice->kept, resolution->context));
   write.amount = to_journal(args) | (comes_back ? 0 : region::flag_of(*type));
   Response set = client.call(std::move(write));
-  // Other types have no context: a plain set writes down what nobody was shown of them.
+  // The context does not cover siblings of other types. A plain SET moves those to the conflict journal.
   over_types.op = Op::set;
   if (set.outcome == Outcome::done && !siblings.behind.empty() && !comes_back && resolution->replaces_all)
     set = client.call(std::move(over_types));
@@ -438,16 +430,8 @@ void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
     command->add_option("id", args->id, "The conflict's id, or a prefix of the id");
     command->add_option("--prefix", args->prefix, "All records whose key has this prefix");
     add_database_filter(*command, args->only_in);
-    command
-        ->add_option_function<std::string>(
-            "--older",
-            [args = args](const std::string& text) {
-              args->older_ms = span_ms(text);
-              if (args->older_ms == 0)
-                throw CLI::ValidationError("--older", "found \"" + text + "\", expected 90s, 30m, 2h or 7d");
-            },
-            "All records whose value is older than this, such as 7d")
-        ->type_name("SPAN");
+    add_span_option(*command, "--older", args->older_ms,
+                    "All records whose value is older than this, such as 7d");
     add_yes(*command, *args);
   }
   {

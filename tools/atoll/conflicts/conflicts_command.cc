@@ -1,4 +1,4 @@
-#include "tools/atoll/conflicts/conflicts_command.h"
+// `atoll conflicts` lists the conflicts that concurrent writes have left in a cluster's data.
 
 #include <sys/ioctl.h>
 #include <unistd.h>
@@ -17,11 +17,11 @@
 #include <vector>
 
 #include "tools/atoll/base/clock.h"
+#include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/base/times.h"
 #include "tools/atoll/base/words.h"
-#include "tools/atoll/conflicts/conflict_actions.h"
 #include "tools/atoll/conflicts/conflict_story.h"
 #include "tools/atoll/conflicts/conflict_text.h"
 #include "tools/atoll/conflicts/conflict_walk.h"
@@ -201,26 +201,20 @@ Result<std::unique_ptr<client::Client>> open_client(const Topology& topology, co
   return client::Client::open(topology, options_for(whom));
 }
 
-struct Source {
-  client::Client& client;
-  const Revision& names;
-};
-
-int list(const Globals& globals, const Filter& args, const Source& source) {
+int list(const Globals& globals, const Filter& args, client::Client& client, const Revision& names) {
   const bool streams = globals.json && !args.count && args.limit == 0;
   const size_t limit = args.limit > 0 ? args.limit : kListedMax;
   Newest newest(limit);
   Totals totals;
-  const auto whole =
-      ConflictWalk::run(source.client, source.names.file, source.client.region(), [&](ConflictEntry&& entry) {
-        if (!is_wanted(source.names, args, entry)) return;
-        if (args.count)
-          totals.add(source.names, entry);
-        else if (streams)
-          std::cout << conflict_json(source.names, entry).dump() << "\n";
-        else
-          newest.add(std::move(entry));
-      });
+  const auto whole = ConflictWalk::run(client, names.file, client.region(), [&](ConflictEntry&& entry) {
+    if (!is_wanted(names, args, entry)) return;
+    if (args.count)
+      totals.add(names, entry);
+    else if (streams)
+      std::cout << conflict_json(names, entry).dump() << "\n";
+    else
+      newest.add(std::move(entry));
+  });
   if (!whole) return report("conflicts", whole.error());
   if (args.count) {
     totals.print(globals.json, args.open, args.lost);
@@ -228,12 +222,11 @@ int list(const Globals& globals, const Filter& args, const Source& source) {
     const size_t all = newest.all();
     const std::vector<ConflictEntry> entries = newest.take();
     if (globals.json)
-      for (const ConflictEntry& entry : entries)
-        std::cout << conflict_json(source.names, entry).dump() << "\n";
+      for (const ConflictEntry& entry : entries) std::cout << conflict_json(names, entry).dump() << "\n";
     else if (entries.empty())
       std::cout << (key_file().empty() ? "no conflicts\n" : "no conflicts of keys that this user may read\n");
     else
-      print_table(source.names, entries);
+      print_table(names, entries);
     if (!globals.json && all > entries.size())
       std::cout << "... and " << all - entries.size() << " older ones; --limit shows more\n";
   }
@@ -250,21 +243,19 @@ int watch(const Globals& globals, const Filter& args, const Topology& topology,
   std::set<std::string> known;
   for (bool first = true;;) {
     const Revision names = ask_for_names(*client, topology);
-    const Source source{*client, names};
     std::set<std::string> now;
-    const auto whole = ConflictWalk::run(
-        source.client, source.names.file, source.client.region(), [&](ConflictEntry&& entry) {
-          if (!is_wanted(source.names, args, entry)) return;
-          const std::string name = entry.id + (entry.lost ? " lost" : " open");
-          now.insert(name);
-          if (first || known.contains(name)) return;
-          if (globals.json)
-            std::cout << conflict_json(source.names, entry).dump() << "\n";
-          else
-            std::cout << name << "  " << kind_of(entry) << "  " << names_text(regions_of(source.names, entry))
-                      << "  " << shell_word(entry.key.bytes()) << database_option(entry.key.database())
-                      << "  " << cut(value_cell(entry), kValueWatched) << "\n";
-        });
+    const auto whole = ConflictWalk::run(*client, names.file, client->region(), [&](ConflictEntry&& entry) {
+      if (!is_wanted(names, args, entry)) return;
+      const std::string name = entry.id + (entry.lost ? " lost" : " open");
+      now.insert(name);
+      if (first || known.contains(name)) return;
+      if (globals.json)
+        std::cout << conflict_json(names, entry).dump() << "\n";
+      else
+        std::cout << name << "  " << kind_of(entry) << "  " << names_text(regions_of(names, entry)) << "  "
+                  << shell_word(entry.key.bytes()) << database_option(entry.key.database()) << "  "
+                  << cut(value_cell(entry), kValueWatched) << "\n";
+    });
     if (!whole) {
       std::cerr << "atoll conflicts: region " << topology.region(client->region()).name
                 << " does not answer, trying again: " << whole.error().message << "\n";
@@ -289,7 +280,7 @@ int run_conflicts(const Globals& globals, const Filter& args) {
   if (const std::string wrong = check_regions(names, args); !wrong.empty())
     return report("conflicts", {Errc::invalid, wrong});
   if (args.watch) return watch(globals, args, *topology, std::move(*client));
-  return list(globals, args, {**client, names});
+  return list(globals, args, **client, names);
 }
 
 }  // namespace
@@ -307,16 +298,8 @@ void register_conflicts(CLI::App& app, Globals& globals) {
   command.add_option("--between", args->between, "Only conflicts between writes of these two regions")
       ->expected(2)
       ->type_name("REGION");
-  command
-      .add_option_function<std::string>(
-          "--since",
-          [args](const std::string& text) {
-            args->since_ms = span_ms(text);
-            if (args->since_ms == 0)
-              throw CLI::ValidationError("--since", "found \"" + text + "\", expected 90s, 30m, 2h or 7d");
-          },
-          "Only values written within this period, or at an unknown time")
-      ->type_name("SPAN");
+  add_span_option(command, "--since", args->since_ms,
+                  "Only values written within this period, or at an unknown time");
   command
       .add_option(
           "--limit", args->limit,

@@ -1,12 +1,11 @@
 #include "tools/atoll/connect/connect.h"
 
 #include <CLI/CLI.hpp>
-#include <condition_variable>
 #include <filesystem>
 #include <iostream>
-#include <mutex>
 
 #include "tools/atoll/base/shell_state.h"
+#include "tools/atoll/base/times.h"
 #include "tools/atoll/connect/node_calls.h"
 
 namespace atolldb::tools {
@@ -74,6 +73,14 @@ void add_write_quorum(CLI::App& command, client::Quorum& quorum) {
   command.add_flag("--sloppy", quorum.sloppy, "Let other nodes stand in for replicas that are away");
 }
 
+void add_span_option(CLI::App& command, const char* name, uint64_t& ms, const char* help) {
+  const auto parse = [name, &ms](const std::string& text) {
+    ms = span_ms(text);
+    if (ms == 0) throw CLI::ValidationError(name, "found \"" + text + "\", expected 90s, 30m, 2h or 7d");
+  };
+  command.add_option_function<std::string>(name, parse, help)->type_name("SPAN");
+}
+
 void add_database_filter(CLI::App& command, std::optional<uint8_t>& database) {
   command.add_option("--database", database, "Only keys of this database (default: all databases)")
       ->check(CLI::Range(0, kDatabases - 1));
@@ -125,33 +132,6 @@ client::Options options_for(const Whom& whom) {
   options.database = whom.database;
   options.deadline_ms = whom.deadline_ms;
   return options;
-}
-
-std::vector<region::Response> ask_nodes(client::Client& client, const std::vector<NodeNumber>& nodes,
-                                        const region::Request& request, uint32_t deadline_ms) {
-  std::mutex mutex;
-  std::condition_variable answered;
-  std::vector<region::Response> answers(nodes.size());
-  size_t open = nodes.size();
-  for (size_t i = 0; i < nodes.size(); ++i) {
-    const auto keep = [&, i](region::Response&& response) {
-      const std::lock_guard lock(mutex);
-      answers[i] = std::move(response);
-      --open;
-      answered.notify_one();
-    };
-    region::Request one = request;
-    one.deadline_ms = deadline_ms;
-    if (client.send(std::move(one), client::Target{nodes[i], std::nullopt}, keep)) continue;
-    region::Response full;
-    full.outcome = region::Outcome::rejected;
-    full.code = Errc::busy;
-    full.message = "too many requests in flight";
-    keep(std::move(full));
-  }
-  std::unique_lock lock(mutex);
-  answered.wait(lock, [&] { return open == 0; });
-  return answers;
 }
 
 int report(const std::string& command, const Error& error) {

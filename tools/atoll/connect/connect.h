@@ -1,13 +1,12 @@
 #pragma once
-// What the subcommands that talk to a cluster share: finding the topology, the options that say whom to ask,
-// opening the client, asking many nodes at once, and telling outcomes.
+// Helps the subcommands that talk to a cluster to find the topology, to parse the options that choose a
+// region or node, and to report failures.
 
 #include <cstdint>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <string>
-#include <vector>
 
 #include "client/client.h"
 #include "client/session.h"
@@ -19,7 +18,7 @@
 namespace atolldb::tools {
 
 inline constexpr int kFailedStatus = 1;
-inline constexpr int kUnknownStatus = 3;  // a write that may or may not have happened
+inline constexpr int kUnknownStatus = 3;  // A write may or may not have happened.
 
 struct Whom {
   std::string region;
@@ -29,30 +28,27 @@ struct Whom {
   client::Quorum quorum;
   uint8_t database = 0;
   uint32_t deadline_ms = region::kDeadlineDefaultMs;
-  std::string session_file;  // holds a session's token; empty: no session
+  std::string session_file;  // The file holds a session's token. Without a file, there is no session.
   client::WhenBehind when_behind = client::WhenBehind::wait;
 };
-// --database, of commands that look at the keys of all databases without it.
+// Adds --database to a command that covers all databases by default.
 void add_database_filter(CLI::App& command, std::optional<uint8_t>& database);
-// --region, --node, --any-region, --deadline, --session, --when-behind; with `reads` also --local and
-// --read-quorum, and without it --write-quorum and --sloppy.
+// Adds --region, --node, --any-region, --deadline, --database, --session and --when-behind. Reads also get
+// --local and --read-quorum, and writes get --write-quorum and --sloppy.
 void add_whom_options(CLI::App& command, Whom& whom, bool reads);
+// Adds an option that takes a duration such as 90s or 7d.
+void add_span_option(CLI::App& command, const char* name, uint64_t& ms, const char* help);
 void add_read_quorum(CLI::App& command, client::Quorum& quorum);
 void add_write_quorum(CLI::App& command, client::Quorum& quorum);
-// What the shell is set to where the command line says nothing.
+// Uses the shell's settings for the options that the command line does not give.
 void fill_from_shell(const CLI::App& command, const ShellState& shell, Whom& whom);
-// "wait", "elsewhere" or "stale".
+// Parses "wait", "elsewhere" or "stale".
 std::optional<client::WhenBehind> when_behind_from(const std::string& name);
 
-// The file that -t names; without -t ./topology.toml, else .atoll-dev/topology.toml where that exists.
+// Returns the file that -t names, or else the first topology.toml found in ., .atoll-dev and /etc/atoll.
 std::string topology_path(const Globals& globals);
 Result<topology::Topology> load_topology(const Globals& globals);
 client::Options options_for(const Whom& whom);
-
-// One request to each of the nodes at the same time, to exactly that node; the answers in the same order. A
-// node that cannot be reached is told by a rejected response, at the latest after `deadline_ms`.
-std::vector<region::Response> ask_nodes(client::Client& client, const std::vector<NodeNumber>& nodes,
-                                        const region::Request& request, uint32_t deadline_ms = 2'000);
 
 inline const char* name_of(region::Outcome outcome) {
   switch (outcome) {
@@ -66,7 +62,7 @@ inline const char* name_of(region::Outcome outcome) {
   return "unknown";
 }
 
-// To stderr: "atoll COMMAND: SUBJECT: what happened"; returns the exit status that goes with it.
+// Prints "atoll COMMAND: SUBJECT: what happened" to standard error, and returns the matching exit status.
 int report(const std::string& command, const Error& error);
 int report(const std::string& command, const std::string& subject, region::Outcome outcome, Errc code,
            const std::string& message);

@@ -8,26 +8,10 @@
 #include <nlohmann/json.hpp>
 #include <utility>
 
-#include "client/client.h"
 #include "tools/atoll/connect/dev_layout.h"
 
 namespace atolldb::tools {
 namespace {
-
-// What the callbacks fill in; shared with them, since some may come while the client is being closed.
-struct Gathered {
-  std::mutex mutex;
-  std::condition_variable all_in;
-  size_t missing = 0;
-  std::vector<NodeAnswer> answers;
-};
-
-void gather(Gathered& gathered, size_t place, region::Response&& response) {
-  const std::lock_guard hold(gathered.mutex);
-  // Node 0 is nobody: the client itself says that it reached no one.
-  if (raw(response.node) != 0) gathered.answers[place].response = std::move(response);
-  if (--gathered.missing == 0) gathered.all_in.notify_one();
-}
 
 NodeState state_of(const NodeAnswer& answer) {
   NodeState state;
@@ -71,12 +55,54 @@ std::string& key_file() {
   return file;
 }
 
+std::vector<NodeNumber> numbers_in(const topology::Topology& topology) {
+  std::vector<NodeNumber> numbers;
+  numbers.reserve(topology.nodes.size());
+  for (const topology::Node& node : topology.nodes) numbers.push_back(node.number);
+  return numbers;
+}
+
+Result<std::unique_ptr<client::Client>> connect_to_nodes(const topology::Topology& topology,
+                                                         const std::string& key) {
+  client::Options options;
+  options.key_file = key;
+  options.region = topology.regions.front().name;  // Naming any region saves measuring the distances.
+  options.wait_for_nodes = false;
+  return client::Client::open(topology, options);
+}
+
+void send_or_reject(client::Client& client, region::Request&& request, const client::Target& target,
+                    const std::function<void(region::Response&&)>& callback) {
+  if (client.send(std::move(request), target, callback)) return;
+  callback(
+      {.outcome = region::Outcome::rejected, .code = Errc::busy, .message = "too many requests in flight"});
+}
+
+std::vector<region::Response> ask_nodes(client::Client& client, const std::vector<NodeNumber>& nodes,
+                                        const region::Request& request, uint32_t deadline_ms) {
+  std::mutex mutex;
+  std::condition_variable answered;
+  std::vector<region::Response> answers(nodes.size());
+  size_t open = nodes.size();
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    const auto keep = [&, i](region::Response&& response) {
+      const std::lock_guard lock(mutex);
+      answers[i] = std::move(response);
+      --open;
+      answered.notify_one();
+    };
+    region::Request one = request;
+    one.deadline_ms = deadline_ms;
+    send_or_reject(client, std::move(one), {nodes[i], std::nullopt}, keep);
+  }
+  std::unique_lock lock(mutex);
+  answered.wait(lock, [&] { return open == 0; });
+  return answers;
+}
+
 static std::vector<NodeAnswer> ask_once(const topology::Topology& topology,
                                         const std::vector<NodeNumber>& nodes, const region::Request& request,
                                         Duration limit, const std::string& key) {
-  const auto gathered = std::make_shared<Gathered>();
-  gathered->missing = nodes.size();
-  for (const NodeNumber node : nodes) gathered->answers.push_back({node, std::nullopt});
   if (nodes.empty()) return {};
 
   client::Options options;
@@ -85,20 +111,15 @@ static std::vector<NodeAnswer> ask_once(const topology::Topology& topology,
   options.wait_for_nodes = false;
   options.attempt_timeout_ms = static_cast<uint32_t>(limit.as_millis());
   const auto client = client::Client::open(topology, options);
-  if (!client) return gathered->answers;
-  for (size_t place = 0; place < nodes.size(); ++place) {
-    region::Request copy = request;
-    copy.deadline_ms = static_cast<uint32_t>(limit.as_millis());
-    const auto answered = [gathered, place](region::Response&& response) {
-      gather(*gathered, place, std::move(response));
-    };
-    client::Target target;
-    target.node = nodes[place];
-    if (!(*client)->send(std::move(copy), target, answered)) gather(*gathered, place, {});
+  auto responses = client ? ask_nodes(**client, nodes, request, options.attempt_timeout_ms)
+                          : std::vector<region::Response>(nodes.size());
+  std::vector<NodeAnswer> answers;
+  for (size_t i = 0; i < nodes.size(); ++i) {
+    answers.push_back({nodes[i], std::nullopt});
+    // A response with the node number 0 comes from the client itself, which has reached no node.
+    if (raw(responses[i].node) != 0) answers.back().response = std::move(responses[i]);
   }
-  std::unique_lock hold(gathered->mutex);
-  gathered->all_in.wait(hold, [&] { return gathered->missing == 0; });
-  return std::move(gathered->answers);
+  return answers;
 }
 
 std::vector<NodeAnswer> ask_nodes(const topology::Topology& topology, const std::vector<NodeNumber>& nodes,
@@ -111,22 +132,20 @@ std::vector<NodeAnswer> ask_nodes(const topology::Topology& topology, const std:
   const auto ask_again = [&](const std::vector<NodeNumber>& whom, const std::string& key) {
     for (NodeAnswer& again : ask_once(topology, whom, request, limit, key))
       if (again.response && again.response->code == Errc::forbidden && key.empty())
-        slow.push_back(again.node);  // it wants a key, and so it has a port for clients with keys
+        slow.push_back(again.node);  // The node requires a key, so it was only slow at first.
       else
         for (NodeAnswer& answer : answers)
           if (answer.node == again.node) answer.response = std::move(again.response);
   };
-  ask_again(silent, "");  // nodes without users have no such port
+  ask_again(silent, "");  // A node without users accepts only clients without a key.
   ask_again(slow, key_file());
   return answers;
 }
 
 std::vector<NodeState> ask_states(const topology::Topology& topology, const std::vector<NodeNumber>& nodes,
                                   Duration limit) {
-  region::Request request;
-  request.op = region::Op::status;
   std::vector<NodeState> states;
-  for (const NodeAnswer& answer : ask_nodes(topology, nodes, request, limit))
+  for (const NodeAnswer& answer : ask_nodes(topology, nodes, {.op = region::Op::status}, limit))
     states.push_back(state_of(answer));
   return states;
 }

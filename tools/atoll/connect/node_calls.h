@@ -1,11 +1,12 @@
 #pragma once
-// One question to several nodes at once: what `atoll dev`, the drill and other commands need besides the
-// client library's routed requests. Each node is asked directly, on its client port.
+// Sends requests directly to the client ports of chosen nodes. Commands such as `atoll dev` and `atoll
+// status` need this, because the client library normally routes a request by its key.
 
 #include <optional>
 #include <string>
 #include <vector>
 
+#include "client/client.h"
 #include "crdt/base/ids.h"
 #include "crdt/base/result.h"
 #include "crdt/base/time.h"
@@ -14,26 +15,40 @@
 
 namespace atolldb::tools {
 
-// The file with the key that all clients of this program sign in with (--key, ATOLL_KEY); empty: none.
+// Names the key file with which all clients of this program authenticate (--key, ATOLL_KEY). It may be empty.
 std::string& key_file();
-// Where it is none: the key of a dev cluster's user, if one lies beside the cluster's topology file.
+// If key_file() is empty, uses the dev cluster's key if that lies beside the topology file.
 void find_key_beside(const std::string& topology_file);
+
+// Opens a client for requests that name their node. The client does not wait for nodes that are down.
+Result<std::unique_ptr<client::Client>> connect_to_nodes(const topology::Topology& topology,
+                                                         const std::string& key = key_file());
+// Sends the request. If the client has too many requests in flight, `callback` gets a rejection at once.
+void send_or_reject(client::Client& client, region::Request&& request, const client::Target& target,
+                    const std::function<void(region::Response&&)>& callback);
+// Sends `request` to all `nodes` at once, and returns their responses in the same order. An unreachable node
+// yields a rejection, at the latest after `deadline_ms`.
+std::vector<region::Response> ask_nodes(client::Client& client, const std::vector<NodeNumber>& nodes,
+                                        const region::Request& request, uint32_t deadline_ms = 2'000);
 
 struct NodeAnswer {
   NodeNumber node{};
-  std::optional<region::Response> response;  // nullopt: it did not answer in time
+  std::optional<region::Response> response;  // This is empty if the node did not answer in time.
+  bool done() const { return response && response->outcome == region::Outcome::done; }
 };
 
-// Sends `request` to every node of `nodes` and waits until all have answered or `limit` is over. Answers
-// stand in the order of `nodes`.
+std::vector<NodeNumber> numbers_in(const topology::Topology& topology);
+
+// Opens a client, sends `request` to all `nodes`, and waits until all have answered or `limit` is over. The
+// answers have the order of `nodes`.
 std::vector<NodeAnswer> ask_nodes(const topology::Topology& topology, const std::vector<NodeNumber>& nodes,
                                   const region::Request& request, Duration limit);
 
-// What a node says of itself (Op::status); only what the commands here look at.
+// Holds the parts of a node's status that say whether the node serves.
 struct NodeState {
   bool answers = false;
-  bool ready = false;  // it takes part in quorums
-  std::string detail;  // why it does not answer or is not ready
+  bool ready = false;  // The node takes part in quorums.
+  std::string detail;  // Says why the node does not answer or is not ready.
 };
 std::vector<NodeState> ask_states(const topology::Topology& topology, const std::vector<NodeNumber>& nodes,
                                   Duration limit);

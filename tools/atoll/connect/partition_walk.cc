@@ -6,6 +6,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "region/request/refusals.h"
+#include "tools/atoll/connect/node_calls.h"
 
 namespace atolldb::tools {
 namespace {
@@ -45,66 +46,38 @@ Error why(const region::Response& response) {
           older ? "a node runs a version that does not list them: upgrade it first" : response.message};
 }
 
-class Walk {
- public:
-  Walk(client::Client& client, const Placement& placement, RegionId region, region::Op op, uint8_t database)
-      : client_(client), placement_(placement), region_(region), op_(op), database_(database) {}
-
-  Status run(const PageVisit& visit) {
-    uint32_t begun = 0, open = 0;
-    for (; begun < std::min(placement_.partitions, kPartitionsAtOnce); ++begun, ++open)
-      ask(begun, first_place(placement_, begun));
-    Status state = ok();
-    while (open > 0) {
-      auto [partition, response] = answers_.take();
-      --open;
-      if (!state) continue;  // After a failure, the outstanding responses are only drained.
-      const Bytes next = response.value;
-      state = response.outcome == region::Outcome::done ? visit(std::move(response)) : why(response);
-      const bool ends =
-          next.empty() ||
-          raw(placement_.partition_of(read_big_endian(BytesView(next).substr(0, 8)))) != partition;
-      if (!state || (ends && begun == placement_.partitions)) continue;
-      if (ends)
-        ask(begun, first_place(placement_, begun)), ++begun;
-      else
-        ask(partition, next);
-      ++open;
-    }
-    return state;
-  }
-
- private:
-  void ask(uint32_t partition, const Bytes& place) {
-    region::Request request;
-    request.op = op_;
-    request.args = {place};
-    request.key.move_to(database_);
-    request.deadline_ms = kDeadlineMs;
-    const auto keep = [this, partition](region::Response&& response) {
-      answers_.add(partition, std::move(response));
-    };
-    if (client_.send(std::move(request), client::Target{std::nullopt, region_}, keep)) return;
-    region::Response full;
-    full.outcome = region::Outcome::rejected;
-    full.code = Errc::busy;
-    full.message = "too many requests in flight";
-    answers_.add(partition, std::move(full));
-  }
-
-  client::Client& client_;
-  const Placement& placement_;
-  const RegionId region_;
-  const region::Op op_;
-  const uint8_t database_;
-  Answers answers_;
-};
-
 }  // namespace
 
 Status walk_partitions(client::Client& client, const Placement& placement, RegionId region, region::Op op,
                        const PageVisit& visit, uint8_t database) {
-  return Walk(client, placement, region, op, database).run(visit);
+  Answers answers;
+  const auto ask = [&](uint32_t partition, const Bytes& place) {
+    region::Request request{.op = op, .args = {place}, .deadline_ms = kDeadlineMs};
+    request.key.move_to(database);
+    send_or_reject(
+        client, std::move(request), {std::nullopt, region},
+        [&answers, partition](region::Response&& page) { answers.add(partition, std::move(page)); });
+  };
+  uint32_t begun = 0, open = 0;
+  for (; begun < std::min(placement.partitions, kPartitionsAtOnce); ++begun, ++open)
+    ask(begun, first_place(placement, begun));
+  Status state = ok();
+  while (open > 0) {
+    auto [partition, response] = answers.take();
+    --open;
+    if (!state) continue;  // After a failure, the outstanding responses are only drained.
+    const Bytes next = response.value;
+    state = response.outcome == region::Outcome::done ? visit(std::move(response)) : why(response);
+    const bool ends = next.empty() ||
+                      raw(placement.partition_of(read_big_endian(BytesView(next).substr(0, 8)))) != partition;
+    if (!state || (ends && begun == placement.partitions)) continue;
+    if (ends)
+      ask(begun, first_place(placement, begun)), ++begun;
+    else
+      ask(partition, next);
+    ++open;
+  }
+  return state;
 }
 
 }  // namespace atolldb::tools

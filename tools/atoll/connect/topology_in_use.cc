@@ -16,14 +16,10 @@ namespace {
 constexpr Duration kTopologyWithin = Duration::seconds(2);
 
 std::optional<topology::Revision> ask_for_latest_revision(const topology::Topology& known) {
-  std::vector<NodeNumber> nodes;
-  nodes.reserve(known.nodes.size());
-  for (const topology::Node& node : known.nodes) nodes.push_back(node.number);
-  region::Request request;
-  request.op = region::Op::file;
   std::optional<topology::Revision> latest;
-  for (const NodeAnswer& answer : ask_nodes(known, nodes, request, kTopologyWithin)) {
-    if (!answer.response || answer.response->outcome != region::Outcome::done) continue;
+  for (const NodeAnswer& answer :
+       ask_nodes(known, numbers_in(known), {.op = region::Op::file}, kTopologyWithin)) {
+    if (!answer.done()) continue;
     auto revision = region::decode_revision(answer.response->value);
     if (revision && revision->file.digest == known.digest && (!latest || revision->number > latest->number))
       latest = std::move(*revision);

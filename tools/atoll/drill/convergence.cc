@@ -18,14 +18,11 @@ constexpr Duration kConvergenceLimit = Duration::seconds(10);
 constexpr auto kConvergencePause = std::chrono::milliseconds(100);
 
 Result<std::vector<Digests>> ask_digests(const topology::Topology& topology) {
-  std::vector<NodeNumber> nodes;
-  for (const topology::Node& node : topology.nodes) nodes.push_back(node.number);
-  region::Request request;
-  request.op = region::Op::digest;
   std::vector<Digests> all;
-  for (const NodeAnswer& answer : ask_nodes(topology, nodes, request, kConvergenceLimit)) {
+  for (const NodeAnswer& answer :
+       ask_nodes(topology, numbers_in(topology), {.op = region::Op::digest}, kConvergenceLimit)) {
     const std::string& name = topology.find(answer.node)->name;
-    if (!answer.response || answer.response->outcome != region::Outcome::done) {
+    if (!answer.done()) {
       return {Errc::unavailable, name + " does not say its digests" +
                                      (answer.response ? ": " + answer.response->message : std::string())};
     }
@@ -82,7 +79,7 @@ Status wait_until_equal(const topology::Topology& topology, Duration limit, Prog
       if (report.converged) return ok();
     }
     if (waited >= limit) return digests ? ok() : Status(digests.error());
-    std::this_thread::sleep_for(kConvergencePause);  // between two questions; nobody announces convergence
+    std::this_thread::sleep_for(kConvergencePause);  // Nodes do not announce convergence, so this polls.
   }
 }
 

@@ -17,20 +17,14 @@ namespace {
 constexpr Duration kServingLimit = Duration::seconds(30);
 constexpr auto kServePause = std::chrono::milliseconds(100);
 
-std::vector<NodeNumber> all_nodes(const topology::Topology& topology) {
-  std::vector<NodeNumber> nodes;
-  for (const topology::Node& node : topology.nodes) nodes.push_back(node.number);
-  return nodes;
-}
-
-// A node that answers may be between two coordinators, as after a start: that passes.
+// Waits for nodes that answer but are not ready, because they may still be electing coordinators.
 Status wait_until_serving(const topology::Topology& topology, Progress& progress) {
-  const auto nodes = all_nodes(topology);
+  const auto nodes = numbers_in(topology);
   const Instant deadline = monotonic_now() + kServingLimit;
   for (;;) {
     const auto states = ask_states(topology, nodes, Duration::seconds(5));
     size_t ready = 0;
-    std::optional<size_t> worst;  // one that does not answer before one that does not serve
+    std::optional<size_t> worst;  // A silent node is worse than a node that is not ready.
     for (size_t i = 0; i < nodes.size(); ++i) {
       ready += states[i].ready ? 1 : 0;
       if (!states[i].ready && (!worst || (states[*worst].answers && !states[i].answers))) worst = i;
@@ -41,7 +35,7 @@ Status wait_until_serving(const topology::Topology& topology, Progress& progress
       return {Errc::unavailable, name + " does not serve (" + states[*worst].detail +
                                      "); start it first, a dev cluster with: atoll dev up"};
     progress.update(ready, nodes.size(), "waiting until " + name + " serves");
-    std::this_thread::sleep_for(kServePause);  // between two questions; nobody announces it
+    std::this_thread::sleep_for(kServePause);  // Nodes do not announce readiness, so this polls.
   }
 }
 

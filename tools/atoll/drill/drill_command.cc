@@ -1,14 +1,14 @@
-// `atoll drill` (docs/tutorials/region-failure.md).
+// Defines the command line of `atoll drill` (docs/tutorials/region-failure.md).
 
 #include <CLI/CLI.hpp>
 #include <cstdio>
 #include <filesystem>
-#include <iostream>
 #include <memory>
 #include <optional>
 
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/progress.h"
+#include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/topology_in_use.h"
 #include "tools/atoll/drill/drill.h"
 #include "tools/atoll/drill/members.h"
@@ -36,13 +36,16 @@ Result<PackageIndex> read_input(const DrillCommand& command) {
   return PackageIndex::parse(std::move(text->text), text->source, command.limit);
 }
 
-// With -t the dev cluster is the one whose topology that is.
+// Returns the dev cluster's directory. With -t, that is the directory of the topology file.
 std::string directory_of(const DrillCommand& command) {
   if (command.topology_file.empty()) return command.dir;
   return std::filesystem::absolute(command.topology_file).parent_path().string();
 }
 
-Result<DrillReport> run(const DrillCommand& command, Progress& progress) {
+Result<DrillReport> run(DrillCommand& command, Progress& progress) {
+  command.drill.outage = Duration::seconds(command.outage_s);
+  command.drill.retry_limit = Duration::seconds(command.retry_s);
+  command.drill.converge_limit = Duration::seconds(command.converge_s);
   const auto index = read_input(command);
   if (!index) return index.error();
   progress.line("read " + std::to_string(index->packages().size()) + " packages from " + index->source());
@@ -63,41 +66,18 @@ Result<DrillReport> run(const DrillCommand& command, Progress& progress) {
   return run_drill(cluster->topology(), kills ? &*cluster : nullptr, *index, command.drill, progress);
 }
 
-void execute(DrillCommand& command, Globals& globals) {
-  command.drill.outage = Duration::seconds(command.outage_s);
-  command.drill.retry_limit = Duration::seconds(command.retry_s);
-  command.drill.converge_limit = Duration::seconds(command.converge_s);
+// Runs a drill with a progress bar, prints the drill's report, and returns the exit status.
+template <typename Drill>
+int execute(const char* name, const Globals& globals, const Drill& drill) {
   std::optional<Progress> progress(globals.json ? stderr : stdout);
-  const auto report = run(command, *progress);
+  const auto result = drill(*progress);
   progress.reset();
-  if (!report) {
-    std::cerr << "atoll drill: " << report.error().message << "\n";
-    globals.exit_status = 1;
-    return;
-  }
-  if (globals.json) {
-    std::printf("%s\n", to_json(*report).c_str());
-  } else {
-    print_table(stdout, *report);
-  }
-  globals.exit_status = report->passed() ? 0 : 1;
-}
-
-void execute_members(const std::string& dir, MembersOptions& options, Globals& globals) {
-  std::optional<Progress> progress(globals.json ? stderr : stdout);
-  auto cluster = DevCluster::open(dir);
-  const auto report = cluster ? run_members_drill(*cluster, options, *progress) : cluster.error();
-  progress.reset();
-  if (!report) {
-    std::cerr << "atoll drill members: " << report.error().message << "\n";
-    globals.exit_status = 1;
-    return;
-  }
+  if (!result) return report(name, result.error());
   if (globals.json)
-    std::printf("%s\n", to_json(*report).c_str());
+    std::printf("%s\n", to_json(*result).c_str());
   else
-    print_table(stdout, *report);
-  globals.exit_status = report->passed() ? 0 : 1;
+    print_table(stdout, *result);
+  return result->passed() ? 0 : kFailedStatus;
 }
 
 void register_members(CLI::App& drill, std::string& dir, Globals& globals) {
@@ -118,7 +98,12 @@ void register_members(CLI::App& drill, std::string& dir, Globals& globals) {
   members.add_option("--only", options->only, "Run only this change")->check(CLI::IsMember(member_changes()));
   members.add_flag("!--no-kill", options->kill, "Do not kill any node");
   members.add_flag("--json", globals.json, "Print JSON instead of a table; progress goes to standard error");
-  members.callback([&dir, options, &globals] { execute_members(dir, *options, globals); });
+  members.callback([&dir, options, &globals] {
+    globals.exit_status = execute("drill members", globals, [&](Progress& progress) {
+      auto cluster = DevCluster::open(dir);
+      return cluster ? run_members_drill(*cluster, *options, progress) : cluster.error();
+    });
+  });
 }
 
 }  // namespace
@@ -159,7 +144,8 @@ void register_drill(CLI::App& app, Globals& globals) {
   drill.add_flag("--json", globals.json, "Print JSON instead of a table; progress goes to standard error");
   register_members(drill, command->dir, globals);
   drill.callback([command, &drill, &globals] {
-    if (drill.get_subcommands().empty()) execute(*command, globals);
+    if (drill.get_subcommands().empty())
+      globals.exit_status = execute("drill", globals, [&](Progress& bar) { return run(*command, bar); });
   });
 }
 

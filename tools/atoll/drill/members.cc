@@ -147,14 +147,10 @@ class MembersDrill {
   }
 
   void note_moved(const Topology& before, const Topology& next) {
-    region::Request request;
-    request.op = region::Op::status;
-    std::vector<NodeNumber> nodes;
-    for (const Node& node : next.nodes) nodes.push_back(node.number);
     uint64_t bytes = 0;
-    for (const NodeAnswer& answer : ask_nodes(next, nodes, request, Duration::seconds(5)))
-      if (answer.response && answer.response->outcome == region::Outcome::done)
-        bytes += json::parse(answer.response->value).value("bytes_moved", uint64_t{0});
+    for (const NodeAnswer& answer :
+         ask_nodes(next, numbers_in(next), {.op = region::Op::status}, Duration::seconds(5)))
+      if (answer.done()) bytes += json::parse(answer.response->value).value("bytes_moved", uint64_t{0});
     uint64_t partitions = 0;
     for (const auto& [node, moves] : moves_between(before, next)) partitions += moves.comes();
     phase_.bytes_moved = bytes - std::min(bytes, moved_);

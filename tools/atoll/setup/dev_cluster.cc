@@ -57,8 +57,9 @@ Status check_new(const DevSpec& spec) {
   return check_ports(nodes);
 }
 
-void erase_cut(Cuts& cuts, const std::string& a, const std::string& b) {
-  std::erase_if(cuts, [&](const Cut& cut) { return cut.a == std::min(a, b) && cut.b == std::max(a, b); });
+Status wait_until_killed(const ProcessId& process) {
+  if (wait_until_gone(process, kStopLimit)) return ok();
+  return {Errc::timeout, "process " + std::to_string(process.pid) + " survives SIGKILL; the kernel holds it"};
 }
 
 }  // namespace
@@ -84,7 +85,7 @@ Result<DevCluster> DevCluster::open_or_create(const std::string& dir, const DevS
   std::error_code error;
   fs::create_directories(paths.dir(), error);
   if (error) return {Errc::io, "cannot create " + paths.dir() + ": " + error.message()};
-  const auto lock = DirectoryLock::acquire(paths);
+  const auto lock = lock_directory(paths);
   if (!lock) return lock.error();
   if (Status written = write_cluster_files(paths, kept); !written) return written.error();
   return load(std::move(paths), kept);
@@ -104,6 +105,12 @@ Result<DevCluster> DevCluster::open(const std::string& dir) {
 NodeList DevCluster::all() const {
   NodeList nodes;
   for (const Node& node : topology_.nodes) nodes.push_back(&node);
+  return nodes;
+}
+
+NodeList DevCluster::running() const {
+  NodeList nodes = all();
+  std::erase_if(nodes, [this](const Node* node) { return !process_of(*node); });
   return nodes;
 }
 
@@ -147,7 +154,7 @@ Result<NodeList> DevCluster::start(const NodeList& nodes) {
 }
 
 Result<NodeList> DevCluster::start_with(const NodeList& nodes, const std::vector<std::string>& how) {
-  const auto lock = DirectoryLock::acquire(paths_);
+  const auto lock = lock_directory(paths_);
   if (!lock) return lock.error();
   NodeList missing;
   for (const Node* node : nodes) {
@@ -187,7 +194,7 @@ Status DevCluster::wait_until_serving(const NodeList& nodes, Duration limit, con
     for (size_t i = 0; i < waiting.size(); ++i) {
       const auto pending = std::find(uncut.begin(), uncut.end(), waiting[i]);
       if (states[i].answers && pending != uncut.end()) {
-        if (Status applied = apply_cuts_to({waiting[i]}); !applied) return applied;
+        if (Status applied = apply_cuts_to(*waiting[i]); !applied) return applied;
         uncut.erase(pending);
       }
       if (states[i].ready || (states[i].answers && is_alone(*waiting[i]))) continue;
@@ -209,7 +216,7 @@ Status DevCluster::wait_until_serving(const NodeList& nodes, Duration limit, con
 }
 
 Result<NodeList> DevCluster::kill(const NodeList& nodes) {
-  const auto lock = DirectoryLock::acquire(paths_);
+  const auto lock = lock_directory(paths_);
   if (!lock) return lock.error();
   NodeList killed;
   std::vector<ProcessId> processes;
@@ -223,16 +230,13 @@ Result<NodeList> DevCluster::kill(const NodeList& nodes) {
     processes.push_back(*process);
   }
   for (const ProcessId& process : processes) {
-    if (!wait_until_gone(process, kStopLimit)) {
-      return {Errc::timeout,
-              "process " + std::to_string(process.pid) + " survives SIGKILL; the kernel holds it"};
-    }
+    if (const Status gone = wait_until_killed(process); !gone) return gone.error();
   }
   return killed;
 }
 
 Result<size_t> DevCluster::stop(const NodeList& nodes, Duration limit) {
-  const auto lock = DirectoryLock::acquire(paths_);
+  const auto lock = lock_directory(paths_);
   if (!lock) return lock.error();
   std::vector<ProcessId> processes;
   for (const Node* node : nodes) {
@@ -248,10 +252,7 @@ Result<size_t> DevCluster::stop(const NodeList& nodes, Duration limit) {
     if (wait_until_gone(process, left)) continue;
     ++forced;
     if (const auto sent = send_signal(process, SIGKILL); !sent) return sent.error();
-    if (!wait_until_gone(process, kStopLimit)) {
-      return {Errc::timeout,
-              "process " + std::to_string(process.pid) + " survives SIGKILL; the kernel holds it"};
-    }
+    if (const Status gone = wait_until_killed(process); !gone) return gone.error();
   }
   return forced;
 }
@@ -292,53 +293,43 @@ Status DevCluster::tell(const NodeList& nodes, region::Op op, const std::vector<
   return ok();
 }
 
-Status DevCluster::cut(const std::string& a, const std::string& b, bool link_only) {
+Status DevCluster::change_link(const std::string& a, const std::string& b, region::Op op, bool link_only) {
   if (Status valid = check_regions(a, b); !valid) return valid;
-  const auto lock = DirectoryLock::acquire(paths_);
+  const auto lock = lock_directory(paths_);
   if (!lock) return lock.error();
   auto cuts = read_cuts(paths_);
   if (!cuts) return cuts.error();
   // The cut is recorded before the nodes are notified, so that a node that starts meanwhile also gets it.
-  erase_cut(*cuts, a, b);
-  cuts->push_back({std::min(a, b), std::max(a, b), link_only});
+  std::erase_if(*cuts, [&](const Cut& cut) { return cut.a == std::min(a, b) && cut.b == std::max(a, b); });
+  if (op == region::Op::cut) cuts->push_back({std::min(a, b), std::max(a, b), link_only});
   if (Status written = write_cuts(paths_, *cuts); !written) return written;
-  if (Status told = tell(running_in(a), region::Op::cut, {b}, link_only); !told) return told;
-  return tell(running_in(b), region::Op::cut, {a}, link_only);
+  if (Status told = tell(running_in(a), op, {b}, link_only); !told) return told;
+  return tell(running_in(b), op, {a}, link_only);
+}
+
+Status DevCluster::cut(const std::string& a, const std::string& b, bool link_only) {
+  return change_link(a, b, region::Op::cut, link_only);
 }
 
 Status DevCluster::heal(const std::string& a, const std::string& b) {
-  if (Status valid = check_regions(a, b); !valid) return valid;
-  const auto lock = DirectoryLock::acquire(paths_);
-  if (!lock) return lock.error();
-  auto cuts = read_cuts(paths_);
-  if (!cuts) return cuts.error();
-  erase_cut(*cuts, a, b);
-  if (Status written = write_cuts(paths_, *cuts); !written) return written;
-  if (Status told = tell(running_in(a), region::Op::heal, {b}); !told) return told;
-  return tell(running_in(b), region::Op::heal, {a});
+  return change_link(a, b, region::Op::heal, false);
 }
 
 Status DevCluster::heal_all() {
-  const auto lock = DirectoryLock::acquire(paths_);
+  const auto lock = lock_directory(paths_);
   if (!lock) return lock.error();
   if (Status written = write_cuts(paths_, {}); !written) return written;
-  NodeList running;
-  for (const Node* node : all()) {
-    if (process_of(*node)) running.push_back(node);
-  }
-  return tell(running, region::Op::heal, {});
+  return tell(running(), region::Op::heal, {});
 }
 
-Status DevCluster::apply_cuts_to(const NodeList& nodes) const {
+Status DevCluster::apply_cuts_to(const Node& node) const {
   const auto cuts = read_cuts(paths_);
   if (!cuts) return cuts.error();
-  for (const Node* node : nodes) {
-    const std::string& region = topology_.region(node->region).name;
-    for (const Cut& cut : *cuts) {
-      if (cut.a != region && cut.b != region) continue;
-      const std::string& other = cut.a == region ? cut.b : cut.a;
-      if (Status told = tell({node}, region::Op::cut, {other}, cut.link_only); !told) return told;
-    }
+  const std::string& region = topology_.region(node.region).name;
+  for (const Cut& cut : *cuts) {
+    if (cut.a != region && cut.b != region) continue;
+    const std::string& other = cut.a == region ? cut.b : cut.a;
+    if (Status told = tell({&node}, region::Op::cut, {other}, cut.link_only); !told) return told;
   }
   return ok();
 }

@@ -38,6 +38,7 @@ class DevCluster {
   const DevSpec& spec() const { return spec_; }
 
   NodeList all() const;
+  NodeList running() const;
   // Returns the nodes that an interrupted command has set up, but that the topology file does not list yet.
   // Only their names are filled in.
   std::vector<topology::Node> unlisted() const;
@@ -94,7 +95,8 @@ class DevCluster {
   Status check_regions(const std::string& a, const std::string& b) const;
   bool is_alone(const topology::Node& node) const;
   NodeList running_in(const std::string& region) const;
-  Status apply_cuts_to(const NodeList& nodes) const;
+  Status apply_cuts_to(const topology::Node& node) const;
+  Status change_link(const std::string& a, const std::string& b, region::Op op, bool link_only);
   Status tell(const NodeList& nodes, region::Op op, const std::vector<std::string>& regions,
               bool link_only = false) const;
 

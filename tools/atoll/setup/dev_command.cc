@@ -4,12 +4,14 @@
 #include <cstdio>
 #include <filesystem>
 #include <fstream>
+#include <functional>
 #include <iostream>
 #include <memory>
 #include <nlohmann/json.hpp>
 
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/progress.h"
+#include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/setup/dev_cluster.h"
 #include "topology/wording.h"
@@ -39,15 +41,6 @@ nlohmann::json names_json(const NodeList& nodes) {
   nlohmann::json names = nlohmann::json::array();
   for (const Node* node : nodes) names.push_back(node->name);
   return names;
-}
-
-// Runs a subcommand. If the subcommand returns an error, prints the error and sets the exit status.
-template <typename Run>
-void finish(Globals& globals, Run run) {
-  const Status status = run();
-  if (status) return;
-  std::cerr << "atoll dev: " << status.error().message << "\n";
-  globals.exit_status = 1;
 }
 
 void say(const Globals& globals, const nlohmann::json& machine, const std::string& person) {
@@ -92,9 +85,7 @@ Status wait_with_progress(DevCluster& cluster, const NodeList& nodes) {
 // Adds the running nodes to an error, because the user would not expect a failed command to leave any.
 Status name_running(const DevCluster& cluster, const Status& failed) {
   if (failed) return ok();
-  NodeList running;
-  for (const Node* node : cluster.all())
-    if (cluster.process_of(*node)) running.push_back(node);
+  const NodeList running = cluster.running();
   const std::string left = running.empty() ? "no node runs"
                                            : names_of(running) + (running.size() == 1 ? " runs" : " run") +
                                                  "; to stop: atoll dev down --dir " + cluster.paths().dir();
@@ -188,19 +179,17 @@ void print_status_line(const Node& node, const std::optional<ProcessId>& process
               state.ready || !process ? "" : state.detail.c_str());
 }
 
-Status status(const DevOptions& options, Globals& globals) {
-  const auto cluster = DevCluster::open(options.dir);
-  if (!cluster) return cluster.error();
-  const NodeList nodes = cluster->all();
+Status status(const DevCluster& cluster, const DevOptions& /*options*/, Globals& globals) {
+  const NodeList nodes = cluster.all();
   std::vector<std::optional<ProcessId>> processes;
   std::vector<NodeNumber> running;
   for (const Node* node : nodes) {
-    processes.push_back(cluster->process_of(*node));
+    processes.push_back(cluster.process_of(*node));
     if (processes.back()) running.push_back(node->number);
   }
-  const auto cuts = read_cuts(cluster->paths());
+  const auto cuts = read_cuts(cluster.paths());
   if (!cuts) return cuts.error();
-  const auto states = ask_states(cluster->topology(), running, Duration::seconds(2));
+  const auto states = ask_states(cluster.topology(), running, Duration::seconds(2));
   nlohmann::json lines = nlohmann::json::array();
   if (!globals.json) {
     std::printf("%-12s %-8s %-9s %6s %6s %6s %6s\n", "node", "pid", "state", "resp", "http", "peer",
@@ -227,34 +216,28 @@ Status status(const DevOptions& options, Globals& globals) {
   return ok();
 }
 
-Status kill(const DevOptions& options, const Globals& globals) {
-  auto cluster = DevCluster::open(options.dir);
-  if (!cluster) return cluster.error();
-  const auto nodes = cluster->select(options.target);
+Status kill(DevCluster& cluster, const DevOptions& options, const Globals& globals) {
+  const auto nodes = cluster.select(options.target);
   if (!nodes) return nodes.error();
-  const auto killed = cluster->kill(*nodes);
+  const auto killed = cluster.kill(*nodes);
   if (!killed) return killed.error();
   say(globals, {{"killed", names_json(*killed)}},
       killed->empty() ? "nothing ran in " + options.target : "killed " + names_of(*killed));
   return ok();
 }
 
-Status start(const DevOptions& options, const Globals& globals) {
-  auto cluster = DevCluster::open(options.dir);
-  if (!cluster) return cluster.error();
-  const auto nodes = cluster->select(options.target);
+Status start_target(DevCluster& cluster, const DevOptions& options, const Globals& globals) {
+  const auto nodes = cluster.select(options.target);
   if (!nodes) return nodes.error();
-  const auto started = start_and_wait(*cluster, *nodes);
+  const auto started = start_and_wait(cluster, *nodes);
   if (!started) return started.error();
   say(globals, {{"started", names_json(*started)}},
       started->empty() ? options.target + " was running" : "started " + names_of(*started));
   return ok();
 }
 
-Status cut(const DevOptions& options, const Globals& globals) {
-  auto cluster = DevCluster::open(options.dir);
-  if (!cluster) return cluster.error();
-  if (Status done = cluster->cut(options.pair[0], options.pair[1], options.link_only); !done) return done;
+Status cut_regions(DevCluster& cluster, const DevOptions& options, const Globals& globals) {
+  if (Status done = cluster.cut(options.pair[0], options.pair[1], options.link_only); !done) return done;
   if (options.link_only)
     say(globals, {{"cut", options.pair}, {"link", true}},
         "cut the direct link between " + options.pair[0] + " and " + options.pair[1]);
@@ -263,43 +246,38 @@ Status cut(const DevOptions& options, const Globals& globals) {
   return ok();
 }
 
-Status heal(const DevOptions& options, const Globals& globals) {
-  auto cluster = DevCluster::open(options.dir);
-  if (!cluster) return cluster.error();
+Status heal(DevCluster& cluster, const DevOptions& options, const Globals& globals) {
   if (options.pair.empty()) {
-    if (Status done = cluster->heal_all(); !done) return done;
+    if (Status done = cluster.heal_all(); !done) return done;
     say(globals, {{"healed", "all"}}, "healed every link");
     return ok();
   }
   if (options.pair.size() != 2) return {Errc::invalid, "heal takes two regions, or none for every link"};
-  if (Status done = cluster->heal(options.pair[0], options.pair[1]); !done) return done;
+  if (Status done = cluster.heal(options.pair[0], options.pair[1]); !done) return done;
   say(globals, {{"healed", options.pair}}, "healed " + options.pair[0] + " and " + options.pair[1]);
   return ok();
 }
 
-Status change_regions(const DevOptions& options, const Globals& globals, bool adds) {
-  auto cluster = DevCluster::open(options.dir);
-  if (!cluster) return cluster.error();
+template <bool adds>
+Status change_regions(DevCluster& cluster, const DevOptions& options, const Globals& globals) {
   {
     Progress progress(stderr);
-    const Status done = adds ? cluster->add_region(options.target, progress)
-                             : cluster->remove_region(options.target, options.dead, progress);
+    const Status done = adds ? cluster.add_region(options.target, progress)
+                             : cluster.remove_region(options.target, options.dead, progress);
     if (!done) return done;
   }
   const std::string what = adds ? "added" : "removed";
-  say(globals, {{what, options.target}}, what + " region " + options.target + "\n" + next_steps(*cluster));
+  say(globals, {{what, options.target}}, what + " region " + options.target + "\n" + next_steps(cluster));
   return ok();
 }
 
-Status down(const DevOptions& options, const Globals& globals) {
-  auto cluster = DevCluster::open(options.dir);
-  if (!cluster) return cluster.error();
-  const auto forced = cluster->stop_all(kStopLimit);
+Status down(DevCluster& cluster, const DevOptions& options, const Globals& globals) {
+  const auto forced = cluster.stop_all(kStopLimit);
   if (!forced) return forced.error();
-  std::string person = "stopped the cluster in " + cluster->paths().dir();
+  std::string person = "stopped the cluster in " + cluster.paths().dir();
   if (*forced > 0) person += "; " + counted(*forced, "node") + " did not stop in time and got SIGKILL";
   if (options.wipe) {
-    if (Status wiped = cluster->wipe(); !wiped) return wiped;
+    if (Status wiped = cluster.wipe(); !wiped) return wiped;
     person += " and removed it";
   }
   say(globals, {{"stopped", true}, {"forced", *forced}, {"wiped", options.wipe}}, person);
@@ -335,21 +313,9 @@ void add_up(CLI::App& dev, Globals& globals, const Options& options) {
       command.add_option("--wan-delay", options->wan_delay, "The simulated one-way delay between regions")
           ->capture_default_str();
   command.add_flag("--secure", options->secure, "Also create a user, a password and TLS certificates");
-  command.callback([options, &globals] { finish(globals, [&] { return up(*options, globals); }); });
-}
-
-void add_region_commands(CLI::App& dev, Globals& globals, const Options& options) {
-  CLI::App& adding = add(dev, globals, options, "add", "Add a region to the running cluster");
-  adding.add_option("region", options->target, "The name of the new region")->required();
-  adding.callback(
-      [options, &globals] { finish(globals, [&] { return change_regions(*options, globals, true); }); });
-  CLI::App& removing =
-      add(dev, globals, options, "remove", "Remove a region from the running cluster, and delete its files");
-  removing.add_option("region", options->target, "The name of the region")->required();
-  removing.add_flag("--dead", options->dead,
-                    "Give up a region whose nodes are down; its unsent writes are lost");
-  removing.callback(
-      [options, &globals] { finish(globals, [&] { return change_regions(*options, globals, false); }); });
+  command.callback([options, &globals] {
+    if (const Status done = up(*options, globals); !done) globals.exit_status = report("dev", done.error());
+  });
 }
 
 }  // namespace
@@ -360,31 +326,39 @@ void register_dev(CLI::App& app, Globals& globals) {
       *app.add_subcommand("dev", "Run a multi-region cluster on this machine, for development and tests");
   dev.require_subcommand(1);
   add_up(dev, globals, options);
-  add(dev, globals, options, "status",
-      "Show each node's process and ports; the exit status is 0 if all nodes serve")
-      .callback([options, &globals] { finish(globals, [&] { return status(*options, globals); }); });
-  CLI::App& kill_command =
-      add(dev, globals, options, "kill", "Kill a node, or all nodes of a region, with SIGKILL");
-  kill_command.add_option("target", options->target, "A region or a node, such as eu or eu-1")->required();
-  kill_command.callback([options, &globals] { finish(globals, [&] { return kill(*options, globals); }); });
-  CLI::App& start_command =
-      add(dev, globals, options, "start", "Start a region or a node, and wait until it serves");
-  start_command.add_option("target", options->target, "A region or a node, such as eu or eu-1")->required();
-  start_command.callback([options, &globals] { finish(globals, [&] { return start(*options, globals); }); });
-  CLI::App& cut_command = add(dev, globals, options, "cut", "Stop all traffic between two regions");
-  cut_command.add_option("regions", options->pair, "Two regions, such as eu us")->required()->expected(2);
-  cut_command.add_flag("--link", options->link_only,
-                       "Cut only the direct link, so that a third region can carry the traffic");
-  cut_command.callback([options, &globals] { finish(globals, [&] { return cut(*options, globals); }); });
-  CLI::App& heal_command =
-      add(dev, globals, options, "heal", "Restore the links between two regions, or all links");
-  heal_command.add_option("regions", options->pair, "Two regions, such as eu us (default: all links)")
+  // The other subcommands work on an existing cluster.
+  using Run = std::function<Status(DevCluster&, const DevOptions&, Globals&)>;
+  const auto command = [&](const char* name, const Run& run, const char* about) {
+    return add(dev, globals, options, name, about).callback([options, run, &globals] {
+      auto cluster = DevCluster::open(options->dir);
+      const Status done = cluster ? run(*cluster, *options, globals) : cluster.error();
+      if (!done) globals.exit_status = report("dev", done.error());
+    });
+  };
+  command("status", status, "Show each node's process and ports; the exit status is 0 if all nodes serve");
+  command("kill", kill, "Kill a node, or all nodes of a region, with SIGKILL")
+      ->add_option("target", options->target, "A region or a node, such as eu or eu-1")
+      ->required();
+  command("start", start_target, "Start a region or a node, and wait until it serves")
+      ->add_option("target", options->target, "A region or a node, such as eu or eu-1")
+      ->required();
+  CLI::App* cutting = command("cut", cut_regions, "Stop all traffic between two regions");
+  cutting->add_option("regions", options->pair, "Two regions, such as eu us")->required()->expected(2);
+  cutting->add_flag("--link", options->link_only,
+                    "Cut only the direct link, so that a third region can carry the traffic");
+  command("heal", heal, "Restore the links between two regions, or all links")
+      ->add_option("regions", options->pair, "Two regions, such as eu us (default: all links)")
       ->expected(0, 2);
-  heal_command.callback([options, &globals] { finish(globals, [&] { return heal(*options, globals); }); });
-  add_region_commands(dev, globals, options);
-  CLI::App& down_command = add(dev, globals, options, "down", "Stop every node");
-  down_command.add_flag("--wipe", options->wipe, "Also delete the cluster's files");
-  down_command.callback([options, &globals] { finish(globals, [&] { return down(*options, globals); }); });
+  command("add", change_regions<true>, "Add a region to the running cluster")
+      ->add_option("region", options->target, "The name of the new region")
+      ->required();
+  CLI::App* removing = command("remove", change_regions<false>,
+                               "Remove a region from the running cluster, and delete its files");
+  removing->add_option("region", options->target, "The name of the region")->required();
+  removing->add_flag("--dead", options->dead,
+                     "Give up a region whose nodes are down; its unsent writes are lost");
+  command("down", down, "Stop every node")
+      ->add_flag("--wipe", options->wipe, "Also delete the cluster's files");
 }
 
 }  // namespace atolldb::tools

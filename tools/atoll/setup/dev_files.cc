@@ -2,10 +2,8 @@
 
 #include <fcntl.h>
 #include <sys/file.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
-#include <zmq.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -18,6 +16,7 @@
 #include <nlohmann/json.hpp>
 #include <tuple>
 
+#include "crdt/base/retry.h"
 #include "region/io/security/access_rules.h"
 #include "tools/atoll/base/new_certificate.h"
 #include "tools/atoll/base/new_secret.h"
@@ -30,7 +29,6 @@ namespace fs = std::filesystem;
 using nlohmann::json;
 
 constexpr int kManifestVersion = 1;
-constexpr size_t kKeyBytes = 40;  // of Z85
 constexpr const char* kHealingSection =
     "[healing]\n"
     "# A node that its region has missed for this many seconds goes out of the ring, and its partitions are\n"
@@ -48,17 +46,7 @@ Result<json> read_json(const std::string& path) {
   return parsed;
 }
 
-// The cluster's hash seed: whoever could guess it could aim keys at one partition.
-Result<SipKey> random_seed() {
-  SipKey seed;
-  static_assert(sizeof seed == 16);
-  if (::getrandom(&seed, sizeof seed, 0) != static_cast<ssize_t>(sizeof seed)) {
-    return {Errc::io, std::string("cannot get random bytes: ") + std::strerror(errno)};
-  }
-  return seed;
-}
-
-// One user, who may do everything, with a key for `atoll` and a password for Redis and HTTP clients.
+// Creates a user who may do everything, with a key for `atoll` and a password for Redis and HTTP clients.
 Status write_secure_files(const DevPaths& paths) {
   const auto certificate = make_local_certificate();
   if (!certificate) return certificate.error();
@@ -146,7 +134,8 @@ Result<std::optional<DevSpec>> read_manifest(const DevPaths& paths) {
     if (error) return {Errc::io, "cannot read " + paths.dir() + ": " + error.message()};
     const bool empty = std::all_of(begin(entries), end(entries),
                                    [](const auto& entry) { return entry.path().filename() == "lock"; });
-    if (empty || fs::exists(paths.settings(), error)) return std::optional<DevSpec>{};  // they come first
+    // A user may put a settings file into the directory before the cluster is created.
+    if (empty || fs::exists(paths.settings(), error)) return std::optional<DevSpec>{};
     return {Errc::refused, paths.dir() +
                                " holds files but no dev.json, so `atoll dev up` did not make it; "
                                "choose another --dir"};
@@ -163,13 +152,11 @@ Result<std::string> make_node_key(const DevPaths& paths, const std::string& node
   std::error_code error;
   fs::create_directories(paths.node_dir(node), error);
   if (error) return {Errc::io, "cannot create " + paths.node_dir(node) + ": " + error.message()};
-  char public_key[kKeyBytes + 1], secret_key[kKeyBytes + 1];
-  if (zmq_curve_keypair(public_key, secret_key) != 0) {
-    return {Errc::io, std::string("cannot make a CURVE key pair: ") + zmq_strerror(zmq_errno())};
-  }
-  const Status written = replace_file(paths.key(node), std::string(secret_key) + "\n", 0600);
+  const auto pair = make_key_pair();
+  if (!pair) return pair.error();
+  const Status written = replace_file(paths.key(node), pair->secret_key + "\n", 0600);
   if (!written) return written.error();
-  return std::string(public_key);
+  return pair->public_key;
 }
 
 Status write_manifest(const DevPaths& paths, const DevSpec& spec) {
@@ -190,9 +177,8 @@ Status write_cluster_files(const DevPaths& paths, const DevSpec& spec) {
   if (error) return {Errc::io, "cannot create " + paths.dir() + ": " + error.message()};
   if (Status written = write_manifest(paths, spec); !written) return written;
   topology::Topology made = make_topology(spec);
-  const auto seed = random_seed();
-  if (!seed) return seed.error();
-  made.placement.seed = *seed;
+  // The seed is random, because a client that could guess it could aim all its keys at one partition.
+  if (Status seeded = fill_random(&made.placement.seed, sizeof(SipKey)); !seeded) return seeded;
   const auto token_secret = random_hex(kTokenSecretBytes);
   if (!token_secret) return token_secret.error();
   if (Status kept = replace_file(paths.token_secret(), *token_secret + "\n", 0600); !kept) return kept;
@@ -272,19 +258,11 @@ std::string tail_of(const std::string& path, size_t lines) {
   return text;
 }
 
-Result<DirectoryLock> DirectoryLock::acquire(const DevPaths& paths) {
-  const int fd = ::open(paths.lock().c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644);
-  if (fd < 0) return cannot("open", paths.lock());
-  while (::flock(fd, LOCK_EX) != 0) {
-    if (errno == EINTR) continue;
-    ::close(fd);
-    return cannot("lock", paths.lock());
-  }
-  return DirectoryLock(fd);
-}
-
-DirectoryLock::~DirectoryLock() {
-  if (fd_ >= 0) ::close(fd_);
+Result<Descriptor> lock_directory(const DevPaths& paths) {
+  Descriptor file(::open(paths.lock().c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+  if (!file.valid()) return cannot("open", paths.lock());
+  if (retry([&] { return ::flock(file.get(), LOCK_EX); }) != 0) return cannot("lock", paths.lock());
+  return file;
 }
 
 }  // namespace atolldb::tools

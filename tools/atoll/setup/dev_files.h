@@ -6,27 +6,27 @@
 
 #include <optional>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "crdt/base/result.h"
+#include "tools/atoll/base/descriptor.h"
 #include "tools/atoll/connect/dev_layout.h"
 #include "topology/topology.h"
 
 namespace atolldb::tools {
 
-// nullopt: DIR does not exist or is empty, so that a cluster may be made there. Errc::refused: it holds
-// something that `atoll dev up` did not make. Errc::version, Errc::corrupt: a dev.json that cannot be read.
+// Returns nullopt if a cluster may be created in the directory. Fails with Errc::refused if the directory has
+// foreign files, and with Errc::version or Errc::corrupt if dev.json cannot be read.
 Result<std::optional<DevSpec>> read_manifest(const DevPaths& paths);
 Status write_manifest(const DevPaths& paths, const DevSpec& spec);
 
-// Writes what is missing of dev.json, the key pairs and topology.toml, the topology last: where it stands,
-// the others do. Made once; a second call changes nothing.
+// Writes dev.json, the keys and topology.toml. The topology is written last, so its presence shows that all
+// files are complete. A second call changes nothing.
 Status write_cluster_files(const DevPaths& paths, const DevSpec& spec);
 
-// Makes the node's directory and secret key, and returns the public one.
+// Creates the node's directory and secret key, and returns the public key.
 Result<std::string> make_node_key(const DevPaths& paths, const std::string& node);
-// Beside and renamed, so that a reader or a crash never meets half a file. `mode` holds from the first byte.
+// Replaces the file atomically, by renaming a temporary file. The file has `mode` from its creation on.
 Status replace_file(const std::string& path, const std::string& content, mode_t mode);
 // Returns an empty text if the file cannot be read.
 std::string read_whole(const std::string& path);
@@ -41,31 +41,22 @@ struct Cut {
   bool link_only = false;  // A third region may carry the traffic between the two.
   friend bool operator==(const Cut&, const Cut&) = default;
 };
-// In the order in which they were made. No file: nothing is cut.
+// Returns the cuts in the order in which they were made. Without a file, no link is cut.
 using Cuts = std::vector<Cut>;
-// Each cut as its two region names, followed by "link" if only the direct link is cut.
+// Returns each cut as its two region names, followed by "link" if only the direct link is cut.
 std::vector<std::vector<std::string>> words_of(const Cuts& cuts);
 Result<Cuts> read_cuts(const DevPaths& paths);
 Status write_cuts(const DevPaths& paths, const Cuts& cuts);
 
-// Removes what `up` and the daemons made: the node directories that the topology names and the files above,
-// then DIR, which stays, with an error that says so, where it holds anything else.
+// Removes the cluster's files, the directories of the topology's nodes, and then the cluster's directory. If
+// that directory holds any other file, the directory stays, and an error says so.
 Status wipe_cluster_files(const DevPaths& paths, const topology::Topology& topology);
 
-// The last lines of a file, for messages; empty when it cannot be read.
+// Returns the last lines of a file, or an empty string if the file cannot be read.
 std::string tail_of(const std::string& path, size_t lines);
 
-// Held while processes of a cluster are started or ended, so that two commands cannot start a node twice.
-class DirectoryLock {
- public:
-  static Result<DirectoryLock> acquire(const DevPaths& paths);
-  DirectoryLock(DirectoryLock&& other) noexcept : fd_(std::exchange(other.fd_, -1)) {}
-  DirectoryLock& operator=(DirectoryLock&&) = delete;
-  ~DirectoryLock();
-
- private:
-  explicit DirectoryLock(int fd) : fd_(fd) {}
-  int fd_;
-};
+// Locks the cluster's directory until the descriptor is closed. Commands hold this lock while they start or
+// stop processes, so that two commands cannot start a node twice.
+Result<Descriptor> lock_directory(const DevPaths& paths);
 
 }  // namespace atolldb::tools

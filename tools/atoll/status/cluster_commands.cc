@@ -18,11 +18,9 @@
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
-#include "tools/atoll/conflicts/conflicts_command.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/connect/node_calls.h"
 #include "tools/atoll/connect/topology_in_use.h"
-#include "tools/atoll/status/inspect_command.h"
 #include "tools/atoll/status/topology_remarks.h"
 #include "topology/wording.h"
 
@@ -45,10 +43,7 @@ void ask_without_key(const Topology& topology, const std::vector<NodeNumber>& no
   for (size_t i = 0; i < nodes.size(); ++i)
     if (answers[i].code == Errc::unavailable) silent.push_back(nodes[i]);
   if (silent.empty()) return;
-  client::Options options;
-  options.region = topology.regions.front().name;
-  options.wait_for_nodes = false;
-  const auto client = Client::open(topology, options);
+  const auto client = connect_to_nodes(topology, "");
   if (!client) return;
   auto again = ask_nodes(**client, silent, request);
   for (size_t i = 0, at = 0; i < nodes.size() && at < silent.size(); ++i)
@@ -58,10 +53,8 @@ void ask_without_key(const Topology& topology, const std::vector<NodeNumber>& no
 
 // Returns each node's JSON reply, in the topology's order. A failure yields an object with "unreachable".
 std::vector<Json> ask_all(Client& client, const Topology& topology, region::Op op) {
-  std::vector<NodeNumber> nodes;
-  for (const Node& node : topology.nodes) nodes.push_back(node.number);
-  region::Request request;
-  request.op = op;
+  const std::vector<NodeNumber> nodes = numbers_in(topology);
+  const region::Request request{.op = op};
   std::vector<region::Response> answers = ask_nodes(client, nodes, request);
   ask_without_key(topology, nodes, request, answers);
   std::vector<Json> out;
@@ -146,14 +139,6 @@ void print_status(const std::vector<Json>& nodes) {
     if (!reachable(node)) std::cerr << text_of(node, "node") << ": " << text_of(node, "unreachable") << "\n";
 }
 
-Result<std::unique_ptr<Client>> connect_everywhere(const Topology& topology) {
-  client::Options options;
-  options.key_file = key_file();
-  options.region = topology.regions.front().name;  // Any region will do, as requests name their nodes.
-  options.wait_for_nodes = false;
-  return Client::open(topology, options);
-}
-
 // Returns whether any node reports a peer that `topology` does not list.
 bool names_other_nodes(const Topology& topology, const std::vector<Json>& nodes) {
   for (const Json& node : nodes)
@@ -166,14 +151,14 @@ bool names_other_nodes(const Topology& topology, const std::vector<Json>& nodes)
 int run_status(const Globals& globals) {
   auto topology = load_topology(globals);
   if (!topology) return report("status", topology.error());
-  auto client = connect_everywhere(*topology);
+  auto client = connect_to_nodes(*topology);
   if (!client) return report("status", client.error());
   std::vector<Json> nodes = ask_all(**client, *topology, region::Op::status);
   const auto changes = globals.json ? std::vector<std::string>() : find_topology_remarks(*topology, nodes);
   if (auto used = names_other_nodes(*topology, nodes)
                       ? find_topology_in_use(topology_path(globals), *topology)
                       : std::nullopt) {
-    client = connect_everywhere(*used);
+    client = connect_to_nodes(*used);
     if (!client) return report("status", client.error());
     nodes = ask_all(**client, *used, region::Op::status);
     *topology = std::move(*used);
@@ -291,7 +276,7 @@ Json json_of(const Comparison& comparison) {
 int run_digest(const Globals& globals, double wait_seconds) {
   auto topology = load_topology(globals);
   if (!topology) return report("digest", topology.error());
-  auto client = connect_everywhere(*topology);
+  auto client = connect_to_nodes(*topology);
   if (!client) return report("digest", client.error());
   using std::chrono::steady_clock;
   const auto start = steady_clock::now();
@@ -304,7 +289,7 @@ int run_digest(const Globals& globals, double wait_seconds) {
     if (auto used = is_first || comparison.overall.equal
                         ? find_topology_in_use(topology_path(globals), *topology)
                         : std::nullopt) {
-      client = connect_everywhere(*used);
+      client = connect_to_nodes(*used);
       if (!client) return report("digest", client.error());
       *topology = std::move(*used);
       comparison = compare_cluster(**client, *topology);

@@ -1,4 +1,4 @@
-#include "tools/atoll/status/inspect_command.h"
+// `atoll inspect KEY` shows what every replica in every region stores for a key, and where they differ.
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -9,7 +9,9 @@
 #include <string>
 #include <vector>
 
+#include "crdt/base/utf8.h"
 #include "region/diagnosis/key_content.h"
+#include "tools/atoll/base/command.h"
 #include "tools/atoll/base/json_bytes.h"
 #include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
@@ -26,22 +28,22 @@ using diagnosis::content_of;
 using topology::Topology;
 using Json = nlohmann::ordered_json;
 
-constexpr size_t kShownBytesMax = 200;  // of a value, in the table
+constexpr size_t kShownBytesMax = 200;  // The table cuts longer values short.
 constexpr size_t kShownElementsMax = 20;
 
 struct Replica {
   const topology::Node* node = nullptr;
-  Json answer;  // of the node, or {"unreachable": why}
+  Json answer;  // This is the node's reply, or {"unreachable": why}.
   bool reachable() const { return !answer.contains("unreachable"); }
 };
 
-// Replicas that hold the same.
+// Groups the replicas that hold the same content for the key.
 struct Group {
   Json content;
   std::vector<const Replica*> replicas;
 };
 
-// "A" for the first, "B" for the second, and so on.
+// Returns the letter that comes `index` places after `first`, such as "B" for 1 and 'A'.
 std::string letter(size_t index, char first) {
   return std::string(1, static_cast<char>(first + std::min<size_t>(index, 25)));
 }
@@ -91,20 +93,18 @@ bool all_agree(const std::vector<Replica>& replicas, const std::vector<Group>& g
 
 std::string shortened(std::string text) {
   if (text.size() <= kShownBytesMax) return text;
-  const size_t whole = text.size();
-  size_t end = kShownBytesMax;
-  while (end > 0 && (static_cast<uint8_t>(text[end]) & 0xc0) == 0x80) --end;
-  return text.substr(0, end) + "... (" + std::to_string(whole) + " bytes)";
+  return std::string(utf8_beginning(text, kShownBytesMax)) + "... (" + std::to_string(text.size()) +
+         " bytes)";
 }
 
-// The field, which may be in base64 under another name.
+// Returns the field's text. A binary field is stored under the name "<field>_base64".
 std::string bytes_text(const Json& object, const std::string& field) {
   const std::string encoded = field + "_base64";
   if (object.contains(encoded)) return shortened("base64:" + text_of(object, encoded));
   return shortened(printable(text_of(object, field)));
 }
 
-// "2026-11-21T10:50:23.417Z", or "-".
+// Returns a time such as "2026-11-21T10:50:23.417Z", or "-" if the field is missing.
 std::string wall_time(const Json& sibling, const char* name = "wall_ms") {
   const auto found = sibling.find(name);
   if (found == sibling.end() || !found->is_number_unsigned()) return "-";
@@ -118,7 +118,7 @@ std::string wall_time(const Json& sibling, const char* name = "wall_ms") {
   return out;
 }
 
-// Where `value` stands among the distinct ones so far; it is added when it is new.
+// Returns the index of `value` in `distinct`, after appending the value if it is new.
 size_t place_among(std::vector<Json>& distinct, const Json& value) {
   const auto found = std::find(distinct.begin(), distinct.end(), value);
   const auto place = static_cast<size_t>(found - distinct.begin());
@@ -240,11 +240,7 @@ Json json_of(const Topology& topology, KeyView key, const std::vector<Replica>& 
 int run_inspect(const Globals& globals, KeyView key) {
   const auto topology = load_topology_in_use(globals);
   if (!topology) return report("inspect", topology.error());
-  client::Options options;
-  options.key_file = key_file();
-  options.region = topology->regions.front().name;  // requests name their nodes; no need to measure
-  options.wait_for_nodes = false;
-  const auto client = Client::open(*topology, options);
+  const auto client = connect_to_nodes(*topology);
   if (!client) return report("inspect", client.error());
   std::vector<Replica> replicas = ask_replicas(**client, *topology, key);
   // A node that is out of the ring has been replaced by another replica.

@@ -59,9 +59,9 @@ std::vector<std::string> remarks_on(const TopologyNews& news) {
 std::vector<std::string> find_topology_remarks(const Topology& known,
                                                const std::vector<nlohmann::ordered_json>& nodes) {
   Statuses statuses;
-  bool fits = false;  // some node was started with -t, and nothing has been applied
+  bool fits = false;  // This becomes true if some node uses the file that -t names.
   for (size_t i = 0; i < nodes.size(); ++i) {
-    if (!nodes[i].contains("file_number")) continue;  // it does not answer, or is older
+    if (!nodes[i].contains("file_number")) continue;  // The node is unreachable or too old.
     statuses[known.nodes[i].number] = nodes[i];
     fits |= nodes[i].value("topology", "") == known.file_digest();
   }

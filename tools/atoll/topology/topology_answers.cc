@@ -13,7 +13,7 @@ namespace {
 
 constexpr Duration kAnswerWithin = Duration::seconds(3);
 
-// Says nothing of the node's version.
+// Returns whether the node failed to answer for a reason that says nothing about its version.
 bool is_silent(const NodeAnswer& answer) {
   if (!answer.response) return true;
   const region::Response& response = *answer.response;
@@ -56,22 +56,15 @@ std::vector<NodeNumber> numbers_outside(const topology::Topology& topology,
   return out;
 }
 
-std::vector<NodeNumber> numbers_in(const topology::Topology& topology) {
-  return numbers_outside(topology, {});
-}
-
 std::vector<NodeAnswer> ask_nodes(const topology::Topology& topology, const std::vector<NodeNumber>& nodes,
                                   region::Op op, Bytes value) {
-  region::Request request;
-  request.op = op;
-  request.value = std::move(value);
-  return ask_nodes(topology, nodes, request, kAnswerWithin);
+  return ask_nodes(topology, nodes, {.op = op, .value = std::move(value)}, kAnswerWithin);
 }
 
 Statuses ask_statuses(const topology::Topology& topology, const std::vector<NodeNumber>& nodes) {
   Statuses out;
   for (const NodeAnswer& answer : ask_nodes(topology, nodes, region::Op::status)) {
-    if (!answer.response || answer.response->outcome != region::Outcome::done) continue;
+    if (!answer.done()) continue;
     auto status = nlohmann::ordered_json::parse(answer.response->value, nullptr, false);
     if (status.is_object()) out[answer.node] = std::move(status);
   }

@@ -1,6 +1,6 @@
 #pragma once
-// What the nodes answer to `atoll topology` and `atoll status`: the topology file that they go by, and how
-// they are. A file on somebody's machine may be older than what the nodes have agreed on.
+// Asks the nodes for their status and for the topology that they use, for `atoll topology` and `atoll
+// status`. The operator's topology file may be older than the topology on which the nodes have agreed.
 
 #include <map>
 #include <nlohmann/json.hpp>
@@ -12,11 +12,10 @@
 
 namespace atolldb::tools {
 
-// By node, the JSON object that it answers to `status`. Nodes that do not answer are left out. Versions lack
-// fields that came later: read them with value().
+// Maps each node that has answered to its status. Older versions lack some fields, so callers must read the
+// fields with value().
 using Statuses = std::map<NodeNumber, nlohmann::ordered_json>;
 
-std::vector<NodeNumber> numbers_in(const topology::Topology& topology);
 std::vector<NodeNumber> numbers_outside(const topology::Topology& topology,
                                         const std::vector<RegionId>& regions);
 // Asks these nodes of `topology`, all at once.
@@ -27,8 +26,8 @@ Statuses ask_statuses(const topology::Topology& topology, const std::vector<Node
 // this before you blame nodes for their silence.
 Status check_may_see_statuses(const topology::Topology& topology);
 
-// The latest file that any node of `known` goes by. Errc::version: a node takes files at its start only.
-// Errc::unavailable: no node answers. Errc::refused: the nodes have split into two clusters.
+// Returns the latest revision that any node of `known` uses. Fails with Errc::version if a node is too old
+// for live changes, Errc::unavailable if no node answers, and Errc::refused if the cluster has split in two.
 Result<topology::Revision> ask_revision(const topology::Topology& known);
 Result<topology::Revision> ask_revision(const topology::Topology& known,
                                         const std::vector<NodeNumber>& nodes);

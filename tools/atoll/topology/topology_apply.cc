@@ -27,10 +27,6 @@ constexpr Duration kLookEvery = Duration::millis(300);
 constexpr Duration kTellAfter = Duration::seconds(20);  // A longer stall is explained in the progress line.
 constexpr int kAttemptsBesideStewards = 4;
 
-bool is_done(const NodeAnswer& answer) {
-  return answer.response && answer.response->outcome == region::Outcome::done;
-}
-
 bool is_given_up(const Revision& now, NodeNumber node) {
   return std::ranges::any_of(now.regions, [node](const topology::RegionState& state) {
     return std::ranges::count(state.nodes, node, &topology::Node::number) > 0;
@@ -243,15 +239,14 @@ class Applying {
     size_t told = 0;
     std::vector<NodeNumber> silent;
     for (const NodeAnswer& answer : ask_nodes(present, numbers_in(present), region::Op::file, bytes)) {
-      told += is_done(answer) ? 1 : 0;
+      told += answer.done() ? 1 : 0;
       const topology::Node* const was = before.find(answer.node);
-      if (!is_done(answer) && was != nullptr &&
-          was->client.text() != present.find(answer.node)->client.text())
+      if (!answer.done() && was != nullptr && was->client.text() != present.find(answer.node)->client.text())
         silent.push_back(answer.node);
     }
     if (!silent.empty())
       for (const NodeAnswer& answer : ask_nodes(before, silent, region::Op::file, bytes))
-        told += is_done(answer) ? 1 : 0;
+        told += answer.done() ? 1 : 0;
     for (const Topology* earlier : {&before, &known_}) {
       std::vector<NodeNumber> left = numbers_in(*earlier);
       std::erase_if(left, [&](NodeNumber node) {

@@ -22,6 +22,7 @@
 #include "tools/atoll/base/command.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/output.h"
+#include "tools/atoll/base/table.h"
 #include "tools/atoll/connect/connect.h"
 #include "tools/atoll/topology/topology_answers.h"
 #include "tools/atoll/topology/topology_apply.h"
@@ -38,7 +39,7 @@ using topology::Region;
 using topology::Topology;
 using Json = nlohmann::ordered_json;
 
-// On how many partitions a node is listed, and on how many of these it comes first.
+// Counts the partitions that a node replicates, and those for which it is the first replica.
 struct Share {
   uint32_t replica = 0;
   uint32_t first = 0;
@@ -64,7 +65,7 @@ size_t zones_of(const Topology& topology, const Region& region) {
   return zones.size();
 }
 
-// What is allowed, but may not be what its author wanted.
+// Returns warnings about settings that are valid, but probably unintended.
 std::vector<std::string> remarks_on(const Topology& topology) {
   std::vector<std::string> remarks;
   const auto remark = [&](const Region& region, const std::string& text) {
@@ -113,11 +114,10 @@ Json topology_json(const Topology& topology) {
               {"links", Json::array()},
               {"remarks", remarks_on(topology)}};
   for (const Region& region : topology.regions) {
-    const auto shares = shares_of(topology, region);
+    auto shares = shares_of(topology, region);
     Json nodes = Json::array();
     for (const NodeNumber number : region.nodes)
-      nodes.push_back(
-          node_json(*topology.find(number), shares.count(number) != 0 ? shares.at(number) : Share{}));
+      nodes.push_back(node_json(*topology.find(number), shares[number]));
     out["regions"].push_back(
         {{"name", region.name}, {"n", region.n}, {"r", region.r}, {"w", region.w}, {"nodes", nodes}});
   }
@@ -128,46 +128,30 @@ Json topology_json(const Topology& topology) {
   return out;
 }
 
-// Columns as wide as their widest cell, two blanks apart.
-void print_table(const std::vector<std::vector<std::string>>& rows) {
-  std::vector<size_t> widths;
-  for (const auto& row : rows) {
-    widths.resize(std::max(widths.size(), row.size()));
-    for (size_t i = 0; i < row.size(); ++i) widths[i] = std::max(widths[i], row[i].size());
-  }
-  for (const auto& row : rows) {
-    std::string line;
-    for (size_t i = 0; i < row.size(); ++i) {
-      line += row[i];
-      if (i + 1 < row.size()) line += std::string(widths[i] - row[i].size() + 2, ' ');
-    }
-    std::cout << line << "\n";
-  }
-}
-
 void print_topology(const Topology& topology) {
   std::cout << "cluster " << topology.cluster << ": " << topology.regions.size() << " regions, "
             << topology.nodes.size() << " nodes, " << topology.placement.partitions
             << " partitions, durability "
             << (topology.durability == topology::Durability::strict ? "strict" : "periodic") << "\n"
             << "digest " << topology.file_digest() << "\n\n";
-  std::vector<std::vector<std::string>> rows = {{"REGION", "N", "R", "W", "NODE", "NUMBER", "ZONE", "HOST",
-                                                 "RESP", "HTTP", "PEER", "CLIENT", "RING", "PARTITIONS",
-                                                 "FIRST OF"}};
+  std::vector<Table::Column> columns;
+  for (const char* name : {"REGION", "N", "R", "W", "NODE", "NUMBER", "ZONE", "HOST", "RESP", "HTTP", "PEER",
+                           "CLIENT", "RING", "PARTITIONS", "FIRST OF"})
+    columns.push_back({name});
+  Table table(columns);
   for (const Region& region : topology.regions) {
-    const auto shares = shares_of(topology, region);
+    auto shares = shares_of(topology, region);
     for (const NodeNumber number : region.nodes) {
       const Node& node = *topology.find(number);
-      const Share share = shares.count(number) != 0 ? shares.at(number) : Share{};
-      rows.push_back({region.name, std::to_string(region.n), std::to_string(region.r),
-                      std::to_string(region.w), node.name, std::to_string(raw(number)),
-                      node.zone.empty() ? "-" : node.zone, node.resp.host, std::to_string(node.resp.port),
-                      std::to_string(node.http.port), std::to_string(node.peer.port),
-                      std::to_string(node.client.port), std::to_string(node.ring.port),
-                      std::to_string(share.replica), std::to_string(share.first)});
+      const Share share = shares[number];
+      table.add({region.name, std::to_string(region.n), std::to_string(region.r), std::to_string(region.w),
+                 node.name, std::to_string(raw(number)), node.zone.empty() ? "-" : node.zone, node.resp.host,
+                 std::to_string(node.resp.port), std::to_string(node.http.port),
+                 std::to_string(node.peer.port), std::to_string(node.client.port),
+                 std::to_string(node.ring.port), std::to_string(share.replica), std::to_string(share.first)});
     }
   }
-  print_table(rows);
+  table.print(std::cout);
   for (const std::string& remark : remarks_on(topology)) std::cout << "\nremark: " << remark;
   if (!remarks_on(topology).empty()) std::cout << "\n";
 }
@@ -186,7 +170,7 @@ int check(const std::string& file, bool json) {
   return 0;
 }
 
-// Tells the operator what becomes of a change without this process.
+// Handles Ctrl-C: tells the operator how to finish the interrupted change, and exits.
 extern "C" void tell_and_end(int) {
   constexpr std::string_view kText =
       "\n"
@@ -272,7 +256,7 @@ int keygen(const std::string& out, bool json) {
     std::cout << pair->public_key << "\n";
   const Status told = flush_output();
   if (told) return 0;
-  ::unlink(out.c_str());  // nobody has its public half
+  ::unlink(out.c_str());  // The key is useless, because its public half was not printed.
   std::cerr << "atoll: no key was made: " << told.error().message << "\n";
   return 1;
 }

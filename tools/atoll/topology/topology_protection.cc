@@ -10,7 +10,7 @@ namespace atolldb::tools {
 namespace {
 
 struct ProtectionNeed {
-  std::string_view name;  // as in status reports
+  std::string_view name;  // Status reports use this name for the protection.
   const char* fault;
 };
 
@@ -27,8 +27,8 @@ constexpr std::array<ProtectionNeed, 3> kProtectionNeeds{{
      "restart it"},
 }};
 
-// Versions up to 0.4 report only whether they admit everybody. `fresh` is as good as such a node unless it
-// admits everybody, and so is a new node of such a version.
+// Versions up to 0.4 report only whether they admit everybody. If either status comes from such a version,
+// only the protection "users" can be compared.
 bool has_protection(const nlohmann::ordered_json& status, const nlohmann::ordered_json& other,
                     std::string_view name) {
   if (status.contains("protections") && other.contains("protections"))
