@@ -26,7 +26,7 @@ void fields(Io& io, RegionReport& r) {
 namespace {
 
 constexpr uint8_t kReportVersion = 1;
-constexpr uint32_t kSilentRoundsMax = 10;  // A round with a silent node takes about three seconds.
+constexpr uint32_t kSilentRoundsMax = 10;  // A round with a silent node takes at least three seconds.
 
 // Picks the region whose step is checked next. A departed region whose writes are still being spread
 // (`levelling`) comes first, because the other steps compare the remaining regions.

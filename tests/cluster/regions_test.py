@@ -178,7 +178,8 @@ class Disasters(RegionsTest):
         with Cluster(regions="eu,us", nodes=3, partitions=8) as self.cluster:
             self.store("eu-1")
             self.cluster.kill("eu-3")
-            self.assertIn("warning: eu-3 did not answer", self.topology("apply", self.file_without("eu")))
+            self.assertRegex(self.topology("apply", self.file_without("eu")),
+                             "(?s)eu-3 does not answer: to keep.*has left.*warning: eu-3 did not answer")
             self.assertTrue(self.holds("us-1"))
 
     def test_removal_does_not_begin_while_a_region_lacks_its_quorum(self):

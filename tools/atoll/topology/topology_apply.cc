@@ -24,6 +24,7 @@ using topology::Topology;
 
 constexpr Duration kReadyWithin = Duration::seconds(5);
 constexpr Duration kLookEvery = Duration::millis(300);
+constexpr Duration kLookForSilentEvery = Duration::seconds(3);  // This gives a stopped node time to start.
 constexpr Duration kTellAfter = Duration::seconds(20);  // A longer stall is explained in the progress line.
 constexpr int kAttemptsBesideStewards = 4;
 
@@ -288,7 +289,10 @@ class Applying {
       const bool stuck = monotonic_now() - news > kTellAfter && !steps.waits().empty();
       progress_.update(steps.done(), steps.all(),
                        steps.subject() + (stuck ? "; waits: " + steps.waits() : ""));
-      sleep_for(kLookEvery);
+      for (const auto& [node, rounds] : steps.silent_rounds())
+        if (rounds == 1)
+          say(node + " does not answer: to keep its weak writes, start it now or interrupt this command");
+      sleep_for(steps.silent_rounds().empty() ? kLookEvery : kLookForSilentEvery);
     }
     return ok();
   }
