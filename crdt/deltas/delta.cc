@@ -51,7 +51,7 @@ void keep_live(const Part& from, const Delta& other, const Part& part, std::vect
     const auto held = std::find_if(live.begin(), live.end(), [&](const Live& h) { return h.dot == l.dot; });
     if (held == live.end())
       insert_sorted(live, l);
-    else if (held->standing)
+    else if (held->standing || l.overrides(*held))
       *held = l;
   }
 }
@@ -153,9 +153,8 @@ bool journals(const Delta& delta) {
 
 bool only_removes(const Delta& delta) {
   return std::all_of(delta.parts.begin(), delta.parts.end(), [](const Part& part) {
-    const auto is_standing = [](const Live& l) { return l.standing; };
     return part.name.tag == RowTag::journal ||
-           (part.timers.empty() && std::ranges::all_of(part.live, is_standing));
+           (part.timers.empty() && std::ranges::none_of(part.live, &Live::is_added));
   });
 }
 

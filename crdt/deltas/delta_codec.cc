@@ -35,10 +35,10 @@ void read_fold(Reader& reader, Delta& delta) {
 
 bool has_deadlines(const Part& part) { return Deadlines(part.live, part.timers).any(); }
 
-// A delta adds only its own values: its dots name every value that it brings.
+// A delta adds only its own values: its dots name every value that it brings, except superseded anchors.
 bool has_own_dots(const Delta& delta, const Part& part) {
   for (const Live& l : part.live)
-    if (!l.standing && !delta.dots.contains(l.dot)) return false;
+    if (l.is_added() && !delta.dots.contains(l.dot)) return false;
   for (const Timer& timer : part.timers)
     if (!delta.dots.contains(timer.dot)) return false;
   return true;
@@ -92,7 +92,7 @@ bool read_parts(Reader& reader, Delta& delta, size_t parts_max) {
     last = part.name;
     dated = dated || has_deadlines(part);
     if (parts > parts_max && is_item(part.name.tag) && part.after.empty()) {
-      const bool adds = !std::ranges::all_of(part.live, &Live::standing);
+      const bool adds = std::ranges::any_of(part.live, &Live::is_added);
       if (!adds || std::exchange(adds_item, true)) {
         ++delta.omitted;
         continue;

@@ -133,7 +133,7 @@ Result<Mutation> write_back(Replica& replica, KeyView key, const Conflict& confl
 
 size_t largest_register(const Replica& replica, const Delta& delta) {
   const auto is_standing = [](const Live& l) { return l.standing; };
-  const auto is_value = [](const Live& l) { return !l.standing && !l.is_total(); };
+  const auto is_value = [](const Live& l) { return l.is_added() && !l.is_total(); };
   size_t largest = 0;
   for (const Part& part : delta.parts) {
     const auto value = std::ranges::find_if(part.live, is_value);

@@ -204,7 +204,10 @@ Part Draft::part_for(const Part& seen) const {
     if (is_seen && has_siblings) crdt::let_stand(part, dot);
   };
   for (const Live& l : row.live)
-    if (!is_own(l.dot) && (!l.is_total() || part.context == 0)) let_stand(l.dot);
+    if (l.superseded)
+      insert_sorted(part.live, l);
+    else if (!is_own(l.dot) && (!l.is_total() || part.context == 0))
+      let_stand(l.dot);
   for (const Timer& timer : row.timers) {
     if (is_own(timer.dot))
       part.timers.assign(1, timer);  // Only the draft's last timer survives.

@@ -69,6 +69,23 @@ void leave_expired_sum(const KeyState& key, const Row& stored, const Actor& acto
   if (const std::optional<Baseline> held = stored.baseline_of(actor)) part.raise_baseline(actor, *held);
 }
 
+// Changes `part`, which writes one item of a collection, so that it keeps the item's expired values.
+void leave_expired_item(const KeyState& key, Part& part) {
+  if (part.context == Part::kNoContext) return;
+  const Row stored = key.stored(part.name);
+  const auto has_expired = [&](const Live& l) {
+    return key.lifetimes().has_passed(key.lifetimes().expiry_of(part.name.tag, stored, l).until_ms);
+  };
+  leave_expired(key, stored, part);
+  for (const Live& l : stored.live) {
+    if (!l.is_total() || !has_expired(l)) continue;
+    let_stand(part, l.dot);
+    leave_expired_sum(key, stored, l.dot.actor, part);
+  }
+  // The encoding of a part with dots omits the row id, and derives it from `subject`, the item's name.
+  if (!part.live.empty() && part.subject.empty()) part.subject = stored.subject;
+}
+
 // Returns a + b, or nothing if a counter's total cannot hold the exact sum.
 std::optional<Int128> add_sums(Int128 a, Int128 b) {
   if (!is_decimal_sum(a) && !is_decimal_sum(b)) return a + b;
@@ -213,30 +230,6 @@ size_t record_expiry(const KeyRows& key, const RowName& name, const Row& stored,
   if (find_part(delta, name_of(record)) != nullptr) return 0;
   delta.parts.push_back(journal_part(delta.dot(), record));
   return delta.parts.back().subject.size();
-}
-
-void leave_expired_item(const KeyState& key, Part& part) {
-  if (part.context == Part::kNoContext) return;
-  const Row stored = key.stored(part.name);
-  const auto has_expired = [&](const Live& l) {
-    return key.lifetimes().has_passed(key.lifetimes().expiry_of(part.name.tag, stored, l).until_ms);
-  };
-  if (!is_item_with_value(part.name.tag)) {
-    // A part for a set member cannot list dots to keep, so it lists the unexpired dots to remove instead.
-    part.context = Part::kNoContext;
-    part.extra = {};
-    for (const Live& l : stored.live)
-      if (!has_expired(l)) part.extra.insert(l.dot);
-    return;
-  }
-  leave_expired(key, stored, part);
-  for (const Live& l : stored.live) {
-    if (!l.is_total() || !has_expired(l)) continue;
-    let_stand(part, l.dot);
-    leave_expired_sum(key, stored, l.dot.actor, part);
-  }
-  // The encoding of a part with dots omits the row id, and derives it from `subject`, the item's name.
-  if (!part.live.empty() && part.subject.empty()) part.subject = stored.subject;
 }
 
 void spare_expired(const Replica& replica, Delta& delta) {

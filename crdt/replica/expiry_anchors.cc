@@ -85,8 +85,8 @@ Baseline* baseline_over(Part& part, const Dot& anchor) {
   return removes && !std::ranges::binary_search(found->anchors, anchor.counter) ? found : nullptr;
 }
 
-// A member or sibling stays in its row. An increment cannot stay, because a baseline removes a total from its
-// start, so the baseline keeps the increment's counter.
+// A member or sibling stays in its row as superseded. An increment cannot stay, because a baseline removes a
+// total from its start, so the baseline keeps the increment's counter.
 void keep_anchor(const KeyState& key, const Timer& timer, const Dot& anchor, Part& part) {
   const Row stored = key.stored(part.name);
   if (const Live* value = stored.find(anchor); value == nullptr || value->is_total()) {
@@ -94,9 +94,11 @@ void keep_anchor(const KeyState& key, const Timer& timer, const Dot& anchor, Par
     if (baseline != nullptr && may_have_dependents(key, timer) && !canary(Canary::baseline_without_anchor))
       baseline->anchors.insert(std::ranges::lower_bound(baseline->anchors, anchor.counter), anchor.counter);
   } else if ((part.context != Part::kNoContext || part.extra.contains(anchor)) &&
-             may_have_dependents(key, timer)) {
-    if (!is_item_with_value(part.name.tag)) return leave_expired_item(key, part);
-    let_stand(part, anchor);
+             find(part.live, anchor) == nullptr && may_have_dependents(key, timer)) {
+    Live kept = *value;
+    kept.until_ms = key.lifetimes().expiry_of(part.name.tag, stored, kept).until_ms;
+    kept.superseded = true;
+    insert_sorted(part.live, std::move(kept));
     if (part.subject.empty()) part.subject = stored.subject;
   }
 }

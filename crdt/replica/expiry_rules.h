@@ -19,8 +19,6 @@ void keep_timers(const KeyRows& key, const Row& string, const std::vector<Dot>& 
                  Delta& delta);
 // Adds a journal record for a value that a concurrent EXPIRE has made expire. Returns the record's size.
 size_t record_expiry(const KeyRows& key, const RowName& name, const Row& stored, const Live& l, Delta& delta);
-// Changes `part`, which writes one item of a collection, so that it keeps the item's expired values.
-void leave_expired_item(const KeyState& key, Part& part);
 
 // -- expiry_anchors.cc
 

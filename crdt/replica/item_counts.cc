@@ -62,6 +62,8 @@ bool extends_all(const Lifetimes& of_key, uint64_t first_deadline) {
 void ItemCounts::Count::add(const Row& row) {
   items += row.live.empty() ? 0 : 1;
   first_deadline = std::min(first_deadline, row.first_deadline());
+  // No timer extends a superseded value, which therefore counts as expired before all timers.
+  if (std::ranges::any_of(row.live, &Live::superseded)) first_deadline = 0;
 }
 
 // -- reading
@@ -243,7 +245,8 @@ void ItemCounts::note_change(const Replica& replica, const Change& change) {
   Count& count = at->second;
   if (count.stage == Stage::counting && change.row_key > count.cursor) return;
   if (count.writes) count.writes->add(change.row);
-  if (change.first_deadline_before != kNever && change.first_deadline_before <= count.first_deadline)
+  if (change.first_deadline_before != kNever &&
+      (change.first_deadline_before <= count.first_deadline || count.first_deadline == 0))
     count.deadline_may_be_later = true;
   if (const Sweep* sweep = replica.sweeps().find(prefix_of(collection))) {
     Bytes before;

@@ -1,6 +1,7 @@
 // Merges deltas (rules 1, 2, 4 and 10 of docs/internals/data-model.md). Each row is read, merged with its
 // *part* of the delta, and stored. A stored row's context keeps only the dots that the version vector lacks.
 #include <algorithm>
+#include <functional>
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
@@ -238,7 +239,7 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
   // A dot that is in the version vector but in no row was removed, so it must not be added again. The
   // exception is an update that is merged in steps, whose dot enters the version vector first.
   const auto gone = [&](const Live& l) {
-    return (clock_.contains(l.dot) && !in_step_ && !canary(Canary::removed_returns)) ||
+    return (clock_.contains(l.dot) && (!in_step_ || l.superseded) && !canary(Canary::removed_returns)) ||
            (!l.is_total() &&
             ((canary(Canary::remove_by_name) ? !row.context.empty() : row.context.contains(l.dot)) ||
              (excluded != nullptr && excluded->contains(l.dot)))) ||
@@ -247,7 +248,8 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
   if (!row.timers.empty() || !part.timers.empty())
     merge_timers(held, part, seen, [&](const Dot& dot) { return gone({.dot = dot}); });
   for (const Live& l : part.live) {
-    if (l.standing || find_like(row.live, l) != nullptr || gone(l)) continue;
+    const bool overrides = l.superseded && std::erase_if(row.live, std::bind_front(&Live::overrides, &l)) > 0;
+    if (!overrides && (l.standing || find_like(row.live, l) != nullptr || gone(l))) continue;
     if (canary(Canary::sibling_dropped) && part.name.tag == RowTag::string) row.live.clear();
     insert_sorted(row.live, l);
     row.subject = part.subject;
@@ -297,10 +299,10 @@ void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const 
   }
   const auto adds = [](const Part& part) { return !part.live.empty(); };
   if (canary(Canary::remove_without_dot) && std::none_of(parts.begin(), parts.end(), adds)) joins = nullptr;
-  if (joins != nullptr)
-    clock_.join(*joins);
-  else
-    ahead_.add(clock_, at.leaf, parts);
+  if (joins != nullptr) clock_.join(*joins);
+  // A superseded anchor can arrive before the update that has added it.
+  const auto has_anchor = [](const Part& part) { return std::ranges::any_of(part.live, &Live::superseded); };
+  if (joins == nullptr || std::ranges::any_of(parts, has_anchor)) ahead_.add(clock_, at.leaf, parts);
   for (HeldRow& row : rows) store(at, row);
 }
 

@@ -93,7 +93,9 @@ class ChunkBuilder {
     std::vector<Dot> out;
     if (had_.empty() || bytes.size() <= kRowBytesSmall || name.tag == RowTag::header) return out;
     const Row row = decode_stored(name, bytes);
-    const auto seen = [this](const Live& l) { return !l.is_total() && had_.contains(l.dot); };
+    const auto seen = [this](const Live& l) {
+      return !l.is_total() && !l.superseded && had_.contains(l.dot);
+    };
     if (row.baseline || !row.baselines.empty() || !row.context.empty() || !row.timers.empty() ||
         row.live.size() * kDotBytes >= bytes.size() || !std::ranges::all_of(row.live, seen))
       return out;

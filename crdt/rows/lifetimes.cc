@@ -127,6 +127,8 @@ Lifetimes::Expiry Lifetimes::expiry_of_value(RowTag tag, const Live& l) const {
   }
   std::optional<Expiry> given = given_by_timers(tag, l);
   if (!given) return {l.until_ms};
+  if (l.superseded && given->until_ms >= l.until_ms && !canary(Canary::kept_anchor_extended))
+    return {l.until_ms};
   const auto is_nameless = [](const Timer& timer) { return timer.names.empty(); };
   if (is_item(tag) || (timers_outlive_writes() && std::ranges::all_of(timers_, is_nameless))) return *given;
   // A total lasts as long as a sibling that no timer had seen, but no longer than by itself. Otherwise the

@@ -73,6 +73,7 @@ void NewLife::note_row(const RowId& id, const Row& row) {
 void NewLife::note_new(const Live& l, const Row& row) {
   first_deadline_ = std::min(first_deadline_, l.until_ms);
   first_renewed_ms_ = std::min(first_renewed_ms_, l.renewed_ms);
+  if (l.superseded) is_described_ = false;
   const std::optional<Baseline> removed = row.baseline_of(l.dot.actor);
   for (const EarlierSum& sum : l.earlier)
     if (sum.until_ms > from_ms_ && !(removed && sum.counter <= removed->counter)) is_described_ = false;

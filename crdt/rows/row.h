@@ -42,6 +42,9 @@ struct Live {
   // True if an EXPIRE or PERSIST in a string sibling's own update gave it `until_ms`. That expiry time
   // counts as a timer that names the sibling, until a later timer names it.
   bool timed = false;
+  // True for an expired member or sibling that a write has replaced, and that stays only as a timer's anchor.
+  // No timer extends it. A delta carries such a value under the value's own dot.
+  bool superseded = false;
   Hlc hlc;                     // of a sibling
   Bytes value;                 // of a sibling
   uint64_t started = 0;        // of a total: the counter it started at
@@ -52,6 +55,13 @@ struct Live {
   uint64_t renewed_ms = 0;
   std::vector<EarlierSum> earlier = {};  // of a total that continues expired totals; the oldest comes first
   bool is_total() const { return started > 0; }
+  // Whether a delta's part adds the value, as opposed to keeping an older one.
+  bool is_added() const { return !standing && !superseded; }
+  // Whether a merge prefers this state of a value to the state `held`.
+  bool overrides(const Live& held) const {
+    return superseded && dot == held.dot && !held.is_total() &&
+           (!held.superseded || until_ms < held.until_ms);
+  }
   friend bool operator==(const Live&, const Live&) = default;
 };
 

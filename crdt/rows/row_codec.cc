@@ -17,8 +17,10 @@ void write_deadline(Writer& writer, uint64_t until_ms, bool timed = false) {
 }
 
 void read_own_deadline(Reader& reader, RowTag tag, Live& l) {
-  const uint64_t coded = reader.uint(tag == RowTag::string ? kDeadlineMax | kTimedBit : kDeadlineMax);
-  l.timed = (coded & kTimedBit) != 0;
+  const bool may_have_bit = tag == RowTag::string || (is_item(tag) && !l.is_total());
+  const uint64_t coded = reader.uint(may_have_bit ? kDeadlineMax | kTimedBit : kDeadlineMax);
+  (is_item(tag) ? l.superseded : l.timed) = (coded & kTimedBit) != 0;
+  if (l.superseded && coded == kTimedBit) reader.fail("a superseded value without a deadline");
   l.until_ms = (coded & kDeadlineMax) == 0 ? kNever : coded & kDeadlineMax;
 }
 
@@ -152,7 +154,7 @@ void Deadlines::write(Writer& writer) const {
   writer.array(has_lives ? 3 : 2);
   writer.array(own ? values : 0);
   for (const Live& l : live_)
-    if (own && of_value(l)) write_deadline(writer, l.until_ms, l.timed);
+    if (own && of_value(l)) write_deadline(writer, l.until_ms, l.timed || l.superseded);
   writer.array(kTimerFields * timers_.size());
   for (const Timer& timer : timers_) {
     crdt::write(writer, timer.dot);

@@ -10,7 +10,7 @@
 
 namespace atolldb::crdt {
 
-// Set in the encoded deadline of a sibling that is Live::timed.
+// Set in the encoded deadline of a string's sibling that is Live::timed, and of a Live::superseded item.
 inline constexpr uint64_t kTimedBit = kDeadlineMax + 1;
 
 inline bool is_of_later_life(const Live& l) { return l.renewed_ms != 0 || !l.earlier.empty(); }

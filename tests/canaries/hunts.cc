@@ -123,6 +123,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::timer_takes_unseen, "expiry: late EXPIRE", 1, 3},            // hazard 112
       {Canary::anchor_not_kept, "expiry: anchor written again", 1, 3},
       {Canary::baseline_without_anchor, "expiry: anchor incremented again", 1, 3},
+      {Canary::kept_anchor_extended, "expiry: anchor written again", 1, 3},
       {Canary::heard_life_removed, "expiry: one-way cut", 1, 3},
       {Canary::expiry_not_journalled, "expiry: concurrent TTL", 1, 3},
       {Canary::removal_stops_waiting, "expiry: silent region", 1, 3},

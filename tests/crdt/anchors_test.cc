@@ -36,6 +36,11 @@ void expire_with_unseen_field(FieldWriter& eu, FieldWriter& us) {
   eu.replica.set_time(kFirstEnd);
 }
 
+void write_in(Draft& draft, Result<Mutation> made) {
+  crdt::date(draft.data(), made->update(), {}, false);
+  draft.apply(made->update());
+}
+
 }  // namespace
 
 TEST_CASE("anchors: a new life increments and replaces the anchor, an unseen field stays expired",
@@ -73,12 +78,8 @@ TEST_CASE("anchors: one update increments and deletes the anchor, an unseen fiel
   expire_with_unseen_field(eu, us);
   for (int round = 0; round < 2; ++round) {
     Draft draft(eu.replica, "k", eu.next(), DotSharing::within_rows, [](BytesView, bool) { return true; });
-    const auto apply = [&draft](Result<Mutation> made) {
-      crdt::date(draft.data(), made->update(), {}, false);
-      draft.apply(made->update());
-    };
-    apply(maps::add(draft.data(), "k", "anchor", 1, draft.next_dot(), eu.stamp()));
-    apply(maps::remove(draft.data(), "k", {"anchor"}, draft.next_dot(), eu.stamp()));
+    write_in(draft, maps::add(draft.data(), "k", "anchor", 1, draft.next_dot(), eu.stamp()));
+    write_in(draft, maps::remove(draft.data(), "k", {"anchor"}, draft.next_dot(), eu.stamp()));
     eu.commit(draft.update().value());
     CHECK(*maps::count(eu.replica, "k") == 0);
   }
@@ -91,6 +92,48 @@ TEST_CASE("anchors: an expired anchor is set and its TTL was extended, the old i
   eu.set("anchor", "7");
   eu.replica.apply(us.expire(kExtendedEnd));
   CHECK(eu.get("anchor") == "7");
+}
+
+TEST_CASE("anchors: a new life sets and deletes the anchor and the TTL was extended, the item stays deleted",
+          "[crdt][G6]") {
+  const RowTag tag = GENERATE(RowTag::field, RowTag::scored);
+  const uint64_t others = GENERATE(0U, 600U);
+  const bool is_drafted = GENERATE(false, true);
+  FieldWriter eu(1, tag), us(2, tag);
+  const Bytes anchor(100, 'a');  // A sync abbreviates large rows.
+  us.replica.apply(eu.set(anchor, "1"));
+  us.replica.apply(eu.expire(kFirstEnd));
+  FieldWriter late(3, tag);
+  for (uint64_t i = 0; i <= others; ++i) {
+    const Delta unseen = late.set(std::to_string(i), "1");
+    for (FieldWriter* region : {&eu, &us}) region->replica.apply(unseen);
+  }
+  const Delta extension = us.expire(kExtendedEnd);
+  for (FieldWriter* region : {&eu, &us}) region->replica.set_time(kFirstEnd);
+  if (is_drafted) {
+    Draft draft(eu.replica, "k", eu.next(), DotSharing::within_rows, [](BytesView, bool) { return true; });
+    write_in(draft, maps::set(draft.data(), "k", {{anchor, "2"}}, draft.next_dot(), eu.stamp(), tag));
+    write_in(draft, maps::remove(draft.data(), "k", {anchor}, draft.next_dot(), eu.stamp(), tag));
+    eu.commit(draft.update().value());
+  } else {
+    eu.set(anchor, "2");
+    CHECK(only_removes(eu.remove(anchor)));
+  }
+  CHECK(eu.get("0") == "absent");
+
+  eu.replica.apply(extension);
+  const Difference difference{.had = us.replica.clock()};
+  const Replica::Scan scan = eu.replica.begin_scan(difference);
+  us.replica.begin_pull(scan.clock, difference);
+  REQUIRE(us.replica.receive({}, eu.replica.scan(scan.number, {}, SIZE_MAX)).value());
+  eu.replica.end_scan(scan.number);
+  for (FieldWriter* region : {&eu, &us}) {
+    const KeyRows key(region->replica, "k");
+    CHECK(region->get(anchor) == "absent");
+    CHECK(key.count_items(tag) == others + 1);
+    region->remove_expired();
+    CHECK(region->replica.counts().count(region->replica, key.prefix(), tag) == others + 1);
+  }
 }
 
 TEST_CASE("anchors: a write with a context replaces the anchor, an unseen field stays expired",

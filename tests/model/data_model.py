@@ -45,6 +45,9 @@ def unit(rid):                     # what repair and exchange move in one step: 
     if rid[0] in 'ef' or bug('key repaired in pieces'): return rid
     return ('a', rid[1])
 
+def overrides(v, held):            # a superseded anchor (EXPIRY.md) wins over its other states; of two, the earlier
+    return getattr(v, 'superseded', False) and not (getattr(held, 'superseded', False) and held.until <= v.until)
+
 def coalesce(d1, d2):
     """Two waiting deltas of one key leave as one.  Each row keeps its own context."""
     parts = dict(d1.parts)
@@ -53,7 +56,7 @@ def coalesce(d1, d2):
         if p:
             live = {d: v for d, v in p.live.items() if d not in q.seen or d in q.live}
             for d, v in q.live.items():
-                if d not in p.seen or d in p.live: live[d] = live.get(d) or v
+                if d not in p.seen or d in p.live: live[d] = v if overrides(v, live.get(d)) else live.get(d) or v
             q = Part(live, p.seen | q.seen, later(p.base, q.base))
             if rid[0] == 'f': q = q._replace(live=join_totals(q.live, q.base))
         parts[rid] = q
@@ -308,6 +311,7 @@ class Replica:
         if not bug('covered dots come back'): gone |= clock
         for d, v in part.live.items():                     # a dot that the clock has and no row holds was removed
             if v is not None and d not in row.live and d not in (clock if total(v) else gone): live[d] = v
+            if d in live and overrides(v, live[d]): live[d] = v
         ctx = row.ctx | (part.seen - part.live.keys())
         base = later(row.base, part.base)
         if rid[0] == 't':                                  # totals join by the larger counter; baselines void up to theirs

@@ -89,6 +89,8 @@ class Explorer:
         ]
         if self.writes is WRITES["map"] or self.writes is WRITES["counter"]:
             stories += [self.story_of_anchor(i, j, k)] * 3
+        if self.writes is WRITES["map"] or self.writes is WRITES["set"]:
+            stories += [self.story_of_deleted_anchor(i, j, k)] * 3
         if self.days:
             stories.append([expire, ("day", j), ("remove", i, k), expire, ("read", i, k), *news, ("read", i, k)])
         return rng.choice(stories)
@@ -106,6 +108,14 @@ class Explorer:
             [("write", i, "expire", k, None, 8), ("write", j, "delete", k, None, None), add, ("exchange", j, i)]]
         return [add, ("exchange", i, j), ("write", j if is_map else rng.choice(others), "expire", k, None, 3), unseen,
                 add, *[("exchange", j, x) for x in others], ("tick", 4), add, self.write(j, k), *rng.choice(ends)]
+
+    def story_of_deleted_anchor(self, i: int, j: int, k: str) -> list[Action]:
+        """Region j writes and deletes an expired anchor, while region i extends the TTL or writes."""
+        add, unseen, delete = [("write", at, kind, k, arg, ttl) for at, (kind, arg, ttl) in zip((j, i, j), self.writes)]
+        meanwhile = self.rng.choice((("write", i, "expire", k, None, 15), self.write(i, k)))
+        return [add, ("exchange", i, j), ("write", j, "expire", k, None, 3), unseen, ("exchange", j, i),
+                *self.rng.choice(([], [("exchange", i, j)])), meanwhile, ("tick", 4), add, delete,
+                ("deliver", self.rng.randrange(len(self.world.regions)), -1)]
 
     def action(self, i: int, j: int, k: str) -> Action:
         rng, w, x = self.rng, self.world, self.rng.random()
@@ -239,6 +249,7 @@ MUTATIONS = [
     # anchors
     "without its anchor the later of two timers loses", "a new life overwrites an expired anchor",
     "a baseline keeps no anchor", "a baseline goes before its anchor's timer", "a delete passes kept anchors on",
+    "a timer extends a superseded anchor",
     # removal
     "removal waits for no marker", "a marker counts before its updates are here", "a marker raises no stamp",
     "removal deletes the key whole", "baselines stay",

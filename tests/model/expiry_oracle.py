@@ -43,6 +43,7 @@ class Op:
     saw        of an EXPIRE or PERSIST: the totals or items that its region had
     anchor     of an EXPIRE or PERSIST: the oldest of them
     keeps      the adds among its `kills` that go on counting as anchors
+    supersedes the members and siblings that it replaces but keeps as anchors, each with its deadline
     renews     of an EXPIRE or PERSIST: it belongs to a life that began after the key had expired"""
 
     dot: Dot
@@ -69,13 +70,16 @@ class Op:
     saw: Dots = NONE
     anchor: Optional[Dot] = None
     keeps: Dots = NONE
+    supersedes: dict[Dot, int] = field(default_factory=dict)
     renews: bool = False
 
 
 class Standing(frozenset[Dot]):
-    """The updates that no other has ended.  `anchors` also has the adds that all of their enders keep as anchors."""
+    """The updates that no other has ended.  `anchors` also has the adds that all of their enders keep as anchors.
+    `superseded` has the latest possible deadline of each value that stands only as an anchor."""
 
     anchors: Dots = NONE
+    superseded: dict[Dot, int]
 
 
 @dataclass
@@ -107,13 +111,19 @@ class Oracle:
         last = {self.total(d): d for d in sorted(self.of(mine, *ADDS))}
         adds = frozenset(d for d, op in self.ops.items()
                          if op.kind in ADDS and op.key == k and d <= last.get(self.total(d), ("", 0)))
-        live = Standing(self.of(mine | adds, "expire", *VALUES) - dead)
+        superseded = dict(sorted((kept for d in mine for kept in self.ops[d].supersedes.items()), reverse=True))
+        live = Standing(self.of(mine.union(adds, superseded), "expire", *VALUES) - dead)
+        live.superseded = superseded
         live.anchors = live | dead.difference(*[self.ops[d].kills - self.ops[d].keeps for d in mine])
-        past = mine | adds | dead
+        past = mine | adds | dead | live
         deadlines = {d: self.deadline(live, d, last) for d in self.of(live, *VALUES)}
         fresh = frozenset(d for d, until in deadlines.items() if until > time)
         missing = NONE.union(*[self.ops[d].seen for d in mine]) - known
         return State(time, past, live, deadlines, fresh, missing, *self.read(fresh))
+
+    def held(self, live: Standing, d: Dot) -> Op:
+        """A superseded value has the deadline that it was superseded with."""
+        return replace(self.ops[d], until=live.superseded[d]) if d in live.superseded else self.ops[d]
 
     def total(self, d: Dot) -> tuple[str, str]:
         """An actor's adds to a key or field are one running total: the last one brings those before it."""
@@ -128,7 +138,7 @@ class Oracle:
             return self.latest([self.ops[e].until for e in self.of(live, "expire")
                                 if d in self.ops[e].names or bug("EXPIRE applies to a SET at the same time")], op.until)
         if op.kind not in ADDS:
-            return self.expiry(live, op)[0]
+            return self.expiry(live, self.held(live, d))[0]
         final, until = self.ops[last[self.total(d)]], 0
         for end, own in [life for life in final.earlier if life[0] in live]:
             until = max(until, self.expiry(live, replace(self.ops[end], until=own, renewed=own - 1))[0])
@@ -171,11 +181,13 @@ class Oracle:
             given += [min(s.until, op.until) for s in map(self.ops.__getitem__, unseen)
                       if self.lived_at(s.time, op.until) and s.renewed < max(e.until for e in givers)]
         until = self.latest(given, op.until)
+        if op.dot in live.superseded and not bug("a timer extends a superseded anchor"):
+            until = min(until, op.until)
         return until, until < op.until and not any(op.dot in e.saw for e in concurrent)
 
     def ended_unseen(self, s: State, dots: Dots, time: int) -> dict[Dot, int]:
         """Those of the expired values that need a journal record, each with the deadline of its record."""
-        values = [self.ops[d] for d in self.last_adds(self.of(s.live, *ADDS, "sadd", "hset")) & dots]
+        values = [self.held(s.live, d) for d in self.last_adds(self.of(s.live, *ADDS, "sadd", "hset")) & dots]
         return {op.dot: min(op.until, time + RECORD_LIFE) for op in values
                 if self.expiry(s.live, op)[1] and op.until > time and not bug("a concurrent timer leaves no record")}
 
@@ -291,10 +303,10 @@ class Oracle:
             kills = op.kills
         else:
             kills = self.same_member(s.past, op)
-            anchors = kills & self.needed_anchors(s)
             if self.spares(op, s):
                 kills = self.less_expired(kills, s)
-            kills = kills & s.fresh if self.of(anchors, "sadd") else kills - self.of(anchors, "hset")
+            anchors = self.of(kills & self.needed_anchors(s), "sadd", "hset")
+            op, kills = replace(op, supersedes={d: s.deadlines[d] for d in anchors}), kills - anchors
             hidden = self.last_adds((kills & s.fresh) - s.shown)
         if self.begins_anew(s) and op.kind in (*ADDS, "sadd", "hset") and self.in_force(s, op.time):
             kills |= self.all_but_pending(s, self.of(s.past, "expire", *SETS) - self.left(s, kept))
@@ -308,7 +320,7 @@ class Oracle:
 
     def needed_anchors(self, s: State) -> Dots:
         """The expired anchors of passed timers, without which other values would come back."""
-        values = [self.ops[d] for d in self.last_adds(self.of(s.live, "sadd", "hset", *ADDS))]
+        values = [self.held(s.live, d) for d in self.last_adds(self.of(s.live, "sadd", "hset", *ADDS))]
         timers = [] if bug("a new life overwrites an expired anchor") else self.passed(s, s.time)
         return (s.live.anchors - s.fresh) & {
             e.anchor for e in map(self.ops.__getitem__, timers) for v in values if e.string == (v.kind == "add")
@@ -444,7 +456,8 @@ class Oracle:
 
     def ended(self, d: Dot, timer: Op, removal: Op) -> bool:
         """Whether the value had been ended otherwise, or the deadline replaced, as far as either region knew."""
-        return any(d in self.ops[e].kills or timer.dot in self.ops[e].kills for e in timer.known | removal.known)
+        return any(d in op.kills or d in op.supersedes or timer.dot in op.kills
+                   for op in map(self.ops.__getitem__, timer.known | removal.known))
 
     def audit(self, known: Dots) -> None:
         """Every value that is gone was seen and replaced, is in the journal, or had a deadline that has passed."""
@@ -456,12 +469,19 @@ class Oracle:
         for removal in [self.ops[e] for e in self.of(known, "remove")]:
             self.audit_removal(removal)
 
+    def audit_deletes(self, known: Dots, s: State) -> None:
+        """From the time of an item's delete on, no value shows that the delete had seen (G6)."""
+        for op in map(self.ops.__getitem__, self.of(known, "srem", "hdel")):
+            if op.time <= s.time and self.same_member(s.fresh.intersection(op.deadlines), op):
+                raise Failure("what %s%d had deleted is there again" % op.dot)
+
     def audit_removal(self, removal: Op) -> None:
         """A member or field that was written without a deadline expires only by a timer that had seen it, or else goes
         to the journal.  It does not expire by a timer all of whose values had been deleted before it was written."""
         s = self.state(removal.known, removal.key, removal.time)
         timers = [self.ops[e] for e in self.of(s.live, "expire") if not self.ops[e].string]
-        for op in [self.ops[d] for d in self.of(removal.kills & s.live, "sadd", "hset") if self.ops[d].until == NEVER]:
+        items = [self.held(s.live, d) for d in self.of(removal.kills & s.live, "sadd", "hset")]
+        for op in [op for op in items if op.until == NEVER]:
             if any(op.dot in e.known for e in timers):
                 continue
             if op.dot not in removal.hidden:
@@ -481,6 +501,8 @@ class Oracle:
         s = self.state(known, k, 0)
         timers = [self.ops[d] for d in self.of(known, "expire") if self.ops[d].key == k]
         for d, until in s.deadlines.items():
+            if d in s.live.superseded:
+                continue
             self.audit_latest(s, d)
             given = {op.until for op in timers if op.dot in s.live}
             if self.ops[d].kind == "add":  # it may last as long as the string that it was added to

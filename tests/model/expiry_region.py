@@ -24,9 +24,11 @@ RECORD_LIFE = 604_800_000  # of the journal record of a value that a concurrent 
 
 class Said(tuple[Any, ...]):
     """What a live dot says, with the deadline under which it was said.  `renewed` is the time of a write that had found
-    expired data.  `earlier` has (counter, sum, deadline) of each expired life that a total continues."""
+    expired data.  `earlier` has (counter, sum, deadline) of each expired life that a total continues.  A
+    `superseded` value stays only as an anchor."""
 
     until: int = NEVER
+    superseded: bool = False
     renewed: int = 0
     earlier: tuple[tuple[int, int, int], ...] = ()
 
@@ -160,6 +162,8 @@ class Region(Replica):
         if given and rid[0] == "t":
             given += self.given_by_siblings(rid[1], payload, max(given))
         until = self.latest(given, own(payload))
+        if getattr(payload, "superseded", False) and not bug("a timer extends a superseded anchor"):
+            until = min(until, own(payload))
         return until, concurrent and until < own(payload)
 
     def about(self, rid: Any, payload: Any) -> list[Timer]:
@@ -257,7 +261,8 @@ class Region(Replica):
                     live[d] = said(v, until, earlier=tuple(over))
                 elif v[0] == "t" and rid[0] in "tf":
                     base = raised(rid, base, d[0], (d[1], v[2]))
-            view.rows[rid] = row._replace(live=live, base=base)
+            ahead = row.live.keys() - live.keys() - self.clock  # A superseded anchor can overtake its own update.
+            view.rows[rid] = row._replace(live=live, base=base, ctx=row.ctx | ahead)
         return view
 
     def expires(self, k: str, time: int) -> Optional[int]:
@@ -326,28 +331,23 @@ class Region(Replica):
                                  for d, v in self.live(rid).items())
             if has_dependents and self.holds_anchor(timer) and not view.anchor_values(timer) \
                     and not bug("a new life overwrites an expired anchor"):
-                self.keep_anchor(parts, *timer.anchor, time)
+                self.keep_anchor(parts, *timer.anchor)
 
-    def keep_anchor(self, parts: Parts, rid: Any, anchor: Dot, time: int) -> None:
-        """A member or sibling stays in its row.  An increment goes, and the baseline keeps its counter."""
+    def keep_anchor(self, parts: Parts, rid: Any, anchor: Dot) -> None:
+        """A member or sibling stays in its row as superseded.  An increment goes, and the baseline keeps its counter."""
         def keeping(actor: str, base: Any) -> Any:
             return (*base[:2], *sorted({*base[2:], anchor[1]})) if actor == anchor[0] and anchor[1] <= base[0] else base
 
-        if rid[0] == "e":
-            self.leave_expired(parts, rid, time)
-        elif self.live(rid).get(anchor, "t")[0] == "b":
-            if anchor in parts[rid].seen:
-                parts[rid].live[anchor] = None
+        value = self.live(rid).get(anchor, "t")
+        if value[0] != "t":
+            if anchor in parts[rid].seen and anchor not in parts[rid].live:
+                parts[rid].live[anchor] = said(value, self.deadline(rid, anchor, value), superseded=True)
         elif not bug("a baseline keeps no anchor"):
             parts[rid] = changed(rid, parts[rid], keeping)
 
     def leave_expired(self, parts: Parts, rid: Any, time: int) -> None:
-        """Makes the part of an item keep the item's expired values.  An element's part cannot name dots as standing, so
-        it names the dots that it removes."""
+        """Makes the part of a field keep the field's expired values."""
         part, expired = parts[rid], {d for at, d in self.expired(rid[1], time) if at == rid}
-        if rid[0] == "e":
-            parts[rid] = part._replace(seen=frozenset(self.live(rid).keys() - expired))
-            return
         actors = {d[0] for d in expired if self.live(rid)[d][0] == "t"}
         base = {b for b in part.base or () if b[0] not in actors}
         base |= {b for b in self.row(rid).base or () if b[0] in actors}

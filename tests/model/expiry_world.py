@@ -107,7 +107,8 @@ class World:
         """A write of one item changes the deadline of no other item.  EXPIRY.md names the exceptions as costs."""
         timers = self.oracle.of(before.live, "expire")
         mine = self.oracle.same_member(before.live, op)
-        releases = any(self.oracle.ops[e].anchor in mine & before.fresh for e in timers)
+        in_use = before.fresh.union(before.live.superseded if self.oracle.in_force(before, op.time) else ())
+        releases = any(self.oracle.ops[e].anchor in mine & in_use for e in timers)
         if len(timers) != 1 or releases or any(region.row(rid).ctx for rid in region.rows_of(op.key)):
             return
         others = before.deadlines.keys() - mine
@@ -310,6 +311,7 @@ class World:
             expected = (want.kind, want.value, self.oracle.expires(want), self.oracle.of(want.fresh, "set", "set_ctx"))
             if got != expected:
                 raise Failure("region %s at %d shows %s, expected %s" % (region.node, time, got, expected))
+            self.oracle.audit_deletes(self.known[i], want)
             records = frozenset(rid[2] for rid in region.rows_of(k, "j") if view.live(rid))
             if records != self.oracle.records(self.known[i], k, time):
                 raise Failure("region %s has other journal records than expected: %s" % (region.node, sorted(records)))

@@ -250,9 +250,18 @@ void anchor_written_again(uint64_t seed) {
   stage.isolate(1, false);
   expect(stage.wait([&] { return stage.world.converged(); }), "the replicas do not converge");
   stage.isolate(1, true);  // The removal has to wait.
+  stage.expire(1, kLongTtl);
   stage.world.run_for(kShortTtl);
   stage.write(0, "anchor");
+  stage.call(0, TtlStage::request_of(Op::srem, kTtlKeys[1], {"anchor"}));
+  stage.call(0, TtlStage::request_of(Op::hdel, kTtlKeys[2], {"anchor"}));
   expect(stage.count_holders(0, "unseen", -1) == 0, "an expired item has come back");
+  stage.isolate(1, false);
+  stage.settle();
+  for (const uint32_t machine : {0U, 1U}) {
+    expect(stage.count_holders(machine, "anchor", -1) == 0, "G6: a deleted item has come back");
+    expect(stage.count_holders(machine, "unseen", -1) == 2, "an extended item is missing");
+  }
 }
 
 // The anchor is an increment, so the new life continues the anchor's total, and then deletes that total.

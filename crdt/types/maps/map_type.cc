@@ -159,7 +159,7 @@ void MapType::share_dot(const DraftWrites& writes, Part& part, std::vector<Part>
 
 void MapType::journal_superseded(const Part& part, std::vector<Part>& journal) const {
   for (const Live& l : part.live)
-    if (!l.standing) journal.push_back(journal_part(l.dot, field_record(tag_, l, part.live, part.subject)));
+    if (l.is_added()) journal.push_back(journal_part(l.dot, field_record(tag_, l, part.live, part.subject)));
 }
 
 // -- Reading
