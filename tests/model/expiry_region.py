@@ -334,7 +334,7 @@ class Region(Replica):
                 self.keep_anchor(parts, *timer.anchor)
 
     def keep_anchor(self, parts: Parts, rid: Any, anchor: Dot) -> None:
-        """A member or sibling stays in its row as superseded.  An increment goes, and the baseline keeps its counter."""
+        """A member or sibling stays as superseded.  An increment goes, and the baseline keeps its counter."""
         def keeping(actor: str, base: Any) -> Any:
             return (*base[:2], *sorted({*base[2:], anchor[1]})) if actor == anchor[0] and anchor[1] <= base[0] else base
 

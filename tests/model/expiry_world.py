@@ -184,7 +184,10 @@ class World:
         news = [ops[e] for e in known - before if ops[e].key == ops[d].key]
         unseen = not any(d in ops[e].saw or d in ops[e].names for e in self.oracle.state(before, ops[d].key, 0).live
                          if not (ops[e].renews and ops[e].since >= until))
-        prolonged = any(e.kind in kinds and min(e.since, e.time) < own for e in news)
+        # A later increment of the same total can overtake the EXPIRE whose deadline it repeats.
+        adds = [e for e in news if e.kind in ("add", "hadd") and self.oracle.total(e.dot) == self.oracle.total(d)]
+        overtaken = [ops[x] for e in adds for x in e.known - known if d in ops[x].saw and ops[x].until == e.until]
+        prolonged = any(e.kind in kinds and min(e.since, e.time) < own for e in news + overtaken)
         return prolonged or own > until and any(e.kills and (d not in e.known or unseen) for e in news)
 
     # -- time and coordinators
