@@ -39,6 +39,14 @@ Routes::Ask whom_to_ask(const region::Request& request) {
   return spreads ? Routes::Ask::replicas_in_turn : Routes::Ask::all;
 }
 
+// Names the target's node or region if the topology does not have it. Otherwise, returns an empty string.
+std::string find_unknown(const topology::Topology& topology, const Target& target) {
+  if (target.node)
+    return topology.find(*target.node) != nullptr ? "" : "node " + std::to_string(raw(*target.node));
+  if (!target.region || raw(*target.region) < topology.regions.size()) return {};
+  return "region " + std::to_string(raw(*target.region));
+}
+
 }  // namespace
 
 Core::Core(const CoreConfig& config, const topology::Topology& topology)
@@ -133,6 +141,11 @@ void Core::prepare(Instant now, Slot& slot, region::Request&& request, const Tar
 bool Core::submit(Instant now, region::Request&& request, const Target& target, Callback&& callback) {
   if (in_flight() >= config_.in_flight_max) return false;
   now_ = now;
+  if (const std::string unknown = find_unknown(*topology_, target); !unknown.empty()) {
+    completions_.push_back(
+        {std::move(callback), region::rejected(Errc::not_found, "no " + unknown + " in the topology")});
+    return true;
+  }
   const uint32_t index = take_slot();
   Slot& slot = slots_[index];
   prepare(now, slot, std::move(request), target);

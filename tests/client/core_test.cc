@@ -459,6 +459,15 @@ TEST_CASE(
   }
 }
 
+TEST_CASE("client core: a target that the topology does not have, rejected here", "[client]") {
+  World w;
+  w.submit(get(), Target{NodeNumber{999}, std::nullopt});
+  CHECK(w.last().code == Errc::not_found);
+  CHECK(w.last().message == "no node 999 in the topology");
+  w.submit(get(), Target{std::nullopt, RegionId{99}});
+  CHECK(w.last().message == "no region 99 in the topology");
+}
+
 TEST_CASE("client core: a request larger than a frame, rejected here", "[client]") {
   World w;
   Request request = set();
