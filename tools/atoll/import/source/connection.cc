@@ -41,7 +41,7 @@ Status Connection::greet(const Address& address) {
     if (replies || replies.error().code == Errc::refused) return ok();
   }
   Error error = replies.error();
-  if (error.code == Errc::unavailable && !address.host.empty() && error.message.starts_with("the connection"))
+  if (error.code == Errc::unavailable && !address.host.empty() && socket_.is_broken())
     error.message += address.uses_tls ? "; a server that requires a client certificate needs --cert"
                                       : "; a server with TLS needs rediss:// instead of redis://";
   return error;

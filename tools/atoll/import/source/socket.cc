@@ -117,6 +117,7 @@ Result<size_t> Socket::repeat(short event, Duration patience, const Call& call) 
       const std::string reason = tls_error == SSL_ERROR_SSL ? tls_reason()
                                  : error != 0               ? std::strerror(error)
                                                             : "the server has closed it";
+      is_broken_ = true;
       return {Errc::unavailable, "the connection to " + peer_ + " broke: " + reason};
     }
     if (!await_event(descriptor_.get(), event, until)) return size_t{0};

@@ -23,6 +23,8 @@ class Socket {
   Result<bool> receive(Bytes& out, Duration patience);
   // Ends the waits of another thread.
   void shut_down() const;
+  // Returns whether the connection was closed or has failed. A timeout does not break it.
+  bool is_broken() const { return is_broken_; }
 
  private:
   struct FreeTls {
@@ -39,6 +41,7 @@ class Socket {
   Descriptor descriptor_;
   std::string peer_;
   std::unique_ptr<ssl_st, FreeTls> tls_;
+  bool is_broken_ = false;
 };
 
 }  // namespace atolldb::tools::migration
