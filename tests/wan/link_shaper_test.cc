@@ -14,6 +14,11 @@ constexpr NodeNumber kPeer{7};
 
 Instant at(int64_t milliseconds) { return Instant{} + Duration::millis(milliseconds); }
 
+bool push(LinkShaper& shaper, Instant now, NodeNumber to, Bytes&& frame, bool urgent = false) {
+  const bool ahead = urgent || shaper.overtakes(now, to, frame.size());
+  return shaper.hold(now, to, std::move(frame), ahead, FrameKind::node);
+}
+
 TEST_CASE("link shaper: no delay and no cap, does not shape", "[wan]") {
   CHECK_FALSE(LinkShaper({}).shapes());
   CHECK(LinkShaper({.delay = Duration::millis(1)}).shapes());
@@ -23,8 +28,8 @@ TEST_CASE("link shaper: no delay and no cap, does not shape", "[wan]") {
 TEST_CASE("link shaper: delay, each frame comes out that much later, in order", "[wan]") {
   LinkShaper shaper({.delay = Duration::millis(40)});
   CHECK(shaper.next_due() == Instant::never());
-  REQUIRE(shaper.push(at(0), kPeer, "first"));
-  REQUIRE(shaper.push(at(10), NodeNumber{8}, "second"));
+  REQUIRE(push(shaper, at(0), kPeer, "first"));
+  REQUIRE(push(shaper, at(10), NodeNumber{8}, "second"));
   CHECK(shaper.next_due() == at(40));
   CHECK_FALSE(shaper.pop(at(39)).has_value());
   const auto first = shaper.pop(at(45));
@@ -38,29 +43,29 @@ TEST_CASE("link shaper: delay, each frame comes out that much later, in order", 
 
 TEST_CASE("link shaper: cap, bytes leave at that rate and the line is free after a pause", "[wan]") {
   LinkShaper shaper({.delay = Duration::millis(5), .bytes_per_second_max = 1000});
-  REQUIRE(shaper.push(at(0), kPeer, Bytes(100, 'x')));  // 100 ms on the line
-  REQUIRE(shaper.push(at(0), kPeer, Bytes(50, 'x')));   // 50 ms more
+  REQUIRE(push(shaper, at(0), kPeer, Bytes(100, 'x')));  // 100 ms on the line
+  REQUIRE(push(shaper, at(0), kPeer, Bytes(50, 'x')));   // 50 ms more
   CHECK(shaper.next_due() == at(105));
   REQUIRE(shaper.pop(at(105)).has_value());
   CHECK(shaper.next_due() == at(155));
   REQUIRE(shaper.pop(at(155)).has_value());
-  REQUIRE(shaper.push(at(1000), kPeer, Bytes(10, 'x')));
+  REQUIRE(push(shaper, at(1000), kPeer, Bytes(10, 'x')));
   CHECK(shaper.next_due() == at(1015));
 }
 
 TEST_CASE("link shaper: a large frame holds the line, heartbeats pass it and the cap still holds", "[wan]") {
   LinkShaper shaper({.delay = Duration::millis(5), .bytes_per_second_max = 1000});
-  REQUIRE(shaper.push(at(0), kPeer, Bytes(20'000, 'x')));
+  REQUIRE(push(shaper, at(0), kPeer, Bytes(20'000, 'x')));
   for (int64_t ms = 500; ms <= 5000; ms += 500)
     for (const NodeNumber to : {kPeer, NodeNumber{8}}) {
-      REQUIRE(shaper.push(at(ms), to, Bytes(50, 'h')));
+      REQUIRE(push(shaper, at(ms), to, Bytes(50, 'h')));
       CHECK(shaper.backlog(at(ms + 5)) == Duration::millis(ms));
       const auto beat = shaper.pop(at(ms + 5));
       REQUIRE(beat.has_value());
       CHECK(beat->to == to);
     }
-  REQUIRE(shaper.push(at(5100), kPeer, Bytes(50, 'h')));   // too soon after the last one
-  REQUIRE(shaper.push(at(6000), kPeer, Bytes(950, 'x')));  // too large
+  REQUIRE(push(shaper, at(5100), kPeer, Bytes(50, 'h')));   // too soon after the last one
+  REQUIRE(push(shaper, at(6000), kPeer, Bytes(950, 'x')));  // too large
   CHECK(shaper.next_due() == at(20'005));
   REQUIRE(shaper.pop(at(20'005)).has_value());
   CHECK(shaper.next_due() == at(21'055));  // behind the 20 heartbeats' share of the line
@@ -68,9 +73,9 @@ TEST_CASE("link shaper: a large frame holds the line, heartbeats pass it and the
 
 TEST_CASE("link shaper: a cap holds a large frame back, every urgent frame overtakes it", "[wan]") {
   LinkShaper shaper({.delay = Duration::millis(5), .bytes_per_second_max = 1000});
-  REQUIRE(shaper.push(at(0), kPeer, Bytes(20'000, 'x')));
+  REQUIRE(push(shaper, at(0), kPeer, Bytes(20'000, 'x')));
   for (const int64_t ms : {10, 20, 30}) {
-    REQUIRE(shaper.push(at(ms), kPeer, Bytes(50, 'p'), true));
+    REQUIRE(push(shaper, at(ms), kPeer, Bytes(50, 'p'), true));
     CHECK(shaper.pop(at(ms + 5)).value_or(LinkShaper::Held{}).frame.size() == 50);
   }
   CHECK(shaper.backlog(at(1005)) == Duration::seconds(1));
@@ -92,15 +97,15 @@ TEST_CASE("send backlog: reports the age of waiting data only while the connecti
 
 TEST_CASE("link shaper: full, the frame is refused and room comes back", "[wan]") {
   LinkShaper shaper({.delay = Duration::millis(1), .bytes_max = 100});
-  REQUIRE(shaper.push(at(0), kPeer, Bytes(60, 'x')));
-  CHECK_FALSE(shaper.push(at(0), kPeer, Bytes(41, 'x')));
+  REQUIRE(push(shaper, at(0), kPeer, Bytes(60, 'x')));
+  CHECK_FALSE(push(shaper, at(0), kPeer, Bytes(41, 'x')));
   CHECK(shaper.bytes() == 60);
-  REQUIRE(shaper.push(at(0), kPeer, Bytes(40, 'x')));
+  REQUIRE(push(shaper, at(0), kPeer, Bytes(40, 'x')));
   REQUIRE(shaper.pop(at(1)).has_value());
   CHECK(shaper.bytes() == 40);
   CHECK(shaper.clear() == 1);
   CHECK(shaper.bytes() == 0);
-  CHECK(shaper.push(at(1), kPeer, Bytes(100, 'x')));
+  CHECK(push(shaper, at(1), kPeer, Bytes(100, 'x')));
 }
 
 TEST_CASE("log limit: a burst, one line a period and the rest counted", "[wan]") {

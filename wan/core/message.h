@@ -14,23 +14,28 @@
 
 namespace atolldb::wan {
 
-// These numbers are part of the wire format, and are never reused.
+// Lists all messages with their type numbers. The numbers are part of the wire format and are never reused.
+#define ATOLL_WAN_MESSAGES(X)          \
+  X(32, open, Open)                    \
+  X(33, batch, Batch)                  \
+  X(34, ack, Ack)                      \
+  X(35, marker, Marker)                \
+  X(36, exchange, Exchange)            \
+  X(37, ask_marker, AskMarker)         \
+  X(38, session_marker, SessionMarker) \
+  X(39, same_markers, SameMarkers)     \
+  X(40, inventory, Inventory)          \
+  X(42, unheard, Unheard)              \
+  X(43, via, Via)                      \
+  X(44, probe, Probe)                  \
+  X(50, holds, Holds)                  \
+  X(51, shipped, Shipped)              \
+  X(113, unsent, Unsent)
+
 enum class MessageType : uint8_t {
-  open = 32,
-  batch = 33,
-  ack = 34,
-  marker = 35,
-  exchange = 36,
-  ask_marker = 37,
-  session_marker = 38,
-  same_markers = 39,
-  inventory = 40,
-  unheard = 42,
-  via = 43,
-  probe = 44,
-  unsent = 113,
-  holds = 50,
-  shipped = 51
+#define X(number, name, Message) name = (number),
+  ATOLL_WAN_MESSAGES(X)
+#undef X
 };
 
 struct Open {  // Asks which updates of the sender's region the receiver has. An Ack answers.
@@ -130,41 +135,21 @@ struct Probe {
   uint32_t delay_ms = 0;  // How long messages queue between the forwarder and `from`. The forwarder sets it.
 };
 
-void encode(const Open& message, Bytes& out);
-void encode(const Batch& message, Bytes& out);
-void encode(const Ack& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
-void encode(const Marker& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
-void encode(const Exchange& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
-void encode(const Unsent& message, Bytes& out);
-void encode(const AskMarker& message, Bytes& out);
-void encode(const SessionMarker& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
-void encode(const SameMarkers& message, Bytes& out);
-void encode(const Inventory& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
-void encode(const Holds& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
-void encode(const Shipped& message, Bytes& out);
-void encode(const Unheard& message, Bytes& out);
-void encode(const Via& message, Bytes& out);
-void encode(const Probe& message, Bytes& out);
+// Appends the encoded message to `out`. Its version vectors, if it has any, are written in the form `dots`.
+#define X(number, name, Message) \
+  void encode(const Message& message, Bytes& out, crdt::DotForm dots = crdt::DotForm::plain);
+ATOLL_WAN_MESSAGES(X)
+#undef X
 bool is_unheard(BytesView message);
 bool is_of_detours(BytesView message);  // Returns whether the message is a Via or a Probe.
 
 class MessageHandler {
  public:
   virtual ~MessageHandler() = default;
-  virtual void on(const Open&) {}
-  virtual void on(const Batch&) {}
-  virtual void on(const Ack&) {}
-  virtual void on(const Marker&) {}
-  virtual void on(const Exchange&) {}
-  virtual void on(const Unsent&) {}
-  virtual void on(const AskMarker&) {}
-  virtual void on(const SessionMarker&) {}
-  virtual void on(const SameMarkers&) {}
-  virtual void on(const Inventory&) {}
-  virtual void on(const Via&) {}
-  virtual void on(const Probe&) {}
-  virtual void on(const Holds&) {}
-  virtual void on(const Shipped&) {}
+#define X(number, name, Message) \
+  virtual void on(const Message&) {}
+  ATOLL_WAN_MESSAGES(X)
+#undef X
 };
 
 // Dispatches one message, and skips unknown types. Fails with Errc::corrupt if the message is broken.

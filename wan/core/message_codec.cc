@@ -3,8 +3,6 @@
 
 namespace atolldb::wan {
 
-using crdt::encode_typed;
-
 template <typename Io>
 void fields(Io& io, Open& m) {
   io(m.partition);
@@ -89,35 +87,10 @@ Status deliver(crdt::Reader& reader, size_t elements, MessageHandler& handler) {
 }
 }  // namespace
 
-void encode(const Open& m, Bytes& out) { encode_typed(type(MessageType::open), m, out); }
-void encode(const Batch& m, Bytes& out) { encode_typed(type(MessageType::batch), m, out); }
-void encode(const Ack& m, Bytes& out, crdt::DotForm dots) {
-  encode_typed(type(MessageType::ack), m, out, dots);
-}
-void encode(const Marker& m, Bytes& out, crdt::DotForm dots) {
-  encode_typed(type(MessageType::marker), m, out, dots);
-}
-void encode(const Exchange& m, Bytes& out, crdt::DotForm dots) {
-  encode_typed(type(MessageType::exchange), m, out, dots);
-}
-void encode(const Unsent& m, Bytes& out) { encode_typed(type(MessageType::unsent), m, out); }
-void encode(const AskMarker& m, Bytes& out) { encode_typed(type(MessageType::ask_marker), m, out); }
-void encode(const SessionMarker& m, Bytes& out, crdt::DotForm dots) {
-  encode_typed(type(MessageType::session_marker), m, out, dots);
-}
-void encode(const SameMarkers& m, Bytes& out) { encode_typed(type(MessageType::same_markers), m, out); }
-void encode(const Inventory& m, Bytes& out, crdt::DotForm dots) {
-  encode_typed(type(MessageType::inventory), m, out, dots);
-}
-void encode(const Holds& m, Bytes& out, crdt::DotForm dots) {
-  encode_typed(type(MessageType::holds), m, out, dots);
-}
-void encode(const Shipped& m, Bytes& out) { encode_typed(type(MessageType::shipped), m, out); }
-
-void encode(const Unheard& m, Bytes& out) { encode_typed(type(MessageType::unheard), m, out); }
-
-void encode(const Via& m, Bytes& out) { encode_typed(type(MessageType::via), m, out); }
-void encode(const Probe& m, Bytes& out) { encode_typed(type(MessageType::probe), m, out); }
+#define X(number, name, Message) \
+  void encode(const Message& m, Bytes& out, crdt::DotForm dots) { crdt::encode_typed(number, m, out, dots); }
+ATOLL_WAN_MESSAGES(X)
+#undef X
 
 bool is_unheard(BytesView message) { return type_of(message) == type(MessageType::unheard); }
 
@@ -131,37 +104,13 @@ Status dispatch(BytesView message, MessageHandler& handler) {
   const size_t elements = reader.array();
   const uint64_t number = reader.uint(255);
   if (!reader.ok()) return reader.error("message of another region");
+  if (number == type(MessageType::unheard)) return ok();  // Callers detect this message with is_unheard().
   switch (static_cast<MessageType>(number)) {
-    case MessageType::open:
-      return deliver<Open>(reader, elements, handler);
-    case MessageType::batch:
-      return deliver<Batch>(reader, elements, handler);
-    case MessageType::ack:
-      return deliver<Ack>(reader, elements, handler);
-    case MessageType::marker:
-      return deliver<Marker>(reader, elements, handler);
-    case MessageType::exchange:
-      return deliver<Exchange>(reader, elements, handler);
-    case MessageType::unsent:
-      return deliver<Unsent>(reader, elements, handler);
-    case MessageType::ask_marker:
-      return deliver<AskMarker>(reader, elements, handler);
-    case MessageType::session_marker:
-      return deliver<SessionMarker>(reader, elements, handler);
-    case MessageType::same_markers:
-      return deliver<SameMarkers>(reader, elements, handler);
-    case MessageType::inventory:
-      return deliver<Inventory>(reader, elements, handler);
-    case MessageType::via:
-      return deliver<Via>(reader, elements, handler);
-    case MessageType::probe:
-      return deliver<Probe>(reader, elements, handler);
-    case MessageType::holds:
-      return deliver<Holds>(reader, elements, handler);
-    case MessageType::shipped:
-      return deliver<Shipped>(reader, elements, handler);
-    case MessageType::unheard:  // Callers detect this message with is_unheard().
-      break;
+#define X(number, name, Message) \
+  case MessageType::name:        \
+    return deliver<Message>(reader, elements, handler);
+    ATOLL_WAN_MESSAGES(X)
+#undef X
   }
   return ok();
 }

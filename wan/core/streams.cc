@@ -116,7 +116,7 @@ void Streams::on(const Ack& m) {
   }
   sending.stream.acknowledge(now_.monotonic, port_.outbox(m.partition), m.committed);
   if (const auto took = sending.sample.end(now_.monotonic, sending.stream.acked()))
-    convergence_[region].add(*took);
+    counted_[region].convergence.add(*took);
   if (m.held != Held::no) sending.stream.wait(now_.monotonic);
   if (m.held == Held::much) sending.stream.slow_down();
   if (m.again) sending.stream.go_back();
@@ -154,7 +154,7 @@ void Streams::ask_for_exchange(PartitionId partition, Sending& sending) {
     port_.pull(partition, sending.target, crdt::minus(sending.stream.acked(), port_.clock(partition)));
   if (lacks.empty() || port_.outbox(partition).can_deliver(lacks)) return;
   if (canary(Canary::region_not_exchanged)) return;
-  ++losses_[port_.region_of(sending.target)].exchanges;
+  ++counted_[port_.region_of(sending.target)].exchanges;
   send(sending.target, Exchange{partition, lacks});
 }
 
@@ -231,7 +231,7 @@ bool Streams::tick_sending(PartitionId partition, RegionId region) {
     else
       sending.stream.rewind();
     sending.open = false;
-    ++(down ? losses_[region].streams : losses_[region].stalls);
+    ++(down ? counted_[region].streams_lost : counted_[region].streams_stalled);
   }
   if (!sending.open) {
     silent_.note_silence(partition, region, now_.monotonic);
@@ -539,15 +539,8 @@ void Streams::on(const Exchange& m) {
 }
 
 Streams::Lag Streams::lag(RegionId region) const {
-  Lag lag;
+  Lag lag = counted_.contains(region) ? counted_.at(region) : Lag();
   lag.backlog_syncs = syncs_.completed(region);
-  if (const auto times = convergence_.find(region); times != convergence_.end())
-    lag.convergence = times->second;
-  if (const auto losses = losses_.find(region); losses != losses_.end()) {
-    lag.streams_lost = losses->second.streams;
-    lag.streams_stalled = losses->second.stalls;
-    lag.exchanges = losses->second.exchanges;
-  }
   for (const PartitionId partition : port_.coordinated()) {
     ++lag.partitions;
     const auto at = sending_.find({partition, region});

@@ -190,10 +190,7 @@ class Streams final : private MessageHandler {
   template <typename Message>
   void send(NodeNumber to, const Message& message) {
     Bytes bytes;
-    if constexpr (requires { encode(message, bytes, crdt::DotForm::plain); })
-      encode(message, bytes, port_.dot_form());
-    else
-      encode(message, bytes);
+    encode(message, bytes, port_.dot_form());
     port_.send(to, bytes);
   }
   std::optional<NodeNumber> choose_target(PartitionId partition, RegionId region, Sending& sending) const;
@@ -274,11 +271,8 @@ class Streams final : private MessageHandler {
   std::map<RegionId, Bytes> shipped_;  // the encoded Shipped for each region, as of the last sweep()
   std::vector<uint32_t> shipped_to_;   // by node number: sweeps_ when the node last got a Shipped
   std::map<Key, Sending> sending_;
-  struct Losses {
-    uint64_t streams = 0, stalls = 0, exchanges = 0;
-  };
-  std::map<RegionId, Losses> losses_;
-  std::map<RegionId, ConvergenceTimes> convergence_;
+  std::map<RegionId, Lag>
+      counted_;  // This has only the counts and times that add up; lag() fills in the rest.
   std::map<Key, Receiving> receiving_;
 };
 

@@ -23,11 +23,6 @@ bool LinkShaper::overtakes(Instant now, NodeNumber to, size_t bytes) {
   return true;
 }
 
-bool LinkShaper::push(Instant now, NodeNumber to, Bytes&& frame, bool urgent) {
-  const bool ahead = urgent || overtakes(now, to, frame.size());
-  return hold(now, to, std::move(frame), ahead, FrameKind::node);
-}
-
 bool LinkShaper::hold(Instant now, NodeNumber to, Bytes&& frame, bool ahead, FrameKind kind) {
   if (bytes_ + frame.size() > config_.bytes_max) return false;
   Instant sent = now;
@@ -80,11 +75,9 @@ std::vector<LinkShaper> make_shapers(const topology::Topology& topology, RegionI
   std::vector<LinkShaper> shapers;
   for (const auto& region : topology.regions) {
     LinkShaper::Config config;
-    for (const auto& link : topology.links) {
-      const bool ours = (link.a == own && link.b == region.id) || (link.b == own && link.a == region.id);
-      if (!ours || region.id == own) continue;
-      config.delay = Duration::millis(link.delay_ms);
-      config.bytes_per_second_max = link.bytes_per_second_max;
+    if (const topology::Link* link = topology.link(own, region.id)) {
+      config.delay = Duration::millis(link->delay_ms);
+      config.bytes_per_second_max = link->bytes_per_second_max;
     }
     shapers.emplace_back(config);
   }

@@ -38,13 +38,12 @@ class LinkShaper {
 
   explicit LinkShaper(const Config& config) : config_(config) {}
 
-  // False: frames pass straight through and push() need not be called.
+  // Returns false if frames pass straight through, so that hold() need not be called.
   bool shapes() const { return config_.delay > Duration{} || config_.bytes_per_second_max > 0; }
-  // False: no room, the frame is gone. An `urgent` frame counts against the cap, but does not wait for it.
-  bool push(Instant now, NodeNumber to, Bytes&& frame, bool urgent = false);
-  // The same in two steps, for a caller that compresses the frames which keep their order. If overtakes()
-  // returns true, the frame has to be held as one that is `ahead`.
+  // Decides whether a frame passes those that wait. If so, the caller must hold the frame as `ahead`.
   bool overtakes(Instant now, NodeNumber to, size_t bytes);
+  // Queues a frame, or drops it and returns false if there is no room. A frame that is `ahead` counts against
+  // the cap, but does not wait for it.
   bool hold(Instant now, NodeNumber to, Bytes&& frame, bool ahead, FrameKind kind);
   // Drops the compressed frames for a peer, because their stream has ended. Returns how many these are.
   size_t drop_compressed(NodeNumber to);

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <optional>
+#include <utility>
 
 #include "crdt/base/time.h"
 
@@ -20,9 +21,7 @@ class LogLimit {
       return std::nullopt;
     }
     next_ = now + period_;
-    const uint64_t held_back = held_back_;
-    held_back_ = 0;
-    return held_back;
+    return std::exchange(held_back_, 0);
   }
 
  private:

@@ -534,12 +534,6 @@ TransportStats ZmqTransport::stats() const {
   return stats;
 }
 
-Result<const topology::Node*> own_node(const TransportConfig& config, const topology::Topology& topology) {
-  for (const auto& node : topology.nodes)
-    if (node.number == config.self) return &node;
-  return {Errc::invalid, "the topology has no node with number " + std::to_string(raw(config.self))};
-}
-
 Result<ZmqSocket> open_router(void* context, const topology::Node& self, const TransportConfig& config) {
   auto router = ZmqSocket::open(context, ZMQ_ROUTER);
   if (!router) return router;
@@ -558,27 +552,28 @@ Result<ZmqSocket> open_router(void* context, const topology::Node& self, const T
 Result<std::unique_ptr<Transport>> Transport::open(const TransportConfig& config,
                                                    const topology::Topology& topology, void* zmq_context,
                                                    EventLog& log) {
-  const auto self = own_node(config, topology);
-  if (!self) return self.error();
+  const topology::Node* self = topology.find(config.self);
+  if (self == nullptr)
+    return {Errc::invalid, "the topology has no node with number " + std::to_string(raw(config.self))};
   const auto public_key = public_key_of(config.secret_key);
   if (!public_key) return public_key.error();
-  if (*public_key != (*self)->public_key)
-    return {Errc::invalid, "the secret key of node " + (*self)->name + " belongs to public key " +
-                               *public_key + ", but the topology gives it " + (*self)->public_key};
+  if (*public_key != self->public_key)
+    return {Errc::invalid, "the secret key of node " + self->name + " belongs to public key " + *public_key +
+                               ", but the topology gives it " + self->public_key};
   for (const topology::Node& node : topology.nodes)
-    if (node.region != (*self)->region && !is_key(node.public_key))
+    if (node.region != self->region && !is_key(node.public_key))
       return {Errc::invalid, "the topology's public key of node " + node.name + " is not a CURVE key in Z85"};
-  auto zap = ZapHandler::start(zmq_context, topology, **self);
+  auto zap = ZapHandler::start(zmq_context, topology, *self);
   if (!zap) return zap.error();
-  auto router = open_router(zmq_context, **self, config);
+  auto router = open_router(zmq_context, *self, config);
   if (!router) return router.error();
   const int control = epoll_create1(EPOLL_CLOEXEC);
   if (control < 0)
     return {Errc::io, std::string("no file descriptor for an epoll set: ") + std::strerror(errno)};
-  std::vector<uint16_t> ports{(*self)->peer.port};
+  std::vector<uint16_t> ports{self->peer.port};
   for (const topology::Address& address : config.listen) ports.push_back(address.port);
   std::unique_ptr<Transport> transport = std::make_unique<ZmqTransport>(
-      topology, **self, log, zmq_context, PeerLink::Keys{*public_key, config.secret_key}, std::move(*router),
+      topology, *self, log, zmq_context, PeerLink::Keys{*public_key, config.secret_key}, std::move(*router),
       std::move(*zap), control, std::move(ports), config.compresses);
   return transport;
 }
