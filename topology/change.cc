@@ -7,6 +7,7 @@
 #include "topology/places.h"
 #include "topology/region_placement.h"
 #include "topology/ring.h"
+#include "topology/ring_needs.h"
 
 namespace atolldb::topology {
 namespace {
@@ -20,11 +21,6 @@ constexpr std::array<Door, 5> kDoors{{{"resp", &Node::resp},
                                       {"peer", &Node::peer},
                                       {"client", &Node::client},
                                       {"ring", &Node::ring}}};
-
-std::string quorums_of(const Region& region) {
-  return "n = " + std::to_string(region.n) + ", r = " + std::to_string(region.r) +
-         ", w = " + std::to_string(region.w);
-}
 
 std::string zone_of(const Node& node) { return node.zone.empty() ? "none" : node.zone; }
 
@@ -69,7 +65,7 @@ class Comparison {
     if (from_.digest != to_.digest) return;
     const Ring old_ring(from_, before.id), new_ring(to_, before.id);
     if (placement_of(from_, before.id, old_ring) == placement_of(to_, before.id, new_ring)) return;
-    const uint32_t percent = moved_percent(old_ring, new_ring);
+    const uint32_t percent = moved_percent(before.id, new_ring);
     done("region " + before.name + ": " +
          (percent > 0 ? std::to_string(percent) + " % of its data moves to nodes that do not have it"
           : quorums_of(before) != quorums_of(after)
@@ -78,16 +74,11 @@ class Comparison {
   }
 
   // Of all replicas by the new ring, those that come to a node which does not have them; rounded up.
-  uint32_t moved_percent(const Ring& old_ring, const Ring& new_ring) const {
-    uint32_t replicas = 0, moved = 0;
-    for (uint32_t p = 0; p < to_.placement.partitions; ++p) {
-      const auto before = old_ring.replicas(PartitionId{static_cast<uint16_t>(p)});
-      for (const NodeNumber node : new_ring.replicas(PartitionId{static_cast<uint16_t>(p)})) {
-        ++replicas;
-        if (std::ranges::find(before, node) == before.end()) ++moved;
-      }
-    }
-    return (moved * 100 + replicas - 1) / replicas;
+  uint32_t moved_percent(RegionId region, const Ring& new_ring) const {
+    const size_t replicas = to_.placement.partitions * new_ring.replicas(PartitionId{0}).size();
+    size_t moved = 0;
+    for (const auto& [node, partitions] : find_newcomers(from_, to_, region)) moved += partitions;
+    return static_cast<uint32_t>((moved * 100 + replicas - 1) / replicas);
   }
 
   void compare_node(const Node& node) {

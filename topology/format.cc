@@ -2,27 +2,20 @@
 
 #include <algorithm>
 #include <charconv>
-#include <cstdio>
 #include <sstream>
 #include <tuple>
 
 #include "crdt/base/ensure.h"
+#include "crdt/base/printable.h"
 #include "topology/places.h"
 
 namespace atolldb::topology {
 namespace {
 
-std::string hex(const SipKey& seed) {
-  char text[33];
-  std::snprintf(text, sizeof text, "%016llx%016llx", static_cast<unsigned long long>(seed.k0),
-                static_cast<unsigned long long>(seed.k1));
-  return text;
-}
-
 void write_head(std::ostream& out, const Topology& t) {
   out << "[cluster]\n"
       << "name = \"" << t.cluster << "\"\n"
-      << "seed = \"" << hex(t.placement.seed) << "\"\n"
+      << "seed = \"" << hex_word(t.placement.seed.k0) << hex_word(t.placement.seed.k1) << "\"\n"
       << "partitions = " << t.placement.partitions << "\n"
       << "strict_disks = " << (t.strict_disks ? "true" : "false") << "\n\n"
       << "[defaults]\n"

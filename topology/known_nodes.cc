@@ -15,8 +15,6 @@ std::string shared(const Node& known, const Node& node) {
   return known.name == node.name ? "the name" : "";
 }
 
-std::string names_of(const std::vector<const Node*>& nodes) { return joined(nodes, &Node::name); }
-
 }  // namespace
 
 std::string names_of_nodes(const Topology& file, const std::vector<NodeNumber>& nodes) {
@@ -75,7 +73,7 @@ std::string find_moved_together(const Topology& known, const Topology& file) {
     if (moved.size() < 2) continue;
     const std::string& first = moved.front()->name;
     return "region " + region.name + ": found other addresses, ports or public keys for " +
-           std::to_string(moved.size()) + " nodes (" + names_of(moved) +
+           std::to_string(moved.size()) + " nodes (" + joined(moved, &Node::name) +
            "), expected one at most: if they were wrong, the region could not even take them back. Change "
            "one "
            "after the other: apply a file that changes " +

@@ -42,15 +42,10 @@ size_t distance_to(std::string_view word, std::string_view candidate) {
   return edit_distance(word, candidate);
 }
 
-// Accepts four numbers from 0 to 255. Leading zeros are refused, because some programs read them as octal.
-bool is_ipv4(std::string_view text) {
-  in_addr ignored{};
-  return inet_pton(AF_INET, std::string(text).c_str(), &ignored) == 1;
-}
-
-bool is_ipv6(std::string_view text) {
+// An IPv4 address must have no leading zeros, because some programs read them as octal.
+bool is_ip_address(int family, std::string_view text) {
   in6_addr ignored{};
-  return text.size() < INET6_ADDRSTRLEN && inet_pton(AF_INET6, std::string(text).c_str(), &ignored) == 1;
+  return text.size() < INET6_ADDRSTRLEN && inet_pton(family, std::string(text).c_str(), &ignored) == 1;
 }
 
 }  // namespace
@@ -62,9 +57,9 @@ bool is_name(std::string_view text) {
 }
 
 bool is_host(std::string_view text) {
-  if (text.find(':') != std::string_view::npos) return is_ipv6(text);
+  if (text.find(':') != std::string_view::npos) return is_ip_address(AF_INET6, text);
   if (text.empty() || text.size() > kHostBytesMax || !is_letter_or_digit(text.front())) return false;
-  if (text.find_first_not_of("0123456789.") == std::string_view::npos) return is_ipv4(text);
+  if (text.find_first_not_of("0123456789.") == std::string_view::npos) return is_ip_address(AF_INET, text);
   return std::ranges::all_of(
       text, [](char c) { return is_letter_or_digit(c) || c == '-' || c == '.' || c == '_'; });
 }

@@ -3,16 +3,17 @@
 #include <algorithm>
 #include <cerrno>
 #include <charconv>
-#include <cstdio>
 #include <cstring>
 #include <map>
 #include <vector>
 
+#include "crdt/base/printable.h"
 #include "topology/document.h"
 #include "topology/format.h"
 #include "topology/names.h"
 #include "topology/section.h"
 #include "topology/topology.h"
+#include "topology/wording.h"
 
 namespace atolldb::topology {
 namespace {
@@ -47,8 +48,7 @@ std::string up_to(std::string_view key, size_t max) {
 
 class Parser {
  public:
-  Parser(std::string_view file, const Value& document)
-      : file_(file), document_(file, document, "the topology") {}
+  Parser(std::string_view file, const Value& document) : document_(file, document, "the topology") {}
 
   Topology run() {
     document_.allow({"cluster", "defaults", "region", "node", "link"});
@@ -182,8 +182,7 @@ class Parser {
 
   uint32_t replicas_of(const Region& region, const std::optional<Setting>& n) const {
     const size_t nodes = region.nodes.size();
-    const std::string has = "region " + in_quotes(region.name) + " with " + std::to_string(nodes) +
-                            (nodes == 1 ? " node" : " nodes");
+    const std::string has = "region " + in_quotes(region.name) + " with " + counted(nodes, "node");
     if (!n && nodes < kReplicasDefault)
       document_.fail(region_places_[raw(region.id)], has + " and no n",
                      "at least " + std::to_string(kReplicasDefault) +
@@ -289,9 +288,8 @@ class Parser {
   }
 
   [[noreturn]] void fail_unknown_region(const Section& section, Place at, const std::string& name) const {
-    std::string known;
-    for (const Region& region : topology_.regions)
-      known += (known.empty() ? "" : ", ") + in_quotes(region.name);
+    const std::string known =
+        joined(topology_.regions, [](const Region& one) { return in_quotes(one.name); });
     section.fail(at, "unknown region " + name + " in " + section.title(),
                  known.empty() ? "a region of this file, which has none" : "one of " + known);
   }
@@ -323,14 +321,10 @@ class Parser {
     std::string hashed = topology_.cluster;
     for (int shift = 0; shift < 32; shift += 8)
       hashed += static_cast<char>(topology_.placement.partitions >> shift);
-    char text[33];
-    std::snprintf(text, sizeof text, "%016llx%016llx",
-                  static_cast<unsigned long long>(siphash24(topology_.placement.seed, hashed + '\1')),
-                  static_cast<unsigned long long>(siphash24(topology_.placement.seed, hashed + '\2')));
-    return text;
+    const SipKey& seed = topology_.placement.seed;
+    return hex_word(siphash24(seed, hashed + '\1')) + hex_word(siphash24(seed, hashed + '\2'));
   }
 
-  std::string_view file_;
   Section document_;
   Topology topology_;
   ReplicaSettings defaults_;

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "topology/places.h"
+#include "topology/wording.h"
 
 namespace atolldb::topology {
 namespace {
@@ -10,19 +11,12 @@ namespace {
 constexpr size_t kNodesNamed = 10;
 
 std::string names_of(const RegionPlacements& regions) {
-  std::string out;
-  for (const RegionPlacement& region : regions)
-    out += (out.empty() ? "" : ", ") + (region.name.empty() ? "(removed)" : region.name);
-  return out;
-}
-
-std::string quorums_of(const RegionPlacement& region) {
-  return "n = " + std::to_string(region.n) + ", r = " + std::to_string(region.r) +
-         ", w = " + std::to_string(region.w);
+  return joined(regions,
+                [](const RegionPlacement& one) { return one.name.empty() ? "(removed)" : one.name; });
 }
 
 std::string nodes_of(const RegionPlacement& region) {
-  std::string out = std::to_string(region.nodes.size()) + (region.nodes.size() == 1 ? " node" : " nodes");
+  std::string out = counted(region.nodes.size(), "node");
   for (size_t i = 0; i < std::min(region.nodes.size(), kNodesNamed); ++i)
     out += (i == 0 ? " (number " : ", ") + std::to_string(raw(region.nodes[i]));
   return out + (region.nodes.size() > kNodesNamed ? ", ...)" : ")");

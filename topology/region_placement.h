@@ -27,6 +27,11 @@ void fields(Io& io, RegionPlacement& p) {
   io(p.name, p.n, p.r, p.w, p.nodes, p.replicas);
 }
 
+// Describes the quorums of a Region or a RegionPlacement.
+std::string quorums_of(const auto& region) {
+  return "n = " + std::to_string(region.n) + ", r = " + std::to_string(region.r) +
+         ", w = " + std::to_string(region.w);
+}
 using RegionPlacements = std::vector<RegionPlacement>;  // in the order of the regions
 
 RegionPlacement placement_of(const Topology& topology, RegionId region, const Ring& ring);

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "topology/places.h"
-#include "topology/region_placement.h"
+#include "topology/ring_needs.h"
 
 namespace atolldb::topology {
 namespace {
@@ -52,14 +52,6 @@ std::string find_reused(const Topology& file, const Topology& before, RegionId r
   return {};
 }
 
-std::string find_other_ring(const Topology& before, const Topology& file) {
-  for (const RegionId id : present_regions(before))
-    if (has_region(file, id) &&
-        !(placement_of(before, id, Ring(before, id)) == placement_of(file, id, Ring(file, id))))
-      return file.region(id).name;
-  return {};
-}
-
 std::string describe(const Topology& file, const RegionState& state) {
   const std::string region = "region " + file.region(state.region).name;
   if (state.step == RegionStep::levelling)
@@ -102,15 +94,15 @@ std::string judge(const Revision& now, const Topology& file, const Edit& edit) {
   };
   if (std::ranges::none_of(present_regions(file), serves))
     return "the file keeps no region that has the cluster's data";
-  const std::string ring = find_other_ring(now.file, file);
-  if (!ring.empty() && edit.size() > 0)
-    return "the file changes the set of regions, and also the nodes or quorums of region " + ring +
-           ": apply these changes one after the other";
+  const std::vector<RegionId> moving = regions_that_move(now.file, file);
+  if (!moving.empty() && edit.size() > 0)
+    return "the file changes the set of regions, and also the nodes or quorums of region " +
+           file.region(moving.front()).name + ": apply these changes one after the other";
   if (edit.begins() && now.moves())
     return std::string("partitions are still on their way from the last change") + kWait;
   for (const RegionState& state : now.regions) {
     const bool levels = state.step == RegionStep::levelling;
-    if (state.step == RegionStep::gone || (!edit.begins() && (levels || ring.empty()))) continue;
+    if (state.step == RegionStep::gone || (!edit.begins() && (levels || moving.empty()))) continue;
     return describe(now.file, state) + (levels ? ": `atoll topology apply --resume` completes that" : kWait);
   }
   return {};

@@ -13,8 +13,7 @@ constexpr size_t kShownBytesMax = 48;
 
 std::string quoted(std::string_view text) {
   // Cut between characters, never inside one: UTF-8 continuation bytes are 10xxxxxx.
-  size_t shown = std::min(text.size(), kShownBytesMax);
-  while (shown < text.size() && shown > 0 && (text[shown] & 0xc0) == 0x80) --shown;
+  const size_t shown = utf8_beginning(text, kShownBytesMax).size();
   std::string out = "\"";
   for (std::string_view rest = text.substr(0, shown); !rest.empty();) {
     const size_t length = std::max<size_t>(1, utf8_length(rest));

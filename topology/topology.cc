@@ -1,8 +1,8 @@
 #include "topology/topology.h"
 
 #include <algorithm>
-#include <cstdio>
 
+#include "crdt/base/printable.h"
 #include "topology/format.h"
 #include "topology/places.h"
 
@@ -42,10 +42,6 @@ const Link* Topology::link(RegionId a, RegionId b) const {
 
 uint64_t Topology::file_hash() const { return hash_of(*this); }
 
-std::string Topology::file_digest() const {
-  char text[17];
-  std::snprintf(text, sizeof text, "%016llx", static_cast<unsigned long long>(file_hash()));
-  return text;
-}
+std::string Topology::file_digest() const { return hex_word(file_hash()); }
 
 }  // namespace atolldb::topology

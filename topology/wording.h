@@ -39,13 +39,4 @@ inline std::string lowercase(std::string_view text) {
   return out;
 }
 
-// Returns two lowercase hexadecimal digits for each byte.
-template <typename Octets>
-std::string hex_digits_of(const Octets& bytes) {
-  std::string out;
-  for (const auto byte : bytes)
-    for (const int half : {(byte >> 4) & 15, byte & 15}) out += "0123456789abcdef"[half];
-  return out;
-}
-
 }  // namespace atolldb

@@ -8,12 +8,13 @@
 
 namespace atolldb {
 
-// The lowest `bytes` bytes of it, 1 to 8.
+// Appends the lowest 1 to 8 bytes of `value`.
 inline void append_big_endian(Bytes& out, uint64_t value, int bytes = 8) {
-  for (int shift = 8 * (bytes - 1); shift >= 0; shift -= 8) out.push_back(static_cast<char>(value >> shift));
+  const uint64_t swapped = __builtin_bswap64(value);
+  out.append(reinterpret_cast<const char*>(&swapped) + sizeof swapped - bytes, static_cast<size_t>(bytes));
 }
 
-// Of at most 8 bytes.
+// Reads a number of at most 8 bytes.
 inline uint64_t read_big_endian(BytesView bytes) {
   uint64_t value = 0;
   if (bytes.size() == sizeof value) {

@@ -2,9 +2,9 @@
 // Bytes from elsewhere, as text that a terminal shows and does not obey.
 
 #include <algorithm>
-#include <cstdio>
 #include <string>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/base/bytes.h"
 #include "crdt/base/utf8.h"
 
@@ -35,11 +35,23 @@ inline bool is_escape(BytesView text) {
   return text.size() >= 4 && text.starts_with("\\x") && is_digit(2) && is_digit(3);
 }
 
-inline void append_escape(std::string& out, char byte) {
-  char escaped[8];
-  std::snprintf(escaped, sizeof escaped, "\\x%02x", static_cast<uint8_t>(byte));
-  out += escaped;
+// Returns two lowercase hexadecimal digits for each byte.
+template <typename Octets>
+std::string hex_digits_of(const Octets& bytes) {
+  std::string out;
+  for (const auto byte : bytes)
+    for (const int half : {(byte >> 4) & 15, byte & 15}) out += "0123456789abcdef"[half];
+  return out;
 }
+
+// Returns a number as 16 hexadecimal digits.
+inline std::string hex_word(uint64_t number) {
+  Bytes bytes;
+  append_big_endian(bytes, number);
+  return hex_digits_of(bytes);
+}
+
+inline void append_escape(std::string& out, char byte) { out += "\\x" + hex_digits_of(BytesView(&byte, 1)); }
 
 // Text as it stands, and \xNN for each other byte. A backslash that would look like the beginning of such an
 // escape is written as one, so that the bytes can be told from the text. Control characters of `kept` stay.

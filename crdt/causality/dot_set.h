@@ -84,9 +84,7 @@ class DotSet {
 DotSet join(DotSet a, const DotSet& b);
 DotSet minus(DotSet a, const DotSet& b);
 
-// Canonical: equal sets have equal bytes (docs/internals/formats/row.md). decode: Errc::corrupt when not
-// canonical or over the limits; `bytes` is advanced past what was read.
+// Appends the canonical encoding, in which equal sets have equal bytes (docs/internals/formats/row.md).
 void encode(const DotSet& set, Bytes& out);
-Result<DotSet> decode_dot_set(BytesView& bytes);
 
 }  // namespace atolldb::crdt

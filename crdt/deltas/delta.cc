@@ -82,12 +82,6 @@ Part coalesce_parts(const Delta& first, const Part& p, const Delta& second, cons
   return out;
 }
 
-Part moved(const Part& part, uint32_t context) {
-  Part out = part;
-  out.context = context;
-  return out;
-}
-
 }  // namespace
 
 void let_stand(Part& part, const Dot& dot) {
@@ -101,15 +95,6 @@ void sort_parts(std::vector<Part>& parts) {
 Part* find_part(Delta& delta, const RowName& name) {
   const auto at = std::ranges::find(delta.parts, name, &Part::name);
   return at == delta.parts.end() ? nullptr : &*at;
-}
-
-uint64_t first_after_add(const std::vector<Part>& parts) {
-  for (const Part& part : parts)
-    if (part.after_add > 0)
-      return part.after_add;
-    else if (!part.after.empty())
-      return part.after.front().counter;
-  return 0;
 }
 
 Dot Delta::dot() const {
@@ -129,10 +114,10 @@ Delta coalesce(const Delta& first, const Delta& second) {
   auto p = first.parts.begin(), q = second.parts.begin();
   while (p != first.parts.end() || q != second.parts.end()) {
     if (q == second.parts.end() || (p != first.parts.end() && p->name < q->name)) {
-      out.parts.push_back(moved(*p, contexts.of(p->context, Part::kNoContext)));
+      out.parts.emplace_back(*p).context = contexts.of(p->context, Part::kNoContext);
       ++p;
     } else if (p == first.parts.end() || q->name < p->name) {
-      out.parts.push_back(moved(*q, contexts.of(Part::kNoContext, q->context)));
+      out.parts.emplace_back(*q).context = contexts.of(Part::kNoContext, q->context);
       ++q;
     } else {
       out.parts.push_back(coalesce_parts(first, *p, second, *q, contexts, out.dots));
@@ -140,7 +125,6 @@ Delta coalesce(const Delta& first, const Delta& second) {
     }
   }
   out.contexts = std::move(contexts.sets);
-  out.after_add = first_after_add(out.parts);
   out.after = join(first.after, second.after);
   out.after.subtract(out.dots);
   return out;

@@ -22,11 +22,9 @@ namespace atolldb::crdt {
 
 struct Delta {
   Key key;
-  DotSet dots;  // its own dot; of a coalesced delta all that it merges. Joins these and no others.
-  uint64_t after_add =
-      0;  // of an add: counter of the same actor's add before it to this key that still counts; 0: none
-  // Updates of the key that must have arrived before it: they write down what it voids, and may be nowhere
-  // else.
+  DotSet dots;  // A merge adds only these dots to the version vector. A coalesced delta has several.
+  // These updates of the key must be merged first. They journal values that this delta removes, and that
+  // may exist nowhere else.
   DotSet after;
   std::vector<DotSet> contexts;  // what coordinators had seen; parts refer to them by index
   std::vector<Part> parts;
@@ -48,11 +46,12 @@ struct Delta {
 // Returns the delta's part for a row, or nullptr. The parts need not be sorted.
 Part* find_part(Delta& delta, const RowName& name);
 
-// One canonical, versioned MessagePack value (docs/internals/formats/delta.md). decode validates everything,
-// with limits taken from the bytes at hand. Errc::version, Errc::corrupt, Errc::too_large.
+// Returns one canonical, versioned MessagePack value (docs/internals/formats/delta.md).
 Bytes encode(const Delta& delta, DotForm contexts = DotForm::plain);
-Result<Delta> decode_delta(BytesView bytes);
-// Refuses a coalesced delta, too: it has no dot of its own. Errc::corrupt.
+// Validates everything, with limits taken from the bytes at hand. Fails with Errc::version, Errc::corrupt or
+// Errc::too_large. Returns an outline if the delta has more than `parts_max` parts.
+Result<Delta> decode_delta(BytesView bytes, size_t parts_max = SIZE_MAX);
+// Also refuses a coalesced delta with Errc::corrupt, because such a delta has no dot of its own.
 Result<Delta> decode_update(BytesView bytes);
 // Like decode_update(), but returns an outline if the update has more than `parts_max` parts.
 Result<Delta> decode_outline(BytesView bytes, size_t parts_max);

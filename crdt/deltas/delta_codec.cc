@@ -233,9 +233,7 @@ Bytes encode(const Delta& delta, DotForm contexts) {
   return out;
 }
 
-namespace {
-
-Result<Delta> decode_with_parts(BytesView bytes, size_t parts_max) {
+Result<Delta> decode_delta(BytesView bytes, size_t parts_max) {
   Reader reader(bytes);
   const size_t fields = reader.array();
   const uint64_t version = reader.uint();
@@ -268,13 +266,8 @@ Result<Delta> decode_with_parts(BytesView bytes, size_t parts_max) {
   if (reader.ok() && (version == kDeltaVersion) != dated)
     reader.fail("deadlines and a version that do not go together");
   if (!reader.done()) return reader.error("delta");
-  delta.after_add = first_after_add(delta.parts);
   return delta;
 }
-
-}  // namespace
-
-Result<Delta> decode_delta(BytesView bytes) { return decode_with_parts(bytes, SIZE_MAX); }
 
 Result<Delta> decode_update(BytesView bytes) { return decode_outline(bytes, SIZE_MAX); }
 
@@ -308,7 +301,7 @@ std::vector<Part> EncodedItems::take(size_t count) {
 }
 
 Result<Delta> decode_outline(BytesView bytes, size_t parts_max) {
-  auto delta = decode_with_parts(bytes, parts_max);
+  auto delta = decode_delta(bytes, parts_max);
   if (delta && !delta->dots.is_one_dot())
     return {Errc::corrupt, "a delta of " + std::to_string(delta->dots.size()) + " updates, expected one"};
   return delta;

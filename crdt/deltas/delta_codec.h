@@ -27,7 +27,4 @@ void finish_hashed_id(Reader& reader, bool has_id, Part& part);
 void write_context(Writer& writer, const Part& part);
 void read_context(Reader& reader, size_t contexts, Part& part);
 
-// A delta's after_add is that of the first of its totals that has one.
-uint64_t first_after_add(const std::vector<Part>& parts);
-
 }  // namespace atolldb::crdt

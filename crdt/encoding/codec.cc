@@ -142,12 +142,4 @@ void encode(const DotSet& set, Bytes& out) {
   write(writer, set);
 }
 
-Result<DotSet> decode_dot_set(BytesView& bytes) {
-  Reader reader(bytes);
-  DotSet set = read_dot_set(reader);
-  if (!reader.ok()) return reader.error("dot set");
-  bytes.remove_prefix(reader.offset());
-  return set;
-}
-
 }  // namespace atolldb::crdt

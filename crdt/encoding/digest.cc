@@ -2,6 +2,8 @@
 
 #include <xxhash.h>
 
+#include "crdt/base/printable.h"
+
 namespace atolldb::crdt {
 
 Digest& Digest::operator+=(const Digest& other) {
@@ -25,12 +27,6 @@ Digest hash_of(BytesView row_key, BytesView canonical_live_row) {
   return {hash.high64, hash.low64};
 }
 
-std::string to_hex(const Digest& digest) {
-  static constexpr char kDigits[] = "0123456789abcdef";
-  std::string out;
-  for (const uint64_t half : {digest.high, digest.low})
-    for (int shift = 60; shift >= 0; shift -= 4) out.push_back(kDigits[half >> shift & 15]);
-  return out;
-}
+std::string to_hex(const Digest& digest) { return hex_word(digest.high) + hex_word(digest.low); }
 
 }  // namespace atolldb::crdt

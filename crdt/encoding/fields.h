@@ -64,9 +64,6 @@ class FieldsOut {
     else
       writer_.uint(value);
   }
-  void put(PartitionId p) { writer_.uint(raw(p)); }
-  void put(NodeNumber n) { writer_.uint(raw(n)); }
-  void put(RegionId r) { writer_.uint(raw(r)); }
   void put(Hlc h) { writer_.uint(h.value); }
   void put(const Actor& a) {
     writer_.array(3);
@@ -150,9 +147,6 @@ class FieldsIn {
   void get(T& value) {
     value = static_cast<T>(reader_.uint(std::numeric_limits<std::underlying_type_t<T>>::max()));
   }
-  void get(PartitionId& p) { p = PartitionId{static_cast<uint16_t>(reader_.uint(0xffff))}; }
-  void get(NodeNumber& n) { n = NodeNumber{static_cast<uint16_t>(reader_.uint(0xffff))}; }
-  void get(RegionId& r) { r = RegionId{static_cast<uint16_t>(reader_.uint(0xffff))}; }
   void get(Hlc& h) { h.value = reader_.uint(); }
   void get(Actor& a) {
     reader_.array_of(3);

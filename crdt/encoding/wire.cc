@@ -129,24 +129,14 @@ int64_t Reader::integer() {
   }
   const uint8_t head = byte_at(at_++);
   if (head >= 0xe0) return static_cast<int8_t>(head);
-  int64_t value = 0, limit = 0;  // the widest form holds only what is below the narrower one's limit
-  switch (head) {
-    case 0xd0:
-      value = static_cast<int8_t>(big_endian(1)), limit = -32;
-      break;
-    case 0xd1:
-      value = static_cast<int16_t>(big_endian(2)), limit = INT8_MIN;
-      break;
-    case 0xd2:
-      value = static_cast<int32_t>(big_endian(4)), limit = INT16_MIN;
-      break;
-    case 0xd3:
-      value = static_cast<int64_t>(big_endian(8)), limit = INT32_MIN;
-      break;
-    default:
-      fail("expected an integer");
-      return 0;
+  if (head > 0xd3) {
+    fail("expected an integer");
+    return 0;
   }
+  const int width = 1 << (head - 0xd0), unused_bits = 64 - 8 * width;
+  const int64_t value = static_cast<int64_t>(big_endian(width) << unused_bits) >> unused_bits;
+  // A form holds only the numbers that are too low for the next narrower form.
+  const int64_t limit = width == 1 ? -32 : -(int64_t{1} << (4 * width - 1));
   if (ok() && value >= limit) fail("not the shortest encoding");
   return ok() ? value : 0;
 }
@@ -257,80 +247,24 @@ bool Reader::skip_one(uint64_t& open) {
   if (head < 0x90) return open = 2ull * (head & 0x0f), true;
   if (head < 0xa0) return open = head & 0x0f, true;
   if (head < 0xc0) return sized(head & 0x1f), ok();
-  switch (head) {
-    case 0xc4:
-    case 0xd9:
-      sized(big_endian(1));
-      break;
-    case 0xc5:
-    case 0xda:
-      sized(big_endian(2));
-      break;
-    case 0xc6:
-    case 0xdb:
-      sized(big_endian(4));
-      break;
-    case 0xc7:
-      sized(big_endian(1) + 1);
-      break;
-    case 0xc8:
-      sized(big_endian(2) + 1);
-      break;
-    case 0xc9:
-      sized(big_endian(4) + 1);
-      break;
-    case 0xca:
-      sized(4);
-      break;
-    case 0xcb:
-      sized(8);
-      break;
-    case 0xcc:
-    case 0xd0:
-      sized(1);
-      break;
-    case 0xcd:
-    case 0xd1:
-      sized(2);
-      break;
-    case 0xce:
-    case 0xd2:
-      sized(4);
-      break;
-    case 0xcf:
-    case 0xd3:
-      sized(8);
-      break;
-    case 0xd4:
-      sized(2);
-      break;
-    case 0xd5:
-      sized(3);
-      break;
-    case 0xd6:
-      sized(5);
-      break;
-    case 0xd7:
-      sized(9);
-      break;
-    case 0xd8:
-      sized(17);
-      break;
-    case 0xdc:
-      open = big_endian(2);
-      break;
-    case 0xdd:
-      open = big_endian(4);
-      break;
-    case 0xde:
-      open = 2 * big_endian(2);
-      break;
-    case 0xdf:
-      open = 2 * big_endian(4);
-      break;
-    default:
-      fail("a byte that begins no value");
-  }
+  // Within a family of heads, each head has twice the width of the head before it.
+  const auto width = [head](int first_of_family) { return 1 << (head - first_of_family); };
+  if (head == 0xc1)
+    fail("a byte that begins no value");
+  else if (head <= 0xc6)  // bin
+    sized(big_endian(width(0xc4)));
+  else if (head <= 0xc9)  // ext, which has a type byte
+    sized(big_endian(width(0xc7)) + 1);
+  else if (head <= 0xd3)  // float, uint and int, whose two lowest bits give the width
+    sized(uint64_t{1} << (head & 3));
+  else if (head <= 0xd8)  // fixext, which has a type byte
+    sized(static_cast<uint64_t>(width(0xd4)) + 1);
+  else if (head <= 0xdb)  // str
+    sized(big_endian(width(0xd9)));
+  else if (head <= 0xdd)  // array
+    open = big_endian(2 * width(0xdc));
+  else  // map
+    open = 2 * big_endian(2 * width(0xde));
   return ok();
 }
 

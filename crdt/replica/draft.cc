@@ -263,7 +263,6 @@ std::optional<Delta> Draft::update(const Dot& dot) {
     }
     for (Timer& timer : part.timers) give_dot(timer, dot);
   }
-  delta.after_add = first_after_add(delta.parts);
   delta.after = after_;
   return delta;
 }

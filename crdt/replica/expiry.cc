@@ -123,7 +123,6 @@ void continue_total(const KeyState& key, RowName name, Delta& delta) {
   });
   if (total.earlier.size() >= kExpiredLivesKept) total.earlier.erase(total.earlier.begin() + 1);
   total.earlier.push_back({old->dot.counter, old->sum, end_ms});
-  delta.after_add = old->dot.counter;
   if (is_item(name.tag))
     part.after = {old->dot};
   else

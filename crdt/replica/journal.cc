@@ -141,10 +141,8 @@ size_t bound_journal(const Replica& replica, Delta& delta) {
   std::vector<BoundedRecord> stamped, others;
   const auto visit = [&](BytesView row_key, BytesView row_bytes) {
     const RowName name = parse_row_key(row_key)->name;
-    const auto by_name = [](const Part& part, const RowName& other) { return part.name < other; };
-    const auto same = std::lower_bound(delta.parts.begin(), delta.parts.end(), name, by_name);
     const Row row = decode_stored(name, row_bytes);
-    if (row.live.empty() || (same != delta.parts.end() && same->name == name)) return true;
+    if (row.live.empty() || std::ranges::binary_search(delta.parts, name, {}, &Part::name)) return true;
     const JournalRecord record = stored_record(row);
     (record.hlc == Hlc{} ? others : stamped).push_back({record.hlc, record.loser, row_bytes.size(), name});
     ++records, bytes += row_bytes.size();

@@ -115,7 +115,7 @@ Status Replica::restore_counts(BytesView bytes) {
 void Replica::reset() {
   clock_.clear();
   digests_ = LeafDigests(partition_, placement_);
-  waiting_.clear();
+  waiting_ = {};
   retired_.clear();
   stable_floors_.clear();
   scans_.end_all();
@@ -207,21 +207,6 @@ Result<Mutation> Replica::del(KeyView key, const Dot& dot, Hlc) {
   release_anchors(out.update());
   remember(std::move(state));
   return out;
-}
-
-Result<Mutation> Replica::clear(KeyView key, const Dot& dot, Hlc) {
-  if (Status checked = check_key(key); !checked) return checked.error();
-  KeyState state(*this, key, KeyState::to_write);
-  if (state.has_value()) return wrong_type();
-  if (state.type() == Type::none) return Mutation{};
-  Delta delta = state.begin_delta(dot);
-  delta.contexts.push_back(clock_);
-  state.clear_items(dot, delta);
-  sort_parts(delta.parts);
-  uint64_t items = 0;
-  for (const Collection& collection : kCollections) items += state.count_items(collection.tag);
-  remember(std::move(state));
-  return Mutation{std::move(delta), static_cast<int64_t>(items), {}};
 }
 
 }  // namespace atolldb::crdt

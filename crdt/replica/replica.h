@@ -94,8 +94,6 @@ class Replica {
   std::optional<Type> type_by(const RowKeyParts& row, BytesView bytes);
   // This mutator implements DEL: it removes all that this replica holds of the key. `dot` must be unused.
   Result<Mutation> del(KeyView key, const Dot& dot, Hlc hlc);
-  // This mutator empties the key's collections. Returns Errc::wrong_type if the key has a string or counter.
-  Result<Mutation> clear(KeyView key, const Dot& dot, Hlc hlc);
   // Caches the rows that a mutator has read, so that the merge of its delta need not read them again.
   void remember(KeyState&& key);
 

@@ -21,19 +21,22 @@ namespace {
 constexpr size_t kRowOverhead = 24;    // the tag, id and lengths of a row in a chunk
 constexpr size_t kRowBytesSmall = 64;  // Rows up to this size are always sent in full.
 
-// Returns the prefix of the key in which a sync position lies, or an empty view if the position is malformed.
-BytesView key_prefix_in(BytesView place) {
+// Returns whether a position in the rows begins with the whole prefix of a key.
+bool has_key_prefix(BytesView place) {
   constexpr size_t kBeforeKey = 12;
-  if (place.size() < kBeforeKey) return {};
+  if (place.size() < kBeforeKey) return false;
   const size_t key_size = key_size_of(read_big_endian(place.substr(10, 2)));
-  if (key_size > kKeyBytesMax || place.size() < kBeforeKey + key_size) return {};
-  return place.substr(0, kBeforeKey + key_size);
+  return key_size <= kKeyBytesMax && place.size() >= kBeforeKey + key_size;
 }
 
 // Whether the sync position is the row key of an item, so that the next chunk begins in the middle of a key.
 bool inside_key(BytesView place) { return parse_row_key(place).has_value(); }
 
 Bytes behind(BytesView place) { return Bytes(place) + '\0'; }
+
+void walk_journal_rows(Rows& rows, BytesView prefix, const Rows::Visitor& visit) {
+  rows.walk(tag_begin(prefix, RowTag::journal), tag_end(prefix, RowTag::journal), visit);
+}
 
 // Builds one chunk of a sync from rows that are added in order.
 class ChunkBuilder {
@@ -124,13 +127,6 @@ Part part_of(NamedRow&& item) {
   return part;
 }
 
-Part absent_part(const RowName& name) {
-  Part part;
-  part.name = name;
-  part.context = 0;
-  return part;
-}
-
 // Adds an empty part for each row that only the receiver holds, to remove what the sender has deleted. The
 // string row gets a part if either side has a header, string, total or journal row of the key.
 void add_absent(std::vector<RowName> held, std::vector<Part>& parts) {
@@ -139,19 +135,15 @@ void add_absent(std::vector<RowName> held, std::vector<Part>& parts) {
   if (std::any_of(held.begin(), held.end(), in_unit) ||
       std::any_of(parts.begin(), parts.end(), [&](const Part& part) { return in_unit(part.name); }))
     held.push_back(string_row());
-  const auto at_name = [](const Part& p, const RowName& name) { return p.name < name; };
-  const auto by_name = [](const Part& a, const Part& b) { return a.name < b.name; };
   std::sort(held.begin(), held.end());
   held.erase(std::unique(held.begin(), held.end()), held.end());
   std::vector<Part> absent;
-  for (const RowName& name : held) {
-    const auto it = std::lower_bound(parts.begin(), parts.end(), name, at_name);
-    if (name.tag != RowTag::header && (it == parts.end() || it->name != name))
-      absent.push_back(absent_part(name));
-  }
+  for (const RowName& name : held)
+    if (name.tag != RowTag::header && !std::ranges::binary_search(parts, name, {}, &Part::name))
+      absent.push_back({.name = name, .context = 0});
   const auto sent = static_cast<ptrdiff_t>(parts.size());
   parts.insert(parts.end(), std::make_move_iterator(absent.begin()), std::make_move_iterator(absent.end()));
-  std::inplace_merge(parts.begin(), parts.begin() + sent, parts.end(), by_name);
+  std::ranges::inplace_merge(parts, parts.begin() + sent, {}, &Part::name);
 }
 
 // Returns the parts in row order, in which journal records come between elements and fields.
@@ -200,14 +192,11 @@ std::vector<Bytes> own_rows(const Replica& replica, const Leaves& equal, BytesVi
     out.emplace_back(key);
     return true;
   };
-  const auto take_journal = [&](BytesView prefix) {
-    rows.walk(tag_begin(prefix, RowTag::journal), tag_end(prefix, RowTag::journal), std::cref(take));
-  };
   // Items outside the range are skipped, because a huge key would otherwise be walked once for every chunk.
   if (inside_key(cursor)) {
     const BytesView prefix = parse_row_key(cursor)->prefix;
     rows.walk(prefix, items_begin(prefix), std::cref(take));
-    take_journal(prefix);
+    walk_journal_rows(rows, prefix, std::cref(take));
   }
   const bool ends_inside = inside_key(next);
   const Bytes from = cursor.empty() ? partition_begin(replica.partition()) : behind(cursor);
@@ -216,7 +205,7 @@ std::vector<Bytes> own_rows(const Replica& replica, const Leaves& equal, BytesVi
                                  : Bytes(next);
   for (const Span& span : spans_to_sync(replica.digests(), from, to, equal))
     rows.walk(span.from, span.to, std::cref(take));
-  if (ends_inside) take_journal(parse_row_key(next)->prefix);
+  if (ends_inside) walk_journal_rows(rows, parse_row_key(next)->prefix, std::cref(take));
   return out;
 }
 
@@ -286,8 +275,7 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
     chunk.begin_key(at->prefix, at->key);
     rows_.walk(at->prefix, items_begin(at->prefix), std::cref(append));
     if (at->name.tag > RowTag::journal)  // The walk below does not meet the key's journal rows.
-      rows_.walk(tag_begin(at->prefix, RowTag::journal), tag_end(at->prefix, RowTag::journal),
-                 std::cref(append));
+      walk_journal_rows(rows_, at->prefix, std::cref(append));
   }
   bool all = true;
   Bytes last;
@@ -307,9 +295,7 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
     if (!all) break;
     check.pass(span.end, digests_.leaves());
   }
-  if (chunk.stopped_before_journal())
-    rows_.walk(tag_begin(chunk.prefix(), RowTag::journal), tag_end(chunk.prefix(), RowTag::journal),
-               std::cref(append));
+  if (chunk.stopped_before_journal()) walk_journal_rows(rows_, chunk.prefix(), std::cref(append));
   Bytes next = all ? Bytes() : chunk.next();
   const auto take_back = [&](BytesView key, BytesView bytes) {
     check.take_back(digest_of_row(key, parse_row_key(key)->name.tag, bytes));
@@ -350,7 +336,7 @@ void Replica::go_on_by(const Difference& difference) {
 Result<bool> Replica::receive(BytesView cursor, const Chunk& chunk) {
   if (!pull_) return {Errc::invalid, "a chunk came while no exchange runs"};
   if (cursor != pull_->cursor) return {Errc::invalid, "a chunk came out of order"};
-  if (!chunk.next.empty() && (chunk.next <= Bytes(cursor) || key_prefix_in(chunk.next).empty()))
+  if (!chunk.next.empty() && (chunk.next <= Bytes(cursor) || !has_key_prefix(chunk.next)))
     return {Errc::corrupt, "a chunk ends before it begins"};
   Result<Units> units = decode_units(chunk.units);
   if (!units) return units.error();
@@ -435,21 +421,17 @@ Status Replica::repair(BytesView bytes) {
   Result<Units> units = decode_units(bytes);
   if (!units) return units.error();
   if (Status checked = check_units(*this, *units, {}, {}); !checked) return checked;
-  const std::vector<DotSet> contexts{units->clock};
-  for (KeyUnits& key : units->keys) {
-    const Key name = key.key;
-    const At at = locate(name);
-    std::vector<RowName> held;
-    const auto visit = [&](BytesView row_key, BytesView) {
-      held.push_back(parse_row_key(row_key)->name);
-      return true;
-    };
-    rows_.walk(at.prefix, items_begin(at.prefix), std::cref(visit));
-    rows_.walk(tag_begin(at.prefix, RowTag::journal), tag_end(at.prefix, RowTag::journal), std::cref(visit));
-    std::vector<Part> parts = parts_of(std::move(key));
-    add_absent(held, parts);
-    merge_key(name, contexts, parts, nullptr);
+  std::vector<Bytes> own;
+  const auto take = [&](BytesView key, BytesView) {
+    own.emplace_back(key);
+    return true;
+  };
+  for (const KeyUnits& key : units->keys) {
+    const Bytes prefix = locate(key.key).prefix;
+    rows_.walk(prefix, items_begin(prefix), std::cref(take));
+    walk_journal_rows(rows_, prefix, std::cref(take));
   }
+  merge_range(std::move(*units), own);
   return ok();
 }
 

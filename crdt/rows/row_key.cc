@@ -15,13 +15,6 @@ namespace {
 constexpr size_t kBeforeKey = 2 + 8 + 2;
 constexpr size_t kAfterKey = 1 + sizeof(RowId);
 
-void append_big_endian(Bytes& out, uint64_t value, int width) {
-  const uint64_t shifted = __builtin_bswap64(value << (64 - 8 * width));
-  char bytes[sizeof shifted];
-  std::memcpy(bytes, &shifted, sizeof shifted);
-  out.append(bytes, static_cast<size_t>(width));
-}
-
 Bytes with_behind(BytesView prefix, char last) {
   Bytes out;
   out.reserve(prefix.size() + 1);

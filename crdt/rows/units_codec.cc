@@ -4,6 +4,7 @@
 
 #include "crdt/encoding/codec.h"
 #include "crdt/encoding/sizes.h"
+#include "crdt/rows/row_codec.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
@@ -40,13 +41,8 @@ Row read_standing(Reader& reader) {
   Row row;
   const size_t dots = reader.array();
   if (dots == 0) reader.fail("a row that stands has live dots");
-  for (size_t i = 0; i < dots && reader.ok(); ++i) {
-    Live live;
-    live.dot = read_dot(reader);
-    live.standing = true;
-    if (!row.live.empty() && live.dot <= row.live.back().dot) reader.fail("dots out of order");
-    row.live.push_back(std::move(live));
-  }
+  for (size_t i = 0; i < dots && reader.ok(); ++i)
+    append_in_order(reader, row.live, {.dot = read_dot(reader), .standing = true});
   return row;
 }
 
@@ -55,11 +51,10 @@ bool is_name(const RowName& name) {
 }
 
 // The first row that cannot be read decides the error; `failed` is set then.
-std::vector<NamedRow> read_rows(Reader& reader, bool elements, bool may_stand, std::optional<Error>& failed) {
-  std::vector<NamedRow> out;
+Status read_rows(Reader& reader, bool elements, bool may_stand, std::vector<NamedRow>& out) {
   const size_t fields = reader.array();
   if (fields % 3 != 0) reader.fail("a row of a unit has three fields");
-  for (size_t i = 0; i < fields && reader.ok() && !failed; i += 3) {
+  for (size_t i = 0; i < fields && reader.ok(); i += 3) {
     NamedRow item;
     item.name.tag = RowTag{static_cast<uint8_t>(reader.uint(static_cast<uint64_t>(kLastRowTag)))};
     const BytesView id = reader.bin();
@@ -77,14 +72,11 @@ std::vector<NamedRow> read_rows(Reader& reader, bool elements, bool may_stand, s
     const BytesView bytes = reader.bin();
     if (!reader.ok()) break;
     Result<Row> row = decode_row(item.name, bytes);
-    if (!row) {
-      failed = row.error();
-      break;
-    }
+    if (!row) return row.error();
     item.row = std::move(row).value();
     out.push_back(std::move(item));
   }
-  return out;
+  return ok();
 }
 
 }  // namespace
@@ -120,15 +112,13 @@ Result<Units> decode_units(BytesView bytes) {
   const size_t keys = reader.array();
   const size_t fields_each = version == kUnitsVersionPlain ? 3 : 4;
   if (keys % fields_each != 0) reader.fail("a key of a chunk has another number of fields");
-  std::optional<Error> failed;
+  const bool may_stand = version == kUnitsVersion;
   for (size_t i = 0; i < keys && reader.ok(); i += fields_each) {
     KeyUnits& key = out.keys.emplace_back();
     key.key = Key(reader.bin(kKeyBytesMax));
     if (version != kUnitsVersionPlain) key.key.move_to(static_cast<uint8_t>(reader.uint(kDatabases - 1)));
-    key.rows = read_rows(reader, false, version == kUnitsVersion, failed);
-    if (failed) return *failed;
-    key.elements = read_rows(reader, true, version == kUnitsVersion, failed);
-    if (failed) return *failed;
+    if (Status read = read_rows(reader, false, may_stand, key.rows); !read) return read.error();
+    if (Status read = read_rows(reader, true, may_stand, key.elements); !read) return read.error();
   }
   if (!reader.done()) return reader.error("units");
   return out;

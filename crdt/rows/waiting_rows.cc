@@ -53,9 +53,4 @@ bool WaitingRows::any_of(NodeNumber node) const {
   return it != by_dot_.end() && it->first.actor.node == node;
 }
 
-void WaitingRows::clear() {
-  rows_.clear();
-  by_dot_.clear();
-}
-
 }  // namespace atolldb::crdt

@@ -29,7 +29,6 @@ class WaitingRows {
   std::vector<Bytes> take(NodeNumber node, size_t rows_max);
   bool any_of(NodeNumber node) const;
   const std::map<Bytes, Dot>& rows() const { return rows_; }
-  void clear();
 
  private:
   std::map<Bytes, Dot> rows_;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstring>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
@@ -23,16 +24,10 @@ void write_digest(Writer& writer, const Digest& digest) {
 
 Digest read_digest(Reader& reader) {
   const BytesView packed = reader.bin();
-  Digest out;
-  if (packed.size() != kDigestBytes) {
-    reader.fail("a digest has 16 bytes");
-    return out;
-  }
-  for (size_t i = 0; i < 8; ++i) {
-    out.high = out.high << 8 | static_cast<uint8_t>(packed[i]);
-    out.low = out.low << 8 | static_cast<uint8_t>(packed[8 + i]);
-  }
-  return out;
+  if (packed.size() == kDigestBytes)
+    return {read_big_endian(packed.substr(0, 8)), read_big_endian(packed.substr(8))};
+  reader.fail("a digest has 16 bytes");
+  return {};
 }
 
 // Returns a row's share of its leaf's checksum of unused baselines. `which` is the row's old_baselines().

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "crdt/base/prng.h"
+#include "crdt/encoding/codec.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/sets/sets.h"
@@ -324,7 +325,8 @@ void run_clocks(Report& report, double seconds) {
   report.number("clock of 9 x 1000 dots", "bytes", static_cast<double>(trees[0].bytes.size()));
   report.pair("encode a clock", "ns", encode_ns(clocks, trees, seconds, encoded));
   report.pair("decode a clock", "ns", decode_ns(trees, seconds, [](BytesView bytes) {
-                return must(decode_dot_set(bytes)).entries().size();
+                Reader reader(bytes);
+                return read_dot_set(reader).entries().size();
               }));
 }
 

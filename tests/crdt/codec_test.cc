@@ -84,7 +84,6 @@ TEST_CASE("delta: encoded and decoded, the same delta and the same bytes (hazard
     REQUIRE(back);
     REQUIRE(back->key == delta.key);
     REQUIRE(back->dots == delta.dots);
-    REQUIRE(back->after_add == delta.after_add);
     REQUIRE(back->after == delta.after);
     REQUIRE(back->contexts == delta.contexts);
     REQUIRE(back->parts == delta.parts);

@@ -122,11 +122,11 @@ TEST_CASE("DotSet: equal sets have equal bytes, and they come back (hazard 18)",
     encode(again, more);
     RC_ASSERT(bytes == more);
     bytes += "rest";
-    BytesView view = bytes;
-    const Result<DotSet> back = decode_dot_set(view);
-    RC_ASSERT(back.has_value());
-    RC_ASSERT(*back == set);
-    RC_ASSERT(view == "rest");
+    Reader reader(bytes);
+    const DotSet back = read_dot_set(reader);
+    RC_ASSERT(reader.ok());
+    RC_ASSERT(back == set);
+    RC_ASSERT(reader.rest() == "rest");
   }));
 }
 
@@ -136,13 +136,13 @@ TEST_CASE("DotSet: flipped bytes, refused or canonical all the same", "[crdt]") 
     encode(random_sets().first, bytes);
     for (int n = *rc::gen::inRange(1, 4); n > 0; --n)
       bytes[*rc::gen::inRange<size_t>(0, bytes.size())] = static_cast<char>(*rc::gen::inRange(0, 256));
-    BytesView view = bytes;
-    const Result<DotSet> back = decode_dot_set(view);
-    if (!back) return;
-    check_invariants(*back);
+    Reader reader(bytes);
+    const DotSet back = read_dot_set(reader);
+    if (!reader.ok()) return;
+    check_invariants(back);
     Bytes again;
-    encode(*back, again);
-    RC_ASSERT(again == bytes.substr(0, bytes.size() - view.size()));
+    encode(back, again);
+    RC_ASSERT(again == bytes.substr(0, reader.offset()));
   }));
 }
 
@@ -162,8 +162,9 @@ TEST_CASE("DotSet: version 1, golden bytes", "[crdt]") {
 
 TEST_CASE("DotSet: what is not canonical, refused", "[crdt]") {
   const auto refused = [](Bytes bytes) {
-    BytesView view = bytes;
-    return !decode_dot_set(view).has_value();
+    Reader reader(bytes);
+    read_dot_set(reader);
+    return !reader.ok();
   };
   const Bytes one("\xc4\x0a\x00\x01\x00\x00\x00\x02\x00\x00\x00\x03", 12);
   REQUIRE_FALSE(refused("\x93" + one + "\x05\x90"));

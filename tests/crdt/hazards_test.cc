@@ -6,6 +6,7 @@
 #include "crdt/replica/journal.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
+#include "tests/crdt/clear.h"
 #include "tests/crdt/records_of.h"
 #include "tests/crdt/site.h"
 
@@ -118,7 +119,7 @@ TEST_CASE("hazard 49: a clear after adds that were seen in part, only those go",
   const Mutation one = a.sadd("s", {"seen"}), two = a.sadd("s", {"unseen"});
   b.take(one);
   const Dot dot = b.dot();
-  const Mutation clear = b.run(b.replica.clear("s", dot, b.hlc()));
+  const Mutation clear = b.run(clear_collections(b.replica, "s", dot));
   in_every_order({one, two, clear}, [](Site& site) {
     REQUIRE_FALSE(*sets::contains(site.replica, "s", "seen"));
     REQUIRE(*sets::contains(site.replica, "s", "unseen"));
@@ -187,8 +188,8 @@ TEST_CASE("ready: an add joins only behind the same actor's add before it, coale
           "[crdt]") {
   Site a(1), b(2);
   const Mutation one = a.add("n", 1), two = a.add("n", 2), three = a.add("n", 3);
-  REQUIRE(one.delta->after_add == 0);
-  REQUIRE(two.delta->after_add == 1);
+  REQUIRE(one.delta->parts.front().after_add == 0);
+  REQUIRE(two.delta->parts.front().after_add == 1);
   REQUIRE(b.replica.ready(*one.delta));
   REQUIRE_FALSE(b.replica.ready(*two.delta));
   REQUIRE(b.replica.ready(coalesce(*two.delta, *one.delta)));
@@ -198,5 +199,5 @@ TEST_CASE("ready: an add joins only behind the same actor's add before it, coale
   REQUIRE_FALSE(b.replica.ready(*three.delta));
   REQUIRE(b.replica.ready(coalesce(*three.delta, *two.delta)));
   a.set("n", "0");
-  REQUIRE(a.add("n", 1).delta->after_add == 0);
+  REQUIRE(a.add("n", 1).delta->parts.front().after_add == 0);
 }

@@ -13,6 +13,7 @@
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
+#include "tests/crdt/clear.h"
 #include "tests/crdt/site.h"
 
 namespace atolldb::crdt {
@@ -50,14 +51,14 @@ struct History {
       if (choice < 2) return sets::add(replica, "k", {"a", "b"}, dot, hlc);
       if (choice == 2) return sets::add(replica, "k", {"b"}, dot, hlc);
       if (choice == 3) return sets::remove(replica, "k", {"a"}, dot, hlc);
-      if (choice == 4) return replica.clear("k", dot, hlc);
+      if (choice == 4) return clear_collections(replica, "k", dot);
       return replica.del("k", dot, hlc);
     }
     if (kind == Kind::map) {
       if (choice == 0) return maps::set(replica, "k", {{"a", "1"}, {"b", "x"}}, dot, hlc);
       if (choice == 1) return maps::set(replica, "k", {{"a", "x"}}, dot, hlc);
       if (choice == 2) return maps::remove(replica, "k", {"a", "b"}, dot, hlc);
-      if (choice == 3) return replica.clear("k", dot, hlc);
+      if (choice == 3) return clear_collections(replica, "k", dot);
       return maps::add(replica, "k", "a", choice == 4 ? 5 : -3, dot, hlc);
     }
     if (choice == 0) return strings::set(replica, "k", "1", dot, hlc);

@@ -224,7 +224,6 @@ TEST_CASE("bytes: rows, deltas and states, come back as they were and have one s
       RC_ASSERT(encode(*back) == encode(delta));
       RC_ASSERT(back->parts == delta.parts);
       RC_ASSERT(back->contexts == delta.contexts);
-      RC_ASSERT(back->after_add == delta.after_add);
     }
     for (const auto& site : history.sites) {
       for (const auto& [key, bytes] : site->rows.rows) {

@@ -10,6 +10,7 @@
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
+#include "tests/crdt/clear.h"
 #include "tests/crdt/map_rows.h"
 
 namespace atolldb::crdt {
@@ -52,7 +53,7 @@ struct Site {
   }
   Mutation clear(BytesView k) {
     const Dot d = dot();
-    return run(replica.clear(k, d, hlc()));
+    return run(clear_collections(replica, k, d));
   }
   Mutation hset(BytesView k, const std::vector<maps::FieldValue>& fields) {
     const Dot d = dot();

@@ -11,6 +11,7 @@
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/sets/sets.h"
 #include "crdt/types/strings/strings.h"
+#include "tests/crdt/clear.h"
 #include "tests/crdt/records_of.h"
 
 namespace atolldb::crdt {
@@ -224,7 +225,7 @@ bool World::write(Site& site, const Action& action) {
       case OpKind::srem:
         return sets::remove(site.replica, op.key, {op.element}, dot, hlc);
       case OpKind::clear:
-        return site.replica.clear(op.key, dot, hlc);
+        return clear_collections(site.replica, op.key, dot);
       case OpKind::hset:
         return maps::set(site.replica, op.key, {{op.element, op.value}}, dot, hlc);
       case OpKind::hdel:

@@ -5,6 +5,7 @@
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/sets/sets.h"
 #include "region/core/replica/held_partitions.h"
+#include "tests/crdt/clear.h"
 #include "tests/region/coordinator_rig.h"
 
 using namespace atolldb;
@@ -32,7 +33,7 @@ struct Kept : CoordinatorRig {
     std::vector<Bytes> names;
     for (size_t i = 0; i < kElements; ++i) names.push_back(std::to_string(i));
     merge(*crdt::sets::add(own().data(), "s", {names.begin(), names.end()}, {dot.actor, 1}, {})->delta);
-    merge(*own().data().clear("s", {dot.actor, 2}, {})->delta);
+    merge(*crdt::clear_collections(own().data(), "s", {dot.actor, 2})->delta);
     REQUIRE(own().data().sweeping());
   }
   // How many steps the clear takes, up to a hundred.

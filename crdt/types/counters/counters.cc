@@ -46,7 +46,6 @@ Result<Mutation> add(Replica& replica, KeyView name, const Amount& amount, const
   if (!next) return next.error();
   part.live.push_back(std::move(next->total));
   Delta delta = key.begin_delta(dot);
-  delta.after_add = part.after_add;
   delta.parts.push_back(std::move(part));
   if (const DotSet& stable = replica.stable_floors(); !stable.empty() && has_totals_to_fold(key, stable))
     add_folded_totals(key, stable, delta);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <charconv>
 
+#include "crdt/base/printable.h"
 #include "crdt/replica/journal.h"
 #include "crdt/rows/row_codec.h"
 #include "crdt/types/registers/register_conflicts.h"
@@ -74,15 +75,7 @@ Span span_of(const Range& range, uint64_t length) {
   return {static_cast<uint64_t>(first), static_cast<uint64_t>(last - first + 1)};
 }
 
-Bytes field_of(BytesView subject) {
-  constexpr BytesView kDigits = "0123456789abcdef";
-  Bytes field;
-  for (const char byte : subject) {
-    field.push_back(kDigits[static_cast<uint8_t>(byte) >> 4]);
-    field.push_back(kDigits[static_cast<uint8_t>(byte) & 15]);
-  }
-  return field;
-}
+Bytes field_of(BytesView subject) { return hex_digits_of(subject); }
 
 std::optional<RowName> row_of_field(BytesView field) {
   RowName name{RowTag::item, {}};

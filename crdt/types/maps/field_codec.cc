@@ -1,7 +1,10 @@
+// Encodes the rows and parts of fields (docs/internals/formats/row.md).
+
 #include <algorithm>
 
+#include "crdt/deltas/delta_codec.h"
 #include "crdt/rows/row_codec.h"
-#include "crdt/types/maps/field.h"
+#include "crdt/types/maps/map_type.h"
 #include "crdt/types/maps/maps.h"
 #include "crdt/types/registers/register_codec.h"
 
@@ -97,16 +100,19 @@ Baselines read_baseline_list(Reader& reader) {
 
 }  // namespace
 
-void write_field(Writer& writer, const Row& row) {
+// The live dots of a stored field are an empty array, or the field's name, its siblings and its totals. A
+// total has the baseline beside it that applies to it, because digests must cover that baseline.
+void MapType::write_live(Writer& writer, const Row& row) const {
   write_dots(writer, row.subject, row.live, &row.baselines);
 }
 
-void read_field(Reader& reader, const RowName& name, Row& row) {
+void MapType::read_live(Reader& reader, const RowName& name, Row& row) const {
   row.live = read_dots(reader, row.subject, &row.baselines);
   if (!row.live.empty() && field_row(row.subject, name.tag) != name) reader.fail(kForeignSubject);
 }
 
-void write_idle_baselines(Writer& writer, const Row& row) {
+// Writes the baselines that apply to no total of the field.
+void MapType::write_baselines(Writer& writer, const Row& row) const {
   Baselines idle;
   for (const ActorBaseline& b : row.baselines)
     if (is_idle(b, row.live)) idle.push_back(b);
@@ -114,7 +120,7 @@ void write_idle_baselines(Writer& writer, const Row& row) {
   write_baseline_list(writer, idle);
 }
 
-void read_idle_baselines(Reader& reader, Row& row) {
+void MapType::read_baselines(Reader& reader, Row& row) const {
   if (reader.try_nil()) return;
   const Baselines idle = read_baseline_list(reader);
   if (idle.empty()) reader.fail("no baselines are nil");
@@ -125,7 +131,8 @@ void read_idle_baselines(Reader& reader, Row& row) {
   }
 }
 
-bool is_plain_field(BytesView row) {
+// A plain field holds one sibling, and no total, baseline, context or expiry time.
+bool MapType::is_plain(BytesView row) const {
   if (is_dated(row)) return false;
   Reader reader(row);
   skip_to_live(reader);
@@ -137,14 +144,19 @@ bool is_plain_field(BytesView row) {
   return reader.rest() == kNothingElse;
 }
 
-void write_field_part(Writer& writer, const Part& part) {
+// After its context, a part has its live dots, the increments that it follows, and its baselines.
+void MapType::write_part(Writer& writer, const Part& part) const {
+  write_hashed_id(writer, part);
+  write_context(writer, part);
   write_dots(writer, part.subject, part.live, nullptr);
   writer.array(part.after.size());
   for (const Dot& dot : part.after) write(writer, dot);
   write_baseline_list(writer, part.baselines);
 }
 
-void read_field_part(Reader& reader, Part& part) {
+void MapType::read_part(Reader& reader, size_t contexts, Part& part) const {
+  const bool has_id = read_hashed_id(reader, part);
+  read_context(reader, contexts, part);
   part.live = read_dots(reader, part.subject, nullptr);
   const size_t after = reader.array();
   for (size_t i = 0; i < after && reader.ok(); ++i) {
@@ -152,6 +164,7 @@ void read_field_part(Reader& reader, Part& part) {
     if (i > 0 && part.after[i].actor <= part.after[i - 1].actor) reader.fail("adds out of order");
   }
   part.baselines = read_baseline_list(reader);
+  finish_hashed_id(reader, has_id, part);
 }
 
 }  // namespace atolldb::crdt::maps

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <map>
 
-#include "crdt/deltas/delta_codec.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/maps/field.h"
@@ -93,28 +92,6 @@ constexpr HashType kInstance;
 Status MapType::check_field_value(BytesView value) const { return check_value(value); }
 
 // -- Encoding
-
-void MapType::write_live(Writer& writer, const Row& row) const { write_field(writer, row); }
-void MapType::read_live(Reader& reader, const RowName& name, Row& row) const {
-  read_field(reader, name, row);
-}
-
-void MapType::write_baselines(Writer& writer, const Row& row) const { write_idle_baselines(writer, row); }
-void MapType::read_baselines(Reader& reader, Row& row) const { read_idle_baselines(reader, row); }
-
-bool MapType::is_plain(BytesView row) const { return is_plain_field(row); }
-
-void MapType::write_part(Writer& writer, const Part& part) const {
-  write_hashed_id(writer, part);
-  write_context(writer, part);
-  write_field_part(writer, part);
-}
-void MapType::read_part(Reader& reader, size_t contexts, Part& part) const {
-  const bool has_id = read_hashed_id(reader, part);
-  read_context(reader, contexts, part);
-  read_field_part(reader, part);
-  finish_hashed_id(reader, has_id, part);
-}
 
 void MapType::write_record(Writer& writer, const JournalRecord& record) const {
   writer.bin(record.field ? BytesView(*record.field) : BytesView());

@@ -224,10 +224,7 @@ Result<Mutation> add(Replica& replica, KeyView name, BytesView field, const Amou
   const Live* previous = nullptr;
   for (const Live& l : row.live)
     if (l.is_total() && l.dot.actor == dot.actor) previous = &l;
-  if (previous != nullptr) {
-    part.after.push_back(previous->dot);
-    delta.after_add = previous->dot.counter;
-  }
+  if (previous != nullptr) part.after.push_back(previous->dot);
   if (const auto held = baseline_of(row.baselines, dot.actor)) part.baselines.push_back({dot.actor, *held});
   Result<Incremented> next = increment(register_of(row), previous, dot, amount, true);
   if (!next) return next.error();

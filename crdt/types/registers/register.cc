@@ -140,13 +140,7 @@ std::optional<int64_t> parse_integer(BytesView text) {
 }
 
 std::string to_decimal(Int128 value) {
-  if (value == 0) return "0";
-  auto left = static_cast<Uint128>(value);
-  if (value < 0) left = -left;
-  std::string out;
-  for (; left > 0; left /= 10) out.push_back(static_cast<char>('0' + static_cast<int>(left % 10)));
-  if (value < 0) out.push_back('-');
-  return {out.rbegin(), out.rend()};
+  return fits_64_bits(value) ? std::to_string(static_cast<int64_t>(value)) : Decimal(value).text();
 }
 
 std::string sum_text(Int128 sum) {

@@ -10,9 +10,9 @@
 #include <set>
 #include <span>
 
+#include "crdt/base/printable.h"
 #include "topology/names.h"
 #include "topology/section.h"
-#include "topology/wording.h"
 
 namespace atolldb::region {
 namespace {

@@ -11,7 +11,7 @@
 #include <filesystem>
 #include <system_error>
 
-#include "topology/wording.h"
+#include "crdt/base/printable.h"
 
 namespace atolldb::tools {
 

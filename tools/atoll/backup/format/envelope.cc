@@ -6,9 +6,9 @@
 #include <nlohmann/json.hpp>
 
 #include "crdt/base/base64.h"
+#include "crdt/base/printable.h"
 #include "region/request/request_token.h"
 #include "tools/atoll/backup/format/json_writer.h"
-#include "topology/wording.h"
 
 namespace atolldb::tools::backup {
 namespace {

@@ -5,9 +5,9 @@
 #include <charconv>
 
 #include "crdt/base/base64.h"
+#include "crdt/base/printable.h"
 #include "crdt/base/score.h"
 #include "crdt/rows/row_key.h"
-#include "topology/wording.h"
 
 namespace atolldb::tools::backup {
 namespace {
