@@ -95,14 +95,17 @@ bool Checkpointer::begin(Instant now) {
 }
 
 void Checkpointer::complete(Instant now) {
-  const Table::Written written = piece_ == Piece::checkpoint ? write()
-                                 : piece_ == Piece::merge    ? merge()
+  std::optional<Error> error;
+  const Table::Written written = piece_ == Piece::checkpoint ? write(error)
+                                 : piece_ == Piece::merge    ? table_.merge(error)
                                                              : Table::Written::done;
   const bool done = written == Table::Written::done;
   const bool reserved = done && table_.reserve(largest_);
   bool news = piece_ != Piece::look || !done;  // readers have to let go of what was merged
   {
     const std::lock_guard lock(mutex_);
+    if (written == Table::Written::failed) failed_ = error;
+    broken_ = failed_.has_value();
     if (piece_ != Piece::look) {
       const bool was_full = std::exchange(full_, written == Table::Written::disk_full);
       retry_at_ = now + kFullRetry;
@@ -121,7 +124,7 @@ void Checkpointer::complete(Instant now) {
   if (news) hooks_.notify();
 }
 
-Table::Written Checkpointer::write() {
+Table::Written Checkpointer::write(std::optional<Error>& error) {
   std::shared_ptr<const MemtablePair> frozen;
   LogPosition position;
   {
@@ -129,21 +132,7 @@ Table::Written Checkpointer::write() {
     frozen = frozen_;
     position = position_;
   }
-  std::optional<Error> error;
-  return note(table_.write(*frozen, position, error), error);
-}
-
-Table::Written Checkpointer::merge() {
-  std::optional<Error> error;
-  return note(table_.merge(error), error);
-}
-
-Table::Written Checkpointer::note(Table::Written written, const std::optional<Error>& error) {
-  if (written != Table::Written::failed) return written;
-  const std::lock_guard lock(mutex_);
-  failed_ = error;
-  broken_ = failed_.has_value();
-  return written;
+  return table_.write(*frozen, position, error);
 }
 
 }  // namespace atolldb::storage

@@ -37,7 +37,7 @@ class Checkpointer final : public Worker {
   bool has_reserve() const;
   std::optional<Error> failed() const;
   void handle_synced();  // the log is synced further than before
-  void stop();           // a checkpoint that is not being written yet is given up
+  void stop() override;  // This gives up a checkpoint that is not being written yet.
 
   // -- the worker. A piece is one checkpoint, a step of merging, or a look at the reserve.
   bool begin(Instant now) override;
@@ -47,9 +47,7 @@ class Checkpointer final : public Worker {
 
  private:
   enum class Piece : unsigned char { look, checkpoint, merge };
-  Table::Written write();
-  Table::Written merge();
-  Table::Written note(Table::Written written, const std::optional<Error>& error);
+  Table::Written write(std::optional<Error>& error);
   const LogWriter& log_;
   Table& table_;
   const uint64_t largest_;

@@ -64,12 +64,10 @@ DiskStore::DiskStore(const DiskStoreOptions& options, Directory&& directory, Par
 DiskStore::~DiskStore() {
   prefetcher_.reset();
   if (recovered()) {
-    stop_checkpoints();
-    thread(Job::checkpoint).join();
-    stop_log();
-    thread(Job::log).join();
-    stop_segments();
-    thread(Job::segments).join();
+    for (const Job job : {Job::checkpoint, Job::log, Job::segments}) {
+      worker(job).stop();
+      thread(job).join();
+    }
   }
   ::close(bell_);
 }

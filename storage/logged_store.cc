@@ -104,10 +104,6 @@ Worker& LoggedStore::worker(Job job) {
   return *checkpointer_;
 }
 
-void LoggedStore::stop_log() { log_->stop(); }
-void LoggedStore::stop_segments() { pool_->stop(); }
-void LoggedStore::stop_checkpoints() { checkpointer_->stop(); }
-
 std::optional<Error> LoggedStore::failed() const {
   if (const auto error = log_->failed()) return error;
   if (const auto error = pool_->failed()) return error;

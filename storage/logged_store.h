@@ -86,10 +86,6 @@ class LoggedStore : public Store {
   bool take_news();
   // Whether that is worth doing in its place: others write, too, and what there is is little.
   bool is_worth_a_sync() const;
-  // The workers end when they have done what they can without waiting.
-  void stop_log();
-  void stop_segments();
-  void stop_checkpoints();
 
  private:
   // Called from any thread: a worker may have something to do; poll() has news.

@@ -9,11 +9,11 @@
 #include <algorithm>
 #include <array>
 #include <cerrno>
-#include <cinttypes>
 #include <cstdio>
 #include <filesystem>
 #include <sstream>
 
+#include "crdt/base/printable.h"
 #include "storage/files/write_in_place.h"
 
 namespace atolldb::storage {
@@ -22,10 +22,7 @@ namespace {
 namespace fs = std::filesystem;
 
 std::string checksum_line(const std::string& text) {
-  char line[32];
-  std::snprintf(line, sizeof line, "checksum %016" PRIx64 "\n",
-                static_cast<uint64_t>(XXH3_64bits(text.data(), text.size())));
-  return line;
+  return "checksum " + hex_word(XXH3_64bits(text.data(), text.size())) + "\n";
 }
 
 std::string identity_text(unsigned format, const std::string& cluster, const std::string& node) {

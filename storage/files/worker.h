@@ -28,6 +28,8 @@ class Worker {
   virtual Instant wake_at() const = 0;
   // Returns whether the worker has stopped or failed, and will never work again.
   virtual bool ended() const = 0;
+  // Lets the worker end once it has done what it can without waiting. Another thread may call this.
+  virtual void stop() = 0;
 };
 
 }  // namespace atolldb::storage

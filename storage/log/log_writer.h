@@ -78,7 +78,7 @@ class LogWriter final : public Worker {
   LogPosition synced() const;
   std::optional<Error> failed() const;
   // The worker ends when it has written what waits, as far as it can without waiting for space.
-  void stop();
+  void stop() override;
 
   // -- the worker. A piece is what of a group fits into one segment, and its sync.
   bool begin(Instant now) override;

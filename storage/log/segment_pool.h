@@ -65,7 +65,7 @@ class SegmentPool final : public Worker {
   bool has_room() const;
   // Anything but a full disk: the node must stop.
   std::optional<Error> failed() const;
-  void stop();
+  void stop() override;
 
   // -- the worker
   bool begin(Instant now) override;

@@ -35,7 +35,7 @@ class BackwardWalk {
   // The beginning of a range that one of the first `newer` memtables has erased.
   const Bytes* erased_since(size_t newer, BytesView key) const {
     for (size_t i = 0; i < newer; ++i)
-      if (const Bytes* since = memtables_[i]->erased_since(key)) return since;
+      if (const auto* range = memtables_[i]->erased_range(key)) return &range->first;
     return nullptr;
   }
 

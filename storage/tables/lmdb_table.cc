@@ -463,9 +463,9 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
     seek(to);
     sound();
     if (valid_) return previous();
-    settle_back(step(MDB_LAST));
+    settle<MDB_PREV>(step(MDB_LAST));
   }
-  void previous() override { settle_back(step(MDB_PREV)); }
+  void previous() override { settle<MDB_PREV>(step(MDB_PREV)); }
 
   Found read(BytesView& value) override {
     const auto& row = checks_.decode(to_view(stored_key_), to_view(data_));
@@ -506,27 +506,17 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
     for (size_t line = 0; line < kPageBytes; line += kLineBytes) __builtin_prefetch(page + line);
   }
 
-  // On to the first chunk of a row, from where a step has led.
+  // Moves on in the direction `kStep` until the cursor is at the first chunk of a row. `rc` is the result of
+  // the step before. A later chunk must verify, because it could be a first chunk with a damaged key.
+  template <MDB_cursor_op kStep = MDB_NEXT>
   void settle(int rc) {
     const BytesView row = key_;
-    for (; rc == 0; rc = step(MDB_NEXT)) {
+    for (; rc == 0; rc = step(kStep)) {
       const BytesView stored = to_view(stored_key_);
       key_ = stored.substr(0, stored.size() - std::min(stored.size(), kChunkNumberBytes));
       if (!key_.empty() && chunk_of(stored) == 0) break;
       // The store's own entry is no row. Others are a row's later chunks, which mostly follow it.
-      if (stored == kCheckpointKey || key_ == row) continue;
-      const auto chunk = decode_row(stored, to_view(data_));
-      if (!chunk || chunk->kind != RowKind::more) sound_ = false;
-    }
-    valid_ = rc == 0;
-  }
-
-  // Back to the first chunk of a row. A later chunk must verify, or it may be a first one with a damaged key.
-  void settle_back(int rc) {
-    for (; rc == 0; rc = step(MDB_PREV)) {
-      const BytesView stored = to_view(stored_key_);
-      key_ = stored.substr(0, stored.size() - std::min(stored.size(), kChunkNumberBytes));
-      if (!key_.empty() && chunk_of(stored) == 0) break;
+      if (kStep == MDB_NEXT && (stored == kCheckpointKey || key_ == row)) continue;
       const auto chunk = decode_row(stored, to_view(data_));
       if (!chunk || chunk->kind != RowKind::more) sound_ = false;
     }

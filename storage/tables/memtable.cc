@@ -132,23 +132,16 @@ std::optional<Memtable::Entry> Memtable::find(BytesView key) const {
   const uint64_t prefix = prefix_of(key);
   if (filter_.may_have(prefix))
     if (const Iterator at = search(prefix, key); stands_at(at, prefix, key)) return *at;
-  if (erased_until(key)) return Entry{key, true, {}};
+  if (erased_range(key)) return Entry{key, true, {}};
   return std::nullopt;
 }
 
-const Bytes* Memtable::erased_until(BytesView key) const {
+const Memtable::Ranges::value_type* Memtable::erased_range(BytesView key) const {
   if (ranges_.empty()) return nullptr;
   auto range = ranges_.upper_bound(key);
   if (range == ranges_.begin()) return nullptr;
   --range;
-  return key < range->second ? &range->second : nullptr;
-}
-
-const Bytes* Memtable::erased_since(BytesView key) const {
-  auto range = ranges_.upper_bound(key);
-  if (range == ranges_.begin()) return nullptr;
-  --range;
-  return key < range->second ? &range->first : nullptr;
+  return key < range->second ? &*range : nullptr;
 }
 
 void Memtable::change(BytesView key, std::optional<Bytes>&& value, bool is_new) {
@@ -387,7 +380,7 @@ Memtable Memtable::merged(const Memtable& older, const Memtable& newer) {
       ++above;
       continue;
     }
-    const bool hidden = !newer.ranges_.empty() && newer.erased_until(slot.item->key());
+    const bool hidden = !newer.ranges_.empty() && newer.erased_range(slot.item->key());
     if (!replaced && !hidden) both.append(slot);
   }
   for (; above != end; ++above) both.append(newer.slot(above));

@@ -46,10 +46,8 @@ class Memtable {
   std::optional<Entry> find(BytesView key) const;
   // Returns false only if no entry begins with the same eight bytes as this key.
   bool may_have_like(BytesView key) const { return filter_.may_have(prefix_of(key)); }
-  // The end of the erased range that the key lies in; nothing when it lies in none.
-  const Bytes* erased_until(BytesView key) const;
-  // The beginning of that range.
-  const Bytes* erased_since(BytesView key) const;
+  // Returns the erased range that contains the key, or nullptr.
+  const Ranges::value_type* erased_range(BytesView key) const;
   // Whether an erased range has something of from <= key < to.
   bool erases_in(BytesView from, BytesView to) const;
 

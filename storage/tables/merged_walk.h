@@ -51,7 +51,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
   // The end of a range that one of the first `newer` memtables has erased.
   const auto erased_until = [&](size_t newer, BytesView key) -> const Bytes* {
     for (size_t i = 0; i < newer; ++i)
-      if (const Bytes* until = memtables[i]->erased_until(key)) return until;
+      if (const auto* range = memtables[i]->erased_range(key)) return &range->second;
     return nullptr;
   };
   const bool ranges = [&] {
