@@ -80,11 +80,7 @@ void take_fields(Response& page, Fields& fields) {
 
 Call<Got> get(BytesView key) { return make(Op::get, key, take_got); }
 
-Call<Unit> set(BytesView key, BytesView value) {
-  auto call = make(Op::set, key, take_nothing);
-  call.request.value = value;
-  return call;
-}
+Call<Unit> set(BytesView key, BytesView value) { return with_value(value, make(Op::set, key, take_nothing)); }
 
 Call<Unit> set_for(std::chrono::milliseconds lives, BytesView key, BytesView value) {
   auto call = set(key, value);
@@ -161,8 +157,7 @@ Call<Fields> hgetall(BytesView key) { return in_pages(make(Op::hgetall, key, tak
 Call<int64_t> hlen(BytesView key) { return counted(Op::hlen, key, {}); }
 
 Call<std::optional<int64_t>> hadd(BytesView key, BytesView field, int64_t amount) {
-  auto call = make(Op::hadd, key, take_sum);
-  call.request.args.emplace_back(field);
+  auto call = make(Op::hadd, key, take_sum, {Bytes(field)});
   call.request.amount = amount;
   return call;
 }
@@ -184,17 +179,15 @@ Result<Call<std::vector<Conflict>>> conflict(BytesView id) {
 }
 
 Call<bool> restore(const Conflict& conflict) {
-  auto call = make(Op::restore, conflict.key, take_whether);
+  auto call = make(Op::restore, conflict.key, take_whether, {conflict.id});
   call.request.key.move_to(conflict.database);
-  call.request.args = {conflict.id};
   if (!conflict.over.empty()) call.request.args.push_back(conflict.over);
   return call;
 }
 
 Call<bool> drop(const Conflict& conflict) {
-  auto call = make(Op::drop_lost, conflict.key, take_whether);
+  auto call = make(Op::drop_lost, conflict.key, take_whether, {conflict.id});
   call.request.key.move_to(conflict.database);
-  call.request.args = {conflict.id};
   return call;
 }
 

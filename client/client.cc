@@ -9,6 +9,7 @@
 #include "client/loop.h"
 #include "crdt/base/ensure.h"
 #include "region/request/refusals.h"
+#include "topology/wording.h"
 
 namespace atolldb::client {
 namespace {
@@ -35,13 +36,6 @@ CoreConfig core_config(const Options& options) {
   return config;
 }
 
-template <typename T>
-std::string names_of(const std::vector<T>& named) {
-  std::string names;
-  for (const T& one : named) names += (names.empty() ? "" : ", ") + one.name;
-  return names;
-}
-
 }  // namespace
 
 Client::Client(std::unique_ptr<Loop> loop, RegionId region, const Options& options)
@@ -65,15 +59,15 @@ Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology,
   if (!options.node.empty()) {
     const topology::Node* found = topology.find(options.node);
     if (found == nullptr)
-      return {Errc::not_found,
-              "no node '" + options.node + "' in the topology; it has " + names_of(topology.nodes)};
+      return {Errc::not_found, "no node '" + options.node + "' in the topology; it has " +
+                                   joined(topology.nodes, &topology::Node::name)};
     node = found->number;
     home = found->region;
   } else if (!options.region.empty()) {
     const topology::Region* found = topology.find_region(options.region);
     if (found == nullptr)
-      return {Errc::not_found,
-              "no region '" + options.region + "' in the topology; it has " + names_of(topology.regions)};
+      return {Errc::not_found, "no region '" + options.region + "' in the topology; it has " +
+                                   joined(topology.regions, &topology::Region::name)};
     home = found->id;
   }
   config.regions = by_declared_distance(topology, home.value_or(RegionId{}));
@@ -89,9 +83,7 @@ Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology,
 }
 
 Result<std::unique_ptr<Client>> Client::open(const std::string& topology_file, const Options& options) {
-  const auto topology = topology::load(topology_file);
-  if (!topology) return topology.error();
-  return open(*topology, options);
+  return open(topology_file, options, Quorum());
 }
 
 Result<std::unique_ptr<Client>> Client::open(const topology::Topology& topology, const Options& options,

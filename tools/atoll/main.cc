@@ -41,6 +41,12 @@ void add_common_options(CLI::App& command, Globals& globals) {
   command.add_flag("--json", globals.json, "Print JSON instead of text");
 }
 
+CLI::App& add_command(CLI::App& parent, Globals& globals, const char* name, const char* help) {
+  CLI::App& command = *parent.add_subcommand(name, help);
+  add_common_options(command, globals);
+  return command;
+}
+
 void register_all(CLI::App& app, Globals& globals) {
   register_keys(app, globals);
   register_key_list(app, globals);

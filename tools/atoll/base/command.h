@@ -21,6 +21,8 @@ struct Globals {
 
 // Adds -t/--topology, --key and --json, which every subcommand takes.
 void add_common_options(CLI::App& command, Globals& globals);
+// Adds a subcommand that takes the common options.
+CLI::App& add_command(CLI::App& parent, Globals& globals, const char* name, const char* help);
 void add_key_option(CLI::App& command);
 
 void register_topology(CLI::App& app, Globals& globals);  // topology check | keygen

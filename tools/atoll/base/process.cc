@@ -30,26 +30,7 @@ namespace {
 
 std::string system_error(const std::string& what) { return what + ": " + std::strerror(errno); }
 
-// Returns the fields of /proc/PID/stat after the command's name, which may itself hold spaces and brackets.
-std::optional<std::string> stat_after_name(pid_t pid) {
-  std::ifstream file("/proc/" + std::to_string(pid) + "/stat");
-  std::string line;
-  if (!std::getline(file, line)) return std::nullopt;
-  const size_t end = line.rfind(')');
-  if (end == std::string::npos || end + 2 > line.size()) return std::nullopt;
-  return line.substr(end + 2);
-}
-
-std::optional<uint64_t> start_ticks_of(pid_t pid) {
-  const auto fields = stat_after_name(pid);
-  if (!fields) return std::nullopt;
-  std::istringstream in(*fields);
-  std::string skipped;
-  for (int field = 3; field < 22; ++field) in >> skipped;
-  uint64_t ticks = 0;
-  if (!(in >> ticks)) return std::nullopt;
-  return ticks;
-}
+std::optional<uint64_t> start_ticks_of(pid_t pid) { return process_stat(pid, StatField::start_ticks); }
 
 // The start time is checked after opening the pidfd, so a reused pid cannot slip in after the check.
 Descriptor open_process(const ProcessId& process) {
@@ -108,17 +89,12 @@ Result<SpawnReport> fork_twice(char* const* argv, int null_fd, int log_fd) {
     _exit(0);
   }
   writer.close();
-  while (waitpid(leader, nullptr, 0) < 0 && errno == EINTR) {
-  }
+  retry([&] { return waitpid(leader, nullptr, 0); });
   SpawnReport last;
   SpawnReport report;
   // A successful exec closes the pipe, so end of file without an error report means that the daemon started.
-  for (;;) {
-    const ssize_t got = ::read(reader.get(), &report, sizeof report);
-    if (got < 0 && errno == EINTR) continue;
-    if (got != static_cast<ssize_t>(sizeof report)) break;
+  while (retry([&] { return ::read(reader.get(), &report, sizeof report); }) == ssize_t{sizeof report})
     last = report;
-  }
   return last;
 }
 
@@ -143,6 +119,18 @@ Result<ProcessId> spawn_detached(const SpawnSpec& spec) {
   const auto ticks = start_ticks_of(report->pid);
   // If the process has already exited, it has no start time. Zero then ensures that no process matches.
   return ProcessId{report->pid, ticks.value_or(0)};
+}
+
+std::optional<uint64_t> process_stat(pid_t pid, StatField wanted) {
+  std::ifstream file("/proc/" + std::to_string(pid) + "/stat");
+  std::string line;
+  std::getline(file, line);
+  // The second field is the command's name in parentheses, which may itself contain blanks and parentheses.
+  std::istringstream in(line.substr(line.rfind(')') + 1));
+  std::string skipped;
+  for (int field = 3; field < static_cast<int>(wanted); ++field) in >> skipped;
+  uint64_t number = 0;
+  return in >> number ? std::optional(number) : std::nullopt;
 }
 
 bool is_running(const ProcessId& process) {

@@ -32,6 +32,9 @@ Result<ProcessId> spawn_detached(const SpawnSpec& spec);
 
 // True while it runs; a process that has ended and was not reaped yet does not run.
 bool is_running(const ProcessId& process);
+// Returns a field of /proc/PID/stat, numbered as in proc(5), or nothing if the process is gone.
+enum class StatField : uint8_t { user_ticks = 14, system_ticks = 15, start_ticks = 22, resident_pages = 24 };
+std::optional<uint64_t> process_stat(pid_t pid, StatField wanted);
 
 // SIGKILL has reached it, whoever sent that. One with gigabytes still runs for a second, with its ports and
 // files, while the kernel takes its memory back.

@@ -4,7 +4,6 @@
 
 #include <algorithm>
 #include <charconv>
-#include <cstdio>
 
 #include "crdt/base/printable.h"
 
@@ -109,12 +108,12 @@ std::string shell_word(std::string_view bytes) {
     return "'" + std::string(bytes) + "'";
   std::string out = "$'";
   for (const char c : bytes) {
-    char escaped[8];
-    std::snprintf(escaped, sizeof escaped, "\\x%02x", static_cast<unsigned char>(c));
     if (c == '\'' || c == '\\')
       out += std::string("\\") + c;
+    else if (c >= 0x20 && c < 0x7f)
+      out += c;
     else
-      out += c >= 0x20 && c < 0x7f ? std::string(1, c) : std::string(escaped);
+      append_escape(out, c);
   }
   return out + "'";
 }

@@ -215,9 +215,9 @@ void add_key_options(CLI::App& command, BenchArgs& args) {
 }  // namespace
 
 void register_bench(CLI::App& app, Globals& globals) {
-  CLI::App& command = *app.add_subcommand(
-      "bench", "Measure throughput, latency and CPU use; the keys \"bench:...\" remain in the cluster");
-  add_common_options(command, globals);
+  CLI::App& command =
+      add_command(app, globals, "bench",
+                  "Measure throughput, latency and CPU use; the keys \"bench:...\" remain in the cluster");
   auto args = std::make_shared<BenchArgs>();
   CLI::Option* regions = command.add_option(
       "--region", args->regions, "Load these regions at the same time, or all (default: the nearest region)");

@@ -7,33 +7,20 @@
 #include <fstream>
 #include <iterator>
 #include <optional>
-#include <sstream>
+
+#include "tools/atoll/base/process.h"
 
 namespace atolldb::tools {
 namespace {
 
-// Field numbers of /proc/PID/stat behind the command's closing parenthesis, as proc(5) counts them.
-constexpr int kUserTicks = 14;
-constexpr int kSystemTicks = 15;
-constexpr int kResidentPages = 24;
-constexpr int kFirstBehindCommand = 3;
-
 std::optional<ProcessUsage> usage_of(const std::string& name, int pid) {
-  std::ifstream file("/proc/" + std::to_string(pid) + "/stat");
-  const std::string text{std::istreambuf_iterator<char>(file), {}};
-  const size_t command_end = text.rfind(')');
-  if (command_end == std::string::npos) return std::nullopt;
-  std::istringstream fields(text.substr(command_end + 1));
-  std::string field;
-  ProcessUsage usage{name, pid, {}, 0};
-  int64_t ticks = 0;
-  for (int number = kFirstBehindCommand; fields >> field; ++number) {
-    if (number == kUserTicks || number == kSystemTicks) ticks += std::stoll(field);
-    if (number == kResidentPages)
-      usage.memory_bytes = std::stoull(field) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
-  }
-  usage.cpu = Duration::nanos(ticks * (1'000'000'000 / sysconf(_SC_CLK_TCK)));
-  return usage;
+  const auto user = process_stat(pid, StatField::user_ticks);
+  const auto system = process_stat(pid, StatField::system_ticks);
+  const auto pages = process_stat(pid, StatField::resident_pages);
+  if (!user || !system || !pages) return std::nullopt;
+  const Duration tick = Duration::nanos(1'000'000'000 / sysconf(_SC_CLK_TCK));
+  return ProcessUsage{name, pid, tick * static_cast<int64_t>(*user + *system),
+                      *pages * static_cast<uint64_t>(sysconf(_SC_PAGESIZE))};
 }
 
 std::optional<int> pid_in(const std::filesystem::path& file) {

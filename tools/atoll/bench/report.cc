@@ -16,45 +16,36 @@ using Json = nlohmann::ordered_json;
 
 double micros(Duration d) { return static_cast<double>(d.ns) / 1e3; }
 
-std::string time_text(Duration d) {
-  char text[32];
-  if (d.ns < 1'000'000)
-    std::snprintf(text, sizeof text, "%.0f us", static_cast<double>(d.ns) / 1e3);
-  else
-    std::snprintf(text, sizeof text, d.ns < 100'000'000 ? "%.2f ms" : "%.0f ms",
-                  static_cast<double>(d.ns) / 1e6);
-  return text;
-}
-
 std::string number_text(double value, const char* format) {
   char text[32];
   std::snprintf(text, sizeof text, format, value);
   return text;
 }
 
+std::string time_text(Duration d) {
+  if (d.ns < 1'000'000) return number_text(micros(d), "%.0f us");
+  return number_text(static_cast<double>(d.ns) / 1e6, d.ns < 100'000'000 ? "%.2f ms" : "%.0f ms");
+}
+
+void add_to(OperationResult& sum, const OperationResult& one) {
+  sum.latency.join(one.latency);
+  sum.hits += one.hits;
+  sum.rejected += one.rejected;
+  sum.unknown += one.unknown;
+}
+
 // The same operation over all loads.
 std::vector<OperationResult> by_operation(const std::vector<LoadResult>& results) {
   std::vector<OperationResult> out = results.front().operations;
   for (size_t i = 1; i < results.size(); ++i)
-    for (size_t j = 0; j < out.size(); ++j) {
-      const OperationResult& one = results[i].operations[j];
-      out[j].latency.join(one.latency);
-      out[j].hits += one.hits;
-      out[j].rejected += one.rejected;
-      out[j].unknown += one.unknown;
-    }
+    for (size_t j = 0; j < out.size(); ++j) add_to(out[j], results[i].operations[j]);
   return out;
 }
 
 OperationResult total_of(const std::vector<OperationResult>& operations) {
   OperationResult total;
   total.name = "all";
-  for (const OperationResult& one : operations) {
-    total.latency.join(one.latency);
-    total.hits += one.hits;
-    total.rejected += one.rejected;
-    total.unknown += one.unknown;
-  }
+  for (const OperationResult& one : operations) add_to(total, one);
   return total;
 }
 

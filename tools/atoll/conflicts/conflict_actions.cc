@@ -401,8 +401,7 @@ int run_resolve(const Globals& globals, const Chosen& args) {
 
 void register_conflict_actions(CLI::App& conflicts, Globals& globals) {
   const auto add = [&](const char* name, const char* what, int (*run)(const Globals&, const Chosen&)) {
-    CLI::App& command = *conflicts.add_subcommand(name, what);
-    add_common_options(command, globals);
+    CLI::App& command = add_command(conflicts, globals, name, what);
     auto args = std::make_shared<Chosen>();
     command.add_option("--region", args->region,
                        "Send the request to this region (default: the nearest region)");

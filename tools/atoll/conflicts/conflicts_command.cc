@@ -286,10 +286,9 @@ int run_conflicts(const Globals& globals, const Filter& args) {
 }  // namespace
 
 void register_conflicts(CLI::App& app, Globals& globals) {
-  CLI::App& command = *app.add_subcommand(
-      "conflicts",
+  CLI::App& command = add_command(
+      app, globals, "conflicts",
       "List conflicts: siblings of a winning value (open), and values that were overwritten unseen (lost)");
-  add_common_options(command, globals);
   auto args = std::make_shared<Filter>();
   command.add_flag("--open", args->open, "Only unresolved siblings");
   command.add_flag("--lost", args->lost, "Only values that were overwritten unseen");

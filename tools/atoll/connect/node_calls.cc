@@ -1,10 +1,9 @@
 #include "tools/atoll/connect/node_calls.h"
 
 #include <algorithm>
-#include <condition_variable>
 #include <filesystem>
+#include <latch>
 #include <memory>
-#include <mutex>
 #include <nlohmann/json.hpp>
 #include <utility>
 
@@ -80,23 +79,18 @@ void send_or_reject(client::Client& client, region::Request&& request, const cli
 
 std::vector<region::Response> ask_nodes(client::Client& client, const std::vector<NodeNumber>& nodes,
                                         const region::Request& request, uint32_t deadline_ms) {
-  std::mutex mutex;
-  std::condition_variable answered;
+  std::latch answered(std::ssize(nodes));
   std::vector<region::Response> answers(nodes.size());
-  size_t open = nodes.size();
   for (size_t i = 0; i < nodes.size(); ++i) {
     const auto keep = [&, i](region::Response&& response) {
-      const std::lock_guard lock(mutex);
       answers[i] = std::move(response);
-      --open;
-      answered.notify_one();
+      answered.count_down();
     };
     region::Request one = request;
     one.deadline_ms = deadline_ms;
     send_or_reject(client, std::move(one), {nodes[i], std::nullopt}, keep);
   }
-  std::unique_lock lock(mutex);
-  answered.wait(lock, [&] { return open == 0; });
+  answered.wait();
   return answers;
 }
 

@@ -39,8 +39,7 @@ Result<std::shared_ptr<Client>> connect(const Globals& globals, const Whom& whom
 
 KeyCommand::KeyCommand(CLI::App& app, Globals& globals, const char* name, bool reads, const char* help,
                        const KeyRunner& run)
-    : command_(*app.add_subcommand(name, help)) {
-  add_common_options(command_, globals);
+    : command_(add_command(app, globals, name, help)) {
   add_whom_options(command_, args_->whom, reads);
   command_.callback([&globals, &command = command_, name, args = args_, run] {
     if (globals.shell != nullptr) fill_from_shell(command, *globals.shell, args->whom);

@@ -61,9 +61,8 @@ int list_keys(const Globals& globals, const KeysAsked& asked) {
 }  // namespace
 
 void register_key_list(CLI::App& app, Globals& globals) {
-  CLI::App& command = *app.add_subcommand("keys", "List the keys of a region, one per line, unsorted");
+  CLI::App& command = add_command(app, globals, "keys", "List the keys of a region, one per line, unsorted");
   const auto asked = std::make_shared<KeysAsked>();
-  add_common_options(command, globals);
   command
       .add_option("PATTERN", asked->pattern,
                   "Only keys that match this glob pattern, such as 'user:*'; supports *, ? and [a-z]")

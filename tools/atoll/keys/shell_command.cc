@@ -198,8 +198,7 @@ class Shell {
 
 void register_shell(CLI::App& app, Globals& globals) {
   CLI::App& command =
-      *app.add_subcommand("shell", "Run atoll commands at an interactive prompt, or from a pipe");
-  add_common_options(command, globals);
+      add_command(app, globals, "shell", "Run atoll commands at an interactive prompt, or from a pipe");
   command.callback([&globals] {
     const auto topology = load_topology(globals);
     globals.exit_status = topology ? Shell(globals, *topology).run() : report("shell", topology.error());

@@ -312,13 +312,11 @@ int run_digest(const Globals& globals, double wait_seconds) {
 }  // namespace
 
 void register_cluster(CLI::App& app, Globals& globals) {
-  CLI::App& status = *app.add_subcommand("status", "Show each node's health and replication lag");
-  add_common_options(status, globals);
+  CLI::App& status = add_command(app, globals, "status", "Show each node's health and replication lag");
   status.callback([&globals] { globals.exit_status = run_status(globals); });
 
   CLI::App& digest =
-      *app.add_subcommand("digest", "Check whether all replicas in all regions hold the same data");
-  add_common_options(digest, globals);
+      add_command(app, globals, "digest", "Check whether all replicas in all regions hold the same data");
   auto wait = std::make_shared<double>(0);
   digest.add_option("--wait", *wait, "Wait up to this many seconds for all replicas to become equal")
       ->check(CLI::NonNegativeNumber);

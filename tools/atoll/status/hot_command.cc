@@ -173,9 +173,9 @@ int run_hot(const Globals& globals, const HotOptions& given) {
 }  // namespace
 
 void register_hot(CLI::App& app, Globals& globals) {
-  CLI::App& hot = *app.add_subcommand(
-      "hot", "List the keys and partitions with the most requests in the last ten seconds, by region");
-  add_common_options(hot, globals);
+  CLI::App& hot =
+      add_command(app, globals, "hot",
+                  "List the keys and partitions with the most requests in the last ten seconds, by region");
   const auto options = std::make_shared<HotOptions>();
   hot.add_option("--region", options->region, "Only this region (default: all regions)");
   add_database_filter(hot, options->database);

@@ -268,8 +268,7 @@ int run_inspect(const Globals& globals, KeyView key) {
 
 void register_inspect(CLI::App& app, Globals& globals) {
   CLI::App& command =
-      *app.add_subcommand("inspect", "Show what every replica in every region stores for a key");
-  add_common_options(command, globals);
+      add_command(app, globals, "inspect", "Show what every replica in every region stores for a key");
   auto key = std::make_shared<std::string>();
   command.add_option("key", *key, "The key")->required();
   auto database = std::make_shared<uint8_t>(uint8_t{0});

@@ -45,11 +45,10 @@ int run_forget_disk(const Globals& globals, const std::string& name) {
 }  // namespace
 
 void register_forget_disk(CLI::App& node, Globals& globals) {
-  CLI::App& command = *node.add_subcommand(
-      "forget-disk",
+  CLI::App& command = add_command(
+      node, globals, "forget-disk",
       "Declare that a node's lost or replaced disk will never be used again, so that the cluster can shorten "
       "its version vectors. Writes that only that disk holds are given up");
-  add_common_options(command, globals);
   const auto name = std::make_shared<std::string>();
   command.add_option("NAME", *name, "Name of the node")->required();
   command.callback([&globals, name] { globals.exit_status = run_forget_disk(globals, *name); });

@@ -60,8 +60,7 @@ int run_order(const Globals& globals, const std::string& command, const ApplyOpt
 }
 
 CLI::App& add_order(CLI::App& node, Globals& globals, const char* name, const char* help, NodeOrder& order) {
-  CLI::App& command = *node.add_subcommand(name, help);
-  add_common_options(command, globals);
+  CLI::App& command = add_command(node, globals, name, help);
   command.add_option("NAME", order.names, "Names of the nodes")->required();
   return command;
 }

@@ -5,7 +5,6 @@
 #include <random>
 #include <set>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -14,6 +13,7 @@
 #include "tools/atoll/base/clock.h"
 #include "topology/agreement.h"
 #include "topology/ring.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -36,9 +36,7 @@ std::string another_file(uint64_t number) {
          "--resume` continues that change";
 }
 
-void pause(std::random_device& entropy) {
-  std::this_thread::sleep_for(std::chrono::nanoseconds(kPause.ns + entropy() % kPause.ns));
-}
+void pause(std::random_device& entropy) { sleep_for(kPause + Duration::nanos(entropy() % kPause.ns)); }
 
 struct Votes {
   std::set<NodeNumber> given;
@@ -56,10 +54,9 @@ Votes ask_for_votes(const Topology& present, std::vector<NodeNumber> nodes, cons
   request.op = region::Op::file;
   request.args.push_back(region::encode_ballot(ballot));
   Votes out;
-  if (nodes.empty()) return out;
   for (const NodeAnswer& answer : ask_nodes(present, nodes, request, kVoteWithin)) {
     if (answer.response && answer.response->code == Errc::forbidden) out.forbidden = answer.response->message;
-    if (!answer.response || answer.response->outcome != region::Outcome::done) continue;
+    if (!answer.done()) continue;
     if (const auto revision = region::decode_revision(answer.response->value))
       out.known = std::max(out.known, revision->number);
     if (answer.response->values.empty()) {
@@ -158,9 +155,7 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
       if (votes.accepted.accepted > 0 && votes.accepted.file != bytes)
         return {Errc::refused, another_file(next.number)};
       missing = find_missing(now, votes.given, dead);
-      older.clear();
-      for (const NodeNumber node : votes.older)
-        older += (older.empty() ? "" : ", ") + now.file.find(node)->name;
+      older = joined(votes.older, [&](NodeNumber node) { return now.file.find(node)->name; });
       std::set<NodeNumber> all = votes.given;
       all.insert(votes.older.begin(), votes.older.end());
       if (!missing.empty() && in_all && are_enough(now, all)) return ok();
@@ -191,7 +186,7 @@ std::optional<Revision> find_begun(const Revision& now, const std::vector<NodeNu
   const auto asked = std::ranges::find_if(nodes, is_first);
   if (asked == nodes.end()) return std::nullopt;
   for (const NodeAnswer& answer : ask_nodes(now.file, {*asked}, read, kVoteWithin))
-    if (answer.response && answer.response->outcome == region::Outcome::done && answer.response->found)
+    if (answer.done() && answer.response->found)
       if (auto found = region::decode_revision(answer.response->value)) return *found;
   return std::nullopt;
 }

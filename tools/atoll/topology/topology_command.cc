@@ -267,52 +267,52 @@ void register_topology(CLI::App& app, Globals& globals) {
   CLI::App* topology = app.add_subcommand("topology", "Validate, plan and apply cluster changes");
   topology->require_subcommand(1);
 
-  CLI::App* check_command = topology->add_subcommand("check", "Validate a topology file and summarize it");
-  add_common_options(*check_command, globals);
-  check_command->add_option("FILE", globals.topology_file, "The topology file; the same as -t");
-  check_command->callback([&globals] { globals.exit_status = check(globals.topology_file, globals.json); });
+  CLI::App& check_command =
+      add_command(*topology, globals, "check", "Validate a topology file and summarize it");
+  check_command.add_option("FILE", globals.topology_file, "The topology file; the same as -t");
+  check_command.callback([&globals] { globals.exit_status = check(globals.topology_file, globals.json); });
 
-  CLI::App* show_command = topology->add_subcommand(
-      "show", "Print the topology file that the cluster uses; edit this file for the next change");
-  add_common_options(*show_command, globals);
-  show_command->callback([&globals] { globals.exit_status = show(globals); });
+  CLI::App& show_command =
+      add_command(*topology, globals, "show",
+                  "Print the topology file that the cluster uses; edit this file for the next change");
+  show_command.callback([&globals] { globals.exit_status = show(globals); });
 
-  CLI::App* plan_command = topology->add_subcommand(
-      "plan", "Show what a changed topology file would change, and whether the nodes would accept it");
-  add_common_options(*plan_command, globals);
+  CLI::App& plan_command =
+      add_command(*topology, globals, "plan",
+                  "Show what a changed topology file would change, and whether the nodes would accept it");
   const auto changed = std::make_shared<std::string>();
-  plan_command->add_option("NEW", *changed, "The changed topology file; -t names the current file")
+  plan_command.add_option("NEW", *changed, "The changed topology file; -t names the current file")
       ->required();
   const auto dead = std::make_shared<std::vector<std::string>>();
-  plan_command->add_option("--dead", *dead, "Plan as if `apply` were called with this option (repeatable)")
+  plan_command.add_option("--dead", *dead, "Plan as if `apply` were called with this option (repeatable)")
       ->type_name("NAME")
       ->allow_extra_args(false);
-  plan_command->callback(
+  plan_command.callback(
       [&globals, changed, dead] { globals.exit_status = run_plan(globals, *changed, *dead); });
 
-  CLI::App* apply_command = topology->add_subcommand(
-      "apply", "Apply a changed topology file to the running cluster, and wait until the data has moved");
-  add_common_options(*apply_command, globals);
+  CLI::App& apply_command =
+      add_command(*topology, globals, "apply",
+                  "Apply a changed topology file to the running cluster, and wait until the data has moved");
   const auto how = std::make_shared<ApplyOptions>();
-  apply_command->add_option("NEW", how->file, "The changed topology file; -t names the current file");
-  apply_command->add_flag(
+  apply_command.add_option("NEW", how->file, "The changed topology file; -t names the current file");
+  apply_command.add_flag(
       "--undo", how->undo,
       "Return to the previous topology file; possible only while the change is in progress");
-  apply_command->add_flag("--resume", how->resume,
-                          "Continue an interrupted change, and wait until the data has moved");
-  apply_command->add_flag("--no-wait", how->no_wait, "Do not wait until the data has moved");
+  apply_command.add_flag("--resume", how->resume,
+                         "Continue an interrupted change, and wait until the data has moved");
+  apply_command.add_flag("--no-wait", how->no_wait, "Do not wait until the data has moved");
   apply_command
-      ->add_option("--dead", how->dead,
-                   "Do not wait for this node, which must stay down until the change completes; or give up "
-                   "this region, which the file lacks (repeatable)")
+      .add_option("--dead", how->dead,
+                  "Do not wait for this node, which must stay down until the change completes; or give up "
+                  "this region, which the file lacks (repeatable)")
       ->type_name("NAME")
       ->allow_extra_args(false);
   apply_command
-      ->add_option("--rate", how->megabytes_per_second,
-                   "Megabytes per second that each node may send (default: 5); apply the same file again to "
-                   "change the rate")
+      .add_option("--rate", how->megabytes_per_second,
+                  "Megabytes per second that each node may send (default: 5); apply the same file again to "
+                  "change the rate")
       ->check(CLI::Range(1, 10'000));
-  apply_command->callback([&globals, how] {
+  apply_command.callback([&globals, how] {
     if (how->file.empty() == (how->undo || how->resume))
       globals.exit_status = apply(globals, *how);
     else

@@ -36,11 +36,13 @@ std::map<NodeNumber, NodeMoves> moves_between(const topology::Topology& from, co
     for (uint32_t p = 0; p < to.placement.partitions; ++p) {
       const PartitionId partition{static_cast<uint16_t>(p)};
       const auto before = old_ring.replicas(partition), after = new_ring.replicas(partition);
+      const auto is_new = [&](NodeNumber node) { return std::ranges::count(before, node) == 0; };
+      if (std::ranges::any_of(after, is_new)) ++out[before.front()].leads;
       for (const NodeNumber node : before) ++out[node].before;
       for (const NodeNumber node : after) {
         NodeMoves& moves = out[node];
         ++moves.after;
-        if (std::ranges::find(before, node) == before.end()) ++moves.comes_from[before.front()];
+        if (is_new(node)) ++moves.comes_from[before.front()];
       }
     }
   }
@@ -48,19 +50,8 @@ std::map<NodeNumber, NodeMoves> moves_between(const topology::Topology& from, co
 }
 
 uint32_t seconds_of_steps(const topology::Topology& from, const topology::Topology& to) {
-  std::map<NodeNumber, uint32_t> led;  // of the partitions that get new replicas
-  for (const topology::Region& region : to.regions) {
-    if (is_gone(region)) continue;
-    const topology::Ring old_ring(from, region.id), new_ring(to, region.id);
-    for (uint32_t p = 0; p < to.placement.partitions; ++p) {
-      const PartitionId partition{static_cast<uint16_t>(p)};
-      const auto nodes = old_ring.replicas(partition), next = new_ring.replicas(partition);
-      const auto is_new = [&](NodeNumber node) { return std::ranges::count(nodes, node) == 0; };
-      if (std::ranges::any_of(next, is_new)) ++led[nodes.front()];
-    }
-  }
   uint32_t most = 0;
-  for (const auto& [node, count] : led) most = std::max(most, count);
+  for (const auto& [node, moves] : moves_between(from, to)) most = std::max(most, moves.leads);
   return std::max(1U, (most + kMovesPerSecond - 1) / kMovesPerSecond);
 }
 

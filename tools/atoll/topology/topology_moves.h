@@ -13,6 +13,7 @@ namespace atolldb::tools {
 struct NodeMoves {
   uint32_t before = 0, after = 0;             // partitions that it holds
   std::map<NodeNumber, uint32_t> comes_from;  // how many of those that it gets are led by this node now
+  uint32_t leads = 0;                         // The node leads so many partitions that get a new replica.
   uint32_t comes() const;
 };
 

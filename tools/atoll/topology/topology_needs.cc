@@ -8,6 +8,7 @@
 #include "topology/known_nodes.h"
 #include "topology/reverts.h"
 #include "topology/ring_needs.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -33,8 +34,7 @@ const Node* find_same(const Topology& known, const Node& fresh) {
 
 // A node that returns after it has left must not bring what it had then.
 bool has_old_disk(const Revision& now, const Node& node, const Json& status) {
-  const bool returns =
-      std::ranges::any_of(now.left, [&](const auto& left) { return left.first == node.number; });
+  const bool returns = now.has_left(node.number);
   return status.value("file_number", uint64_t{0}) > 0 || (returns && status.value("start", uint64_t{0}) > 1);
 }
 
@@ -155,9 +155,7 @@ std::string find_overlooked(const Topology& known, const Topology& present, cons
 
 std::string why_outdated(const Topology& known, const Revision& now, const Topology& file) {
   if (std::string why = find_overlooked(known, now.target(), file); !why.empty()) return why;
-  std::string names;
-  for (const std::string& name : topology::find_reverts(known, now, file))
-    names += (names.empty() ? "" : ", ") + name;
+  const std::string names = joined(topology::find_reverts(known, now, file));
   if (names.empty()) return {};
   return "the file would take back changes that -t does not have (" + names +
          "): it seems to be made from an outdated copy. Get the topology in use with `atoll topology show`, "
