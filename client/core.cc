@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "crdt/base/ensure.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "topology/places.h"
 

@@ -35,6 +35,7 @@ struct Pieces final : Worker {
   }
   Instant wake_at() const override { return Instant::never(); }
   bool ended() const override { return stopped; }
+  void stop() override { stopped = true; }
 
   const pid_t caller = ::gettid();
   std::atomic<int> left{0};
@@ -63,7 +64,7 @@ TEST_CASE("worker thread: who would wait for it does its pieces, unless they tak
   worker.takes = std::chrono::milliseconds(5);
   CHECK(eventually([&] { return !thread.is_quick(); }));
   CHECK(within_a_minute(is_quick));
-  worker.stopped = true;
+  worker.stop();
   thread.join();
 }
 
@@ -82,7 +83,7 @@ TEST_CASE("worker thread: what it has in hand for long, is not waited for", "[st
   worker.may_end.notify_all();
   for (int left = worker.left; left > 0; left = worker.left) worker.left.wait(left);
   CHECK_FALSE(worker.by_caller);
-  worker.stopped = true;
+  worker.stop();
   thread.join();
 }
 
