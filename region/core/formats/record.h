@@ -19,26 +19,25 @@
 
 namespace atolldb::region {
 
-// These numbers are stored on disk, and are never reused.
-enum class RecordType : uint8_t {
-  start = 1,
-  delta = 2,
-  promise = 3,
-  known = 5,
-  forgot = 6,
-  standing = 7,
-  pull_begin = 8,
-  pull_chunk = 9,
-  pull_abandon = 10,
-  regained = 11,
-  reset = 12,
-  pull_applied = 13,
-  verdict_committed = 14,
-  stamp = 15,
-  difference_begin = 16,
-  hint = 17,
-  weak = 18,
-};
+// Lists all records with their type numbers. The numbers are stored on disk, and are never reused.
+#define ATOLL_LOG_RECORDS(X)   \
+  X(1, StartRecord)            \
+  X(2, DeltaRecord)            \
+  X(3, PromiseRecord)          \
+  X(5, KnownRecord)            \
+  X(6, ForgotRecord)           \
+  X(7, StandingRecord)         \
+  X(8, PullBeginRecord)        \
+  X(9, PullChunkRecord)        \
+  X(10, PullAbandonRecord)     \
+  X(11, RegainedRecord)        \
+  X(12, ResetRecord)           \
+  X(13, PullAppliedRecord)     \
+  X(14, VerdictRecord)         \
+  X(15, StampRecord)           \
+  X(16, DifferenceBeginRecord) \
+  X(17, HintRecord)            \
+  X(18, WeakRecord)
 
 struct StartRecord {  // A process began. This is the first record of that process.
   uint32_t start = 0, random = 0;
@@ -143,23 +142,9 @@ struct WeakRecord {  // This incarnation acknowledges writes before they are com
   uint32_t start = 0;
 };
 
-void encode(const StartRecord& r, Bytes& out);
-void encode(const DeltaRecord& r, Bytes& out);
-void encode(const VerdictRecord& r, Bytes& out);
-void encode(const PromiseRecord& r, Bytes& out);
-void encode(const KnownRecord& r, Bytes& out);
-void encode(const ForgotRecord& r, Bytes& out);
-void encode(const StandingRecord& r, Bytes& out);
-void encode(const PullBeginRecord& r, Bytes& out);
-void encode(const DifferenceBeginRecord& r, Bytes& out);
-void encode(const PullChunkRecord& r, Bytes& out);
-void encode(const PullAbandonRecord& r, Bytes& out);
-void encode(const PullAppliedRecord& r, Bytes& out);
-void encode(const RegainedRecord& r, Bytes& out);
-void encode(const ResetRecord& r, Bytes& out);
-void encode(const StampRecord& r, Bytes& out);
-void encode(const HintRecord& r, Bytes& out);
-void encode(const WeakRecord& r, Bytes& out);
+#define X(number, Type) void encode(const Type& record, Bytes& out);
+ATOLL_LOG_RECORDS(X)
+#undef X
 
 using Record =
     std::variant<StartRecord, DeltaRecord, PromiseRecord, KnownRecord, ForgotRecord, StandingRecord,

@@ -86,7 +86,6 @@ void fields(Io& io, WeakRecord& r) {
 }
 
 namespace {
-constexpr uint8_t number(RecordType t) { return static_cast<uint8_t>(t); }
 
 template <typename R>
 Result<Record> decode_as(crdt::Reader& reader, size_t elements) {
@@ -96,73 +95,20 @@ Result<Record> decode_as(crdt::Reader& reader, size_t elements) {
 }
 }  // namespace
 
-void encode(const StartRecord& r, Bytes& out) { encode_typed(number(RecordType::start), r, out); }
-void encode(const DeltaRecord& r, Bytes& out) { encode_typed(number(RecordType::delta), r, out); }
-void encode(const VerdictRecord& r, Bytes& out) {
-  encode_typed(number(RecordType::verdict_committed), r, out);
-}
-void encode(const PromiseRecord& r, Bytes& out) { encode_typed(number(RecordType::promise), r, out); }
-void encode(const KnownRecord& r, Bytes& out) { encode_typed(number(RecordType::known), r, out); }
-void encode(const ForgotRecord& r, Bytes& out) { encode_typed(number(RecordType::forgot), r, out); }
-void encode(const StandingRecord& r, Bytes& out) { encode_typed(number(RecordType::standing), r, out); }
-void encode(const PullBeginRecord& r, Bytes& out) { encode_typed(number(RecordType::pull_begin), r, out); }
-void encode(const DifferenceBeginRecord& r, Bytes& out) {
-  encode_typed(number(RecordType::difference_begin), r, out);
-}
-void encode(const PullChunkRecord& r, Bytes& out) { encode_typed(number(RecordType::pull_chunk), r, out); }
-void encode(const PullAbandonRecord& r, Bytes& out) {
-  encode_typed(number(RecordType::pull_abandon), r, out);
-}
-void encode(const PullAppliedRecord& r, Bytes& out) {
-  encode_typed(number(RecordType::pull_applied), r, out);
-}
-void encode(const RegainedRecord& r, Bytes& out) { encode_typed(number(RecordType::regained), r, out); }
-void encode(const ResetRecord& r, Bytes& out) { encode_typed(number(RecordType::reset), r, out); }
-void encode(const StampRecord& r, Bytes& out) { encode_typed(number(RecordType::stamp), r, out); }
-void encode(const HintRecord& r, Bytes& out) { encode_typed(number(RecordType::hint), r, out); }
-void encode(const WeakRecord& r, Bytes& out) { encode_typed(number(RecordType::weak), r, out); }
+#define X(number, Type) \
+  void encode(const Type& record, Bytes& out) { encode_typed(number, record, out); }
+ATOLL_LOG_RECORDS(X)
+#undef X
 
 Result<Record> decode_record(BytesView bytes) {
   crdt::Reader reader(bytes);
   const size_t elements = reader.array();
   const uint64_t type = reader.uint(255);
   if (!reader.ok()) return reader.error("log record");
-  switch (static_cast<RecordType>(type)) {
-    case RecordType::start:
-      return decode_as<StartRecord>(reader, elements);
-    case RecordType::delta:
-      return decode_as<DeltaRecord>(reader, elements);
-    case RecordType::promise:
-      return decode_as<PromiseRecord>(reader, elements);
-    case RecordType::known:
-      return decode_as<KnownRecord>(reader, elements);
-    case RecordType::forgot:
-      return decode_as<ForgotRecord>(reader, elements);
-    case RecordType::standing:
-      return decode_as<StandingRecord>(reader, elements);
-    case RecordType::pull_begin:
-      return decode_as<PullBeginRecord>(reader, elements);
-    case RecordType::pull_chunk:
-      return decode_as<PullChunkRecord>(reader, elements);
-    case RecordType::pull_abandon:
-      return decode_as<PullAbandonRecord>(reader, elements);
-    case RecordType::pull_applied:
-      return decode_as<PullAppliedRecord>(reader, elements);
-    case RecordType::regained:
-      return decode_as<RegainedRecord>(reader, elements);
-    case RecordType::reset:
-      return decode_as<ResetRecord>(reader, elements);
-    case RecordType::verdict_committed:
-      return decode_as<VerdictRecord>(reader, elements);
-    case RecordType::stamp:
-      return decode_as<StampRecord>(reader, elements);
-    case RecordType::difference_begin:
-      return decode_as<DifferenceBeginRecord>(reader, elements);
-    case RecordType::hint:
-      return decode_as<HintRecord>(reader, elements);
-    case RecordType::weak:
-      return decode_as<WeakRecord>(reader, elements);
-  }
+#define X(number, Type) \
+  if (type == (number)) return decode_as<Type>(reader, elements);
+  ATOLL_LOG_RECORDS(X)
+#undef X
   return {Errc::version,
           "the log holds a record of type " + std::to_string(type) + ", which this version does not know"};
 }
