@@ -14,7 +14,7 @@ bool hears_of_higher_epochs() { return !canary(Canary::fenced_goes_on); }
 // Returns the partition, or nullptr if the message must be ignored. A message between replicas counts only if
 // its sender is a replica, and its epoch number is low enough for real elections to have reached it.
 Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch) {
-  Partition* partition = partitions_.wake(id);
+  Partition* partition = parts_.partitions.wake(id);
   if (partition == nullptr || node_.own.joining || epoch.number > kEpochNumberMax) return nullptr;
   if (!partition->listens_to(from_) && !partition->counts_in(epoch, from_) &&
       !canary(Canary::who_has_left_is_heard)) {  // The sender has left the ring, and may not know that.
@@ -24,13 +24,13 @@ Partition* Inbox::admit_sender(PartitionId id, const Epoch& epoch) {
   }
   const bool counts =
       !node_.rings.is_unknown(stage_of(epoch)) && !node_.rings.is_outdated(epoch, partition->promised());
-  return counts && moves_.reset_if_left(*partition, epoch) ? partition : nullptr;
+  return counts && parts_.moves.reset_if_left(*partition, epoch) ? partition : nullptr;
 }
 
 // Works like admit_sender(), for a sender that reports `epoch` as promised. If `epoch` belongs to an outdated
 // ring change, this replica does not promise it, but records it so that the next epoch is higher.
 Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
-  const Partition* held = partitions_.peek(id);
+  const Partition* held = parts_.partitions.peek(id);
   if (held == nullptr) return nullptr;
   const bool joins = held->listens_to(from_) && !node_.rings.is_outdated(epoch, held->promised());
   Partition* partition = admit_sender(id, joins ? epoch : held->promised());
@@ -44,15 +44,15 @@ Partition* Inbox::hear_of(PartitionId id, const Epoch& epoch) {
 // coordinator is shut down at once.
 void Inbox::on(const Prepare& m) {
   Acceptor* acceptor = admit_to_acceptor(m);
-  if (acceptor != nullptr && !exchanges_.merges_from_outside(m.partition, m.epoch))
+  if (acceptor != nullptr && !parts_.exchanges.merges_from_outside(m.partition, m.epoch))
     acceptor->prepare(from_, m);
-  coordinators_.retire_if_deposed(m.partition);
+  parts_.coordinators.retire_if_deposed(m.partition);
 }
 
 // Completes an Append that omits its value because this node has forwarded the write (rule 37). If this node
 // no longer has the request, it asks the coordinator to resend the update with the value.
 void Inbox::append_with_own_value(const Append& m) {
-  const Bytes* value = router_.forwarded_value(from_, m.value_of_forward);
+  const Bytes* value = parts_.router.forwarded_value(from_, m.value_of_forward);
   if (value == nullptr || m.entries.size() != 1)
     return work_.out.send(from_, SendAgain{m.partition, m.epoch});
   Bytes delta;
@@ -67,7 +67,7 @@ void Inbox::append_with_own_value(const Append& m) {
 void Inbox::on(const Append& m) {
   if (m.value_of_forward != 0) return append_with_own_value(m);
   if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->append(from_, m);
-  coordinators_.retire_if_deposed(m.partition);
+  parts_.coordinators.retire_if_deposed(m.partition);
 }
 
 void Inbox::on(const Progress& m) {
@@ -76,7 +76,7 @@ void Inbox::on(const Progress& m) {
 
 void Inbox::on(const Raise& m) {
   if (Acceptor* acceptor = admit_to_acceptor(m)) acceptor->raise(from_, m);
-  coordinators_.retire_if_deposed(m.partition);
+  parts_.coordinators.retire_if_deposed(m.partition);
 }
 
 void Inbox::on(const Confirm& m) {
@@ -85,7 +85,7 @@ void Inbox::on(const Confirm& m) {
   storage::LogPosition after;
   for (const auto& [id, epoch] : m.epochs) {
     if (admit_sender(id, epoch) == nullptr) continue;
-    Acceptor& acceptor = partitions_.acceptor(id);
+    Acceptor& acceptor = parts_.partitions.acceptor(id);
     if (acceptor.confirm(from_, epoch, after) &&
         (m.round == kRoundOfVotes || acceptor.log_entered(epoch, after)))
       stands.epochs.emplace_back(id, epoch);
@@ -98,59 +98,60 @@ void Inbox::on(const Confirm& m) {
 }
 
 void Inbox::on(const SendAgain& m) {
-  if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_send_again(from_, m.epoch);
+  if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
+    coordinator->on_send_again(from_, m.epoch);
 }
 
 void Inbox::on(const Ack& m) {
-  if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_ack(from_, m);
+  if (Coordinator* coordinator = parts_.coordinators.wake(m.partition)) coordinator->on_ack(from_, m);
 }
 
 void Inbox::on(const Fenced& m) {
   if (hears_of_higher_epochs() && hear_of(m.partition, m.promised) != nullptr)
-    coordinators_.retire_if_deposed(m.partition);
+    parts_.coordinators.retire_if_deposed(m.partition);
 }
 
 void Inbox::on(const Promise& m) {
-  Coordinator* coordinator = coordinators_.wake(m.partition);
+  Coordinator* coordinator = parts_.coordinators.wake(m.partition);
   if (coordinator == nullptr || coordinator->epoch() != m.epoch) return;
   coordinator->on_promise(from_, m);
-  if (m.needs_exchange && coordinator->lacks_of(from_)) exchanges_.want(m.partition, from_, false);
-  if (coordinator->active()) router_.retry_parked();
+  if (m.needs_exchange && coordinator->lacks_of(from_)) parts_.exchanges.want(m.partition, from_, false);
+  if (coordinator->active()) parts_.router.retry_parked();
 }
 
 void Inbox::on(const Late& m) {
   if (admit_sender(m.partition, {}) == nullptr) return;
-  const uint32_t stage = stage_of(partitions_.peek(m.partition)->promised());
+  const uint32_t stage = stage_of(parts_.partitions.peek(m.partition)->promised());
   for (const Entry& entry : m.entries)
     if (stage_of(entry.epoch) <= stage)
       // An entry from a later stage of a ring change is skipped, because it arrives again with that stage.
-      coordinators_.enter(m.partition, entry);
-  if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_caught_up();
+      parts_.coordinators.enter(m.partition, entry);
+  if (Coordinator* coordinator = parts_.coordinators.wake(m.partition)) coordinator->on_caught_up();
 }
 
 void Inbox::on(const Stands& m) {
   for (const auto& [id, epoch] : m.epochs) {
-    Coordinator* coordinator = coordinators_.wake(id);
+    Coordinator* coordinator = parts_.coordinators.wake(id);
     if (coordinator != nullptr && coordinator->epoch() == epoch) coordinator->on_stands(from_, m.round);
   }
 }
 
 void Inbox::on(const ProgressLost& m) {
-  if (Coordinator* coordinator = coordinators_.wake(m.partition))
+  if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
     coordinator->on_progress_lost(from_, m.epoch);
 }
 
 void Inbox::on(const Raised& m) {
-  if (Coordinator* coordinator = coordinators_.wake(m.partition)) coordinator->on_raised(from_, m);
+  if (Coordinator* coordinator = parts_.coordinators.wake(m.partition)) coordinator->on_raised(from_, m);
 }
 
-void Inbox::on(const Hello& m) { memory_.on_hello(from_, m); }
-void Inbox::on(const Position& m) { memory_.on_position(from_, m); }
+void Inbox::on(const Hello& m) { parts_.memory.on_hello(from_, m); }
+void Inbox::on(const Position& m) { parts_.memory.on_position(from_, m); }
 
 void Inbox::on(const NeedExchange& m) {
   const Partition* partition = admit_sender(m.partition, m.epoch);
   if (partition == nullptr || m.epoch < partition->promised() || node_.own.standing == Standing::lost) return;
-  exchanges_.want(m.partition, from_, false);
+  parts_.exchanges.want(m.partition, from_, false);
 }
 
 void Inbox::on(const Offer& m) {
@@ -160,28 +161,28 @@ void Inbox::on(const Offer& m) {
 }
 
 void Inbox::on(const Pull& m) {
-  if (!node_.own.joining) exchanges_.on_pull(from_, m);
+  if (!node_.own.joining) parts_.exchanges.on_pull(from_, m);
 }
-void Inbox::on(const Chunk& m) { exchanges_.on_chunk(from_, m); }
-void Inbox::on(const PullGone& m) { exchanges_.on_pull_gone(from_, m); }
+void Inbox::on(const Chunk& m) { parts_.exchanges.on_chunk(from_, m); }
+void Inbox::on(const PullGone& m) { parts_.exchanges.on_pull_gone(from_, m); }
 void Inbox::on(const AskLeaf& m) {
-  if (const Partition* partition = partitions_.peek(m.partition))
-    upkeep_.scrub().on_ask(from_, m, *partition);
+  if (const Partition* partition = parts_.partitions.peek(m.partition))
+    parts_.upkeep.scrub().on_ask(from_, m, *partition);
 }
 void Inbox::on(const Leaf& m) {
-  Partition* partition = partitions_.wake(m.partition);
+  Partition* partition = parts_.partitions.wake(m.partition);
   if (partition == nullptr) return;
-  upkeep_.scrub().on_leaf(from_, m, *partition);
-  upkeep_.comparisons().votes().on_leaf(from_, m, *partition);
+  parts_.upkeep.scrub().on_leaf(from_, m, *partition);
+  parts_.upkeep.comparisons().votes().on_leaf(from_, m, *partition);
 }
 void Inbox::on(const Compare& m) {
   for (const PartitionSum& sum : m.sums)
-    if (const Partition* partition = partitions_.peek(sum.partition))
-      upkeep_.comparisons().on_sum(from_, sum, *partition);
+    if (const Partition* partition = parts_.partitions.peek(sum.partition))
+      parts_.upkeep.comparisons().on_sum(from_, sum, *partition);
 }
 
 void Inbox::on(const AskHorizon& m) {
-  Coordinator* coordinator = coordinators_.wake(m.partition);
+  Coordinator* coordinator = parts_.coordinators.wake(m.partition);
   if (coordinator == nullptr || !coordinator->active()) return;
   if (node_.region_of(from_) == node_.region) return coordinator->horizons().advance();
   if (const auto own = coordinator->horizons().report(m.seen)) work_.out.send(from_, *own);
@@ -189,32 +190,32 @@ void Inbox::on(const AskHorizon& m) {
 
 void Inbox::on(const Horizon& m) {
   if (node_.region_of(from_) != node_.region) {
-    if (Coordinator* coordinator = coordinators_.wake(m.partition))
+    if (Coordinator* coordinator = parts_.coordinators.wake(m.partition))
       coordinator->horizons().on_answer(node_.region_of(from_), m);
-  } else if (const Partition* partition = partitions_.peek(m.partition)) {
+  } else if (const Partition* partition = parts_.partitions.peek(m.partition)) {
     partition->note_horizon(m.seen, m.issued, partition->data().clock());
-    if (m.revision != 0) partitions_.wake(m.partition)->retire_given_up(m.revision, m.issued);
+    if (m.revision != 0) parts_.partitions.wake(m.partition)->retire_given_up(m.revision, m.issued);
   }
 }
 
-void Inbox::on(const Revised& m) { moves_.on_revised(from_, m); }
+void Inbox::on(const Revised& m) { parts_.moves.on_revised(from_, m); }
 void Inbox::on(const Configuration& m) {
-  versions_.on_configuration(from_, process_, m);
-  memory_.on_gap(from_, m.gap);
+  parts_.versions.on_configuration(from_, process_, m);
+  parts_.memory.on_gap(from_, m.gap);
 }
 
 void Inbox::on(const Hearing& m) {
   const Peer* peer = node_.peers.find(from_);
   // A duplicate process of a node is ignored. It hears nobody, as the peers are connected to the original.
-  if (peer->speaks == process_ && fitness_.note_report(from_, m)) partitions_.wake_all();
+  if (peer->speaks == process_ && parts_.fitness.note_report(from_, m)) parts_.partitions.wake_all();
 }
 
 void Inbox::on(const Forward& m) {
   if (node_.own.joining || node_.region_of(from_) != node_.region) return;
-  hurry_();
-  router_.on_forward(from_, process_, m);
+  parts_.hurry();
+  parts_.router.on_forward(from_, process_, m);
 }
-void Inbox::on(const ForwardReply& m) { router_.on_forward_reply(from_, m); }
+void Inbox::on(const ForwardReply& m) { parts_.router.on_forward_reply(from_, m); }
 
 void Inbox::on(const Refuse& m) {
   if (node_.own.joining || m.start < node_.own.start) return;
@@ -226,29 +227,29 @@ void Inbox::on(const Refuse& m) {
 }
 
 void Inbox::on(const Handover& m) {
-  Partition* partition = partitions_.wake(m.partition);
+  Partition* partition = parts_.partitions.wake(m.partition);
   if (partition == nullptr || node_.leaving || node_.own.standing != Standing::vote) return;
-  if (!coordinators_.may_coordinate(*partition, m.epoch)) return;
+  if (!parts_.coordinators.may_coordinate(*partition, m.epoch)) return;
   // Only the coordinator's own process is trusted to say that it has stopped serving. Another node may not
   // have heard the coordinator yet, and a duplicate process may not know of the original.
   const bool of_itself = from_ == m.epoch.node && node_.peers.find(from_)->random == process_;
-  if (!of_itself && fitness_.holds(partition->members(), m.epoch)) return;
+  if (!of_itself && parts_.fitness.holds(partition->members(), m.epoch)) return;
   // A node whose store has no room may have to fetch data before it can serve. Such a node therefore declines
   // the handover from a coordinator that can keep serving.
   if (of_itself && !node_.store.has_room() && !node_.peers.find(from_)->full &&
       !node_.peers.find(from_)->leaving)
     return;
   // A local coordinator with a lower epoch has been superseded, and no other message would tell it so.
-  coordinators_.retire_if_deposed(m.partition);
-  const Coordinator* present = coordinators_.peek(m.partition);
+  parts_.coordinators.retire_if_deposed(m.partition);
+  const Coordinator* present = parts_.coordinators.peek(m.partition);
   const bool passed_over = present != nullptr && present->epoch() < m.epoch && hears_of_higher_epochs();
   if (partition->highest() > m.epoch || (present != nullptr && !passed_over) || !node_.store.has_reserve())
     return;
   // The sender's epoch is recorded first, so that the election chooses a higher epoch.
   if (hear_of(m.partition, m.epoch) == nullptr) return;
-  coordinators_.retire_if_deposed(m.partition);
+  parts_.coordinators.retire_if_deposed(m.partition);
   if (!node_.store.has_reserve()) return;
-  coordinators_.take_over(*partition);
+  parts_.coordinators.take_over(*partition);
 }
 
 void Inbox::on(const Relay& m) {
@@ -258,26 +259,26 @@ void Inbox::on(const Relay& m) {
   wan_messages_.push_back({m.origin, m.message, true});
 }
 
-void Inbox::on(const Hint& m) { hints_.on_hint(from_, m); }
-void Inbox::on(const HintKept& m) { coordinators_.weak_answers().on_hint_kept(from_, m); }
-void Inbox::on(const Handoff& m) { hints_.on_handoff(from_, m); }
-void Inbox::on(const HandedOff& m) { hints_.on_handed_off(from_, m); }
-void Inbox::on(const AskFold& m) { folding_.on(from_, m); }
-void Inbox::on(const FoldAnswer& m) { folding_.on(from_, m); }
-void Inbox::on(const AskSurvey& m) { steward_.on(from_, m); }
-void Inbox::on(const Survey& m) { steward_.on(from_, m); }
-void Inbox::on(const AskFileVote& m) { steward_.on(from_, m); }
-void Inbox::on(const FileVoted& m) { steward_.on(from_, m); }
-void Inbox::on(const AskReport& m) { reports_.on_asked(from_, m); }
-void Inbox::on(const Report& m) { reports_.on_report(from_, process_, m); }
+void Inbox::on(const Hint& m) { parts_.hints.on_hint(from_, m); }
+void Inbox::on(const HintKept& m) { parts_.coordinators.weak_answers().on_hint_kept(from_, m); }
+void Inbox::on(const Handoff& m) { parts_.hints.on_handoff(from_, m); }
+void Inbox::on(const HandedOff& m) { parts_.hints.on_handed_off(from_, m); }
+void Inbox::on(const AskFold& m) { parts_.folding.on(from_, m); }
+void Inbox::on(const FoldAnswer& m) { parts_.folding.on(from_, m); }
+void Inbox::on(const AskSurvey& m) { parts_.steward.on(from_, m); }
+void Inbox::on(const Survey& m) { parts_.steward.on(from_, m); }
+void Inbox::on(const AskFileVote& m) { parts_.steward.on(from_, m); }
+void Inbox::on(const FileVoted& m) { parts_.steward.on(from_, m); }
+void Inbox::on(const AskReport& m) { parts_.reports.on_asked(from_, m); }
+void Inbox::on(const Report& m) { parts_.reports.on_report(from_, process_, m); }
 void Inbox::on(const Delivered& m) { compare(m); }
 void Inbox::on(const AskLeafVote& m) { compare(m); }
 void Inbox::on(const LeafVote& m) { compare(m); }
-void Inbox::on(const AskHotKeys& m) { hot_.on_asked(from_, m); }
-void Inbox::on(const HotAnswer& m) { hot_.on_answer(from_, m); }
-void Inbox::on(const ItemWait& m) { waiters_.on(from_, m); }
-void Inbox::on(const AskScripts& m) { lookups_.on_asked(from_, m); }
-void Inbox::on(const Scripts& m) { lookups_.on_answer(from_, m); }
+void Inbox::on(const AskHotKeys& m) { parts_.hot.on_asked(from_, m); }
+void Inbox::on(const HotAnswer& m) { parts_.hot.on_answer(from_, m); }
+void Inbox::on(const ItemWait& m) { parts_.waiters.on(from_, m); }
+void Inbox::on(const AskScripts& m) { parts_.lookups.on_asked(from_, m); }
+void Inbox::on(const Scripts& m) { parts_.lookups.on_answer(from_, m); }
 
 void Inbox::on_wan(BytesView message) { wan_messages_.push_back({from_, message}); }
 

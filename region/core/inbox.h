@@ -36,31 +36,29 @@ class Inbox final : private MessageHandler {
     bool relayed = false;  // The message came through another node of this region.
   };
 
-  // Calling `hurry` asks the node to run its next tick soon.
-  Inbox(const NodeState& node, Work& work, ClusterReports& reports, HeldPartitions& partitions,
-        Coordinators& coordinators, Moves& moves, Exchanges& exchanges, Hints& hints, Folding& folding,
-        Memory& memory, Router& router, Versions& versions, Fitness& fitness, Upkeep& upkeep,
-        ScriptLookups& lookups, Waiters& waiters, HotSurvey& hot, Steward& steward,
-        std::function<void()> hurry)
-      : node_(node),
-        work_(work),
-        reports_(reports),
-        partitions_(partitions),
-        coordinators_(coordinators),
-        moves_(moves),
-        exchanges_(exchanges),
-        hints_(hints),
-        folding_(folding),
-        memory_(memory),
-        router_(router),
-        versions_(versions),
-        fitness_(fitness),
-        upkeep_(upkeep),
-        lookups_(lookups),
-        waiters_(waiters),
-        hot_(hot),
-        steward_(steward),
-        hurry_(std::move(hurry)) {}
+  // These parts of the node outlive the inbox.
+  struct Parts {
+    ClusterReports& reports;
+    HeldPartitions& partitions;
+    Coordinators& coordinators;
+    Moves& moves;
+    Exchanges& exchanges;
+    Hints& hints;
+    Folding& folding;
+    Memory& memory;
+    Router& router;
+    Versions& versions;
+    Fitness& fitness;
+    Upkeep& upkeep;
+    ScriptLookups& lookups;
+    Waiters& waiters;
+    HotSurvey& hot;
+    Steward& steward;
+    std::function<void()> hurry;  // Asks the node to run its next tick soon.
+  };
+
+  Inbox(const NodeState& node, Work& work, Parts parts)
+      : node_(node), work_(work), parts_(std::move(parts)) {}
 
   // Sets the node and the process that have sent the following messages.
   void begin(NodeNumber from, uint32_t process) {
@@ -81,8 +79,8 @@ class Inbox final : private MessageHandler {
 
   template <typename Message>
   void compare(const Message& m) {
-    if (const Partition* partition = partitions_.peek(m.partition))
-      upkeep_.comparisons().on(from_, m, *partition);
+    if (const Partition* partition = parts_.partitions.peek(m.partition))
+      parts_.upkeep.comparisons().on(from_, m, *partition);
   }
   void append_with_own_value(const Append& m);
   Partition* hear_of(PartitionId id, const Epoch& epoch);
@@ -90,28 +88,12 @@ class Inbox final : private MessageHandler {
   // Returns the acceptor of the message's partition, or nullptr if the sender must be ignored.
   template <typename Message>
   Acceptor* admit_to_acceptor(const Message& m) {
-    return admit_sender(m.partition, m.epoch) != nullptr ? &partitions_.acceptor(m.partition) : nullptr;
+    return admit_sender(m.partition, m.epoch) != nullptr ? &parts_.partitions.acceptor(m.partition) : nullptr;
   }
 
   const NodeState& node_;
   Work& work_;
-  ClusterReports& reports_;
-  HeldPartitions& partitions_;
-  Coordinators& coordinators_;
-  Moves& moves_;
-  Exchanges& exchanges_;
-  Hints& hints_;
-  Folding& folding_;
-  Memory& memory_;
-  Router& router_;
-  Versions& versions_;
-  Fitness& fitness_;
-  Upkeep& upkeep_;
-  ScriptLookups& lookups_;
-  Waiters& waiters_;
-  HotSurvey& hot_;
-  Steward& steward_;
-  const std::function<void()> hurry_;
+  const Parts parts_;
   NodeNumber from_{};
   uint32_t process_ = 0;
   std::vector<WanMessage> wan_messages_;

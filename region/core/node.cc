@@ -60,9 +60,9 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
       hot_(state_, state_.work, partitions_, seed),
       steward_(state_, state_.work, partitions_, coordinators_,
                [this](const topology::Revision& next) { return moves_.adopt(next); }),
-      inbox_(state_, state_.work, reports_, partitions_, coordinators_, moves_, exchanges_, hints_, folding_,
-             memory_, router_, versions_, fitness_, upkeep_, lookups_, waiters_, hot_, steward_,
-             [this] { hurry(); }) {
+      inbox_(state_, state_.work,
+             {reports_, partitions_, coordinators_, moves_, exchanges_, hints_, folding_, memory_, router_,
+              versions_, fitness_, upkeep_, lookups_, waiters_, hot_, steward_, [this] { hurry(); }}) {
   partitions_.hold_own();
 }
 

@@ -400,33 +400,35 @@ Refusal open_ports(const DaemonOptions& options, Signals& signals, EventLog& log
 
 Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
   node::EngineConfig config{daemon.self->number, entropy(), {}, options.version};
-  config.joins = options.joins;
-  config.gives_notice = true;
+  config.host.awaits_file = options.joins;
+  config.host.gives_notice = true;
   config.out_after = Duration::seconds(static_cast<int64_t>(daemon.settings.out_after_s));
-  config.token_key = daemon.tokens->fingerprint();
-  config.interpreter = daemon.interpreter;
-  config.scripts = daemon.scripts;
+  config.host.token_key = daemon.tokens->fingerprint();
+  config.host.interpreter = daemon.interpreter;
+  config.host.scripts = daemon.scripts;
   config.subscriptions = daemon.subscriptions;
   daemon.interpreter->set_audience(
       [&daemon](auto... channel) { return daemon.engine->audience(channel...); });
-  config.keep_file = [&](const topology::Revision& revision) {
+  config.host.keep_file = [&](const topology::Revision& revision) {
     return keep_file(options, log, daemon, revision);
   };
   auto vote = kept_vote(options.data_directory);
   if (!vote) return {{ExitCode::data_directory, vote.error().message}};
   config.vote = std::move(*vote);
-  config.keep_vote = [&](const FileVote& next) { return keep_vote(options.data_directory, next); };
+  config.host.keep_vote = [&](const FileVote& next) { return keep_vote(options.data_directory, next); };
   const auto memory = kept_protection(options.data_directory);
   if (!memory) return {{ExitCode::data_directory, memory.error().message}};
   const Protections has = node::protections_of(*daemon.access->latest()) | (daemon.tls ? kHasCertificate : 0);
   config.protection = {has, !daemon.settings.access_file.empty(), options.allows_unprotected, *memory};
-  config.keep_protection = [&](const auto& next) { return keep_protection(options.data_directory, next); };
+  config.host.keep_protection = [&](const auto& next) {
+    return keep_protection(options.data_directory, next);
+  };
   static_assert(kForms == storage::kDirectoryFormatMax);
-  config.refuse_older = [&](uint32_t form) {
+  config.host.refuse_older = [&](uint32_t form) {
     return storage::raise_directory_format(options.data_directory, form);
   };
-  if (daemon.tls) config.certificate_fault = [&tls = *daemon.tls] { return tls.fault(); };
-  config.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
+  if (daemon.tls) config.host.certificate_fault = [&tls = *daemon.tls] { return tls.fault(); };
+  config.host.regions_apart = [&inquiry = *daemon.inquiry] { return inquiry.regions_apart(); };
   config.traffic = [&meter = daemon.meter] { return http::traffic_json(meter.counts()); };
   config.disk_space = [&room = *daemon.disk_room] { return room.space(); };
   daemon.engine = std::make_unique<node::Engine>(config, daemon.kept.revision, *daemon.store, log);

@@ -61,29 +61,18 @@ class Engine::Impl {
         subscriptions(config.subscriptions),
         broker_port(node),
         broker(broker_port, *subscriptions) {
-    node.steward().voter().restore(config.vote, config.keep_vote);
+    node.host() = config.host;
+    node.steward().voter().restore(config.vote);
     node.steward().configure(config.out_after, [disk_space = config.disk_space] {
       const DiskSpace disk = disk_space();
       return disk.bytes == 0 ? std::nullopt : std::optional(disk.free_bytes);
     });
     ensure(config.backlog_sync_bytes > 0, "the threshold of backlog syncs is at least 1");
-    node.host().awaits_file = config.joins;
-    node.host().walked_max = config.walked_max;
-    node.host().folds = config.folds;
-    node.host().keep_file = config.keep_file;
-    node.host().refuse_older = config.refuse_older;
-    node.host().keep_protection = config.keep_protection;
     if (config.protection) node.protection().begin(*config.protection);
-    node.host().certificate_fault = config.certificate_fault;
-    node.host().regions_apart = config.regions_apart;
     node.host().status_report = [this, traffic = config.traffic] {
       return console_report(status(), traffic(), node.state().now.monotonic.ns / 1'000'000);
     };
     node.host().key_report = [this](KeyView key) { return console_inspect_json(node, key); };
-    node.host().interpreter = config.interpreter;
-    node.host().scripts = config.scripts;
-    node.host().gives_notice = config.gives_notice;
-    node.host().token_key = config.token_key;
   }
 
   // `direct` is true if the frame came straight from its sender, and was not relayed through a third region.

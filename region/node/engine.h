@@ -19,12 +19,9 @@
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
 #include "region/core/cluster/protection.h"
-#include "region/core/state/clear_steps.h"
-#include "region/core/state/fold_pace.h"
+#include "region/core/state/node_state.h"
 #include "region/core/state/reply_to.h"
 #include "region/pubsub/subscriptions.h"
-#include "region/request/file_vote.h"
-#include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/request/request_script.h"
@@ -47,14 +44,14 @@ struct Output {
   std::vector<PeerFrame> frames;
   std::vector<ClientReply> replies;
   std::vector<pubsub::Message> messages;  // for this node's subscribers, in order
-  // The topology file that counts from now on, which EngineConfig::keep_file has taken. If this node has left
+  // The topology file that counts from now on, which Host::keep_file has taken. If this node has left
   // with it, the engine drains as after begin_drain().
   std::shared_ptr<const topology::Revision> revision;
   // The topology file does not have this node, and no partition counts it any more. It reports that it is not
   // ready. The same holds while its region is being removed. This stays true unless the removal is undone.
   bool unneeded = false;
   // The cluster gives this node's region another id than the file that the engine was made with. The engine
-  // has to be made again, from the revision that EngineConfig::keep_file has taken.
+  // has to be made again, from the revision that Host::keep_file has taken.
   bool starts_again = false;
   bool refuses_clients = false;      // The node is less protected than its cluster.
   bool heartbeat_changed = false;    // A function that heartbeat() has returned would contradict `frames`.
@@ -63,48 +60,28 @@ struct Output {
   std::optional<std::string> fatal;  // the node must stop: say this and exit with an error
 };
 
-// Of the file system that the store lies on. 0, 0: not known.
+// Describes the store's file system. Both numbers are 0 if they are unknown.
 struct DiskSpace {
   uint64_t bytes = 0, free_bytes = 0;
 };
 
 struct EngineConfig {
   NodeNumber self{};
-  uint64_t seed = 0;  // of everything random: the actor, jitter. From the system's entropy in the daemon.
+  uint64_t seed = 0;  // It seeds all random choices. The daemon takes it from the system's entropy.
   region::ClearSteps clears;
-  std::string version;                                                 // of the program, for the others
-  std::function<DiskSpace()> disk_space = [] { return DiskSpace{}; };  // never waits
-  // Makes another topology file durable, before the node goes by it. Where that fails, the node goes on as
-  // it is, and its peers tell it again.
-  std::function<Status(const topology::Revision&)> keep_file = [](const topology::Revision&) { return ok(); };
-  bool joins = false;  // a cluster that runs already: with an empty disk it waits until a file is applied
-  size_t walked_max = region::kWalkedMax;  // at least 1
-  // The node's vote on the next topology file, from its disk, and what makes a new vote durable.
-  region::FileVote vote;
-  std::function<Status(const region::FileVote&)> keep_vote = [](const region::FileVote&) { return ok(); };
+  std::string version;                                                 // Peers are told this version.
+  std::function<DiskSpace()> disk_space = [] { return DiskSpace{}; };  // It never blocks.
+  region::Host host = {};
+  region::FileVote vote;    // The node's disk has this vote on the next topology file.
   Duration out_after = {};  // the setting `out_after_s`; zero: this node never acts as a steward
-  // Makes programs that do not read this form refuse the node's data. It is called again until it succeeds.
-  std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
   // What protects the node's client ports. Without a value, the node serves whatever its peers require.
   std::optional<region::Protection::Start> protection = {};
-  std::function<Status(const region::ProtectionMemory&)> keep_protection = [](const auto&) { return ok(); };
-  // Says what is wrong with the node's TLS certificate; empty if nothing is.
-  std::function<std::string()> certificate_fault = [] { return std::string(); };
-  // Names the regions that run as a separate cluster since one side gave the other up.
-  std::function<std::vector<std::string>()> regions_apart = [] { return std::vector<std::string>(); };
-  std::shared_ptr<region::Interpreter> interpreter;  // nullptr: scripts are refused
-  // The texts that the node's Redis clients may name by their digests.
-  std::shared_ptr<region::KnownScripts> scripts = std::make_shared<region::KnownScripts>();
   // What the node's Redis clients have subscribed to.
   std::shared_ptr<const pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
-  // A node that is not needed any more serves on until end_notice(); otherwise it drains at once.
-  bool gives_notice = false;
-  std::string token_key = {};  // the fingerprint of the token secret; empty: there is none
   // Returns the counters of the requests that the node has served, as a JSON object or an empty string.
   std::function<std::string()> traffic = [] { return std::string(); };
   // A larger replication backlog may travel as a sync. The value must be at least 1.
   uint64_t backlog_sync_bytes = wan::kBacklogSyncBytes;
-  region::FoldPace folds = {};
 };
 
 // The protections that these rights give.

@@ -114,7 +114,7 @@ TEST_CASE("engine: full disk takes no topology file, goes on and takes it when i
   Now now{{0}, 1'800'000'000'000};
   bool full = true;
   EngineConfig config{NodeNumber{1}, 1, {}, ""};
-  config.keep_file = [&](const Revision&) { return full ? Status(Errc::full, "no space") : ok(); };
+  config.host.keep_file = [&](const Revision&) { return full ? Status(Errc::full, "no space") : ok(); };
   Engine engine{config, one_region("---", 2), store, log};
   REQUIRE(engine.start(now));
   const Revision next = *topology::next_revision(one_region("---", 2), one_region("----", 2), true);

@@ -62,9 +62,10 @@ struct NodeParts {
                           [this](const topology::Revision& next) { return moves.adopt(next); }};
   region::ClusterReports reports{node, node.work};
   region::Folding folding{node, node.work, held, hints.store()};
-  region::Inbox inbox{node,    node.work, reports, held,    coordinators, moves,   exchanges,
-                      hints,   folding,   memory,  router,  versions,     fitness, upkeep,
-                      lookups, waiters,   hot,     steward, [] {}};
+  region::Inbox inbox{node,
+                      node.work,
+                      {reports, held, coordinators, moves, exchanges, hints, folding, memory, router,
+                       versions, fitness, upkeep, lookups, waiters, hot, steward, [] {}}};
 };
 
 }  // namespace atolldb::testing

@@ -27,7 +27,7 @@ namespace atolldb::node {
 
 class Engine::Impl {
  public:
-  Impl(const EngineConfig& c, EventLog& l) : self(c.self), keep_file(c.keep_file), log(l) {}
+  Impl(const EngineConfig& c, EventLog& l) : self(c.self), keep_file(c.host.keep_file), log(l) {}
 
   const NodeNumber self;
   const std::function<Status(const topology::Revision&)> keep_file;

@@ -20,17 +20,17 @@ struct World::Process final : EventLog {
   static node::EngineConfig config_of(World& world, uint32_t machine, uint64_t seed) {
     node::EngineConfig config{world.node(machine), seed, world.options_.clears};
     config.backlog_sync_bytes = world.options_.backlog_sync_bytes;
-    config.folds = world.options_.folds;
-    config.walked_max = world.options_.walked_max;
-    config.joins = world.machines_[machine].joins;
-    config.interpreter = world.interpreter_;
-    config.keep_file = [&kept = world.machines_[machine].kept](const topology::Revision& revision) {
+    config.host.folds = world.options_.folds;
+    config.host.walked_max = world.options_.walked_max;
+    config.host.awaits_file = world.machines_[machine].joins;
+    config.host.interpreter = world.interpreter_;
+    config.host.keep_file = [&kept = world.machines_[machine].kept](const topology::Revision& revision) {
       kept = std::make_shared<topology::Revision>(revision);
       return ok();
     };
     config.out_after = world.options_.out_after;
     config.vote = world.machines_[machine].vote;
-    config.keep_vote = [&kept = world.machines_[machine].vote](const region::FileVote& vote) {
+    config.host.keep_vote = [&kept = world.machines_[machine].vote](const region::FileVote& vote) {
       kept = vote;
       return ok();
     };

@@ -19,7 +19,7 @@ Status FileVoter::answer(BytesView ballot) {
   // A ballot that is repeated costs no sync.
   if (next.number == vote_.number && next.promised == vote_.promised && next.accepted == vote_.accepted)
     return ok();
-  if (Status kept = keep_(next); !kept) return kept;
+  if (Status kept = node_.host.keep_vote(next); !kept) return kept;
   vote_ = std::move(next);
   return ok();
 }

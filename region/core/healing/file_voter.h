@@ -2,7 +2,6 @@
 // This node as an acceptor of the Paxos that agrees on revisions (docs/internals/replication.md, rule 22).
 // Operators and stewards ask the same acceptor. A vote is durable before anybody is told of it.
 
-#include <functional>
 #include <utility>
 
 #include "region/core/state/node_state.h"
@@ -12,15 +11,10 @@ namespace atolldb::region {
 
 class FileVoter {
  public:
-  using Keep = std::function<Status(const FileVote&)>;
-
   explicit FileVoter(const NodeState& node) : node_(node) {}
 
-  // `vote` comes from the node's disk, and `keep` makes a new vote durable.
-  void restore(FileVote vote, Keep keep) {
-    vote_ = std::move(vote);
-    keep_ = std::move(keep);
-  }
+  // `vote` comes from the node's disk.
+  void restore(FileVote vote) { vote_ = std::move(vote); }
   // Answers an encoded FileBallot by changing vote(). A node that is not a voting member changes nothing.
   Status answer(BytesView ballot);
   const FileVote& vote() const { return vote_; }
@@ -30,7 +24,6 @@ class FileVoter {
  private:
   const NodeState& node_;
   FileVote vote_;
-  Keep keep_ = [](const FileVote&) { return ok(); };
 };
 
 }  // namespace atolldb::region

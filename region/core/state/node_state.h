@@ -23,6 +23,7 @@
 #include "region/core/state/old_baselines.h"
 #include "region/core/state/store_rows.h"
 #include "region/core/state/work.h"
+#include "region/request/file_vote.h"
 #include "region/request/known_scripts.h"
 #include "region/request/request_script.h"
 #include "storage/interface/store.h"
@@ -74,12 +75,15 @@ struct OwnStart {
 
 // The settings and callbacks that the surrounding process provides to the node.
 struct Host {
-  size_t walked_max = kWalkedMax;
+  size_t walked_max = kWalkedMax;  // This is at least 1.
   FoldPace folds;
   // The node joins a running cluster, and does nothing until a topology file that lists it is applied.
   bool awaits_file = false;
-  // Stores a topology file durably. If this returns Errc::full, the caller has to try again later.
+  // Stores a topology file durably. If this fails, the node keeps its file until peers send the new one
+  // again.
   std::function<Status(const topology::Revision&)> keep_file = [](const topology::Revision&) { return ok(); };
+  // Stores the node's vote on the next topology file durably.
+  std::function<Status(const FileVote&)> keep_vote = [](const FileVote&) { return ok(); };
   // Marks the node's data directory, so that versions which cannot read format `form` refuse to open it.
   std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
   // Durably records which client port protections, such as TLS, are required or waived (protection.h).
@@ -94,6 +98,7 @@ struct Host {
   std::function<Bytes()> status_report = [] { return Bytes("{}"); };
   std::function<Bytes(KeyView)> key_report = [](KeyView) { return Bytes("{}"); };
   std::shared_ptr<Interpreter> interpreter;  // Scripts are refused if this is nullptr.
+  // The node's Redis clients may name these scripts by their digests.
   std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
   // Once the node is no longer needed, the process warns its clients first, and starts the drain itself.
   bool gives_notice = false;
