@@ -37,10 +37,9 @@ NodeReport ClusterReports::own_report(Bytes&& json) const {
 
 void ClusterReports::reply(const ReplyTo& to, const std::map<NodeNumber, NodeReport>& reports) {
   Response response;
-  response.node = node_.self;
   response.value = encode_revision(node_.revision);
   for (const auto& [number, report] : reports) response.values.push_back(encode_node_report(report));
-  work_.out.reply(to, std::move(response));
+  respond(node_, work_, to, std::move(response));
 }
 
 void ClusterReports::ask_if_due(NodeNumber number, Source& source) {

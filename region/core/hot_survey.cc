@@ -77,10 +77,7 @@ void HotSurvey::end(Open::iterator at) {
   HotReport report = sum_of(survey.reports);
   report.region = node_.home().name;
   for (const auto& [number, why] : survey.missing) report.missing.push_back({node_.name_of(number), why});
-  Response response;
-  response.node = node_.self;
-  response.value = encode_hot_report(report);
-  work_.out.reply(survey.to, std::move(response));
+  respond(node_, work_, survey.to, {.value = encode_hot_report(report)});
   --work_.load.waiting;
   open_.erase(at);
 }

@@ -30,14 +30,6 @@ constexpr uint32_t kKeyFailuresMax = 3;
 constexpr Duration kKeyFailuresCountFor = Duration::seconds(3600);
 constexpr Duration kOwnRegionWithin = Duration::millis(150);
 
-Bytes question() {
-  Request request;
-  request.correlation = 1;
-  request.op = Op::file;
-  const Request* const one[] = {&request};
-  return encode_requests(one);
-}
-
 // Errc::forbidden: only those with a key are told.
 Result<topology::Revision> file_in(BytesView frame) {
   const auto responses = decode_responses(frame);
@@ -137,7 +129,7 @@ void FileInquiry::connect(Question& question, const sockaddr_storage& address) {
   const std::string endpoint = topology::endpoint_of(address);
   if (endpoint.starts_with("tcp://[")) socket->set(ZMQ_IPV6, 1);
   if (retry([&] { return zmq_connect(socket->handle(), endpoint.c_str()); }) != 0) return;
-  const Bytes frame = region::question();
+  const Bytes frame = encode_requests(std::vector<Request>{{.correlation = 1, .op = Op::file}});
   if (retry([&] { return zmq_send(socket->handle(), frame.data(), frame.size(), ZMQ_DONTWAIT); }) >= 0)
     question.socket = std::move(*socket);
 }

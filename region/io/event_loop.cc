@@ -315,11 +315,8 @@ void EventLoop::hand_over(Now now, ClientServer::Accepted& accepted) {
 }
 
 void EventLoop::refuse(const node::ClientId& client, uint64_t correlation, const Error& why, Instant now) {
-  Response refused;
+  Response refused = rejected(why);
   refused.correlation = correlation;
-  refused.outcome = Outcome::rejected;
-  refused.code = why.code;
-  refused.message = why.message;
   refused.node = parts_.node.number;
   answer({client.route, std::move(refused)}, now);
 }

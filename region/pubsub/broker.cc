@@ -6,6 +6,7 @@
 
 #include "crdt/base/canary.h"
 #include "region/request/dispatch.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::pubsub {
 
@@ -160,11 +161,7 @@ void Broker::serve(const Caller& caller, region::Request&& request) {
 }
 
 void Broker::reject(const Caller& caller, const Error& error) {
-  region::Response response;
-  response.outcome = region::Outcome::rejected;
-  response.code = error.code;
-  response.message = error.message;
-  port_.reply(caller, std::move(response));
+  port_.reply(caller, region::rejected(error));
 }
 
 // A peer that is down still gets the messages for its subscribers, since it may only have paused. They do not

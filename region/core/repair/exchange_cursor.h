@@ -21,10 +21,7 @@ inline Bytes entries_from(uint64_t number, uint64_t staged = 0) {
 }
 
 inline uint64_t number_at(size_t at, BytesView cursor) {
-  uint64_t number = 0;
-  for (const char byte : cursor.substr(std::min(at, cursor.size()), 8))
-    number = number << 8 | static_cast<uint8_t>(byte);
-  return number;
+  return read_big_endian(cursor.substr(std::min(at, cursor.size()), 8));
 }
 inline uint64_t number_of(BytesView cursor) { return number_at(1, cursor); }
 inline uint64_t staged_of(BytesView cursor) { return number_at(9, cursor); }

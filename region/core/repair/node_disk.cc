@@ -43,8 +43,7 @@ void fields(Io& io, NodeImage& n) {
 
 Bytes partition_key(PartitionId id) {
   Bytes key = "p";
-  key.push_back(static_cast<char>(raw(id) >> 8));
-  key.push_back(static_cast<char>(raw(id)));
+  append_big_endian(key, raw(id), 2);
   return key;
 }
 
@@ -69,9 +68,7 @@ Status NodeDisk::check_placement(const topology::RegionPlacements& kept) {
 std::set<PartitionId> NodeDisk::kept_states() const {
   std::set<PartitionId> kept;
   journal_.store.walk_meta("p", "q", [&](BytesView key, BytesView) {
-    if (key.size() == 3)
-      kept.insert(PartitionId{static_cast<uint16_t>(static_cast<unsigned char>(key[1]) << 8 |
-                                                    static_cast<unsigned char>(key[2]))});
+    if (key.size() == 3) kept.insert(PartitionId{static_cast<uint16_t>(read_big_endian(key.substr(1)))});
     return true;
   });
   return kept;

@@ -52,7 +52,7 @@ std::optional<ConflictIndex::Entry> parse(BytesView name) {
 
 Bytes ConflictIndex::begin() const {
   Bytes out = "c";
-  for (const int shift : {8, 0}) out.push_back(static_cast<char>(raw(data_.partition()) >> shift));
+  append_big_endian(out, raw(data_.partition()), 2);
   return out;
 }
 

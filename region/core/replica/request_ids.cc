@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/encoding/fields.h"
 
@@ -12,9 +13,6 @@ namespace {
 // numerically. A request id begins with the timestamp at which it was made.
 constexpr size_t kIdAt = 1 + 2;
 
-void put_be(Bytes& out, uint64_t value, int width) {
-  for (int i = width - 1; i >= 0; --i) out.push_back(static_cast<char>(value >> (8 * i)));
-}
 Bytes end_of(Bytes prefix) {  // Returns a key above all keys with this prefix.
   for (size_t i = prefix.size(); i-- > 0;)
     if (++reinterpret_cast<unsigned char&>(prefix[i]) != 0) return prefix;
@@ -41,24 +39,20 @@ std::optional<IdEntry> decode_entry(BytesView bytes) {
 
 Bytes RequestIds::encode(const RequestId& id) {
   Bytes out;
-  put_be(out, id.made_ms, 8);
-  put_be(out, raw(id.region), 2);
-  put_be(out, id.epoch.number, 8);
-  put_be(out, raw(id.epoch.node), 2);
-  put_be(out, id.epoch.start, 4);
-  put_be(out, id.nonce, 8);
+  append_big_endian(out, id.made_ms, 8);
+  append_big_endian(out, raw(id.region), 2);
+  append_big_endian(out, id.epoch.number, 8);
+  append_big_endian(out, raw(id.epoch.node), 2);
+  append_big_endian(out, id.epoch.start, 4);
+  append_big_endian(out, id.nonce, 8);
   return out;
 }
 
-uint64_t RequestIds::made_ms(BytesView id) {
-  uint64_t value = 0;
-  for (const char byte : id.substr(0, 8)) value = value << 8 | static_cast<unsigned char>(byte);
-  return value;
-}
+uint64_t RequestIds::made_ms(BytesView id) { return read_big_endian(id.substr(0, 8)); }
 
 Bytes RequestIds::key(BytesView id) const {
   Bytes key = "r";
-  put_be(key, raw(partition_), 2);
+  append_big_endian(key, raw(partition_), 2);
   key.append(id);
   return key;
 }
@@ -126,7 +120,7 @@ uint64_t RequestIds::forget_oldest(size_t count_max, storage::Batch& batch) {
 uint64_t RequestIds::forget(uint64_t up_to_ms, size_t count_max, storage::Batch& batch) {
   uint64_t count = 0, erased_ms = 0;
   Bytes from;
-  put_be(from, erased_ms_, 8);
+  append_big_endian(from, erased_ms_, 8);
   store_.walk_meta(key(from), end_of(key({})), [&](BytesView key, BytesView) {
     const uint64_t made = made_ms(key.substr(kIdAt));
     if (made > up_to_ms || count == count_max) return false;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/base/ensure.h"
 
 namespace atolldb::region {
@@ -9,8 +10,8 @@ namespace atolldb::region {
 // A chunk's record is stored under a meta key that consists of 's', the partition and the chunk's number.
 Bytes StagedChunks::key(uint32_t number) const {
   Bytes key = "s";
-  for (const int shift : {8, 0}) key.push_back(static_cast<char>(raw(partition_) >> shift));
-  for (const int shift : {24, 16, 8, 0}) key.push_back(static_cast<char>(number >> shift));
+  append_big_endian(key, raw(partition_), 2);
+  append_big_endian(key, number, 4);
   return key;
 }
 

@@ -31,12 +31,16 @@ bool prefetch_rows(const NodeState& node, const Job& job) {
   return node.store.prefetch({head.data(), head.size()});
 }
 
+void respond(const NodeState& node, Work& work, const ReplyTo& to, Response&& response) {
+  response.node = node.self;
+  work.out.reply(to, std::move(response));
+}
+
 void reject(const NodeState& node, Work& work, const ReplyTo& to, Errc code, std::string message,
             NodeNumber coordinator) {
   Response response = rejected(code, std::move(message));
-  response.node = node.self;
   response.coordinator = coordinator;
-  work.out.reply(to, std::move(response));
+  respond(node, work, to, std::move(response));
 }
 
 bool admit_waiting(const NodeState& node, Work& work, const Job& job) {

@@ -47,6 +47,8 @@ bool is_ordered(const Job& job);
 // true if the request is to wait for that.
 bool prefetch_rows(const NodeState& node, const Job& job);
 
+// Sends the response in this node's name.
+void respond(const NodeState& node, Work& work, const ReplyTo& to, Response&& response);
 // Answers that nothing has happened.
 void reject(const NodeState& node, Work& work, const ReplyTo& to, Errc code, std::string message,
             NodeNumber coordinator = {});

@@ -75,8 +75,7 @@ std::optional<ReplicaReads::Refusal> ReplicaReads::read_here(const Job& job, boo
   if (job.request.session && !is_pinned && response.outcome == Outcome::done)
     Replies(node_, work_, *partition, Epoch{}).note_session(response, partition->stamp());
   response.stale = true;
-  response.node = node_.self;
-  work_.out.reply(job.to, std::move(response));
+  respond(node_, work_, job.to, std::move(response));
   return std::nullopt;
 }
 

@@ -439,11 +439,9 @@ void Router::release_held() {
 }
 
 Response Router::read_again() const {
-  Response response;
-  response.outcome = Outcome::rejected;
-  response.code = Errc::timeout;
-  response.message =
-      "the coordinator changed, and a write that was sent after this read may have happened: read again";
+  Response response = rejected(
+      Errc::timeout,
+      "the coordinator changed, and a write that was sent after this read may have happened: read again");
   response.node = node_.self;
   return response;
 }
@@ -493,12 +491,7 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
     } else if (job.named) {
       unsure_.wait(std::move(job));
     } else {
-      Response response;
-      response.outcome = Outcome::unknown;
-      response.code = Errc::unavailable;
-      response.message = why;
-      response.node = node_.self;
-      work_.out.reply(job.to, std::move(response));
+      respond(node_, work_, job.to, uncertain(Errc::unavailable, why));
     }
     note_answered(channel, token);
   }
@@ -546,13 +539,10 @@ void Router::expire_forwarded() {
       continue;
     }
     const Job& job = at->second;
-    Response response;
-    response.outcome = is_read(job.request.op) ? Outcome::rejected : Outcome::unknown;
-    response.code = Errc::timeout;
-    response.message = "the coordinator did not reply before the timeout";
-    response.node = node_.self;
+    const char* why = "the coordinator did not reply before the timeout";
     window_of(channel_of(job)).note_written(job);
-    work_.out.reply(job.to, std::move(response));
+    respond(node_, work_, job.to,
+            is_read(job.request.op) ? rejected(Errc::timeout, why) : uncertain(Errc::timeout, why));
     if (job.unsure) unsure_.note_decided(job);
     answered.emplace_back(channel_of(job), at->first);
     at = forwarded_.erase(at);

@@ -62,9 +62,7 @@ void ScriptLookups::tick() {
 }
 
 void ScriptLookups::end(Open::iterator lookup) {
-  Response response;
-  response.node = node_.self;
-  work_.out.reply(lookup->second.to, std::move(response));
+  respond(node_, work_, lookup->second.to, {});
   --work_.load.waiting;
   open_.erase(lookup);
 }

@@ -46,9 +46,7 @@ void ScriptRunner::run_alone() {
   work_.scripts.spend_until(interpreter.time_used(), ran.steps);
   work_.scripts.note_length(job.request, ran.steps, interpreter.steps_max(), node_.now.monotonic);
   if (!alone_.empty()) work_.scripts.add({}, alone_.front().request);
-  Response response = response_to(std::move(ran));
-  response.node = node_.self;
-  work_.out.reply(job.to, std::move(response));
+  respond(node_, work_, job.to, response_to(std::move(ran)));
 }
 
 }  // namespace atolldb::region

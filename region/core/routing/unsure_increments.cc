@@ -6,6 +6,7 @@
 
 #include "crdt/base/ensure.h"
 #include "region/core/state/cut_off.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::region {
 
@@ -46,14 +47,10 @@ void UnsureIncrements::note_decided(const Job& job) {
 }
 
 void UnsureIncrements::answer_unknown(const Job& job) {
-  Response response;
-  response.outcome = Outcome::unknown;
-  response.code = Errc::unavailable;
-  response.message =
-      "the node that was processing the increment went down, and until all replicas are back nobody can tell "
-      "whether it was counted";
-  response.node = node_.self;
-  work_.out.reply(job.to, std::move(response));
+  respond(node_, work_, job.to,
+          uncertain(Errc::unavailable,
+                    "the node that was processing the increment went down, and until all replicas are back "
+                    "nobody can tell whether it was counted"));
   note_decided(job);
 }
 

@@ -43,21 +43,15 @@ void Waiters::end_by_request(const ReplyTo& to, const Request& request) {
   const std::optional<Wait> wait = wait_or_refuse(to, request);
   if (!wait) return;
   const auto at = waiters_.find(wait->connection);
-  Response response;
-  response.node = node_.self;
-  response.found = at != waiters_.end();
-  if (response.found) end(at, WaitEndArg::of(request).value_or(WaitEnd::timed_out));
-  work_.out.reply(to, std::move(response));
+  const bool found = at != waiters_.end();
+  if (found) end(at, WaitEndArg::of(request).value_or(WaitEnd::timed_out));
+  respond(node_, work_, to, {.found = found});
 }
 
 void Waiters::end(All::iterator at, WaitEnd how, BytesView key) {
   const Waiter& waiter = at->second;
   tell_replicas(waiter, ItemWait::Step::ended);
-  Response response;
-  response.node = node_.self;
-  response.number = static_cast<int64_t>(how);
-  response.value = key;
-  work_.out.reply(waiter.to, std::move(response));
+  respond(node_, work_, waiter.to, {.value = Bytes(key), .number = static_cast<int64_t>(how)});
   keys_ -= waiter.keys.size();
   timeouts_.erase({waiter.until, at->first});
   waiters_.erase(at);

@@ -14,7 +14,7 @@ constexpr size_t kPartitionBytes = 2, kBeforeTime = 1 + kPartitionBytes, kBefore
 
 Bytes begin_of(PartitionId partition, uint64_t at_ms) {
   Bytes out = "d";
-  for (const int shift : {8, 0}) out.push_back(static_cast<char>(raw(partition) >> shift));
+  append_big_endian(out, raw(partition), 2);
   append_big_endian(out, at_ms);
   return out;
 }

@@ -87,8 +87,7 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
   if (to.unsure && response.outcome == Outcome::rejected) response.outcome = Outcome::unknown;
   if (to.token == 0) {
     if (to.reports_answer) answered_.emplace_back(to.turn, response.node);
-    reply_bytes_ += response.value.size();
-    for (const Bytes& value : response.values) reply_bytes_ += value.size();
+    reply_bytes_ += bytes_of_values(response);
     replies_.emplace_back(to.client, std::move(response));
     return;
   }

@@ -72,7 +72,6 @@ class Outgoing {
   size_t bytes() const { return reply_bytes_ + full_frame_bytes_; }
   // Full and last frames, in order.
   void take_frames(const FrameHeader& header, std::vector<std::pair<NodeNumber, Bytes>>& out);
-  bool has_frames_for(NodeNumber node) const { return raw(node) < frames_.size() && frames_[raw(node)].any; }
 
  private:
   struct Gate {

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "region/io/log/log_line.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::region {
@@ -51,18 +52,9 @@ size_t payload_bytes(const Request& request) {
   return bytes;
 }
 
-size_t payload_bytes(const Response& response) {
-  size_t bytes = response.value.size();
-  for (const Bytes& value : response.values) bytes += value.size();
-  return bytes;
-}
-
-Response rejected(uint64_t correlation, NodeNumber node, Errc code, std::string message) {
-  Response response;
+Response rejection_of(uint64_t correlation, NodeNumber node, Errc code, std::string message) {
+  Response response = rejected(code, std::move(message));
   response.correlation = correlation;
-  response.outcome = Outcome::rejected;
-  response.code = code;
-  response.message = std::move(message);
   response.node = node;
   return response;
 }
@@ -165,7 +157,7 @@ void ClientServer::take_frame(Instant now, const ZmtpServer::Message& message,
 
 // Without a correlation number it is about all that the client has sent and that is not answered.
 void ClientServer::refuse_frame(uint32_t client, Errc code, std::string why) {
-  queue(client, rejected(0, node_.number, code, std::move(why)));
+  queue(client, rejection_of(0, node_.number, code, std::move(why)));
 }
 
 // The code `version` is the only one after which a client knows that nothing of its frame was done.
@@ -188,7 +180,8 @@ bool ClientServer::admit(Instant now, uint32_t number, Who who, const Request& r
     if (const auto refusal = allowance->try_begin(now, payload_bytes(request))) reached = refusal->limit;
   if (!reached) return true;
   ++stats_.requests;
-  queue(number, rejected(request.correlation, node_.number, Errc::busy, allowance->why_limited(*reached)));
+  queue(number,
+        rejection_of(request.correlation, node_.number, Errc::busy, allowance->why_limited(*reached)));
   return false;
 }
 
@@ -206,7 +199,7 @@ void ClientServer::accept(uint32_t number, const Sender& sender, Request&& reque
     busy = "this node has reached its limit of requests in flight";
   }
   ++stats_.busy;
-  queue(number, rejected(request.correlation, node_.number, Errc::busy, busy));
+  queue(number, rejection_of(request.correlation, node_.number, Errc::busy, busy));
 }
 
 // Nothing: it may send another request.
@@ -229,7 +222,7 @@ bool ClientServer::may_begin(const node::ClientId& to) {
   const char* busy = place == nullptr ? nullptr : why_too_much_waits(clients_[place->client]);
   if (busy == nullptr) return true;
   ++stats_.busy;
-  reply(to, rejected(0, node_.number, Errc::busy, busy));
+  reply(to, rejection_of(0, node_.number, Errc::busy, busy));
   return false;
 }
 
@@ -295,13 +288,14 @@ void ClientServer::flush_client(Instant now, Client& client) {
     (send(client, frame) ? stats_.responses : dropped) += frame.size();
   };
   if (client.allowance)
-    for (const Response& response : client.pending) client.allowance->charge(now, 0, payload_bytes(response));
+    for (const Response& response : client.pending)
+      client.allowance->charge(now, 0, bytes_of_values(response));
   for (auto& response : client.pending)
     if (!FrameRoom().take(response))
-      response = rejected(response.correlation, node_.number, Errc::too_large,
-                          "the answer is larger than one frame may be; ask for less at a time");
-  if (FrameRoom room; std::all_of(client.pending.begin(), client.pending.end(),
-                                  [&](const Response& response) { return room.take(response); }))
+      response = rejection_of(response.correlation, node_.number, Errc::too_large,
+                              "the answer is larger than one frame may be; ask for less at a time");
+  if (FrameRoom room;
+      std::ranges::all_of(client.pending, [&](const Response& response) { return room.take(response); }))
     send_frame(client.pending);
   else
     for (const auto& frame : split(std::move(client.pending))) send_frame(frame);

@@ -20,6 +20,7 @@
 #include "region/io/os/event_fd.h"
 #include "region/io/ports/http_connection.h"
 #include "region/io/security/access_rules.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::region {
 namespace {
@@ -30,17 +31,8 @@ constexpr Duration kLateBy = Duration::seconds(1);
 // The node itself replies at a request's timeout. A worker waits this much longer for a late reply.
 constexpr Duration kGrace = Duration::seconds(1);
 
-Response failed(Outcome outcome, Errc code, const char* message) {
-  Response response;
-  response.outcome = outcome;
-  response.code = code;
-  response.message = message;
-  return response;
-}
-
 http::Answer unread() {
-  return http::failure(
-      failed(Outcome::rejected, Errc::busy, "this node's buffer for unread responses is full"));
+  return http::failure(rejected(Errc::busy, "this node's buffer for unread responses is full"));
 }
 
 // Identifies the caller. Returns nothing if the name or password is wrong, or the header is malformed.
@@ -126,7 +118,7 @@ HttpServer::~HttpServer() {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
     for (auto& [number, ticket] : tickets_) {
-      ticket->response = failed(Outcome::unknown, Errc::unavailable, "this node has stopped");
+      ticket->response = uncertain(Errc::unavailable, "this node has stopped");
       ticket->done = true;
       ticket->answered.notify_one();
     }
@@ -202,8 +194,7 @@ Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
   Ticket ticket;
   ticket.figures = figures;
   std::unique_lock lock(mutex_);
-  if (stopping_)
-    return failed(Outcome::rejected, Errc::unavailable, "this node is stopping; use another one");
+  if (stopping_) return rejected(Errc::unavailable, "this node is stopping; use another one");
   const uint64_t number = ++last_ticket_;
   Bytes name(kNameBytes, kDoor);
   memcpy(name.data() + 1, &number, sizeof number);
@@ -216,16 +207,14 @@ Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
                                    [&](const auto& accepted) { return accepted.client.route == name; });
   const bool not_begun = queued != asked_.end();
   if (not_begun) asked_.erase(queued);
-  return failed(read || not_begun ? Outcome::rejected : Outcome::unknown, Errc::timeout,
-                "the node did not reply before the timeout");
+  const char* why = "the node did not reply before the timeout";
+  return read || not_begun ? rejected(Errc::timeout, why) : uncertain(Errc::timeout, why);
 }
 
 std::string HttpServer::metrics() {
   const auto revision = latest_revision();
   const auto figures = std::make_unique<http::Figures>();
-  Request request;
-  request.op = Op::status;
-  const Response response = ask(std::move(request), kNodeItself, figures.get());
+  const Response response = ask({.op = Op::status}, kNodeItself, figures.get());
   if (response.outcome != Outcome::done) return {};
   figures->users = access()->figures_of_limited();
   if (const topology::Node* self = revision->file.find(node_)) figures->zone = self->zone;
@@ -342,11 +331,7 @@ http::Answer HttpServer::answer(Connection& connection) {
       [this](RegionId id) { return latest_revision()->file.region(id).name; },
       [this](NodeNumber node) { return latest_revision()->region_name_of(node); },
       [&](Need need, KeyView key) { return access->may(caller.who, need, key); },
-      [this] {
-        Request request;
-        request.op = Op::status;
-        return ask(std::move(request), kNodeItself, nullptr);
-      },
+      [this] { return ask({.op = Op::status}, kNodeItself, nullptr); },
       [this](const std::function<void(http::ListedConflicts&)>& use) {
         const std::lock_guard lock(listed_mutex_);
         use(listed_);
