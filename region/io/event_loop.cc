@@ -2,7 +2,6 @@
 
 #include <signal.h>
 #include <string.h>
-#include <sys/epoll.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -71,9 +70,7 @@ class PortShare {
 
 }  // namespace
 
-EventLoop::EventLoop(const Parts& parts)
-    : parts_(parts), epoll_(epoll_create1(EPOLL_CLOEXEC)), gate_(parts.node, parts.log) {
-  ensure(epoll_ >= 0, "the system has an epoll set to give");
+EventLoop::EventLoop(const Parts& parts) : parts_(parts), gate_(parts.node, parts.log) {
   parts_.http.set_figures([this] { return figures(); });
   watch(parts_.ring.fd(), &Ready::ring);
   watch(parts_.clients.fd(), &Ready::clients);
@@ -85,13 +82,8 @@ EventLoop::EventLoop(const Parts& parts)
   for (const int fd : parts_.transport.poll_fds()) watch(fd, &Ready::transport);
 }
 
-EventLoop::~EventLoop() { ::close(epoll_); }
-
 void EventLoop::watch(int fd, bool Ready::*ready) {
-  epoll_event event{};
-  event.events = EPOLLIN;
-  event.data.u64 = watched_.size();
-  ensure(epoll_ctl(epoll_, EPOLL_CTL_ADD, fd, &event) == 0, "an epoll set takes a descriptor");
+  ensure_epoll_ctl(epoll_, EPOLL_CTL_ADD, fd, {EPOLLIN, {.u64 = watched_.size()}});
   watched_.push_back(ready);
 }
 
@@ -116,7 +108,7 @@ EventLoop::Ready EventLoop::wait(Instant next) {
     left = std::clamp(next, now, now + kWaitMax) - now;
   }
   std::array<epoll_event, 16> events;
-  const int count = wait_for_events(epoll_, events, left);
+  const int count = wait_for_events(epoll_.get(), events, left);
   for (int i = 0; i < count; ++i) ready.*watched_[events[static_cast<size_t>(i)].data.u64] = true;
   return ready;
 }
@@ -147,7 +139,7 @@ void EventLoop::turn(Now now) {
   // What carry_out() finds in between stays.
   if (ready.ring || parts_.ring.next_deadline() <= now.monotonic) ready_.ring |= take_ring(now);
   if (ready.transport || parts_.transport.next_deadline() <= now.monotonic)
-    ready_.transport |= take_peers(now);
+    ready_.transport |= take(now, parts_.transport, far_, kFarFor);
   if (next_look_ <= now.monotonic) look_at_links(now);
   if (deadline_ <= now.monotonic) tick(now, began);
   carry_out_much(now);
@@ -191,7 +183,6 @@ void EventLoop::take_inquiry(Now now) {
                          "and add the other's machines to it as a new region\"");
 }
 
-bool EventLoop::take_peers(Now& now) { return take(now, parts_.transport, far_, kFarFor); }
 bool EventLoop::take_ring(Now& now) {
   const bool more = take(now, parts_.ring, near_, kNearFor);
   for (const NodeNumber peer : parts_.ring.take_arriving()) parts_.engine.handle_unread(now, peer);

@@ -23,6 +23,7 @@
 #include "region/io/config/token_key.h"
 #include "region/io/departure.h"
 #include "region/io/net/farewell.h"
+#include "region/io/os/epoll.h"
 #include "region/io/os/service_news.h"
 #include "region/io/os/signals.h"
 #include "region/io/ports/client_server.h"
@@ -71,7 +72,6 @@ class EventLoop {
   };
 
   explicit EventLoop(const Parts& parts);
-  ~EventLoop();
   // Until a signal asks to stop and the engine has drained (or five seconds have passed, or a second signal
   // insists), or the engine cannot go on, or the node has left the cluster and its clients had time to turn
   // to other nodes.
@@ -106,7 +106,6 @@ class EventLoop {
   void turn(Now now);
   void tick(Now now, Instant turn_began);
   void take_inquiry(Now now);
-  bool take_peers(Now& now);
   bool take_ring(Now& now);
   void look_at_links(Now now);
   template <typename Links>
@@ -135,7 +134,7 @@ class EventLoop {
   bool ended(Now now);
 
   Parts parts_;
-  const int epoll_;
+  const Descriptor epoll_ = make_epoll();
   std::vector<bool Ready::*> watched_;                     // what each of the set's descriptors stands for
   Ready ready_{true, true, true, true, true, true, true};  // at first: descriptors tell of changes only
   Instant deadline_{INT64_MIN}, next_look_{INT64_MIN};

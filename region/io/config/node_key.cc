@@ -9,6 +9,7 @@
 
 #include "crdt/base/edited_line.h"
 #include "region/io/config/secret_file.h"
+#include "region/io/os/descriptor.h"
 #include "storage/files/posix_files.h"
 #include "wan/io/curve_keys.h"
 
@@ -35,15 +36,11 @@ std::string why_no_key(BytesView text) {
 }  // namespace
 
 Result<NodeKey> read_node_key(const std::string& path) {
-  const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) return {Errc::io, why_unreadable(path, errno)};
+  const Descriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   std::array<char, 1024> buffer{};
-  const auto size = ::read(fd, buffer.data(), buffer.size());
+  const ssize_t size = fd.valid() ? ::read(fd.get(), buffer.data(), buffer.size()) : -1;
   struct stat info {};
-  const bool known = ::fstat(fd, &info) == 0;
-  const int error = errno;
-  ::close(fd);
-  if (size < 0 || !known) return {Errc::io, why_unreadable(path, error)};
+  if (size < 0 || ::fstat(fd.get(), &info) != 0) return {Errc::io, why_unreadable(path, errno)};
   const BytesView text(buffer.data(), static_cast<size_t>(size));
   NodeKey key{std::string(edited_line(text)), is_readable_by_others(info)};
   if (!wan::is_key(key.secret_key))

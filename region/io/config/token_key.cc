@@ -15,6 +15,7 @@
 #include "crdt/encoding/digest.h"
 #include "region/io/config/hmac.h"
 #include "region/io/config/secret_file.h"
+#include "region/io/os/descriptor.h"
 #include "storage/files/error_reason.h"
 
 namespace atolldb::region {
@@ -100,19 +101,13 @@ Result<Seen> TokenKey::open(BytesView token) const {
 }
 
 Result<TokenSecret> read_token_secret(const std::string& path) {
-  const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-  if (fd < 0) {
-    if (errno == ENOENT) return TokenSecret{};
-    return {Errc::io, "the token secret " + path + " cannot be read: " + storage::reason_of(errno)};
-  }
   Bytes buffer(kSecretBytesMax + 1, '\0');
-  const auto size = ::read(fd, buffer.data(), buffer.size());
+  const Descriptor fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  if (!fd.valid() && errno == ENOENT) return TokenSecret{};
+  const ssize_t size = fd.valid() ? ::read(fd.get(), buffer.data(), buffer.size()) : -1;
   struct stat info {};
-  const bool known = ::fstat(fd, &info) == 0;
-  const int error = errno;
-  ::close(fd);
-  if (size < 0 || !known)
-    return {Errc::io, "the token secret " + path + " cannot be read: " + storage::reason_of(error)};
+  if (size < 0 || ::fstat(fd.get(), &info) != 0)
+    return {Errc::io, "the token secret " + path + " cannot be read: " + storage::reason_of(errno)};
   buffer.resize(static_cast<size_t>(size));
   const Bytes secret(secret_of(buffer));
   const bool is_line = secret.find('\n') == Bytes::npos && secret.find('\0') == Bytes::npos;

@@ -83,12 +83,8 @@ std::string address_of(int fd, int (*name)(int, sockaddr*, socklen_t*)) {
 }
 }  // namespace
 
-std::string local_address(int fd) {
-  return address_of(fd, [](int at, sockaddr* to, socklen_t* size) { return getsockname(at, to, size); });
-}
-std::string peer_address(int fd) {
-  return address_of(fd, [](int at, sockaddr* to, socklen_t* size) { return getpeername(at, to, size); });
-}
+std::string local_address(int fd) { return address_of(fd, getsockname); }
+std::string peer_address(int fd) { return address_of(fd, getpeername); }
 
 bool is_this_machine(std::string address) {
   constexpr std::string_view kIpv4 = "::ffff:";  // at a socket for IPv6

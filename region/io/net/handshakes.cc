@@ -5,7 +5,6 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <poll.h>
-#include <sys/eventfd.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -19,7 +18,6 @@
 #include "crdt/base/ensure.h"
 #include "region/io/log/log_line.h"
 #include "region/io/os/clock.h"
-#include "region/io/os/event_fd.h"
 
 namespace atolldb::region {
 namespace {
@@ -38,13 +36,7 @@ std::string why_handshake_failed() {
 }  // namespace
 
 Handshakes::Handshakes(TlsFiles& files, TlsDoor door, std::string node, EventLog& log)
-    : files_(files),
-      door_(door),
-      node_(std::move(node)),
-      log_(log),
-      wake_fd_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-      agreed_fd_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
-  ensure(wake_fd_ >= 0 && agreed_fd_ >= 0, "event descriptors can be made");
+    : files_(files), door_(door), node_(std::move(node)), log_(log) {
   thread_ = std::thread([this] { run(); });
 }
 
@@ -53,13 +45,11 @@ Handshakes::~Handshakes() {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
   }
-  signal_fd(wake_fd_);
+  wake_fd_.signal();
   thread_.join();
   for (const Arrived& one : arrived_) ::close(one.fd);
   for (const Agreed& one : agreed_) ::close(one.fd);
   for (const auto& one : under_way_) ::close(one->fd);
-  ::close(wake_fd_);
-  ::close(agreed_fd_);
 }
 
 void Handshakes::begin(int fd, std::string from, BytesView first) {
@@ -68,13 +58,13 @@ void Handshakes::begin(int fd, std::string from, BytesView first) {
     ++count_;
     arrived_.push_back({fd, std::move(from), Bytes(first)});
   }
-  signal_fd(wake_fd_);
+  wake_fd_.signal();
 }
 
 bool Handshakes::end_oldest() {
   if (to_end_ >= std::min(count(), kToEndMax)) return false;
   ++to_end_;
-  signal_fd(wake_fd_);
+  wake_fd_.signal();
   return true;
 }
 
@@ -84,7 +74,7 @@ void Handshakes::ask_for_certificates(bool ask) {
 }
 
 std::vector<Handshakes::Agreed> Handshakes::take() {
-  drain_fd(agreed_fd_);
+  agreed_fd_.drain();
   const std::lock_guard lock(mutex_);
   count_ -= agreed_.size();
   return std::exchange(agreed_, {});
@@ -98,7 +88,7 @@ void Handshakes::run() {
       const std::lock_guard lock(mutex_);
       if (stopping_) return;
     }
-    std::vector<pollfd> fds{{wake_fd_, POLLIN, 0}};
+    std::vector<pollfd> fds{{wake_fd_.get(), POLLIN, 0}};
     for (const auto& one : under_way_) fds.push_back({one->fd, POLLIN, 0});
     poll(fds.data(), fds.size(), under_way_.empty() ? -1 : kExpireEveryMs);
     now_ = system_now().monotonic;
@@ -110,7 +100,7 @@ void Handshakes::run() {
 }
 
 void Handshakes::take_arrived() {
-  drain_fd(wake_fd_);
+  wake_fd_.drain();
   std::deque<Arrived> arrived;
   bool asks = false;
   {
@@ -157,7 +147,7 @@ void Handshakes::go_on(One& one, BytesView arrived) {
     const std::lock_guard lock(mutex_);
     agreed_.push_back(std::move(done));
   }
-  signal_fd(agreed_fd_);
+  agreed_fd_.signal();
 }
 
 // A handshake's replies are a few kilobytes, which fit into a new socket's buffer, so one send() suffices.

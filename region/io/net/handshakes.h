@@ -18,6 +18,7 @@
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
 #include "region/io/net/tls_files.h"
+#include "region/io/os/event_fd.h"
 #include "region/io/security/tls_stream.h"
 #include "wan/io/log_limit.h"
 
@@ -51,7 +52,7 @@ class Handshakes {
   void ask_for_certificates(bool ask);
   int64_t certificate_ends_s() const { return files_.ends_s(); }
   // Readable when there is something to take.
-  int fd() const { return agreed_fd_; }
+  int fd() const { return agreed_fd_.get(); }
   std::vector<Agreed> take();
 
  private:
@@ -79,7 +80,7 @@ class Handshakes {
   const TlsDoor door_;
   const std::string node_;
   EventLog& log_;
-  int wake_fd_ = -1, agreed_fd_ = -1;
+  const EventFd wake_fd_, agreed_fd_;
   std::vector<std::unique_ptr<One>> under_way_;  // oldest first
   Instant now_;
   wan::LogLimit failed_log_, expired_log_;

@@ -6,6 +6,7 @@
 
 #include "crdt/base/result.h"
 #include "region/io/config/settings.h"
+#include "region/io/os/descriptor.h"
 
 namespace atolldb::region {
 
@@ -13,19 +14,15 @@ class Listener {
  public:
   // Errc::io: one of them cannot be bound; `what` names the port in that message ("RESP").
   static Result<Listener> open(const ListenAddresses& addresses, std::string_view what);
-  Listener() = default;  // listens on nothing
-  Listener(Listener&& other) noexcept { *this = std::move(other); }
-  Listener& operator=(Listener&& other) noexcept;
-  ~Listener();
 
-  // Readable while a client waits to be accepted; -1: it listens on nothing.
-  int fd() const { return epoll_; }
-  // A connection that never blocks, the caller's, and "HOST:PORT" of its other end; or -1 and errno.
+  // The descriptor is readable while a client waits. It is -1 for a default-constructed listener.
+  int fd() const { return epoll_.get(); }
+  // Returns a nonblocking socket that the caller owns, or -1 with errno set. `from` becomes "HOST:PORT".
   int accept(std::string& from);
 
  private:
-  int epoll_ = -1;
-  std::vector<int> sockets_;
+  Descriptor epoll_;
+  std::vector<Descriptor> sockets_;
 };
 
 }  // namespace atolldb::region

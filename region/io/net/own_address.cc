@@ -13,6 +13,7 @@
 
 #include "region/io/log/log_line.h"
 #include "region/io/os/clock.h"
+#include "region/io/os/descriptor.h"
 #include "topology/resolver.h"
 
 namespace atolldb::region {
@@ -34,12 +35,9 @@ bool wait_unless_stopped(Signals& signals, int fd, int timeout_ms) {
 
 // Any other failure to bind is left to the ports, which report it precisely.
 bool belongs_elsewhere(const sockaddr_storage& address) {
-  const int fd = ::socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  if (fd < 0) return false;
-  const bool is_foreign =
-      ::bind(fd, reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 && errno == EADDRNOTAVAIL;
-  ::close(fd);
-  return is_foreign;
+  const Descriptor fd(::socket(address.ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  return fd.valid() && ::bind(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address) != 0 &&
+         errno == EADDRNOTAVAIL;
 }
 
 Result<std::string> own_number(const std::string& name, const Result<sockaddr_storage>& found) {

@@ -1,8 +1,6 @@
 #include "region/io/net/zmtp_server.h"
 
 #include <pthread.h>
-#include <sys/epoll.h>
-#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -14,7 +12,6 @@
 #include "region/io/log/log_line.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
-#include "region/io/os/event_fd.h"
 #include "region/request/request_codec.h"
 #include "wan/io/socket_options.h"
 
@@ -79,15 +76,11 @@ ZmtpServer::ZmtpServer(Listener listener, std::optional<ZmtpSecurity> security, 
       limits_(limits),
       node_(std::move(node)),
       log_(log),
-      epoll_(epoll_create1(EPOLL_CLOEXEC)),
-      wake_fd_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-      arrived_fd_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
       listener_(std::move(listener)),
       last_id_(kZmtpWakeId),
       scratch_(kZmtpTransferBytes, '\0') {
-  ensure(epoll_ >= 0 && wake_fd_ >= 0 && arrived_fd_ >= 0, "the system has descriptors for a client port");
   watch(listener_.fd(), kZmtpListenerId, EPOLL_CTL_ADD, EPOLLIN);
-  watch(wake_fd_, kZmtpWakeId, EPOLL_CTL_ADD, EPOLLIN);
+  watch(wake_fd_.get(), kZmtpWakeId, EPOLL_CTL_ADD, EPOLLIN);
   thread_ = std::thread([this] { run(); });
 }
 
@@ -98,7 +91,6 @@ ZmtpServer::~ZmtpServer() {
   }
   flush();
   thread_.join();
-  for (const int fd : {epoll_, wake_fd_, arrived_fd_}) ::close(fd);
 }
 
 // -- Called by the event loop
@@ -110,9 +102,9 @@ std::optional<ZmtpServer::Message> ZmtpServer::take() {
     if (inbox_.empty()) return std::nullopt;
     message = std::move(inbox_.front().message);
     inbox_.pop_front();
-    if (inbox_.empty()) drain_fd(arrived_fd_);
+    if (inbox_.empty()) arrived_fd_.drain();
   }
-  if (some_paused_.exchange(false)) signal_fd(wake_fd_);
+  if (some_paused_.exchange(false)) wake_fd_.signal();
   return message;
 }
 
@@ -124,7 +116,7 @@ bool ZmtpServer::send(const Peer& to, Bytes&& message, const std::shared_ptr<wan
   return true;
 }
 
-void ZmtpServer::flush() const { signal_fd(wake_fd_); }
+void ZmtpServer::flush() const { wake_fd_.signal(); }
 
 // -- Run by the port's own thread
 
@@ -138,7 +130,7 @@ void ZmtpServer::run() {
 bool ZmtpServer::turn() {
   std::array<epoll_event, 64> events{};
   const bool idle = connections_.empty() && accepting_;
-  const int count = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()),
+  const int count = epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()),
                                idle ? -1 : static_cast<int>(kZmtpExpireEvery.as_millis()));
   now_ = system_now().monotonic;
   for (int i = 0; i < count; ++i) {
@@ -162,10 +154,7 @@ bool ZmtpServer::turn() {
 }
 
 void ZmtpServer::watch(int fd, uint64_t id, int operation, uint32_t events) const {
-  epoll_event event{};
-  event.events = events;
-  event.data.u64 = id;
-  ensure(epoll_ctl(epoll_, operation, fd, &event) == 0, "an epoll set takes a descriptor");
+  ensure_epoll_ctl(epoll_, operation, fd, {events, {.u64 = id}});
 }
 
 void ZmtpServer::watch(Connection& connection) const {
@@ -188,11 +177,9 @@ void ZmtpServer::accept() {
     // The system gives out the lowest free descriptor, so all below `fd` are in use.
     const bool scarce =
         static_cast<size_t>(fd) >= limits_.descriptors_max && connections_.size() >= kZmtpAlwaysAdmitted;
-    epoll_event event{};
-    event.events = EPOLLIN;
-    event.data.u64 = ++last_id_;
+    ++last_id_;
     if (scarce || connections_.size() >= limits_.connections_max ||
-        epoll_ctl(epoll_, EPOLL_CTL_ADD, fd, &event) != 0) {
+        !try_epoll_ctl(epoll_, EPOLL_CTL_ADD, fd, {EPOLLIN, {.u64 = last_id_}})) {
       ::close(fd);
       log(LogLevel::warn, refused_log_, "client refused",
           " connections=" + std::to_string(connections_.size()));
@@ -289,14 +276,14 @@ void ZmtpServer::resume() {
 void ZmtpServer::hand_over() {
   if (arrived_.empty()) return;
   const std::lock_guard lock(mutex_);
-  if (inbox_.empty()) signal_fd(arrived_fd_);
+  if (inbox_.empty()) arrived_fd_.signal();
   for (Incoming& one : arrived_) inbox_.push_back(std::move(one));
   arrived_.clear();
   if (!paused_.empty()) some_paused_ = true;
 }
 
 void ZmtpServer::take_outgoing() {
-  drain_fd(wake_fd_);
+  wake_fd_.drain();
   std::vector<Outgoing> outgoing;
   {
     const std::lock_guard lock(mutex_);

@@ -25,6 +25,8 @@
 #include "crdt/base/time.h"
 #include "region/io/net/listener.h"
 #include "region/io/net/zmtp_session.h"
+#include "region/io/os/epoll.h"
+#include "region/io/os/event_fd.h"
 #include "region/request/allowance.h"
 #include "wan/io/counted_message.h"
 #include "wan/io/log_limit.h"
@@ -64,7 +66,7 @@ class ZmtpServer {
   ~ZmtpServer();
 
   // Readable while messages wait.
-  int fd() const { return arrived_fd_; }
+  int fd() const { return arrived_fd_.get(); }
   std::optional<Message> take();
   // Queues a message, which counts in `waiting` until the kernel has it. False: the connection has ended.
   bool send(const Peer& to, Bytes&& message, const std::shared_ptr<wan::ByteGauge>& waiting);
@@ -132,7 +134,8 @@ class ZmtpServer {
   const ZmtpLimits limits_;
   const std::string node_;
   EventLog& log_;
-  const int epoll_, wake_fd_, arrived_fd_;
+  const Descriptor epoll_ = make_epoll();
+  const EventFd wake_fd_, arrived_fd_;
   const std::shared_ptr<wan::ByteGauge> input_ = std::make_shared<wan::ByteGauge>();
   Duration linger_;  // the loop's own
   std::atomic<bool> some_paused_{false};

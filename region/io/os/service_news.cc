@@ -49,22 +49,16 @@ ServiceNews::ServiceNews(const node::Engine& engine, Duration notice) : engine_(
   std::memcpy(address.sun_path, name, std::strlen(name));
   if (name[0] == '@') address.sun_path[0] = '\0';  // no file has this name
   const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + std::strlen(name));
-  socket_ = ::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-  if (socket_ < 0 || ::connect(socket_, reinterpret_cast<const sockaddr*>(&address), size) == 0) return;
-  ::close(socket_);
-  socket_ = -1;
-}
-
-ServiceNews::~ServiceNews() {
-  if (socket_ >= 0) ::close(socket_);
+  socket_ = Descriptor(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (::connect(socket_.get(), reinterpret_cast<const sockaddr*>(&address), size) != 0) socket_.close();
 }
 
 void ServiceNews::tell(const std::string& news) const {
-  static_cast<void>(::send(socket_, news.data(), news.size(), MSG_NOSIGNAL));
+  static_cast<void>(::send(socket_.get(), news.data(), news.size(), MSG_NOSIGNAL));
 }
 
 void ServiceNews::tick(Instant now) {
-  if (socket_ < 0 || stopping_ || now < next_look_) return;
+  if (!socket_.valid() || stopping_ || now < next_look_) return;
   bool serves = false, known = false;
   const std::string state = state_of_service(engine_.status(), serves, known);
   next_look_ = now + (serves ? kLookAgainAtService : kLookForService);
@@ -78,14 +72,14 @@ void ServiceNews::tick(Instant now) {
 
 void ServiceNews::tell_stopping() {
   stopping_ = true;
-  if (socket_ < 0) return;
+  if (!socket_.valid()) return;
   const int64_t needed_us = (notice_ + kStopAfterNotice).as_millis() * 1000;
   tell("STOPPING=1\nSTATUS=stopping\nEXTEND_TIMEOUT_USEC=" + std::to_string(needed_us));
 }
 
 void ServiceNews::tell_finishing(Instant now) {
   if (!next_extension_) next_extension_ = now + kExtendEvery;
-  if (socket_ < 0 || now < *next_extension_) return;
+  if (!socket_.valid() || now < *next_extension_) return;
   next_extension_ = now + kExtendEvery;
   tell("STATUS=stopping: waits for transactions\nEXTEND_TIMEOUT_USEC=" +
        std::to_string(kStopAfterNotice.as_millis() * 1000));

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "crdt/base/time.h"
+#include "region/io/os/descriptor.h"
 #include "region/node/engine.h"
 
 namespace atolldb::region {
@@ -15,9 +16,6 @@ class ServiceNews {
   // `engine` outlives it. The manager's socket is named by the environment; without one this does nothing.
   // `notice` is the time for which the node goes on serving after it was told to stop.
   ServiceNews(const node::Engine& engine, Duration notice);
-  ~ServiceNews();
-  ServiceNews(const ServiceNews&) = delete;
-  ServiceNews& operator=(const ServiceNews&) = delete;
 
   // To be called often; it looks once a second, and less often once the node serves.
   void tick(Instant now);
@@ -30,7 +28,7 @@ class ServiceNews {
 
   const node::Engine& engine_;
   const Duration notice_;
-  int socket_ = -1;
+  Descriptor socket_;
   Instant next_look_{INT64_MIN};
   std::optional<Instant> next_extension_;
   bool started_ = false, stopping_ = false;

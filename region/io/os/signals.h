@@ -2,22 +2,21 @@
 // The signals that people and scripts send, as a file descriptor: the protocol loop takes them like any other
 // event.
 
+#include "region/io/os/descriptor.h"
+
 namespace atolldb::region {
 
 class Signals {
  public:
   // Blocks the signals in this thread and in all that it starts from now on: construct it before any thread.
   Signals();
-  ~Signals();
-  Signals(const Signals&) = delete;
-  Signals& operator=(const Signals&) = delete;
 
-  int fd() const { return fd_; }
+  int fd() const { return fd_.get(); }
   // The number of a signal that has arrived; 0: none.
   int take();
 
  private:
-  int fd_;
+  Descriptor fd_;
 };
 
 }  // namespace atolldb::region

@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <poll.h>
-#include <sys/eventfd.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -79,7 +78,7 @@ bool HttpServer::take_back() {
 
 void HttpServer::wait() {
   if (draining_) listener_ = {};
-  std::vector<pollfd> fds{{wake_fd_, POLLIN, 0},
+  std::vector<pollfd> fds{{wake_fd_.get(), POLLIN, 0},
                           {now_ < accept_again_ ? -1 : listener_.fd(), POLLIN, 0},
                           {handshakes_ ? handshakes_->fd() : -1, POLLIN, 0}};
   constexpr size_t kOthers = 3;
@@ -94,10 +93,7 @@ void HttpServer::wait() {
   const bool nothing = connections_.empty() && flush_until_ == Instant{} && accept_again_ <= now_;
   poll(fds.data(), fds.size(), nothing ? -1 : kLookMs);
   now_ = system_now().monotonic;
-  if (fds[0].revents != 0) {
-    uint64_t count = 0;
-    if (::read(wake_fd_, &count, sizeof count) < 0) count = 0;  // somebody's news was taken before
-  }
+  if (fds[0].revents != 0) wake_fd_.drain();
   for (size_t i = 0; i < polled.size(); ++i) {
     if (fds[i + kOthers].revents == 0) continue;
     Connection& connection = *polled[i];
@@ -256,7 +252,7 @@ void HttpServer::hand_over(Connection& connection) {
     carry_out(connection);
     const std::lock_guard lock(mutex_);
     returned_.push_back(&connection);
-    return wake();
+    return wake_fd_.signal();
   }
   Queue& queue = asks_for_node(connection.call) ? node_calls_ : keys_;
   {

@@ -2,7 +2,6 @@
 
 #include <poll.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -17,7 +16,6 @@
 #include "region/http/protocol/exchange.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
-#include "region/io/os/event_fd.h"
 #include "region/io/ports/http_connection.h"
 #include "region/io/security/access_rules.h"
 #include "region/request/refusals.h"
@@ -85,11 +83,7 @@ HttpServer::HttpServer(const std::string& node, const HttpLimits& limits, EventL
       sites_(std::move(sites)),
       limits_(limits),
       log_(log),
-      revision_(std::make_shared<topology::Revision>(revision)) {
-  wake_fd_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-  asked_fd_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-  ensure(wake_fd_ >= 0 && asked_fd_ >= 0, "event descriptors can be made");
-}
+      revision_(std::make_shared<topology::Revision>(revision)) {}
 
 void HttpServer::adopt(const topology::Revision& revision) {
   auto next = std::make_shared<topology::Revision>(revision);
@@ -132,11 +126,9 @@ HttpServer::~HttpServer() {
     closing_ = true;
   }
   if (connections_thread_.joinable()) {
-    wake();
+    wake_fd_.signal();
     connections_thread_.join();
   }
-  for (const int fd : {wake_fd_, asked_fd_})
-    if (fd >= 0) ::close(fd);
 }
 
 void HttpServer::start() {
@@ -145,16 +137,14 @@ void HttpServer::start() {
   for (size_t i = 0; i < limits_.node_workers; ++i) workers_.emplace_back([this] { work(node_calls_); });
 }
 
-void HttpServer::wake() { signal_fd(wake_fd_); }
-
 void HttpServer::begin_drain() {
   draining_ = true;
-  wake();
+  wake_fd_.signal();
 }
 
 void HttpServer::set_parting(bool parting) {
   parting_ = parting;
-  wake();
+  wake_fd_.signal();
 }
 
 http::DoorFigures HttpServer::door_figures() const { return {count_, opened_, refused_}; }
@@ -162,7 +152,7 @@ http::DoorFigures HttpServer::door_figures() const { return {count_, opened_, re
 // -- Called by the event loop
 
 void HttpServer::take_requests(std::vector<ClientServer::Accepted>& requests) {
-  drain_fd(asked_fd_);
+  asked_fd_.drain();
   const std::lock_guard lock(mutex_);
   std::move(asked_.begin(), asked_.end(), std::back_inserter(requests));
   asked_.clear();
@@ -200,7 +190,7 @@ Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
   memcpy(name.data() + 1, &number, sizeof number);
   tickets_.emplace(number, &ticket);
   asked_.push_back({{name}, std::move(request), who});
-  signal_fd(asked_fd_);
+  asked_fd_.signal();
   if (ticket.answered.wait_until(lock, until, [&] { return ticket.done; })) return std::move(ticket.response);
   tickets_.erase(number);
   const auto queued = std::find_if(asked_.begin(), asked_.end(),
@@ -235,7 +225,7 @@ void HttpServer::work(Queue& queue) {
     carry_out(connection);
     lock.lock();
     returned_.push_back(&connection);
-    wake();
+    wake_fd_.signal();
   }
 }
 

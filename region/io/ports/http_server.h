@@ -30,6 +30,7 @@
 #include "region/http/protocol/sites.h"
 #include "region/io/net/handshakes.h"
 #include "region/io/net/listener.h"
+#include "region/io/os/event_fd.h"
 #include "region/io/ports/client_server.h"
 #include "region/io/ports/shared_answer.h"
 #include "topology/revision.h"
@@ -69,7 +70,7 @@ class HttpServer {
   // -- for the protocol loop
 
   // Readable when there are requests.
-  int fd() const { return asked_fd_; }
+  int fd() const { return asked_fd_.get(); }
   void take_requests(std::vector<ClientServer::Accepted>& requests);
   static bool is_own(const node::ClientId& to) {
     return to.route.size() == kNameBytes && to.route.front() == kDoor;
@@ -123,7 +124,6 @@ class HttpServer {
   // The answer leaves at `late_until`, or at once if that time has passed.
   void refuse(Connection& connection, const http::Answer& why, Instant late_until = {});
   void busy(Connection& connection, const char* message);
-  void wake();
 
   // -- a worker
   struct Queue {
@@ -154,7 +154,7 @@ class HttpServer {
   EventLog& log_;
   std::function<http::Figures()> figures_;
   Listener listener_;
-  int wake_fd_ = -1, asked_fd_ = -1;
+  const EventFd wake_fd_, asked_fd_;
 
   // Of the thread of the connections.
   std::vector<std::unique_ptr<Connection>> connections_;

@@ -1,7 +1,6 @@
 #include "region/io/ports/resp_server.h"
 
 #include <poll.h>
-#include <sys/epoll.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -35,7 +34,6 @@ Result<std::unique_ptr<RespServer>> RespServer::open(const ListenAddresses& addr
 RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, const RespLimits& limits,
                        EventLog& log)
     : listener_(std::move(listener)),
-      epoll_(epoll_create1(EPOLL_CLOEXEC)),
       node_(std::move(node)),
       random_(seed),
       limits_(limits),
@@ -46,14 +44,9 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
       next_tick_(now_ + kTick),
       started_(now_),
       scratch_(std::make_unique_for_overwrite<char[]>(kScratchBytes)) {
-  ensure(epoll_ >= 0, "the system has a descriptor for an epoll set");
   node_.figures = [this] { return figures(); };
   node_.clients = [this] { return clients(); };
-  node_.wall_us = [] {
-    timespec now{};
-    clock_gettime(CLOCK_REALTIME, &now);
-    return static_cast<uint64_t>(now.tv_sec) * 1'000'000 + static_cast<uint64_t>(now.tv_nsec) / 1'000;
-  };
+  node_.wall_us = [] { return static_cast<uint64_t>(read_clock(CLOCK_REALTIME).ns / 1'000); };
   node_.note_refused = [this](const resp::Session& session, const char* command) {
     note_refused(session, command);
   };
@@ -68,14 +61,9 @@ RespServer::RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, co
   watch_listener();
 }
 
-RespServer::~RespServer() { ::close(epoll_); }
-
 void RespServer::watch_listener() {
-  epoll_event event{};
-  event.events = EPOLLIN;
-  event.data.u64 = kListener;
-  accepting_ =
-      epoll_ctl(epoll_, EPOLL_CTL_ADD, listener_.fd(), &event) == 0;  // Otherwise tick() tries again.
+  // If this fails, tick() tries again.
+  accepting_ = try_epoll_ctl(epoll_, EPOLL_CTL_ADD, listener_.fd(), {EPOLLIN, {.u64 = kListener}});
 }
 
 void RespServer::accept() {
@@ -88,7 +76,7 @@ void RespServer::accept() {
       if (errno == EAGAIN) return;
       // If descriptors have run out, the listener stays readable and the loop would spin. tick() re-adds it.
       accepting_ = false;
-      epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd(), nullptr);
+      try_epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd());
       return;
     }
   }
@@ -131,11 +119,8 @@ bool RespServer::watch(Peer& peer) {
   const bool reads = !peer.paused && !peer.has_ended;
   const uint32_t events = (reads ? uint32_t{EPOLLIN} : 0) | (peer.waiting_to_write ? uint32_t{EPOLLOUT} : 0);
   if (events == peer.watched) return true;
-  epoll_event event{};
-  event.events = events;
-  event.data.u64 = peer.name.packed();
   const int how = peer.watched == 0 ? EPOLL_CTL_ADD : events == 0 ? EPOLL_CTL_DEL : EPOLL_CTL_MOD;
-  if (epoll_ctl(epoll_, how, peer.fd, &event) != 0) return false;
+  if (!try_epoll_ctl(epoll_, how, peer.fd, {events, {.u64 = peer.name.packed()}})) return false;
   peer.watched = events;
   return true;
 }
@@ -148,7 +133,7 @@ void RespServer::set_now(Instant now) {
 void RespServer::receive(Instant now) {
   set_now(now);
   std::array<epoll_event, kEventsATurn> events;
-  const int count = epoll_wait(epoll_, events.data(), kEventsATurn, 0);
+  const int count = epoll_wait(epoll_.get(), events.data(), kEventsATurn, 0);
   operations_.clear();
   operated_.clear();
   for (int i = 0; i < count; ++i) {

@@ -27,6 +27,7 @@
 #include "crdt/base/time.h"
 #include "region/io/net/handshakes.h"
 #include "region/io/net/listener.h"
+#include "region/io/os/epoll.h"
 #include "region/io/os/socket_batch.h"
 #include "region/io/ports/client_server.h"
 #include "region/io/ports/resp_log.h"
@@ -54,11 +55,10 @@ class RespServer {
   // Returns Errc::io if an address cannot be bound.
   static Result<std::unique_ptr<RespServer>> open(const ListenAddresses& addresses, resp::Node&& node,
                                                   uint64_t seed, const RespLimits& limits, EventLog& log);
-  ~RespServer();
 
   // Reads a portion of what each connection has sent. Call this when fd() is readable.
   void receive(Instant now);
-  int fd() const { return epoll_; }
+  int fd() const { return epoll_.get(); }
   // Takes the next request, which needs exactly one reply(). Returns false if each connection has handed over
   // its share of requests since the last flush().
   bool take_request(ClientServer::Accepted& request) { return turns_.take(peers_, request); }
@@ -149,7 +149,7 @@ class RespServer {
   std::optional<Who> sign_in(const resp::Session& session, BytesView user, BytesView password);
 
   Listener listener_;
-  const int epoll_;
+  const Descriptor epoll_ = make_epoll();
   SocketBatch batch_;
   std::vector<SocketOperation> operations_;
   std::vector<Name> operated_;  // the connection of each operation

@@ -2,7 +2,6 @@
 // recognized by their first byte.
 
 #include <fcntl.h>
-#include <sys/epoll.h>
 #include <sys/socket.h>
 
 #include <array>
@@ -21,10 +20,7 @@ constexpr BytesView kFarAway =
 void RespServer::encrypt(TlsFiles& files) {
   handshakes_ = std::make_unique<Handshakes>(files, TlsDoor::resp, node_.name, log_.events);
   handshakes_->ask_for_certificates(node_.access->knows_certificates());
-  epoll_event event{};
-  event.events = EPOLLIN;
-  event.data.u64 = kHandshakes;
-  ensure(epoll_ctl(epoll_, EPOLL_CTL_ADD, handshakes_->fd(), &event) == 0, "a descriptor can be watched");
+  ensure_epoll_ctl(epoll_, EPOLL_CTL_ADD, handshakes_->fd(), {EPOLLIN, {.u64 = kHandshakes}});
 }
 
 // Returns false if the Peer was closed, because its socket went to the TLS handshake thread, or because this
@@ -33,7 +29,7 @@ bool RespServer::begins_plain(Peer& peer, BytesView first) {
   const resp::Endpoint& endpoint = peer.connection.session().endpoint;
   if (handshakes_ && first.front() == kHandshakeByte) {
     // Closing peer.fd does not unregister the socket while its duplicate is open, so it is removed here.
-    epoll_ctl(epoll_, EPOLL_CTL_DEL, peer.fd, nullptr);
+    try_epoll_ctl(epoll_, EPOLL_CTL_DEL, peer.fd);
     const int fd = ::fcntl(peer.fd, F_DUPFD_CLOEXEC, 0);
     if (fd >= 0) handshakes_->begin(fd, endpoint.peer, first);
   } else if (may_come(endpoint)) {

@@ -1,6 +1,5 @@
 #include "region/io/ring/ring_links.h"
 
-#include <sys/epoll.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -96,18 +95,13 @@ RingLinks::RingLinks(const topology::Topology& topology, const topology::Node& s
     : keys_(topology, self, secret_key),
       log_(log),
       who_(" region=" + topology.region(self.region).name + " node=" + self.name),
-      epoll_(epoll_create1(EPOLL_CLOEXEC)),
       input_(std::make_unique_for_overwrite<char[]>(kReadAtOnceBytes)) {
-  ensure(epoll_ >= 0, "the system has a descriptor for an epoll set");
-  epoll_event event{};
-  event.events = EPOLLIN;
-  event.data.ptr = &resolver_;
-  ensure(epoll_ctl(epoll_, EPOLL_CTL_ADD, resolver_.fd(), &event) == 0, "an epoll set takes a descriptor");
+  ensure_epoll_ctl(epoll_, EPOLL_CTL_ADD, resolver_.fd(), {EPOLLIN, {.ptr = &resolver_}});
   for (const topology::Node& node : topology.nodes)
     if (node.region == self.region && node.number != self.number) links_[node.number].node = node;
 }
 
-RingLinks::~RingLinks() { close(epoll_); }
+RingLinks::~RingLinks() = default;
 
 void RingLinks::adopt(const topology::Topology& topology, const topology::Node& self,
                       const std::string& secret_key) {
@@ -145,9 +139,7 @@ void RingLinks::adopt(const topology::Topology& topology, const topology::Node& 
 }
 
 void RingLinks::watch_listener() {
-  epoll_event event{};
-  event.events = EPOLLIN;  // without a connection
-  ensure(epoll_ctl(epoll_, EPOLL_CTL_ADD, listener_.fd(), &event) == 0, "an epoll set takes a descriptor");
+  ensure_epoll_ctl(epoll_, EPOLL_CTL_ADD, listener_.fd(), {EPOLLIN, {.ptr = nullptr}});
   accepting_ = true;
 }
 
@@ -163,7 +155,7 @@ bool RingLinks::receive(Instant now, size_t frames_max, std::vector<Received>& f
   now_ = now;
   if (arrived_.empty()) {  // or the connections wait, and TCP holds the other nodes back
     std::array<epoll_event, 64> events;
-    const int count = epoll_wait(epoll_, events.data(), static_cast<int>(events.size()), 0);
+    const int count = epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), 0);
     for (int i = 0; i < count; ++i) {
       void* const of = events[static_cast<size_t>(i)].data.ptr;
       auto* const connection = static_cast<Connection*>(of);
@@ -249,7 +241,7 @@ void RingLinks::accept() {
   if (fd < 0) {  // no descriptor is left, say, and the listener would be readable all the time
     accepting_ = false;
     accept_again_ = now_ + kAcceptAgain;
-    epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd(), nullptr);
+    try_epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd());
     return due(accept_again_);
   }
   // Whoever has a key needs milliseconds: strangers that say nothing make room for others.
@@ -493,11 +485,8 @@ void RingLinks::flush(Connection& connection) {
 
 void RingLinks::watch(Connection& connection, uint32_t events) {
   if (connection.watched == events) return;
-  epoll_event event{};
-  event.events = events;
-  event.data.ptr = &connection;
   const int how = connection.watched == 0 ? EPOLL_CTL_ADD : EPOLL_CTL_MOD;
-  ensure(epoll_ctl(epoll_, how, connection.fd, &event) == 0, "an epoll set takes a descriptor");
+  ensure_epoll_ctl(epoll_, how, connection.fd, {events, {.ptr = &connection}});
   connection.watched = events;
 }
 

@@ -25,6 +25,7 @@
 #include "crdt/base/result.h"
 #include "crdt/base/time.h"
 #include "region/io/net/listener.h"
+#include "region/io/os/epoll.h"
 #include "region/io/ring/ring_session.h"
 #include "topology/resolver.h"
 #include "topology/topology.h"
@@ -70,7 +71,7 @@ class RingLinks {
   void find_unread(std::vector<NodeNumber>& unread) const;
   // Appends the nodes for which data waits on a slow link; call it a few times a second.
   void look(Instant now, std::vector<wan::SlowSend>& sending);
-  int fd() const { return epoll_; }
+  int fd() const { return epoll_.get(); }
   // What waits to be sent to each of the others, in bytes.
   void each_unsent(const std::function<void(NodeNumber, size_t)>& tell) const;
   // When receive() has to be called even so.
@@ -111,7 +112,7 @@ class RingLinks {
   RingKeys keys_;
   EventLog& log_;
   const std::string who_;  // the fields that every line begins with
-  const int epoll_;
+  const Descriptor epoll_ = make_epoll();
   Listener listener_;
   Instant accept_again_;  // while the listener is not watched
   bool accepting_ = false;

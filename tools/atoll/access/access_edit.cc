@@ -11,7 +11,7 @@
 #include <filesystem>
 #include <system_error>
 
-#include "tools/atoll/base/descriptor.h"
+#include "region/io/os/descriptor.h"
 
 namespace atolldb::tools {
 namespace {

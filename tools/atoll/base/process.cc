@@ -22,8 +22,8 @@ extern "C" {
 #include <sstream>
 
 #include "crdt/base/retry.h"
+#include "region/io/os/descriptor.h"
 #include "tools/atoll/base/clock.h"
-#include "tools/atoll/base/descriptor.h"
 
 namespace atolldb::tools {
 namespace {

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "crdt/base/result.h"
-#include "tools/atoll/base/descriptor.h"
+#include "region/io/os/descriptor.h"
 #include "tools/atoll/connect/dev_layout.h"
 #include "topology/topology.h"
 

@@ -16,8 +16,8 @@
 #include <vector>
 
 #include "crdt/base/siphash.h"
+#include "region/io/os/descriptor.h"
 #include "tools/atoll/base/command.h"
-#include "tools/atoll/base/descriptor.h"
 #include "tools/atoll/base/new_secret.h"
 #include "tools/atoll/base/ports_in_use.h"
 #include "tools/atoll/base/table.h"

@@ -10,7 +10,7 @@
 #include "crdt/base/bytes.h"
 #include "crdt/base/key.h"
 #include "crdt/base/result.h"
-#include "tools/atoll/base/descriptor.h"
+#include "region/io/os/descriptor.h"
 
 namespace atolldb::tools::backup {
 

@@ -6,7 +6,7 @@
 
 #include "crdt/base/bytes.h"
 #include "crdt/base/time.h"
-#include "tools/atoll/base/descriptor.h"
+#include "region/io/os/descriptor.h"
 #include "tools/atoll/import/source/address.h"
 
 struct ssl_st;

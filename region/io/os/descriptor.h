@@ -2,16 +2,19 @@
 
 #include <unistd.h>
 
-namespace atolldb::tools {
+#include <utility>
 
-// Owns one descriptor.
+namespace atolldb {
+
+// Owns one file descriptor, or none.
 class Descriptor {
  public:
-  explicit Descriptor(int fd) : fd_(fd) {}
+  explicit Descriptor(int fd = -1) : fd_(fd) {}
   Descriptor(Descriptor&& other) noexcept : fd_(other.fd_) { other.fd_ = -1; }
-  Descriptor(const Descriptor&) = delete;
-  Descriptor& operator=(const Descriptor&) = delete;
-  Descriptor& operator=(Descriptor&&) = delete;
+  Descriptor& operator=(Descriptor&& other) noexcept {
+    std::swap(fd_, other.fd_);
+    return *this;
+  }
   ~Descriptor() { close(); }
   int get() const { return fd_; }
   bool valid() const { return fd_ >= 0; }
@@ -24,4 +27,4 @@ class Descriptor {
   int fd_;
 };
 
-}  // namespace atolldb::tools
+}  // namespace atolldb
