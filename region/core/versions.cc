@@ -73,9 +73,8 @@ void Versions::agree() {
   if (compatibility_.logged >= kForms || node_.own.joining || !node_.store.has_reserve()) return;
   const uint32_t agreed = std::max(compatibility_.agreed, read_by_all());
   if (agreed <= compatibility_.logged) return;
-  storage::Batch batch;
-  batch.records.push_back(to_bytes(StandingRecord{static_cast<uint8_t>(node_.own.logged.standing), agreed}));
-  journal_.commit_from_reserve(std::move(batch));
+  journal_.commit_from_reserve(
+      {.records = {to_bytes(StandingRecord{static_cast<uint8_t>(node_.own.logged.standing), agreed})}});
   compatibility_.agreed = compatibility_.logged = agreed;
   look_who_is_older();
   tell_again();

@@ -287,13 +287,6 @@ bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler
   const size_t elements = reader.array();
   const uint64_t number = reader.uint(255);
   if (!reader.ok() || elements == 0) return false;
-  if (number >= kWanTypesFrom && number < kWanTypesEnd) {
-    const char* begin = whole.data();
-    for (size_t i = 1; i < elements && reader.ok(); ++i) reader.skip();
-    if (!reader.ok()) return false;
-    handler.on_wan(BytesView(begin, whole.size() - reader.rest().size()));
-    return true;
-  }
   switch (static_cast<MessageType>(number)) {
 #define X(number, name, Message) \
   case MessageType::name:        \
@@ -301,8 +294,10 @@ bool dispatch_one(crdt::Reader& reader, BytesView whole, MessageHandler& handler
     ATOLL_PEER_MESSAGES(X)
 #undef X
   }
-  // The message is skipped, because its type is from a newer version.
+  // Any other type belongs to wan/core, or is from a newer version and is skipped.
   for (size_t i = 1; i < elements && reader.ok(); ++i) reader.skip();
+  if (reader.ok() && number >= kWanTypesFrom && number < kWanTypesEnd)
+    handler.on_wan(whole.substr(0, whole.size() - reader.rest().size()));
   return reader.ok();
 }
 }  // namespace

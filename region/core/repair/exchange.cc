@@ -520,50 +520,30 @@ void Exchanges::tick() {
 
 // -- Recovery
 
-Status Exchanges::replay(const PullBeginRecord& record) {
-  if (Partition* partition = wake_(record.partition)) partition->staging.begin(record.clock);
-  return ok();
-}
-
-Status Exchanges::replay(const DifferenceBeginRecord& record) {
-  if (Partition* partition = wake_(record.partition))
-    partition->staging.begin(record.clock, {crdt::leaves_of(record.equal), record.had});
-  return ok();
-}
-
-Status Exchanges::replay(const PullChunkRecord& record) {
-  Partition* partition = wake_(record.partition);
-  if (partition == nullptr || !partition->staging.any()) return ok();
+Status Exchanges::replay(Partition& partition, const PullChunkRecord& record) {
+  if (!partition.staging.any()) return ok();
   storage::Batch batch;
-  keep_aside(*partition, record, to_bytes(record), batch);
-  return commit_replayed(std::move(batch));
+  keep_aside(partition, record, to_bytes(record), batch);
+  return journal_.commit_replayed(std::move(batch));
 }
 
-Status Exchanges::replay(const PullAppliedRecord& record) {
-  Partition* partition = wake_(record.partition);
-  if (partition == nullptr || !partition->staging.complete()) return ok();
+Status Exchanges::replay(Partition& partition, const PullAppliedRecord& /*record*/) {
+  if (!partition.staging.complete()) return ok();
   storage::Batch batch;
   Bytes chunk;
-  const auto applied = apply_next(*partition, chunk, batch, true);
+  const auto applied = apply_next(partition, chunk, batch, true);
   if (!applied) return applied.error();
-  if (*applied == Applied::all) partition->recount();
-  return commit_replayed(std::move(batch));
+  if (*applied == Applied::all) partition.recount();
+  return journal_.commit_replayed(std::move(batch));
 }
 
-Status Exchanges::replay(const PullAbandonRecord& record) {
-  Partition* partition = wake_(record.partition);
-  if (partition == nullptr) return ok();
+Status Exchanges::replay(Partition& partition, const PullAbandonRecord& /*record*/) {
   storage::Batch batch;
-  partition->staging.drop(batch);
-  partition->data().abandon_pull();
-  partition->note_changed();
+  partition.staging.drop(batch);
+  partition.data().abandon_pull();
+  partition.note_changed();
   held_.rows.drain(batch);
-  return commit_replayed(std::move(batch));
-}
-
-Status Exchanges::commit_replayed(storage::Batch&& batch) {
-  const auto committed = journal_.store.commit(std::move(batch));
-  return committed ? ok() : Status(committed.error());
+  return journal_.commit_replayed(std::move(batch));
 }
 
 void Exchanges::recovered(Partition& partition, storage::Batch& batch) {

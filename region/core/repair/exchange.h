@@ -122,11 +122,9 @@ class Exchanges {
   void tick();
 
   // These functions replay log records during recovery.
-  Status replay(const PullBeginRecord& record);
-  Status replay(const DifferenceBeginRecord& record);
-  Status replay(const PullChunkRecord& record);
-  Status replay(const PullAppliedRecord& record);
-  Status replay(const PullAbandonRecord& record);
+  Status replay(Partition& partition, const PullChunkRecord& record);
+  Status replay(Partition& partition, const PullAppliedRecord& record);
+  Status replay(Partition& partition, const PullAbandonRecord& record);
   // Ends the log replay. A fully received sync continues; `batch` gets the changes that drop any other sync.
   void recovered(Partition& partition, storage::Batch& batch);
 
@@ -237,7 +235,6 @@ class Exchanges {
   Result<Applied> apply_next(Partition& partition, Bytes& chunk, storage::Batch& batch, bool replayed);
   Status apply_rows(Partition& partition, const PullChunkRecord& record, storage::Batch& batch);
   void finish(Partition& partition, storage::Batch&& batch);
-  Status commit_replayed(storage::Batch&& batch);
 
   const NodeState& node_;
   Work& work_;

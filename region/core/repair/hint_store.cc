@@ -20,13 +20,12 @@ Bytes key_of_hint(PartitionId partition, const Dot& dot) {
 }
 }  // namespace
 
-Status HintStore::replay(storage::Store& store, const HintRecord& record) {
+Status HintStore::replay(Journal& journal, const HintRecord& record) {
   const auto head = crdt::decode_head(record.entry.delta);
   if (!head) return head.error();
   storage::Batch batch;
   batch.meta.push_back({key_of_hint(record.of, head->dot), to_bytes(record)});
-  const auto committed = store.commit(std::move(batch));
-  return committed ? ok() : Status(committed.error());
+  return journal.commit_replayed(std::move(batch));
 }
 
 void HintStore::load() {

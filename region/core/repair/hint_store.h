@@ -35,7 +35,7 @@ class HintStore {
   HintStore(const NodeState& node, Journal& journal) : node_(node), journal_(journal) {}
 
   // Repeats the effect of a record during recovery.
-  static Status replay(storage::Store& store, const HintRecord& record);
+  static Status replay(Journal& journal, const HintRecord& record);
   // Builds the index after recovery.
   void load();
 

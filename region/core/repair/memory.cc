@@ -91,9 +91,8 @@ void Memory::start_above_floors() {
 }
 
 void Memory::log_earlier_disk(EarlierDisk earlier) {
-  storage::Batch batch;
-  batch.records.push_back(to_bytes(StandingRecord{static_cast<uint8_t>(own_.logged.standing), 0, earlier}));
-  journal_.commit_from_reserve(std::move(batch));
+  journal_.commit_from_reserve(
+      {.records = {to_bytes(StandingRecord{static_cast<uint8_t>(own_.logged.standing), 0, earlier})}});
   own_.earlier_disk_may_return = earlier == EarlierDisk::may_return;
 }
 
@@ -527,9 +526,7 @@ bool Memory::note_forgot(NodeNumber node, uint32_t began) {
   if (peers_.note_forgot(node, began)) work_.effects.forgot(node);
   if (began <= peer->logged_forgot) return true;
   if (!node_.store.has_room()) return false;
-  storage::Batch batch;
-  batch.records.push_back(to_bytes(ForgotRecord{node, began}));
-  journal_.commit(std::move(batch));
+  journal_.commit({.records = {to_bytes(ForgotRecord{node, began})}});
   peer->logged_forgot = began;
   return true;
 }

@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "crdt/base/big_endian.h"
-#include "crdt/encoding/fields.h"
 #include "region/core/repair/hint_store.h"
+#include "region/request/versioned.h"
 
 namespace atolldb::region {
 
@@ -230,96 +230,108 @@ Bytes NodeDisk::encode_node() const {
   image.placement = own_.logged.placement;
   image.earlier_disk_may_return = own_.earlier_disk_may_return;
   image.gap = own_.logged.gap;
-  Bytes out;
-  crdt::encode_typed(kNodeStateVersion, image, out);
-  return out;
+  return encode_versioned(kNodeStateVersion, image);
 }
+
+// Repeats the effect of one log record. A record that names a partition is applied together with that
+// partition.
+struct NodeDisk::Replay {
+  template <typename Type>
+  Status operator()(const Type& r) const {
+    if constexpr (requires { r.partition; }) {
+      if (disk.node_.revision.number > 0 && disk.exists(r.partition)) disk.partitions_.hold(r.partition);
+      Partition* p = disk.partitions_.wake(r.partition);
+      if (p == nullptr)
+        return would_move("found partition " + std::to_string(raw(r.partition)) +
+                          " at other nodes, expected it at this one, whose log has it");
+      p->note_changed();  // No checkpoint has this record yet.
+      return apply(*p, r);
+    } else {
+      return apply(r);
+    }
+  }
+
+  Status apply(Partition& p, const DeltaRecord& r) const { return p.replay(r, at); }
+  Status apply(Partition& p, const VerdictRecord& r) const { return p.replay(r, at); }
+  Status apply(Partition& p, const PullChunkRecord& r) const { return disk.exchanges_.replay(p, r); }
+  Status apply(Partition& p, const PullAppliedRecord& r) const { return disk.exchanges_.replay(p, r); }
+  Status apply(Partition& p, const PullAbandonRecord& r) const { return disk.exchanges_.replay(p, r); }
+  Status apply(const HintRecord& r) const { return HintStore::replay(disk.journal_, r); }
+
+  static Status apply(Partition& p, const PullBeginRecord& r) {
+    p.staging.begin(r.clock);
+    return ok();
+  }
+
+  static Status apply(Partition& p, const DifferenceBeginRecord& r) {
+    p.staging.begin(r.clock, {crdt::leaves_of(r.equal), r.had});
+    return ok();
+  }
+
+  static Status apply(Partition& p, const PromiseRecord& r) {
+    p.epochs.promise_at_least(r.epoch);
+    return ok();
+  }
+
+  static Status apply(Partition& p, const StampRecord& r) {
+    p.note_logged_stamp(r.stamp);
+    p.enter_epoch(r.entered);
+    return ok();
+  }
+
+  Status apply(Partition& p, const ResetRecord& r) const {
+    disk.held_.damaged.erase(r.partition);
+    return p.replay_reset();
+  }
+
+  Status apply(const StartRecord& r) const {
+    disk.start_ = r.start;
+    return disk.check_placement(r.placement);
+  }
+
+  Status apply(const StandingRecord& r) const {
+    disk.standing_ = static_cast<Standing>(r.standing);
+    if (r.earlier_disk != EarlierDisk::unsaid)
+      disk.own_.earlier_disk_may_return = r.earlier_disk == EarlierDisk::may_return;
+    if (r.has_gap) disk.own_.logged.gap = r.gap;
+    disk.compatibility_.logged = std::max(disk.compatibility_.logged, r.forms);
+    disk.compatibility_.agreed = std::max(disk.compatibility_.agreed, r.forms);
+    return ok();
+  }
+
+  Status apply(const KnownRecord& r) const {
+    Peer* peer = disk.peers_.find(r.node);
+    if (peer == nullptr) return ok();
+    peer->start = r.start;
+    peer->random = r.random;
+    peer->synced.value = r.position;
+    return ok();
+  }
+
+  Status apply(const ForgotRecord& r) const {
+    disk.peers_.note_forgot(r.node, r.start);
+    if (Peer* peer = disk.peers_.find(r.node)) peer->logged_forgot = peer->forgot;
+    return ok();
+  }
+
+  Status apply(const RegainedRecord& r) const {
+    for (const auto& [id, epoch] : r.lost_epochs)
+      if (Partition* p = disk.partitions_.wake(id)) p->request_ids.note_regained(epoch, r.ids_forgotten_ms);
+    return ok();
+  }
+
+  Status apply(const WeakRecord& r) const {
+    disk.work_.weak_start = r.start;
+    return ok();
+  }
+
+  NodeDisk& disk;
+  const storage::LogPosition at;
+};
 
 Status NodeDisk::replay(storage::LogPosition at, BytesView bytes) {
-  auto record = decode_record(bytes);
-  if (!record) return record.error();
-  return std::visit(
-      [&](const auto& r) {
-        if constexpr (requires { r.partition; }) {
-          Partition* p = partitions_.wake(r.partition);
-          if (p == nullptr && node_.revision.number > 0 && exists(r.partition))
-            p = &partitions_.hold(r.partition);
-          if (p == nullptr)
-            return Status(would_move("found partition " + std::to_string(raw(r.partition)) +
-                                     " at other nodes, expected it at this one, whose log has it"));
-          p->note_changed();  // No checkpoint has this record yet.
-        }
-        return replay(at, r);
-      },
-      *record);
-}
-
-Status NodeDisk::replay(storage::LogPosition at, const DeltaRecord& r) {
-  Partition* p = partitions_.wake(r.partition);
-  return p != nullptr ? p->replay(r, at) : ok();
-}
-Status NodeDisk::replay(storage::LogPosition at, const VerdictRecord& r) {
-  Partition* p = partitions_.wake(r.partition);
-  return p != nullptr ? p->replay(r, at) : ok();
-}
-Status NodeDisk::replay(storage::LogPosition, const PromiseRecord& r) {
-  if (Partition* p = partitions_.wake(r.partition)) p->epochs.promise_at_least(r.epoch);
-  return ok();
-}
-Status NodeDisk::replay(storage::LogPosition, const StartRecord& r) {
-  start_ = r.start;
-  return check_placement(r.placement);
-}
-Status NodeDisk::replay(storage::LogPosition, const StandingRecord& r) {
-  standing_ = static_cast<Standing>(r.standing);
-  if (r.earlier_disk != EarlierDisk::unsaid)
-    own_.earlier_disk_may_return = r.earlier_disk == EarlierDisk::may_return;
-  if (r.has_gap) own_.logged.gap = r.gap;
-  compatibility_.logged = std::max(compatibility_.logged, r.forms);
-  compatibility_.agreed = std::max(compatibility_.agreed, r.forms);
-  return ok();
-}
-Status NodeDisk::replay(storage::LogPosition, const KnownRecord& r) {
-  Peer* peer = peers_.find(r.node);
-  if (peer == nullptr) return ok();
-  peer->start = r.start;
-  peer->random = r.random;
-  peer->synced.value = r.position;
-  return ok();
-}
-Status NodeDisk::replay(storage::LogPosition, const ForgotRecord& r) {
-  peers_.note_forgot(r.node, r.start);
-  if (Peer* peer = peers_.find(r.node)) peer->logged_forgot = peer->forgot;
-  return ok();
-}
-Status NodeDisk::replay(storage::LogPosition, const RegainedRecord& r) {
-  for (const auto& [id, epoch] : r.lost_epochs)
-    if (Partition* p = partitions_.wake(id)) p->request_ids.note_regained(epoch, r.ids_forgotten_ms);
-  return ok();
-}
-Status NodeDisk::replay(storage::LogPosition, const ResetRecord& r) {
-  held_.damaged.erase(r.partition);
-  Partition* p = partitions_.wake(r.partition);
-  return p != nullptr ? p->replay_reset() : ok();
-}
-Status NodeDisk::replay(storage::LogPosition, const StampRecord& r) {
-  if (Partition* p = partitions_.wake(r.partition)) {
-    p->note_logged_stamp(r.stamp);
-    p->enter_epoch(r.entered);
-  }
-  return ok();
-}
-Status NodeDisk::replay(storage::LogPosition, const PullBeginRecord& r) { return exchanges_.replay(r); }
-Status NodeDisk::replay(storage::LogPosition, const DifferenceBeginRecord& r) { return exchanges_.replay(r); }
-Status NodeDisk::replay(storage::LogPosition, const PullChunkRecord& r) { return exchanges_.replay(r); }
-Status NodeDisk::replay(storage::LogPosition, const PullAppliedRecord& r) { return exchanges_.replay(r); }
-Status NodeDisk::replay(storage::LogPosition, const PullAbandonRecord& r) { return exchanges_.replay(r); }
-Status NodeDisk::replay(storage::LogPosition, const HintRecord& r) {
-  return HintStore::replay(journal_.store, r);
-}
-Status NodeDisk::replay(storage::LogPosition, const WeakRecord& r) {
-  work_.weak_start = r.start;
-  return ok();
+  const auto record = decode_record(bytes);
+  return record ? std::visit(Replay{*this, at}, *record) : Status(record.error());
 }
 
 bool NodeDisk::checkpoint() {

@@ -41,24 +41,9 @@ class NodeDisk {
   void note_checkpoint_done() { checkpoint_runs_ = false; }
 
  private:
+  struct Replay;
+
   Status replay(storage::LogPosition at, BytesView bytes);
-  Status replay(storage::LogPosition at, const DeltaRecord& r);
-  Status replay(storage::LogPosition at, const VerdictRecord& r);
-  Status replay(storage::LogPosition at, const PromiseRecord& r);
-  Status replay(storage::LogPosition at, const StartRecord& r);
-  Status replay(storage::LogPosition at, const StandingRecord& r);
-  Status replay(storage::LogPosition at, const KnownRecord& r);
-  Status replay(storage::LogPosition at, const ForgotRecord& r);
-  Status replay(storage::LogPosition at, const RegainedRecord& r);
-  Status replay(storage::LogPosition at, const ResetRecord& r);
-  Status replay(storage::LogPosition at, const StampRecord& r);
-  Status replay(storage::LogPosition at, const PullBeginRecord& r);
-  Status replay(storage::LogPosition at, const DifferenceBeginRecord& r);
-  Status replay(storage::LogPosition at, const PullChunkRecord& r);
-  Status replay(storage::LogPosition at, const PullAppliedRecord& r);
-  Status replay(storage::LogPosition at, const PullAbandonRecord& r);
-  Status replay(storage::LogPosition at, const HintRecord& r);
-  Status replay(storage::LogPosition at, const WeakRecord& r);
   Status restore_meta();
   Status restore_node(BytesView value);
   Status check_placement(const topology::RegionPlacements& kept);

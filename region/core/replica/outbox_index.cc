@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/big_endian.h"
-#include "crdt/encoding/fields.h"
+#include "region/request/versioned.h"
 
 namespace atolldb::region {
 
@@ -84,12 +84,9 @@ Status OutboxIndex::load(const std::function<Status(const OutboxImage&)>& visit)
     if (store_.get_meta(row_key(range), value) != storage::Found::yes)
       return {Errc::corrupt, "the index of the log from " + std::to_string(range.begin.value) + " to " +
                                  std::to_string(range.end.value) + " was there and cannot be read any more"};
-    crdt::Reader reader(value);
-    const size_t elements = reader.array();
-    reader.uint(kRowVersion);
-    Row row;
-    if (!crdt::decode_typed(reader, elements, row) || !reader.done()) return reader.error("index of the log");
-    for (const OutboxImage& image : row.partitions)
+    const auto row = decode_versioned<Row>(kRowVersion, value, "index of the log");
+    if (!row) return row.error();
+    for (const OutboxImage& image : row->partitions)
       if (Status visited = visit(image); !visited) return visited;
   }
   return ok();
@@ -107,12 +104,10 @@ std::optional<storage::LogRange> OutboxIndex::due(
 
 void OutboxIndex::write(storage::LogRange range, const std::vector<OutboxImage>& images,
                         std::vector<storage::Batch::Change>& meta) const {
-  Bytes value;
-  crdt::encode_typed(kRowVersion, Row{images}, value);
   for (const storage::LogRange& row : stale_) meta.push_back({row_key(row), std::nullopt});
   for (const storage::LogRange& row : rows_)
     if (row.end <= store_.log_begin()) meta.push_back({row_key(row), std::nullopt});
-  meta.push_back({row_key(range), std::move(value)});
+  meta.push_back({row_key(range), encode_versioned(kRowVersion, Row{images})});
 }
 
 void OutboxIndex::written(storage::LogRange range) {

@@ -96,9 +96,7 @@ bool Partition::secure_space(size_t bytes) {
 bool Partition::log_stamp(crdt::Hlc to) {
   if (logged_stamp_ < to) {
     if (!node_.store.has_room()) return false;
-    storage::Batch batch;
-    batch.records.push_back(to_bytes(StampRecord{id, to}));
-    journal_.commit(std::move(batch));
+    journal_.commit({.records = {to_bytes(StampRecord{id, to})}});
     logged_stamp_ = to;
   }
   raise_stamp(to);
@@ -313,8 +311,7 @@ Status Partition::replay_reset() {
   learns_in_ = stage_of(promised()) + 1;
   storage::Batch batch;
   erase_all(batch);
-  const auto committed = journal_.store.commit(std::move(batch));
-  return committed ? ok() : Status(committed.error());
+  return journal_.commit_replayed(std::move(batch));
 }
 
 void Partition::promise(const Epoch& epoch, storage::Batch&& batch) {

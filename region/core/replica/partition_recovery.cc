@@ -113,8 +113,7 @@ Status Partition::replay(const VerdictRecord& record, storage::LogPosition at) {
   ensure(delta.has_value(), "what waits for its verdict was decoded before");
   storage::Batch batch;
   if (take_effect(held, *delta, batch)) conditional.note_carried_out(record.dot, at);
-  const auto committed = journal_.store.commit(std::move(batch));
-  return committed ? ok() : Status(committed.error());
+  return journal_.commit_replayed(std::move(batch));
 }
 
 Status Partition::remember(const DeltaRecord& record, storage::LogPosition at) {

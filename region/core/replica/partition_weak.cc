@@ -13,9 +13,7 @@ void Partition::note_weak(const Dot& dot) {
   commits.mark_weak(dot);
   if (work_.weak_start == node_.own.start || !node_.store.has_reserve()) return;
   work_.weak_start = node_.own.start;
-  storage::Batch batch;
-  batch.records.push_back(to_bytes(WeakRecord{node_.own.start}));
-  journal_.commit_from_reserve(std::move(batch));
+  journal_.commit_from_reserve({.records = {to_bytes(WeakRecord{node_.own.start})}});
 }
 
 Partition::WeakWrites Partition::weak_writes() const {

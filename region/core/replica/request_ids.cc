@@ -4,7 +4,7 @@
 
 #include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
-#include "crdt/encoding/fields.h"
+#include "region/request/versioned.h"
 
 namespace atolldb::region {
 
@@ -27,14 +27,7 @@ void fields(Io& io, IdEntry& e) {
   io(e.dot);
 }
 
-std::optional<IdEntry> decode_entry(BytesView bytes) {
-  crdt::Reader reader(bytes);
-  IdEntry entry;
-  const size_t elements = reader.array();
-  if (reader.uint(255) != 1 || !crdt::decode_typed(reader, elements, entry) || !reader.done())
-    return std::nullopt;
-  return entry;
-}
+Result<IdEntry> decode_entry(BytesView bytes) { return decode_versioned<IdEntry>(1, bytes, "request id"); }
 }  // namespace
 
 Bytes RequestIds::encode(const RequestId& id) {
@@ -58,9 +51,7 @@ Bytes RequestIds::key(BytesView id) const {
 }
 
 void RequestIds::put(BytesView id, const Dot& dot, storage::Batch& batch) const {
-  Bytes value;
-  crdt::encode_typed(1, IdEntry{dot}, value);
-  batch.meta.push_back({key(id), std::move(value)});
+  batch.meta.push_back({key(id), encode_versioned(1, IdEntry{dot})});
 }
 
 void RequestIds::add_to_count(int64_t more) {

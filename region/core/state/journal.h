@@ -1,5 +1,5 @@
 #pragma once
-// The node's log for those who write it: whoever has a Journal may change what the disk holds.
+// Gives write access to the node's log. Only the parts that hold a Journal may change the disk.
 
 #include <optional>
 #include <string>
@@ -12,8 +12,7 @@ namespace atolldb::region {
 struct Journal {
   Journal(storage::Store& store_in, std::optional<std::string>& fatal) : store(store_in), fatal_(fatal) {}
 
-  // Answers the position of the first record. A failure after has_room() said yes cannot be answered for: the
-  // node stops.
+  // Returns the position of the first record. The caller has checked has_room(), so a failure stops the node.
   storage::LogPosition commit(storage::Batch&& batch) {
     auto positions = store.commit(std::move(batch));
     if (!positions) {
@@ -24,7 +23,7 @@ struct Journal {
     told_end = store.log_end();
     return positions->front();
   }
-  // The batch makes room, or is needed for that: after has_reserve().
+  // Commits a batch that frees space, or is needed for that. The caller has checked has_reserve().
   storage::LogPosition commit_from_reserve(storage::Batch&& batch) {
     batch.from_reserve = true;
     return commit(std::move(batch));
@@ -35,6 +34,12 @@ struct Journal {
     const storage::LogPosition end = told_end;
     commit(std::move(batch));
     told_end = end;
+  }
+
+  // Stores the effects of a log record during recovery.
+  Status commit_replayed(storage::Batch&& batch) {
+    const auto committed = store.commit(std::move(batch));
+    return committed ? ok() : Status(committed.error());
   }
 
   storage::Store& store;

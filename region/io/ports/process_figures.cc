@@ -1,4 +1,4 @@
-#include "region/io/ports/process_figures.h"
+// Collects the figures of this process and of its Redis clients, for INFO and the metrics.
 
 #include <sys/resource.h>
 #include <unistd.h>
@@ -26,18 +26,6 @@ double seconds_of(const timeval& time) {
 
 }  // namespace
 
-void add_process_figures(resp::NodeFigures& figures) {
-  rusage usage{};
-  getrusage(RUSAGE_SELF, &usage);
-  figures.resident_bytes = resident_bytes();
-  figures.resident_peak_bytes =
-      std::max(figures.resident_bytes, static_cast<uint64_t>(usage.ru_maxrss) << 10);
-  figures.system_bytes =
-      static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
-  figures.cpu_user_seconds = seconds_of(usage.ru_utime);
-  figures.cpu_system_seconds = seconds_of(usage.ru_stime);
-}
-
 std::vector<resp::ClientState> RespServer::clients() const {
   std::vector<resp::ClientState> out;
   for (const auto& peer : peers_)
@@ -52,7 +40,14 @@ resp::NodeFigures RespServer::figures() const {
   out.clients = peers_.open_count();
   out.clients_max = limits_.connections_max;
   out.idle_seconds_max = static_cast<uint64_t>(limits_.idle_max.as_millis() / 1000);
-  add_process_figures(out);
+  rusage usage{};
+  getrusage(RUSAGE_SELF, &usage);
+  out.resident_bytes = resident_bytes();
+  out.resident_peak_bytes = std::max(out.resident_bytes, static_cast<uint64_t>(usage.ru_maxrss) << 10);
+  out.system_bytes =
+      static_cast<uint64_t>(sysconf(_SC_PHYS_PAGES)) * static_cast<uint64_t>(sysconf(_SC_PAGESIZE));
+  out.cpu_user_seconds = seconds_of(usage.ru_utime);
+  out.cpu_system_seconds = seconds_of(usage.ru_stime);
   return out;
 }
 
