@@ -19,7 +19,7 @@
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
 #include "region/core/cluster/protection.h"
-#include "region/core/state/node_state.h"
+#include "region/core/state/host.h"
 #include "region/core/state/reply_to.h"
 #include "region/pubsub/subscriptions.h"
 #include "region/request/request.h"

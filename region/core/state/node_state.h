@@ -18,13 +18,11 @@
 #include "region/core/cluster/rings.h"
 #include "region/core/formats/record.h"
 #include "region/core/state/clear_steps.h"
-#include "region/core/state/fold_pace.h"
+#include "region/core/state/host.h"
 #include "region/core/state/journal.h"
 #include "region/core/state/old_baselines.h"
 #include "region/core/state/store_rows.h"
 #include "region/core/state/work.h"
-#include "region/request/file_vote.h"
-#include "region/request/known_scripts.h"
 #include "region/request/request_script.h"
 #include "storage/interface/store.h"
 #include "topology/revision.h"
@@ -71,42 +69,6 @@ struct OwnStart {
     topology::RegionPlacements placement;  // the placement of the node's data; empty if the log has none
   };
   Logged logged;
-};
-
-// The settings and callbacks that the surrounding process provides to the node.
-struct Host {
-  size_t walked_max = kWalkedMax;  // This is at least 1.
-  FoldPace folds;
-  // The node joins a running cluster, and does nothing until a topology file that lists it is applied.
-  bool awaits_file = false;
-  // Stores a topology file durably. If this fails, the node keeps its file until peers send the new one
-  // again.
-  std::function<Status(const topology::Revision&)> keep_file = [](const topology::Revision&) { return ok(); };
-  // Stores the node's vote on the next topology file durably.
-  std::function<Status(const FileVote&)> keep_vote = [](const FileVote&) { return ok(); };
-  // Marks the node's data directory, so that versions which cannot read format `form` refuse to open it.
-  std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
-  // Durably records which client port protections, such as TLS, are required or waived (protection.h).
-  std::function<Status(const ProtectionMemory&)> keep_protection = [](const ProtectionMemory&) {
-    return ok();
-  };
-  // Returns what is wrong with the node's TLS certificate, or an empty string.
-  std::function<std::string()> certificate_fault = [] { return std::string(); };
-  // Names the regions that run as a separate cluster, because one side has declared the other dead.
-  std::function<std::vector<std::string>()> regions_apart = [] { return std::vector<std::string>(); };
-  // These return the JSON that ClusterReports passes on: the node's status, and the node's copy of a key.
-  std::function<Bytes()> status_report = [] { return Bytes("{}"); };
-  std::function<Bytes(KeyView)> key_report = [](KeyView) { return Bytes("{}"); };
-  std::shared_ptr<Interpreter> interpreter;  // Scripts are refused if this is nullptr.
-  // The node's Redis clients may name these scripts by their digests.
-  std::shared_ptr<KnownScripts> scripts = std::make_shared<KnownScripts>();
-  // Once the node is no longer needed, the process warns its clients first, and starts the drain itself.
-  bool gives_notice = false;
-  std::string token_key;         // the fingerprint of the token secret, or empty without a secret
-  bool stopping = false;         // The process was told to stop, but still serves for a moment.
-  std::string access;            // the digest of the users file, or empty without a file
-  std::string access_fault;      // the reason why the present users file is not used
-  bool admits_everybody = true;  // Any client may write any key, without authentication.
 };
 
 // The rows of all partitions, and what is known about those rows.
