@@ -49,7 +49,7 @@ Node::Node(const topology::Revision& revision, NodeNumber self, uint64_t seed, s
             checkpoint();
             return disk_.checkpoint_runs();
           },
-          [this](Partition& partition) { wake(partition); }),
+          [this](Partition& partition) { partitions_.wake(partition); }),
       disk_(state_, state_.own, state_.compatibility, state_.work, state_.journal, state_.held, state_.peers,
             partitions_, exchanges_, memory_),
       moves_(
@@ -157,7 +157,7 @@ bool Node::hear(NodeNumber from, const FrameHeader& header) {
   if (before.local &&
       (heard == Peers::Heard::came_up || before.vote != header.vote || before.leaving != header.leaving ||
        before.joining != header.joining || before.full != header.full))
-    wake_all();  // The preferred coordinators may have changed.
+    partitions_.wake_all();  // The preferred coordinators may have changed.
   return true;
 }
 
@@ -176,7 +176,7 @@ void Node::peer_down(NodeNumber node) {
   state_.note(LogLevel::info, "peer is down peer=" + state_.name_of(node));
   router_.on_peer_down(node);
   exchanges_.on_peer_down(node);
-  if (state_.peers.find(node)->local) wake_all();
+  if (state_.peers.find(node)->local) partitions_.wake_all();
 }
 
 void Node::check_news() {
@@ -266,7 +266,7 @@ void Node::handle_tick(Now now) {
   for (const NodeNumber node : state_.peers.expire(now)) peer_down(node);
   state_.peers.refresh_median(now);
   fitness_.refresh();
-  if (disk_watch_.look()) wake_all();
+  if (disk_watch_.look()) partitions_.wake_all();
   memory_.tick();
   // After recovering from a lost disk, this node acknowledges all its updates, so that they count again.
   if (std::exchange(standing_seen_, state_.own.standing) == Standing::lost &&
@@ -284,7 +284,7 @@ void Node::handle_tick(Now now) {
     partition->is_awake = false;
     if (coordinators_.tick(*partition)) again.push_back(partition);
   }
-  for (Partition* partition : again) wake(*partition);
+  for (Partition* partition : again) partitions_.wake(*partition);
   state_.work.load.busy_partitions = again.size();
   router_.tick();
   coordinators_.weak_answers().tick();
@@ -348,7 +348,7 @@ void Node::tick_second() {
       coordinators_.report_vacant(*partition);
       partitions_.acceptor(id).look_for_uncommitted();
     }
-    wake(*partition);
+    partitions_.wake(*partition);
   }
   state_.journal.store.release_log(keep_from);
   moves_.look(seconds_);

@@ -86,9 +86,6 @@ class Node {
     return std::min({next_tick_, upkeep_.next_step(), state_.work.scripts.due(state_.now.monotonic),
                      state_.held.half_merged.empty() ? Instant::never() : next_merge_});
   }
-  // The partition is looked at in the next tick.
-  void wake(Partition& partition) { partitions_.wake(partition); }
-  void wake_all() { partitions_.wake_all(); }
   void set_now(Now now) { state_.now = now; }
   void take_frames(std::vector<std::pair<NodeNumber, Bytes>>& out);
   // The beginning of a frame of this node. By itself it is a heartbeat.

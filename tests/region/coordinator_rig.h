@@ -10,6 +10,7 @@
 #include "region/core/formats/message.h"
 #include "region/core/operations/replies.h"
 #include "region/core/quorum/quorum.h"
+#include "region/core/quorum/term.h"
 #include "tests/region/open_store.h"
 #include "tests/sim/world.h"
 
@@ -101,8 +102,9 @@ struct CoordinatorRig : OpenStore {
   NoLog log;
   region::NodeState node{topology, self, 1, store, log, {}, {}};
   region::Partition partition{node, node.work, node.journal, node.held, PartitionId{0}};
-  region::Quorum quorum{node, partition.members()};
-  const region::Replies replies{node, node.work, partition, epoch};
+  region::Term term{node, node.work, partition, epoch, 0};
+  region::Quorum& quorum = term.quorum;
+  const region::Replies& replies = term.replies;
 };
 
 }  // namespace atolldb::testing

@@ -32,7 +32,7 @@ struct AfterGivingUp : testing::CoordinatorRig {
     return partition.data().is_retired(kDead);
   }
 
-  region::Horizons horizons{node, node.work, partition, quorum, epoch};
+  region::Horizons horizons{term};
 };
 
 }  // namespace

@@ -27,8 +27,7 @@ struct MarkersRig : CoordinatorRig {
     markers->tick();
   }
 
-  std::shared_ptr<region::Watermarks> markers =
-      std::make_shared<region::Watermarks>(node, node.work, partition, quorum, epoch, [](crdt::Hlc) {});
+  std::shared_ptr<region::Watermarks> markers = std::make_shared<region::Watermarks>(term, [](crdt::Hlc) {});
 };
 }  // namespace
 

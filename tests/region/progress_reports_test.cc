@@ -36,7 +36,7 @@ struct ReportsRig : CoordinatorRig {
   }
 
   const Dot other{{second, 1, 1}, 1}, foreign{{NodeNumber{11}, 1, 1}, 1};
-  region::ProgressReports reports{node, node.work, partition, quorum, epoch};
+  region::ProgressReports reports{term};
 };
 }  // namespace
 

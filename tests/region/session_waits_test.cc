@@ -37,7 +37,7 @@ struct SessionWaitsRig : CoordinatorRig {
   }
 
   const Instant deadline = node.now.monotonic + Duration::seconds(5);
-  region::SessionWaits waits{node, node.work, partition, replies};
+  region::SessionWaits waits{term};
 };
 }  // namespace
 

@@ -30,8 +30,8 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
       replicator_(term_),
       ring_change_(term_, replicator_),
       answers_(node, work, partition, term_.quorum, term_.replies),
-      session_waits_(node, work, partition, term_.replies),
-      watermarks_(std::make_shared<Watermarks>(node, work, partition, term_.quorum, term_.epoch,
+      session_waits_(term_),
+      watermarks_(std::make_shared<Watermarks>(term_,
                                                [this](crdt::Hlc stamp) {
                                                  answers_.note_raised(stamp);
                                                  answers_.serve();
@@ -42,8 +42,8 @@ Coordinator::Coordinator(const NodeState& node, Work& work, Partition& partition
       writes_(term_, committer_, answers_, weak_, reads_),
       scheduler_(term_, reads_, writes_, [this](const auto&... request) { execute(request...); }),
       incoming_(term_, committer_, scheduler_.waits()),
-      progress_(node, work, partition, term_.quorum, term_.epoch),
-      horizons_(node, work, partition, term_.quorum, term_.epoch),
+      progress_(term_),
+      horizons_(term_),
       has_lone_clients_(alone) {
   if (term_.epoch != term_.partition.promised()) term_.partition.promise(term_.epoch);
   for (Follower& follower : term_.quorum.followers())

@@ -14,9 +14,9 @@ constexpr size_t kBehindBytesMax = 64u << 20;  // for the whole node
 
 // A region that was removed in an orderly way has delivered all that its sessions have seen (rule 28).
 crdt::Hlc SessionWaits::covered_of(RegionId region) const {
-  const topology::RegionState* state = node_.revision.state_of(region);
-  if (state == nullptr || state->left_in == 0) return partition_.remote.covered_of(region);
-  return std::max(partition_.remote.covered_of(region),
+  const topology::RegionState* state = term_.node.revision.state_of(region);
+  if (state == nullptr || state->left_in == 0) return term_.partition.remote.covered_of(region);
+  return std::max(term_.partition.remote.covered_of(region),
                   crdt::Hlc{state->given_up ? state->safe_stamp : UINT64_MAX});
 }
 
@@ -25,8 +25,8 @@ std::optional<Behind> SessionWaits::most_missing(const Request& request, bool wi
   if (canary(Canary::token_ignored)) return std::nullopt;
   std::optional<Behind> out;
   for (const SeenIn& seen : request.seen) {
-    if (with_gone && node_.predates_disks(seen)) return Behind{seen.region, 0};
-    if (seen.region == node_.region || (!with_gone && is_gone(seen.region))) continue;
+    if (with_gone && term_.node.predates_disks(seen)) return Behind{seen.region, 0};
+    if (seen.region == term_.node.region || (!with_gone && is_gone(seen.region))) continue;
     const crdt::Hlc covered = covered_of(seen.region);
     const crdt::Hlc wanted{seen.stamp};
     if (wanted <= covered) continue;
@@ -38,7 +38,7 @@ std::optional<Behind> SessionWaits::most_missing(const Request& request, bool wi
 }
 
 Response SessionWaits::too_far_behind(const Request& request, const Behind& behind) const {
-  const std::string here = node_.home().name, there = node_.topology.region(behind.region).name;
+  const std::string here = term_.node.home().name, there = term_.node.topology.region(behind.region).name;
   const std::string by_how_much =
       behind.ms == 0
           ? "region " + here + " is behind what this session has seen in " + there +
@@ -47,7 +47,7 @@ Response SessionWaits::too_far_behind(const Request& request, const Behind& behi
           : "region " + here + " is " + std::to_string(behind.ms) +
                 " ms behind what this session has seen in " + there;
   const bool has_new_disks = std::ranges::any_of(request.seen, [&](const SeenIn& seen) {
-    return seen.region == behind.region && node_.predates_disks(seen);
+    return seen.region == behind.region && term_.node.predates_disks(seen);
   });
   const std::string lost = "region " + there +
                            (has_new_disks ? " has lost all of its disks" : " was given up") +
@@ -61,9 +61,10 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
   // If a region has lost all disks since the session used it, the session's token no longer advances. Later
   // requests could not wait for this write, so it is refused. A restore (put_back) is exempt, because it uses
   // its token only to wait for increments.
-  const bool is_untracked_write =
-      !reads_key(request.op) && request.op != Op::put_back &&
-      std::ranges::any_of(request.seen, [this](const SeenIn& seen) { return node_.predates_disks(seen); });
+  const bool is_untracked_write = !reads_key(request.op) && request.op != Op::put_back &&
+                                  std::ranges::any_of(request.seen, [this](const SeenIn& seen) {
+                                    return term_.node.predates_disks(seen);
+                                  });
   const bool refuses = request.on_behind == OnBehind::refuse || is_untracked_write;
   const auto missing = refuses ? behind(request) : awaited(request);
   if (!missing) return false;
@@ -72,16 +73,17 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
   want_watermarks(request);
   if (request.on_behind == OnBehind::stale) return false;
   if (refuses) {
-    replies_.send_uncommitted(request, to, too_far_behind(request, *missing));
+    term_.replies.send_uncommitted(request, to, too_far_behind(request, *missing));
     return true;
   }
   const size_t bytes = bytes_of(request);
-  if (work_.load.behind_bytes + bytes > kBehindBytesMax) {
-    replies_.reject(to, Errc::busy, "too many requests wait for other regions at this node; try again soon");
+  if (term_.work.load.behind_bytes + bytes > kBehindBytesMax) {
+    term_.replies.reject(to, Errc::busy,
+                         "too many requests wait for other regions at this node; try again soon");
     return true;
   }
-  work_.load.behind_bytes += bytes;
-  ++work_.load.waiting;
+  term_.work.load.behind_bytes += bytes;
+  ++term_.work.load.waiting;
   waiters_.push_back({request, to, deadline, bytes});
   return true;
 }
@@ -89,15 +91,16 @@ bool SessionWaits::hold(const Request& request, const ReplyTo& to, Instant deadl
 void SessionWaits::want_watermarks(const Request& request) {
   for (const SeenIn& seen : request.seen) {
     const crdt::Hlc stamp{seen.stamp};
-    if (seen.region == node_.region || is_gone(seen.region) || stamp <= covered_of(seen.region)) continue;
-    crdt::Hlc& wanted = work_.effects.for_streams().wanted[{partition_.id, seen.region}];
+    if (seen.region == term_.node.region || is_gone(seen.region) || stamp <= covered_of(seen.region))
+      continue;
+    crdt::Hlc& wanted = term_.work.effects.for_streams().wanted[{term_.partition.id, seen.region}];
     wanted = std::max(wanted, stamp);
   }
 }
 
 void SessionWaits::forget(const Waiter& waiter) const {
-  work_.load.behind_bytes -= waiter.bytes;
-  --work_.load.waiting;
+  term_.work.load.behind_bytes -= waiter.bytes;
+  --term_.work.load.waiting;
 }
 
 std::list<SessionWaits::Waiter> SessionWaits::take_ready() {
@@ -116,12 +119,12 @@ std::list<SessionWaits::Waiter> SessionWaits::take_ready() {
 void SessionWaits::tick() {
   for (auto at = waiters_.begin(); at != waiters_.end();) {
     const auto missing = awaited(at->request);
-    if (node_.now.monotonic < at->deadline || (!missing && !partition_.staging.is_merging())) {
+    if (term_.now() < at->deadline || (!missing && !term_.partition.staging.is_merging())) {
       want_watermarks(at->request);  // The watermark that was requested earlier may have been lost.
       ++at;
       continue;
     }
-    replies_.send_uncommitted(
+    term_.replies.send_uncommitted(
         at->request, at->to,
         missing ? too_far_behind(at->request, *missing)
                 : rejected(Errc::timeout,
@@ -134,7 +137,7 @@ void SessionWaits::tick() {
 void SessionWaits::return_all() {
   for (Waiter& waiter : waiters_) {
     forget(waiter);
-    work_.effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
+    term_.work.effects.give_back(std::move(waiter.to), std::move(waiter.request), waiter.deadline);
   }
   waiters_.clear();
 }

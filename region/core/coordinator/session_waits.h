@@ -5,7 +5,7 @@
 #include <list>
 #include <optional>
 
-#include "region/core/operations/replies.h"
+#include "region/core/quorum/term.h"
 
 namespace atolldb::region {
 
@@ -18,8 +18,7 @@ class SessionWaits {
     size_t bytes = 0;
   };
 
-  SessionWaits(const NodeState& node, Work& work, const Partition& partition, const Replies& replies)
-      : node_(node), work_(work), partition_(partition), replies_(replies) {}
+  explicit SessionWaits(Term& term) : term_(term) {}
 
   bool empty() const { return waiters_.empty(); }
   // Returns the region of which this replica lacks the most, compared with the request's session, or nothing.
@@ -38,15 +37,14 @@ class SessionWaits {
   std::optional<Behind> awaited(const Request& request) const { return most_missing(request, false); }
   std::optional<Behind> most_missing(const Request& request, bool with_gone) const;
   crdt::Hlc covered_of(RegionId region) const;
-  bool is_gone(RegionId region) const { return node_.revision.step_of(region) == topology::RegionStep::gone; }
+  bool is_gone(RegionId region) const {
+    return term_.node.revision.step_of(region) == topology::RegionStep::gone;
+  }
   void want_watermarks(const Request& request);
   Response too_far_behind(const Request& request, const Behind& behind) const;
   void forget(const Waiter& waiter) const;
 
-  const NodeState& node_;
-  Work& work_;
-  const Partition& partition_;
-  const Replies& replies_;
+  Term& term_;
   std::list<Waiter> waiters_;
 };
 

@@ -14,9 +14,7 @@
 #include <optional>
 
 #include "region/core/formats/message.h"
-#include "region/core/quorum/quorum.h"
-#include "region/core/replica/partition.h"
-#include "region/core/state/node_state.h"
+#include "region/core/quorum/term.h"
 
 namespace atolldb::region {
 
@@ -24,8 +22,7 @@ class Horizons {
  public:
   static constexpr Duration kPatience = Duration::seconds(60);  // A round restarts after this time.
 
-  Horizons(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum, const Epoch& epoch)
-      : node_(node), work_(work), partition_(partition), quorum_(quorum), epoch_(epoch) {}
+  explicit Horizons(Term& term) : term_(term) {}
 
   // Begins or continues a round for a replica of this region. All replicas are sent the resulting horizon.
   void advance();
@@ -50,11 +47,7 @@ class Horizons {
   void begin();
   void finish();
 
-  const NodeState& node_;
-  Work& work_;
-  Partition& partition_;
-  const Quorum& quorum_;
-  const Epoch epoch_;
+  Term& term_;
   std::unique_ptr<Round> round_;
 };
 

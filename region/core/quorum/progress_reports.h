@@ -7,20 +7,20 @@
 #include <set>
 #include <utility>
 
-#include "region/core/quorum/quorum.h"
+#include "region/core/quorum/term.h"
 
 namespace atolldb::region {
 
 class ProgressReports {
  public:
-  ProgressReports(const NodeState& node, Work& work, Partition& partition, Quorum& quorum, const Epoch& epoch)
-      : node_(node), work_(work), partition_(partition), quorum_(quorum), epoch_(epoch) {}
+  explicit ProgressReports(Term& term) : term_(term) {}
 
   // Notes for the next report that updates of this actor are committed, and notifies other regions' streams.
   void note_committed(const Actor& actor) {
     actors_.insert(actor);
-    if (node_.has_other_regions())
-      work_.effects.for_streams().committed.emplace(partition_.id, node_.region_of(actor.node));
+    if (term_.node.has_other_regions())
+      term_.work.effects.for_streams().committed.emplace(term_.partition.id,
+                                                         term_.node.region_of(actor.node));
   }
   void note_committed(const crdt::DotSet& dots) {
     for (const auto& entry : dots.entries()) note_committed(entry.actor);
@@ -30,14 +30,14 @@ class ProgressReports {
   // Notes that a conditional write was applied. The report goes out early, as replicas need it to apply it.
   void note_carried_out(const Dot& dot) {
     soon_ = true;
-    unsynced_outcomes_.emplace_back(node_.store.log_end(), dot);
+    unsynced_outcomes_.emplace_back(term_.node.store.log_end(), dot);
   }
   void note_acknowledged() { acknowledged_ = true; }
   // Notes for the next report that this region has caught up with a later watermark of another (rule 18).
   void note_covered() { covered_ = true; }
 
   bool idle() const {
-    return actors_.empty() && !acknowledged_ && !covered_ && !partition_.remote.has_news();
+    return actors_.empty() && !acknowledged_ && !covered_ && !term_.partition.remote.has_news();
   }
   void tick();
 
@@ -48,11 +48,7 @@ class ProgressReports {
   void confirm();
   void count_applied(const crdt::DotSet& here);
 
-  const NodeState& node_;
-  Work& work_;
-  Partition& partition_;
-  Quorum& quorum_;
-  const Epoch epoch_;
+  Term& term_;
   std::set<Actor> actors_;  // the actors whose updates have made progress since the last report
   // Applied conditional writes that a power loss would undo, each with the log position that must be synced.
   std::deque<std::pair<storage::LogPosition, Dot>> unsynced_outcomes_;

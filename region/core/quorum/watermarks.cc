@@ -14,11 +14,12 @@ constexpr uint64_t kAheadMaxMs = 2 * crdt::HybridClock::kDriftMaxMs;
 
 bool Watermarks::want(crdt::Hlc at_least, bool entered) {
   // A timestamp that this node's clock has reached is always accepted, as the next write would reach it too.
-  const bool issued = at_least <= work_.hlc.highest();
-  if (!issued && at_least.wall_ms() > node_.peers.clamped_wall(node_.now) + kAheadMaxMs) return false;
-  wanted_ = std::max({wanted_, at_least, entered ? partition_.stamp() : crdt::Hlc{}});
+  const bool issued = at_least <= term_.work.hlc.highest();
+  if (!issued && at_least.wall_ms() > term_.node.peers.clamped_wall(term_.node.now) + kAheadMaxMs)
+    return false;
+  wanted_ = std::max({wanted_, at_least, entered ? term_.partition.stamp() : crdt::Hlc{}});
   if (wanted_ <= latest_)
-    work_.effects.for_streams().marked.insert(partition_.id);
+    term_.work.effects.for_streams().marked.insert(term_.partition.id);
   else if (!making_)
     begin();
   return true;
@@ -29,14 +30,15 @@ bool Watermarks::want(crdt::Hlc at_least, bool entered) {
 // watermark also waits for earlier updates to commit, or a later coordinator might not find them.
 void Watermarks::begin() {
   ensure(!making_, "one watermark is made at a time");
-  if (!partition_.log_stamp(std::max(partition_.stamp(), wanted_)))
+  if (!term_.partition.log_stamp(std::max(term_.partition.stamp(), wanted_)))
     return;  // The store has no room. The next tick tries again.
   making_ = std::make_unique<Making>();
-  making_->stamp = partition_.stamp();
-  making_->uncommitted.reserve(partition_.commits.uncommitted().size());
-  for (const auto& [dot, entered] : partition_.commits.uncommitted()) making_->uncommitted.push_back(dot);
-  making_->bulk = !partition_.commits.bulk().empty();
-  work_.out.run_when(node_.store.log_end(), [weak = weak_from_this(), stamp = making_->stamp] {
+  making_->stamp = term_.partition.stamp();
+  making_->uncommitted.reserve(term_.partition.commits.uncommitted().size());
+  for (const auto& [dot, entered] : term_.partition.commits.uncommitted())
+    making_->uncommitted.push_back(dot);
+  making_->bulk = !term_.partition.commits.bulk().empty();
+  term_.work.out.run_when(term_.node.store.log_end(), [weak = weak_from_this(), stamp = making_->stamp] {
     const auto alive = weak.lock();
     if (!alive || !alive->making_ || alive->making_->stamp != stamp) return;
     alive->making_->own = true;
@@ -46,10 +48,10 @@ void Watermarks::begin() {
 }
 
 void Watermarks::ask() {
-  making_->asked = node_.now.monotonic;
-  for (const Follower& follower : quorum_.followers())
-    if (node_.peers.up(follower.node) && !making_->logged.contains(follower.node))
-      work_.out.send(follower.node, Raise{partition_.id, epoch_, making_->stamp});
+  making_->asked = term_.now();
+  for (const Follower& follower : term_.quorum.followers())
+    if (term_.node.peers.up(follower.node) && !making_->logged.contains(follower.node))
+      term_.work.out.send(follower.node, Raise{term_.partition.id, term_.epoch, making_->stamp});
 }
 
 void Watermarks::handle_raised(NodeNumber from, const Raised& raised) {
@@ -64,24 +66,26 @@ void Watermarks::forget(NodeNumber replica) {
 
 bool Watermarks::is_raised() const {
   ensure(making_ != nullptr, "only a watermark that is being made has a stamp to raise");
-  return quorum_.is_in_logs(making_->own, [this](NodeNumber node) { return making_->logged.contains(node); });
+  return term_.quorum.is_in_logs(making_->own,
+                                 [this](NodeNumber node) { return making_->logged.contains(node); });
 }
 
 void Watermarks::complete() {
-  if (!making_ || partition_.highest() != epoch_) return;
+  if (!making_ || term_.partition.highest() != term_.epoch) return;
   auto& uncommitted = making_->uncommitted;
-  while (!uncommitted.empty() && !partition_.commits.is_uncommitted(uncommitted.back()))
+  while (!uncommitted.empty() && !term_.partition.commits.is_uncommitted(uncommitted.back()))
     uncommitted.pop_back();
-  if (!uncommitted.empty() || (making_->bulk && !partition_.commits.bulk().empty()) || !is_raised()) return;
+  if (!uncommitted.empty() || (making_->bulk && !term_.partition.commits.bulk().empty()) || !is_raised())
+    return;
   latest_ = making_->stamp;
   making_.reset();
-  work_.effects.for_streams().marked.insert(partition_.id);
+  term_.work.effects.for_streams().marked.insert(term_.partition.id);
   made_(latest_);
   if (latest_ < wanted_ && !making_) begin();
 }
 
 void Watermarks::tick() {
-  if (making_ && node_.now.monotonic - making_->asked > kRaiseEvery) ask();
+  if (making_ && term_.now() - making_->asked > kRaiseEvery) ask();
   if (!making_ && latest_ < wanted_) begin();
 }
 

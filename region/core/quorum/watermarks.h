@@ -8,21 +8,14 @@
 #include <utility>
 #include <vector>
 
-#include "region/core/quorum/quorum.h"
+#include "region/core/quorum/term.h"
 
 namespace atolldb::region {
 
 class Watermarks : public std::enable_shared_from_this<Watermarks> {
  public:
   // `made` is called with each new watermark.
-  Watermarks(const NodeState& node, Work& work, Partition& partition, const Quorum& quorum,
-             const Epoch& epoch, std::function<void(crdt::Hlc)>&& made)
-      : node_(node),
-        work_(work),
-        partition_(partition),
-        quorum_(quorum),
-        epoch_(epoch),
-        made_(std::move(made)) {}
+  Watermarks(Term& term, std::function<void(crdt::Hlc)>&& made) : term_(term), made_(std::move(made)) {}
 
   // Makes latest() rise to `at_least` or above. If `entered` is set, the watermark also covers all updates
   // that the partition has so far. Returns false if `at_least` is further ahead than clock skew allows.
@@ -51,11 +44,7 @@ class Watermarks : public std::enable_shared_from_this<Watermarks> {
   void ask();
   bool is_raised() const;  // Returns whether W logs have the timestamp.
 
-  const NodeState& node_;
-  Work& work_;
-  Partition& partition_;
-  const Quorum& quorum_;
-  const Epoch epoch_;
+  Term& term_;
   const std::function<void(crdt::Hlc)> made_;
   crdt::Hlc latest_, wanted_;
   std::unique_ptr<Making> making_;

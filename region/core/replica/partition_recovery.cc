@@ -33,18 +33,15 @@ struct State {
   uint64_t lost_epoch = 0;
   uint64_t ids_forgotten_ms = 0;
   uint64_t ids = 0;
-  bool exchanging = false;  // If true, the next four fields describe an incoming sync.
-  crdt::DotSet staging_clock;
-  uint32_t staged = 0, applied = 0;
-  bool complete = false;
+  bool exchanging = false;  // If true, `sync` describes an incoming sync.
+  StagedChunks::Image sync;
   Bytes data;
   Epoch entered;
   std::vector<PendingImage> pending;
   std::vector<std::pair<Key, crdt::DotSet>> journalled;  // only those that the backlog lacks (journalled.h)
   uint32_t learns_in = 0;
   Bytes idle_sums;
-  Bytes equal;       // the Merkle tree leaves that the incoming sync leaves out
-  crdt::DotSet had;  // see crdt::Difference
+  Bytes equal;  // the Merkle tree leaves that the incoming sync leaves out
   crdt::DotSet applied_by_quorum;
   UpdateAges::Groups ages;
   // The item counts of large collections. An older version that changes rows writes the state without them.
@@ -53,7 +50,7 @@ struct State {
 template <typename Io>
 void fields(Io& io, State& s) {
   io(s.committed, s.confirmed, s.promised, s.stamp, s.lost_epoch, s.ids_forgotten_ms, s.ids, s.exchanging,
-     s.staging_clock, s.staged, s.applied, s.complete, s.data);
+     s.sync.clock, s.sync.staged, s.sync.merged, s.sync.complete, s.data);
   const bool counted = !s.counts.empty(), aged = counted || !s.ages.empty();
   const bool applied = aged || !s.applied_by_quorum.empty(), differs = applied || !s.equal.empty();
   const bool idle = differs || !s.idle_sums.empty(), learns = idle || s.learns_in > 0,
@@ -63,7 +60,7 @@ void fields(Io& io, State& s) {
   io.behind(journalled, s.journalled);
   io.behind(learns, s.learns_in);
   io.behind(idle, s.idle_sums);
-  io.behind(differs, s.equal, s.had);
+  io.behind(differs, s.equal, s.sync.difference.had);
   io.behind(applied, s.applied_by_quorum);
   io.behind(aged, s.ages);
   io.behind(counted, s.counts);
@@ -190,18 +187,14 @@ Bytes Partition::encode_state() const {
   state.ids_forgotten_ms = request_ids.forgotten_ms();
   state.ids = request_ids.count();
   state.exchanging = staging.any();
-  state.staging_clock = staging.clock();
-  state.staged = staging.staged();
-  state.applied = staging.merged();
-  state.complete = staging.complete();
+  state.sync = staging.image();
   state.data = data_.encode_state();
   state.entered = epochs.entered();
   state.learns_in = learns_in_;
   state.ages = backlog.ages.groups();
   state.idle_sums = data_.digests().encode_idle_sums();
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
-  state.had = staging.difference().had;
-  if (!state.had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
+  if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
   for (const auto& [dot, p] : conditional.pending())
     state.pending.push_back({dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at.value});
   for (const auto& [key, dots] : backlog.journalled.all()) {
@@ -234,12 +227,8 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   stamp_ = logged_stamp_ = state.stamp;
   request_ids.restore(state.ids_forgotten_ms, state.ids);
   request_ids.note_regained(state.lost_epoch, state.ids_forgotten_ms);
-  if (state.exchanging)
-    staging.restore({std::move(state.staging_clock),
-                     state.staged,
-                     state.applied,
-                     state.complete,
-                     {crdt::leaves_of(state.equal), std::move(state.had)}});
+  state.sync.difference.equal = crdt::leaves_of(state.equal);
+  if (state.exchanging) staging.restore(std::move(state.sync));
   data_.go_on_by(staging.difference());
   for (PendingImage& p : state.pending)
     keep(p.dot, {std::move(p.key), p.stamp, std::move(p.delta), p.epoch, p.verdict, p.judged, {p.at}});
