@@ -22,7 +22,8 @@ struct Listener : CoordinatorRig {
     Bytes frame;
     region::encode(message, frame);
     parts.inbox.begin(from, 1);
-    REQUIRE(parts.inbox.take(frame));
+    BytesView rest = frame;
+    REQUIRE(parts.inbox.take(rest, SIZE_MAX));
   }
   // `from` says that it coordinates under the epoch, and sends a write.
   void take_append(NodeNumber from, const Epoch& by) {
@@ -94,7 +95,8 @@ TEST_CASE("inbox: another region's message may come through a node of this regio
   Bytes frame;
   region::encode(region::Relay{PartitionId{0}, at.far, "message"}, frame);
   at.parts.inbox.begin(at.second, 1);
-  REQUIRE(at.parts.inbox.take(frame));
+  BytesView rest = frame;
+  REQUIRE(at.parts.inbox.take(rest, SIZE_MAX));
   const auto messages = at.parts.inbox.take_wan_messages();
   REQUIRE(messages.size() == 1);
   CHECK(messages[0].from == at.far);
