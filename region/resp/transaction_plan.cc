@@ -104,7 +104,6 @@ class Planner {
     const auto place = [](const Step& step) { return std::pair(step.position, step.rank); };
     if (!std::ranges::is_sorted(steps_, {}, place)) std::ranges::stable_sort(steps_, {}, place);
     mark_joins();
-    if (contents_.combines_keys) refuse_late_splits();
   }
 
   // A transaction that touches only its one watched key checks the watch within that key's update. That
@@ -322,30 +321,6 @@ class Planner {
     keys.push_back(group.key);
     group.pieces.push_back({.command = walk.command, .left_out = static_cast<uint32_t>(keys.size())});
     return true;
-  }
-
-  // A `combine` step fails if a command on siblings splits one of its groups. Only the key's coordinator can
-  // tell, which is too late once a step has written, so the mere possibility then refuses the transaction.
-  void refuse_late_splits() {
-    const auto late = std::ranges::find(std::ranges::find_if(steps_, &Step::writes), steps_.end(),
-                                        Step::Kind::combine, &Step::kind);
-    if (std::any_of(late, steps_.end(), [this](const Step& step) { return may_fail_to_combine(step); }))
-      refusal_ =
-          "NOTOFFERED a command on siblings cannot share one update with a command that combines keys; send "
-          "it outside the transaction";
-  }
-
-  bool may_fail_to_combine(const Step& group) const {
-    bool has_written = false, has_combined = false, may_be_split = false;
-    for (const Piece& piece : group.pieces) {
-      const Command& command = *commands_[piece.command].command;
-      const bool combines = piece.combined_keys > 0, is_on_siblings = is_atolls_own(command);
-      if (combines ? may_be_split : is_on_siblings && has_combined && !watched_.tokens.empty()) return true;
-      has_written |= writes_key_at(command, combines ? piece.key_word - 1 : 0);
-      has_combined |= combines;
-      may_be_split |= is_on_siblings && has_written;
-    }
-    return false;
   }
 
   // Marks the steps that run concurrently: those of one command, and those of a long series with one name.

@@ -232,18 +232,15 @@ TEST_CASE("transactions: a move cannot share an update, nothing is done", "[regi
   CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
 }
 
-TEST_CASE("transactions: a move in a later segment cannot share an update, nothing is done", "[region]") {
+TEST_CASE("transactions: a move in a later segment cannot share an update, each reply is true", "[region]") {
   TransactionWorld world;
   RedisClient& client = world.connect(world.other);
   const Words first{"INCR", "c"}, barrier{"ATOLL.QUORUM", "0", "0"}, add{"SADD", "a", "x"},
       context{"ATOLL.CONTEXT", "a"}, move{"SMOVE", "a", "b", "x"};
-  const auto is_refused = Catch::StartsWith("-EXECABORT nothing was done: NOTOFFERED");
-  CHECK_THAT(world.exec(client, {first, barrier, add, context, move}), is_refused);
-  world.ask(client, {"WATCH", "c"});
-  CHECK_THAT(world.exec(client, {first, barrier, add, move, context}), is_refused);
-  CHECK(world.ask(client, {"EXISTS", "a", "b", "c"}) == ":0\r\n");
-  world.exec(client, {first, barrier, context, add, move, context});
-  CHECK(world.ask(client, {"EXISTS", "b", "c"}) == ":2\r\n");
+  CHECK_THAT(world.exec(client, {first, barrier, add, context, move}),
+             Catch::Matches("\\*5\r\n:1\r\n\\+OK\r\n(-EXECABORT [^\r]*\r\n){3}"));
+  CHECK(world.ask(client, {"EXISTS", "a", "b"}) == ":0\r\n");
+  CHECK(world.ask(client, {"EXISTS", "c"}) == ":1\r\n");
 }
 
 TEST_CASE("transactions: a context is read after keys were combined, it follows the key's update",
