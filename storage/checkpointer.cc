@@ -85,7 +85,7 @@ bool Checkpointer::begin(Instant now) {
   piece_ = Piece::look;
   if (!full_ || now >= retry_at_) {
     if (frozen_ && !table_.is_full()) {
-      // Rows must not outlive the records that they come from.
+      // A checkpoint must not become durable before the log records of its rows.
       waits_for_log_ = log_.synced() < position_ && !canary(Canary::rows_before_records);
       if (!waits_for_log_) piece_ = Piece::checkpoint;
     }
@@ -101,7 +101,7 @@ void Checkpointer::complete(Instant now) {
                                                              : Table::Written::done;
   const bool done = written == Table::Written::done;
   const bool reserved = done && table_.reserve(largest_);
-  bool news = piece_ != Piece::look || !done;  // readers have to let go of what was merged
+  bool news = piece_ != Piece::look || !done;  // Readers must release the memtables that were merged.
   {
     const std::lock_guard lock(mutex_);
     if (written == Table::Written::failed) failed_ = error;

@@ -1,5 +1,5 @@
 #pragma once
-// Applies frozen memtables to the table, one at a time, and lets the table put itself in order in between.
+// Writes frozen memtables to the table, one at a time, and merges earlier checkpoints in between.
 
 #include <atomic>
 #include <functional>
@@ -16,30 +16,29 @@ namespace atolldb::storage {
 class Checkpointer final : public Worker {
  public:
   struct Hooks {
-    std::function<void()> wake;    // there is something to do
-    std::function<void()> notify;  // poll(), has_room() or failed() has news; from the worker
+    std::function<void()> wake;    // wakes the worker
+    std::function<void()> notify;  // called by the worker when poll(), has_room() or failed() changes
   };
-  // `log` and `table` outlive it. `largest`: bytes of a memtable at its limit; the table's reserve is made
-  // for those.
+  // `log` and `table` must outlive this object. `largest`, a full memtable's size, sizes the disk reserve.
   Checkpointer(const LogWriter& log, Table& table, uint64_t largest, Hooks hooks);
 
   // -- the protocol thread
   // Every change whose record lies below `position` is in `frozen` or was checkpointed earlier.
   void freeze(std::shared_ptr<const MemtablePair> frozen, LogPosition position);
-  // Grows the table when the running checkpoint needs it. True: a checkpoint is done since the last call.
+  // Grows the table if a checkpoint needs that. Returns whether a checkpoint has ended since the last call.
   bool poll();
 
   // -- any thread
-  // False: the running checkpoint found the disk full. It is tried again every fifth of a second.
+  // Returns false if the running checkpoint found the disk full. The checkpoint is retried every 200 ms.
   bool has_room() const;
-  // False: the disk is full, and the table has no reserve for what may wait. Looked at after every checkpoint
-  // and, while it is so, every fifth of a second.
+  // Returns false if the disk is too full to reserve space for pending memtables. The reserve is checked
+  // after every checkpoint, and every 200 ms while it is missing.
   bool has_reserve() const;
   std::optional<Error> failed() const;
   void handle_synced();  // the log is synced further than before
   void stop() override;  // This gives up a checkpoint that is not being written yet.
 
-  // -- the worker. A piece is one checkpoint, a step of merging, or a look at the reserve.
+  // -- the worker. A task (`Piece`) is one checkpoint, one merge step, or a check of the reserve.
   bool begin(Instant now) override;
   void complete(Instant now) override;
   Instant wake_at() const override;
@@ -53,7 +52,7 @@ class Checkpointer final : public Worker {
   const uint64_t largest_;
   const Hooks hooks_;
 
-  Piece piece_ = Piece::look;  // the worker's own: what begin() took up
+  Piece piece_ = Piece::look;  // the task that begin() started; only the worker uses this
 
   mutable std::mutex mutex_;
   std::shared_ptr<const MemtablePair> frozen_;
@@ -62,7 +61,7 @@ class Checkpointer final : public Worker {
   bool waits_for_log_ = false, needs_growth_ = false, done_ = false, full_ = false, stopped_ = false;
   bool reserved_;
   std::optional<Error> failed_;
-  std::atomic<bool> broken_{false};  // failed_ is there: asked for with every write
+  std::atomic<bool> broken_{false};  // lets every write check for failed_ without the lock
 };
 
 }  // namespace atolldb::storage

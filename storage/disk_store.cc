@@ -121,7 +121,7 @@ void DiskStore::wake(Job job) {
 
 void DiskStore::notify() {
   const uint64_t one = 1;
-  // It fails only when the counter is full, and then it rings already.
+  // The write fails only if the counter is full, and then the descriptor is already readable.
   [[maybe_unused]] const ssize_t n = ::write(bell_, &one, sizeof one);
 }
 

@@ -16,10 +16,10 @@ namespace atolldb::storage {
 namespace {
 
 constexpr uint64_t kSegmentBytesMin = 64u << 10;
-// A start applies again what no checkpoint contains. Few keys with many updates fill no memtable: then it is
-// the log that asks for a checkpoint, while applying it takes a fraction of a second.
+// Startup replays the log since the last checkpoint. Many updates of few keys never fill a memtable, so this
+// much log also triggers a checkpoint, which keeps the replay to a fraction of a second.
 constexpr uint64_t kReplayBytesMax = 8u << 20;
-// Records of two syncs in a row from which on many write, and below which they no longer do.
+// many_write_ is set when two consecutive syncs total kManyRecords, and is cleared below kFewRecords.
 constexpr uint64_t kManyRecords = 12, kFewRecords = 4;
 constexpr uint64_t kLittleBytes = 256u << 10;
 // Passing so many erased entries takes about twice as long as jumping over an erased range.
@@ -111,7 +111,7 @@ std::optional<Error> LoggedStore::failed() const {
   return checkpointer_->failed();
 }
 
-// Whether the active memtable would be full if it had `parts` times as much in it for each `part` of today.
+// Returns whether the active memtable has reached the fraction part/parts of its size limit.
 bool LoggedStore::filled(size_t part, size_t parts) const {
   return active_.bytes() * parts >= options_.memtable_bytes * part;
 }
@@ -138,7 +138,7 @@ Result<std::vector<LogPosition>> LoggedStore::commit(Batch&& batch) {
   for (Batch::Change& change : batch.rows)
     active_.rows.change(change.key, std::move(change.value), change.is_new);
   for (Batch::Change& change : batch.meta) active_.meta.change(change.key, std::move(change.value));
-  // A caller that has found room may commit after it has finished such an update.
+  // A continued update must not use up the room that the caller has found for its next commit.
   if (batch.continues && active_.bytes() > bytes_before) excess_bytes_ += active_.bytes() - bytes_before;
   return positions;
 }
@@ -210,17 +210,17 @@ bool LoggedStore::walk_back(BytesView from, BytesView to, const RowVisitor& visi
   return intact && !may_be_damaged(from, to);
 }
 
-// Walks jump over an erased range, and pass erased entries one by one. So each of these is passed a few times
-// at most, however many a queue or a clear leaves behind.
+// Replaces a run of tombstones by an erased range, which walks skip in one step. Each tombstone is therefore
+// passed only a few times, however many a queue or a clear leaves behind.
 void LoggedStore::close(const Gap& gap, Table::Part part) {
   const bool may_change = recovered() && walks_ == 0 && rows_damaged_.empty();
   if (gap.passed < kGapEntriesMin || !may_change) return;
-  if (std::max(gap.from.key.size(), gap.to.key.size()) > kRowKeyBytesMax) return;  // a client's cursor
+  if (std::max(gap.from.key.size(), gap.to.key.size()) > kRowKeyBytesMax) return;  // from a client's cursor
   Memtable& newest = part == Table::Part::rows ? active_.rows : active_.meta;
   newest.erase_range(gap.from.bytes(), gap.to.bytes());
 }
 
-// Whether a range of rows that did not verify has something of from <= key < to.
+// Returns whether [from, to) overlaps a range of rows that failed its checksum.
 bool LoggedStore::may_be_damaged(BytesView from, BytesView to) const {
   return std::any_of(rows_damaged_.begin(), rows_damaged_.end(),
                      [&](const Batch::Range& range) { return range.from < to && from < range.to; });
@@ -248,7 +248,7 @@ void LoggedStore::drop_log() {
   log_->drop_below(std::min(released_, checkpoint_));
   log_->drop_to_size(options_.log_bytes_max, checkpoint_);
   if (pool_->has_room()) return;
-  // There is no space for more log than this: streams to those who are away fall back to the rows.
+  // The disk is full, so the log shrinks. Unreachable peers then catch up from the rows instead.
   const uint64_t kept = log_->kept_bytes();
   log_->drop_to_size(kept - std::min(kept, options_.log_segment_bytes), checkpoint_);
 }
@@ -268,7 +268,7 @@ void LoggedStore::plan_checkpoint() {
 bool LoggedStore::wants_checkpoint() const {
   const uint64_t log_bytes = log_->end().value - checkpoint_.value;
   if (frozen_) return false;
-  // On a full disk, because it may make room: rows that were removed, and log that it contains.
+  // On a full disk, a checkpoint may free the space of removed rows, and of the log that it covers.
   if (disk_full_ && (active_.bytes() > 0 || log_bytes > options_.log_segment_bytes)) return true;
   return active_.bytes() >= checkpoint_due_bytes_ || log_bytes >= checkpoint_due_log_bytes_;
 }
@@ -283,12 +283,11 @@ bool LoggedStore::begin_checkpoint(std::vector<Batch::Change>&& meta) {
   return true;
 }
 
-// What is taken has its place in the log: a checkpoint waits for its records, and records that wait for a
-// segment would wait for a checkpoint to give one back. The threshold is for what one event commits and for a
-// segment's end that stays unused.
+// Accepted records must fit into the log, or a checkpoint would wait for records that wait for it to free a
+// segment. The threshold leaves room for one event's records, and for the unused end of a segment.
 //
-// Asked with every write, and answered from what was found at the last look as long as that is left. Each
-// turn of the loop looks anew: ends of segments take space, too, and segments that are thrown away.
+// Every write calls this, so the free space is cached until it is used up. Each loop iteration resets the
+// cache, because unused segment ends and deleted segments reduce the space too.
 bool LoggedStore::log_nearly_full(uint64_t parts) const {
   const uint64_t least = options_.log_segment_bytes / parts;
   const uint64_t end = log_->end().value;

@@ -1,8 +1,7 @@
 #pragma once
-// The log-first store over any disk: log, memtables, checkpoints, recovery (docs/internals/storage.md). It
-// owns no thread. What takes time is done by three workers, in pieces that whoever derives from it decides
-// when to do: DiskStore gives each a thread over files and LMDB, VirtualStore lets the simulator do them in
-// virtual time.
+// Combines the write-ahead log, memtables, checkpoints and recovery on any disk (docs/internals/storage.md).
+// The store owns no thread. Three workers do the slow work in tasks, which a subclass schedules: DiskStore
+// gives each worker a thread over files and LMDB, and VirtualStore runs them in the simulator's virtual time.
 
 #include <array>
 #include <memory>
@@ -31,8 +30,8 @@ enum class Durability : unsigned char {
 
 struct LoggedStoreOptions {
   Durability durability = Durability::strict;
-  size_t memtable_bytes = 8u << 20;        // of each of the two
-  uint64_t log_segment_bytes = 16u << 20;  // of one file, at least 64 KiB; a larger record gets a larger file
+  size_t memtable_bytes = 8u << 20;            // the limit for each of the two memtables
+  uint64_t log_segment_bytes = 16u << 20;      // at least 64 KiB; a larger record gets a larger file
   uint64_t log_bytes_max = uint64_t{1} << 30;  // kept for streams; what is not checkpointed is kept anyway
   // Each checkpoint becomes due at a slightly different size. The replicas of a partition get the same
   // writes, and would otherwise all be slow at the same moment.
@@ -74,21 +73,20 @@ class LoggedStore : public Store {
     std::unique_ptr<FileSystem> files;
     std::string log_directory;
     std::unique_ptr<Table> table;
-    uint64_t incarnation = 0;  // random, of this process: no other one has written with it
+    uint64_t incarnation = 0;  // a random id of this process, which no other process has used
   };
   LoggedStore(const LoggedStoreOptions& options, Parts&& parts);
 
-  // After recover().
+  // The workers exist only after recover().
   bool recovered() const { return log_ != nullptr; }
   Worker& worker(Job job);
-  // For whoever does the log's work instead of waking its worker: whether there is any that it has not heard
-  // of.
+  // Returns whether the log has new records. The caller must then wake the log's worker, or do its work.
   bool take_news();
-  // Whether that is worth doing in its place: others write, too, and what there is is little.
+  // Returns whether the caller should sync the log itself, because there are many writers and few bytes.
   bool is_worth_a_sync() const;
 
  private:
-  // Called from any thread: a worker may have something to do; poll() has news.
+  // Any thread calls wake() when a worker may have a task, and notify() when poll() has events.
   virtual void wake(Job job) = 0;
   virtual void notify() = 0;
 
@@ -104,7 +102,7 @@ class LoggedStore : public Store {
   bool may_be_damaged(BytesView from, BytesView to) const;
   bool filled(size_t part, size_t parts) const;
   void plan_checkpoint();
-  bool log_nearly_full(uint64_t parts) const;  // less than such a part of a segment is left
+  bool log_nearly_full(uint64_t parts) const;  // whether less than 1/parts of a segment is free
 
   const LoggedStoreOptions options_;
   const std::unique_ptr<FileSystem> files_;
@@ -114,12 +112,12 @@ class LoggedStore : public Store {
 
   MemtablePair active_;
   RowCache cache_;
-  size_t walks_ = 0;  // that are going on: a visitor may begin another one
+  size_t walks_ = 0;  // the number of running walks; a visitor may begin a nested walk
   // Bytes of `active_` that its limit does not count: those that a start has replayed, which may have filled
   // both memtables, and those of batches that continue an update.
   size_t excess_bytes_ = 0;
-  size_t checkpoint_due_bytes_ = 0;        // of `active_`
-  uint64_t checkpoint_due_log_bytes_ = 0;  // since the last checkpoint
+  size_t checkpoint_due_bytes_ = 0;        // the size of `active_` that triggers a checkpoint
+  uint64_t checkpoint_due_log_bytes_ = 0;  // the growth of the log that triggers a checkpoint
   std::shared_ptr<const MemtablePair> frozen_;
   mutable uint64_t log_space_until_ = 0;  // the position up to which there is space, as far as is known
   LogPosition frozen_at_, checkpoint_, released_, durable_;
@@ -127,10 +125,10 @@ class LoggedStore : public Store {
   bool damaged_ = false;
   std::vector<Batch::Range> rows_damaged_;
   uint64_t records_ = 0, checkpoints_ = 0, passed_ = 0;
-  uint64_t told_records_ = 0, told_before_ = 0;  // what records_ was when the log's worker heard of them
+  uint64_t told_records_ = 0, told_before_ = 0;  // records_ at the last two notifications of the log's worker
   bool many_write_ = false;
 
-  // Each uses those above it.
+  // Each worker uses the workers that are declared before it.
   std::unique_ptr<SegmentPool> pool_;
   std::unique_ptr<LogWriter> log_;
   std::unique_ptr<Checkpointer> checkpointer_;

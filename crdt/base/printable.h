@@ -1,5 +1,5 @@
 #pragma once
-// Bytes from elsewhere, as text that a terminal shows and does not obey.
+// Escapes untrusted bytes, so that a terminal displays them and does not interpret them.
 
 #include <algorithm>
 #include <string>
@@ -53,8 +53,8 @@ inline std::string hex_word(uint64_t number) {
 
 inline void append_escape(std::string& out, char byte) { out += "\\x" + hex_digits_of(BytesView(&byte, 1)); }
 
-// Text as it stands, and \xNN for each other byte. A backslash that would look like the beginning of such an
-// escape is written as one, so that the bytes can be told from the text. Control characters of `kept` stay.
+// Keeps printable UTF-8 and the control characters in `kept`, and writes \xNN for every other byte. A
+// backslash that would look like the start of an escape is escaped too, so the output is unambiguous.
 inline std::string printable(BytesView bytes, BytesView kept = {}) {
   std::string out;
   while (!bytes.empty()) {

@@ -23,8 +23,8 @@
 
 namespace atolldb::crdt {
 
-// On wires and disks. Packed sets have half the bytes (packed_dots.h), and older versions cannot read them
-// (region/core/formats/forms.h).
+// Selects the encoding on the network and on disk. Packed sets have half the bytes (packed_dots.h), and older
+// versions cannot read them (region/core/formats/forms.h).
 enum class DotForm : uint8_t { plain, packed };
 
 // The position of an actor among all possible actors of its node.
@@ -41,9 +41,9 @@ class DotSet {
   };
   struct Entry {
     Actor actor;
-    uint64_t base = 0;  // 1..base are in
+    uint64_t base = 0;  // The set contains the counters 1..base.
     std::vector<Interval> above;
-    uint64_t width = 0;  // The entry is a range that also has so many actors before `actor`.
+    uint64_t width = 0;  // If not 0, the entry is a range that also covers this many actors before `actor`.
     Actor first_actor() const { return actor_of_rank(actor.node, rank_of(actor) - width); }
     bool is_floor() const { return width != 0 && width == rank_of(actor); }
     uint64_t last() const { return above.empty() ? base : above.back().last; }
@@ -56,7 +56,7 @@ class DotSet {
   bool intersects(const DotSet& other) const;
   void insert(const Dot& dot);
   void insert(const Actor& actor, uint64_t first, uint64_t last);
-  // For decoders. Requires: an entry as the invariants want it, of an actor behind all that are in.
+  // Decoders use this. The entry must satisfy the invariants, and sort after all existing entries.
   void append(Entry&& entry) { entries_.push_back(std::move(entry)); }
   void reserve(size_t actors) { entries_.reserve(actors); }
   void erase(const Dot& dot);
@@ -64,12 +64,12 @@ class DotSet {
   void subtract(const DotSet& other);
   void intersect(const DotSet& other);
   uint64_t last_of(const Actor& actor) const;   // the highest counter of an actor; 0: none
-  const Entry* find(const Actor& actor) const;  // its own entry, or the range that has it
+  const Entry* find(const Actor& actor) const;  // the actor's entry, or the range that contains the actor
   // size() and each() leave out the endless runs of counters that floors and their remainders consist of.
-  uint64_t size() const;  // dots; saturates
+  uint64_t size() const;  // the number of dots, saturating on overflow
   bool is_one_dot() const;
   const std::vector<Entry>& entries() const { return entries_; }
-  // Every dot in order; false from the visitor stops.
+  // Visits the dots in order, until the visitor returns false.
   void each(const std::function<bool(const Dot&)>& visit) const;
   void clear() { entries_.clear(); }
   friend bool operator==(const DotSet&, const DotSet&) = default;

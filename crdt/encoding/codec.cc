@@ -6,7 +6,7 @@ namespace atolldb::crdt {
 
 namespace {
 
-constexpr size_t kActorsAhead = 16;  // room is made for so many, whatever a header claims
+constexpr size_t kActorsAhead = 16;  // the most entries that are preallocated, whatever a header claims
 
 template <int kWidth>
 void put_big_endian(char* to, uint64_t value) {
@@ -32,7 +32,7 @@ Actor actor_at(const char* from) {
           static_cast<uint32_t>(get_big_endian<4>(from + 6))};
 }
 
-// The intervals of one entry, as its invariants want them, or the width of a range.
+// Reads and validates the intervals of one entry, or the width of a range.
 void read_above(Reader& reader, DotSet::Entry& entry) {
   const size_t numbers = reader.array();
   if (numbers % 2 != 0) {

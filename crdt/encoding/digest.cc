@@ -19,7 +19,7 @@ Digest& Digest::operator-=(const Digest& other) {
   return *this;
 }
 
-// The key's hash is the seed of the row's: one pass over each, and no copy to put them side by side.
+// The key's hash seeds the row's hash, so each is read once and they need not be concatenated.
 Digest hash_of(BytesView row_key, BytesView canonical_live_row) {
   const XXH64_hash_t seed = XXH3_64bits(row_key.data(), row_key.size());
   const XXH128_hash_t hash =

@@ -5,7 +5,7 @@
 //
 // and FieldsOut writes them in that order, FieldsIn reads them back. A message is an array whose first
 // element is its type. Readers take messages that have more fields than they know (a newer version's) and
-// refuse those that have fewer. Fields that most messages do without stand last, and are left out there:
+// refuse those that have fewer. Optional fields come last, and are written only if a condition holds:
 //
 //   io.behind(m.verdict != Verdict::none, m.verdict, m.judged);
 
@@ -46,7 +46,7 @@ class FieldsOut {
   void operator()(const T&... values) {
     (put(values), ...);
   }
-  // Requires: where these are there, those behind before them are.
+  // Writes optional fields if `there` is true. All earlier optional fields must then be present too.
   template <typename... T>
   void behind(bool there, const T&... values) {
     if (there) (put(values), ...);
@@ -116,7 +116,7 @@ class FieldsIn {
   static constexpr char kArrayOfTwo = '\x92';
 
  public:
-  // `more`: how many elements there are beyond those that every message has.
+  // `more` is the number of elements after the required fields.
   FieldsIn(Reader& reader, size_t more) : reader_(reader), more_(more) {}
   template <typename... T>
   void operator()(T&... values) {
@@ -128,7 +128,7 @@ class FieldsIn {
     more_ -= sizeof...(T);
     (get(values), ...);
   }
-  // What a newer version has put there.
+  // Skips the fields that a newer version has appended.
   void skip_rest() {
     for (; more_ > 0 && reader_.ok(); --more_) reader_.skip();
   }
@@ -215,7 +215,7 @@ void encode_typed(uint8_t type, const Message& message, Bytes& out, DotForm dots
   fields(io, const_cast<Message&>(message));
 }
 
-// The fields of a message whose array header (of `elements`) and type have been read.
+// Decodes a message's fields. The caller has already read the array's size (`elements`) and the type.
 template <typename Message>
 bool decode_typed(Reader& reader, size_t elements, Message& message) {
   FieldsCount count;

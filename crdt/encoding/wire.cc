@@ -7,7 +7,7 @@ namespace atolldb::crdt {
 
 namespace {
 
-// msgpack-c writes to whatever has such a function.
+// msgpack-c accepts any object with a write() method as its output.
 struct Sink {
   Bytes& out;
   void write(const char* data, size_t size) { out.append(data, size); }
@@ -55,7 +55,7 @@ void Reader::fail(const char* why) {
   if (why_ != nullptr) return;
   why_ = why;
   failed_at_ = offset();
-  at_ = end_;  // so that the fast paths take nothing either
+  at_ = end_;  // This makes the inline fast paths fail too.
 }
 
 Error Reader::error(std::string_view what) const {
@@ -88,7 +88,7 @@ uint64_t Reader::big_endian(int width) {
   return __builtin_bswap64(value) >> (64 - 8 * width);
 }
 
-// A number that must not have fitted into the next narrower form, whose end is `least`.
+// Reads a number of `width` bytes. Fails if it is below `least`, because a shorter encoding then exists.
 uint64_t Reader::length(int width, uint64_t least) {
   const uint64_t value = big_endian(width);
   if (ok() && value < least) fail("not the shortest encoding");
@@ -135,7 +135,7 @@ int64_t Reader::integer() {
   }
   const int width = 1 << (head - 0xd0), unused_bits = 64 - 8 * width;
   const int64_t value = static_cast<int64_t>(big_endian(width) << unused_bits) >> unused_bits;
-  // A form holds only the numbers that are too low for the next narrower form.
+  // Each encoding is valid only for numbers that are too low for the next shorter encoding.
   const int64_t limit = width == 1 ? -32 : -(int64_t{1} << (4 * width - 1));
   if (ok() && value >= limit) fail("not the shortest encoding");
   return ok() ? value : 0;
@@ -269,7 +269,7 @@ bool Reader::skip_one(uint64_t& open) {
 }
 
 void Reader::skip() {
-  uint64_t left[kDepthMax + 1] = {1};  // values still to pass over, one number a level
+  uint64_t left[kDepthMax + 1] = {1};  // the number of values left to skip at each nesting level
   int depth = 0;
   while (depth >= 0) {
     if (left[depth] == 0) {

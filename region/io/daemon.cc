@@ -46,9 +46,9 @@
 namespace atolldb::region {
 namespace {
 
-constexpr Duration kCloseLinger = Duration::millis(500);  // the last responses of a clean stop
+constexpr Duration kCloseLinger = Duration::millis(500);  // for sending the last replies at shutdown
 constexpr Duration kLatestWithin = Duration::seconds(3);
-constexpr Duration kOthersAnswerWithin = Duration::millis(200);  // those of the region need much less
+constexpr Duration kOthersAnswerWithin = Duration::millis(200);  // Local peers need much less time.
 constexpr const char* kHasLeft = "this node has left the cluster";
 
 struct ContextEnd {
@@ -58,19 +58,19 @@ struct ContextEnd {
 };
 using Context = std::unique_ptr<void, ContextEnd>;
 
-// In the order in which they come to be; they go in the opposite one.
+// The members are declared in the order of their creation, and are destroyed in reverse.
 struct Daemon {
-  size_t descriptors = 0;  // that it may have open
+  size_t descriptors = 0;  // the limit of open file descriptors
   Settings settings;
   KeptTopology kept;
-  bool lacks_file = false;  // the disk did not take a newer one, and the log says so
+  bool lacks_file = false;  // A newer topology file did not fit on the disk, and this was logged.
   topology::Topology topology;
   topology::Revision revision;  // from which `topology` is derived
   std::optional<topology::Node> self;
   std::string secret_key;
   std::unique_ptr<TokenKey> tokens;
   std::unique_ptr<AccessFile> access;
-  std::unique_ptr<TlsFiles> tls;  // none: Redis and HTTP clients come unencrypted
+  std::unique_ptr<TlsFiles> tls;  // null if the Redis and HTTP ports have no TLS
   std::unique_ptr<storage::DiskStore> store;
   std::unique_ptr<DiskRoom> disk_room;
   Context context;
@@ -87,7 +87,7 @@ struct Daemon {
   std::unique_ptr<node::Engine> engine;
 };
 
-// Why the daemon does not start. Nothing: it goes on.
+// Holds the reason why the daemon cannot start, or no value if startup may continue.
 using Refusal = std::optional<std::pair<ExitCode, std::string>>;
 
 uint64_t entropy() {
@@ -117,7 +117,7 @@ Refusal find_settings(const DaemonOptions& options, Daemon& daemon) {
   return std::nullopt;
 }
 
-// Its disk remembers that it has left.
+// Refuses to start if the stored topology says that this node has left the cluster.
 Refusal find_departure(const topology::Node* self, const std::optional<KeptTopology>& kept,
                        const topology::Topology& file) {
   if (self == nullptr || !kept || kept->revision.file.digest != file.digest) return std::nullopt;
@@ -163,9 +163,9 @@ Status keep_file(const DaemonOptions& options, EventLog& log, Daemon& daemon,
   return kept;
 }
 
-// The topology file that the engine goes by from now on.
+// Switches the links and ports to the topology that the engine now uses.
 void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision) {
-  if (revision.has_left(daemon.self->number)) return;  // it goes on as it is until it ends
+  if (revision.has_left(daemon.self->number)) return;  // A removed node keeps its links until it exits.
   daemon.revision = revision;
   daemon.topology = revision.with_leaving();
   daemon.inquiry->adopt(revision);
@@ -188,7 +188,7 @@ void adopt(EventLog& log, Daemon& daemon, const topology::Revision& revision) {
     }
 }
 
-// The node whose key this is, for who has mixed them up.
+// Names the node that owns this key, to help an operator who has mixed up keys.
 std::string owner_hint(const topology::Topology& topology, const std::string& public_key) {
   for (const auto& node : topology.nodes)
     if (node.public_key == public_key) return "; it is the key of " + node.name + ": is --node right?";
@@ -199,13 +199,13 @@ std::string key_path(const DaemonOptions& options) {
   return options.secret_key_file.empty() ? options.data_directory + "/node.key" : options.secret_key_file;
 }
 
-// Empty: it cannot be read.
+// Returns an empty string if the key cannot be read.
 std::string secret_key_of(const DaemonOptions& options) {
   auto key = read_node_key(key_path(options));
   return key ? std::move(key->secret_key) : std::string();
 }
 
-// Before the store opens: it would write down that the data directory is this node's.
+// The key is checked before the store opens, because opening assigns the data directory to this node.
 Refusal read_key(const DaemonOptions& options, EventLog& log, Daemon& daemon) {
   const std::string path = key_path(options);
   auto key = read_node_key(path);
@@ -272,7 +272,7 @@ Refusal open_store(const DaemonOptions& options, Daemon& daemon) {
                          : storage::Durability::strict;
   store.memtable_bytes = daemon.topology.memtable_bytes;
   store.staggers_checkpoints = true;
-  // Streams to nodes and regions that are away read from the log, as far as the outbox reaches.
+  // Unreachable nodes and regions catch up from the log, so it is as large as the replication backlog.
   store.log_bytes_max = daemon.topology.outbox_bytes_max;
   auto opened = storage::DiskStore::open(store);
   if (!opened) return {{ExitCode::data_directory, opened.error().message}};
@@ -282,7 +282,7 @@ Refusal open_store(const DaemonOptions& options, Daemon& daemon) {
   return std::nullopt;
 }
 
-// One that was away when it was removed is told before it takes requests that nobody would answer.
+// A node that was removed while it was down must find out before it accepts requests that nobody answers.
 Refusal ask_others(const DaemonOptions& options, Daemon& daemon) {
   const auto left = daemon.inquiry->wait(kOthersAnswerWithin);
   if (!left) return std::nullopt;
@@ -337,7 +337,7 @@ DoorLimits limit_doors(EventLog& log, const Daemon& daemon) {
 void begin_inquiry(const DaemonOptions& options, Daemon& daemon) {
   daemon.context.reset(zmq_ctx_new());
   ensure(daemon.context != nullptr, "a ZeroMQ context can be made");
-  // A DEALER, its monitor and the monitor's other end for each peer, and a few more.
+  // Each peer needs a DEALER and both ends of its monitor. The rest is headroom.
   const int sockets = std::max<int>(1024, static_cast<int>(4 * daemon.topology.nodes.size() + 64));
   zmq_ctx_set(daemon.context.get(), ZMQ_MAX_SOCKETS, sockets);
   const bool awaits_file = options.joins && daemon.kept.revision.number == 0;
@@ -457,7 +457,7 @@ Refusal start(const DaemonOptions& options, Signals& signals, EventLog& log, Dae
   if (auto refusal = read_token_key(options, log, daemon)) return refusal;
   if (auto refusal = read_users(log, daemon)) return refusal;
   if (auto refusal = read_certificate_files(log, daemon)) return refusal;
-  begin_inquiry(options, daemon);  // the store takes its time
+  begin_inquiry(options, daemon);  // The peers reply while the store opens, which is slow.
   if (auto refusal = open_store(options, daemon)) return refusal;
   if (auto refusal = ask_others(options, daemon)) return refusal;
   daemon.interpreter =
@@ -478,8 +478,8 @@ struct Stop {
   bool starts_again = false;
 };
 
-// Whether the cluster has agreed on this file, or on the one that follows it, while the node was away: then
-// that is kept, and the node can start.
+// Returns whether the cluster agreed on this node's topology file, or on its successor, while the node was
+// down. If so, the cluster's revision is stored, and the node can start.
 bool has_missed_changes(const DaemonOptions& options, EventLog& log) {
   const auto file = topology::load(options.topology_file);
   auto kept = kept_topology(options.data_directory);
@@ -501,8 +501,7 @@ bool has_missed_changes(const DaemonOptions& options, EventLog& log) {
   return true;
 }
 
-// Whether the cluster has removed the node while it was away: the file that it is started with does not have
-// it.
+// If the given topology file lacks this node, asks whether the cluster removed the node while it was down.
 Refusal find_removal(const DaemonOptions& options) {
   const auto file = topology::load(options.topology_file);
   const auto kept = kept_topology(options.data_directory);

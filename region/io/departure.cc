@@ -20,7 +20,7 @@
 namespace atolldb::region {
 namespace {
 
-constexpr size_t kAskedMax = 16;  // at once: each takes a connection
+constexpr size_t kAskedMax = 16;  // the most concurrent queries; each needs a connection
 constexpr Duration kAnswerWithin = Duration::seconds(3);
 constexpr Duration kInquireEvery = Duration::seconds(1);
 constexpr Duration kLookEvery = Duration::millis(20), kLookAtGivenUpEvery = Duration::millis(500);
@@ -30,7 +30,7 @@ constexpr uint32_t kKeyFailuresMax = 3;
 constexpr Duration kKeyFailuresCountFor = Duration::seconds(3600);
 constexpr Duration kOwnRegionWithin = Duration::millis(150);
 
-// Errc::forbidden: only those with a key are told.
+// Decodes the topology in a reply. Fails with Errc::forbidden if the peer requires a key.
 Result<topology::Revision> file_in(BytesView frame) {
   const auto responses = decode_responses(frame);
   if (!responses) return responses.error();
@@ -82,7 +82,7 @@ bool FileInquiry::is_reused(const topology::Node& given_up) const {
          });
 }
 
-// The nodes take turns, so that a region of any size costs one connection at a time.
+// Queries the nodes of abandoned regions in turn, so a region of any size costs one connection at a time.
 void FileInquiry::ask_given_up(Instant now) {
   if (now < ask_given_up_at_) return;
   ask_given_up_at_ = now + kAskGivenUpEvery;
@@ -191,7 +191,7 @@ std::optional<topology::Revision> FileInquiry::take(Instant now) {
     if (!revision && revision.error().code == Errc::forbidden && !question.keyed) {
       want_key.emplace_back(question.node, question.reason);
       if (question.reason == Reason::start) guarded_.push_back(question.node.number);
-      // It is a node, it has refused this one, and it tells strangers nothing more.
+      // The reply confirms that a real node refused the link. It tells unauthenticated callers no more.
       if (question.reason == Reason::refusal && !is_near(question.node))
         strangers_.push_back(question.node.number);
     }

@@ -23,33 +23,32 @@ int wait_for_events(int epoll, std::span<epoll_event> events, Duration most) {
   const timespec time{most.ns / 1'000'000'000, most.ns % 1'000'000'000};
   const int count = epoll_pwait2(epoll, events.data(), static_cast<int>(events.size()), &time, nullptr);
   if (count >= 0 || (errno != ENOSYS && errno != EPERM))
-    return count;  // before Linux 5.11, and in some containers
+    return count;  // epoll_pwait2() is missing before Linux 5.11, and forbidden in some containers.
   return epoll_wait(epoll, events.data(), static_cast<int>(events.size()),
                     static_cast<int>((most.ns + 999'999) / 1'000'000));
 }
 
-// A turn's portions: large enough to share a sync and a frame, small enough that nobody waits long for their
-// turn.
+// These limits per iteration let many requests share a sync and a frame, without making others wait long.
 constexpr size_t kPeerFramesMax = 64;
 constexpr size_t kClientFramesMax = 256;
-// Of peers: one frame of another region may take much longer, and replicas answer for this one's clients.
+// Limits the time for other regions, whose frames can be slow, and for local peers, on which clients wait.
 constexpr Duration kFarFor = Duration::millis(5), kNearFor = Duration::millis(15);
 constexpr Duration kLongEvent = Duration::millis(10), kStall = Duration::millis(50);
 // Slow links need no timer of their own: the engine's ticks wake the loop more often than this.
 constexpr Duration kLookAtLinksEvery = Duration::millis(200);
 constexpr Duration kDrain = Duration::seconds(5);
-// A node that has left: the most that it goes on for; how long it refuses clients one by one once nothing
-// is in work, so that people and load balancers see why; and how long it turns them away as a whole. Nobody
-// has a request on the way to it then, for clients stay away for longer than that.
+// A node that has left the cluster runs for at most kLeave. Once idle, it rejects single requests for
+// kRefuse, so that operators and load balancers see why. It then turns all clients away for kTurnAway.
+// Clients avoid the node for longer than that, so no request is in flight when it exits.
 constexpr Duration kLeave = Duration::seconds(10), kRefuse = Duration::seconds(2);
 constexpr Duration kTurnAway = Duration::millis(500);
-constexpr Duration kWaitMax = Duration::seconds(3600);  // keeps the timespec's arithmetic far from its ends
+constexpr Duration kWaitMax = Duration::seconds(3600);  // This prevents overflows in the timespec.
 
 // The time that the requests of one client port get in a turn. The clock is first read after a few requests,
 // and not for every small one.
 class PortShare {
  public:
-  // The request is about to begin.
+  // Counts a request that is about to begin.
   void note(const Request& request) {
     weight_ += 1 + request.args.size();
     if (weight_ >= kWeightUnwatched && !end_) end_ = monotonic_time() + kPortFor;
@@ -100,7 +99,7 @@ EventLoop::End EventLoop::run() {
 }
 
 EventLoop::Ready EventLoop::wait(Instant next) {
-  Ready ready = ready_;  // what still has something although its descriptor does not say so
+  Ready ready = ready_;  // These sources have input left, even if their descriptors are not readable.
   Duration left;
   if (!ready.any() && !parts_.resp.has_requests()) {
     // `next` may be the earliest or the latest instant, so a subtraction before the clamp could overflow.
@@ -113,7 +112,7 @@ EventLoop::Ready EventLoop::wait(Instant next) {
   return ready;
 }
 
-// Other rights hold for whatever comes from now on, also on connections that are open.
+// Applies a changed users file to all later requests, including those on open connections.
 void EventLoop::adopt_access() {
   const auto access = parts_.access.take_news();
   if (!access) return;
@@ -136,7 +135,7 @@ void EventLoop::turn(Now now) {
   const Ready ready = std::exchange(ready_, {});
   if (ready.signals || serves_until_) handle_signals(now);
   if (ready.store) parts_.engine.handle_storage(now);
-  // What carry_out() finds in between stays.
+  // `|=` preserves the flags that carry_out() sets in the meantime.
   if (ready.ring || parts_.ring.next_deadline() <= now.monotonic) ready_.ring |= take_ring(now);
   if (ready.transport || parts_.transport.next_deadline() <= now.monotonic)
     ready_.transport |= take(now, parts_.transport, far_, kFarFor);
@@ -145,8 +144,7 @@ void EventLoop::turn(Now now) {
   carry_out_much(now);
   if (ready.clients) ready_.clients |= take_clients(now);
   carry_out_much(now);
-  // The Redis clients that came during a long event shall not wait for the rest of this turn and for the
-  // next.
+  // Redis requests that arrived during a long event are read now, instead of in the next iteration.
   const Instant reading = system_now().monotonic;
   const bool is_late = reading - began >= kLongEvent;
   if (ready.resp || is_late) {
@@ -201,8 +199,8 @@ void EventLoop::look_at_links(Now now) {
   for (const wan::SlowSend& slow : sending) parts_.engine.handle_backlog(now, slow.peer, slow.waited);
 }
 
-// True: there may be more. Where a region catches up, frames are large, and a turn with all of them would
-// take seconds, in which clients wait and peers take this node for dead.
+// Handles frames for up to `time`, and returns whether more may wait. While a region catches up, handling all
+// its large frames would take seconds, in which clients wait and peers take this node for dead.
 template <typename Links>
 bool EventLoop::take(Now& now, Links& links, Inbox& inbox, Duration time) {
   const bool left = !inbox.frames.empty();
@@ -213,7 +211,7 @@ bool EventLoop::take(Now& now, Links& links, Inbox& inbox, Duration time) {
     wan::Transport::Received& received = inbox.frames[inbox.begun];
     parts_.engine.handle_peer_portion(now, received.from, received.frame, inbox.bytes_done);
     if (inbox.bytes_done == received.frame.size()) {
-      Bytes().swap(received.frame);  // it may be large
+      Bytes().swap(received.frame);  // This frees the frame, which may be large.
       inbox.bytes_done = 0;
       ++inbox.begun;
     }
@@ -226,7 +224,7 @@ bool EventLoop::take(Now& now, Links& links, Inbox& inbox, Duration time) {
   for (const auto& change : inbox.changes)
     if (!change.refused) {
       parts_.engine.handle_link(now, change.peer, change.up);
-    } else if (!worked_) {  // else it knows why
+    } else if (!worked_) {  // A node that has left the cluster already knows why it is refused.
       // Between regions a proxy may have ended the handshake, so the inquiry has to confirm the refusal.
       if (parts_.ring.has(change.peer)) parts_.engine.handle_refused(now, change.peer);
       parts_.inquiry.ask(now.monotonic, change.peer);
@@ -237,7 +235,7 @@ bool EventLoop::take(Now& now, Links& links, Inbox& inbox, Duration time) {
   return more;
 }
 
-// True: there may be more.
+// Returns whether more requests may be waiting.
 bool EventLoop::take_clients(Now& now) {
   bool more = true;
   if (clients_.empty()) {
@@ -245,7 +243,7 @@ bool EventLoop::take_clients(Now& now) {
     if (parts_.keyed_clients != nullptr)
       more |= parts_.keyed_clients->receive(now.monotonic, kClientFramesMax, clients_.requests);
     for (auto& accepted : clients_.requests) {
-      accepted.request.seen.clear();  // only a token is believed
+      accepted.request.seen.clear();  // Session timestamps are trusted only if they come from a token.
       accepted.request.forwarded = false;
     }
     now = system_now();
@@ -269,7 +267,7 @@ void EventLoop::take_resp(Now now) {
   }
 }
 
-// True: there may be more.
+// Returns whether more requests may be waiting.
 bool EventLoop::take_http(Now& now) {
   const bool more = !http_.empty();
   if (!more) parts_.http.take_requests(http_.requests);
@@ -278,7 +276,7 @@ bool EventLoop::take_http(Now& now) {
   return more || !http_.empty();
 }
 
-// Behind large requests and answers the other doors and the peers have their turn first.
+// Passes requests to the engine. After large requests or replies, it yields to the other ports and the peers.
 void EventLoop::hand_over(Now now, Queue& queue) {
   PortShare share;
   while (!queue.empty() && share.has_time_left() && !parts_.engine.has_much_output()) {
@@ -321,9 +319,9 @@ void EventLoop::carry_out(Now now) {
   if (parts_.engine.cut_regions() != cut_) {
     cut_ = parts_.engine.cut_regions();
     parts_.transport.set_cut(cut_);
-    ready_.transport = true;  // the cut links' changes
+    ready_.transport = true;  // The transport now has link changes to report.
   }
-  // Where nobody else waits for this loop, it may sync by itself what a thread would have to be woken for.
+  // If the node is alone in its region, the loop may sync the log itself instead of waking a thread.
   const bool syncs = parts_.ring.is_empty() && parts_.store.syncs_quickly();
   if (!syncs) parts_.store.flush();
   for (auto& frame : output.frames) {
@@ -347,7 +345,7 @@ void EventLoop::carry_out(Now now) {
   parts_.resp.flush(now.monotonic);
   parts_.clients.flush(now.monotonic);
   if (parts_.keyed_clients != nullptr) parts_.keyed_clients->flush(now.monotonic);
-  if (syncs) parts_.store.sync();  // behind the answers: who has one asks on meanwhile
+  if (syncs) parts_.store.sync();  // The replies have left, so clients send more during the sync.
   deadline_ = output.next_deadline;
   unneeded_ = output.unneeded;
   starts_again_ = output.starts_again;
@@ -369,7 +367,7 @@ void EventLoop::answer(node::ClientReply&& reply, Instant now) {
   const auto count = [&](http::DoorKind door) {
     parts_.meter.answered(door, response.correlation, response, now);
   };
-  if (RespServer::is_own(reply.to)) {  // it keeps stamps, and makes a token when one is asked for
+  if (RespServer::is_own(reply.to)) {  // The Redis port keeps timestamps, and makes tokens on demand.
     count(http::DoorKind::resp);
     return parts_.resp.reply(reply.to, std::move(response));
   }
@@ -391,7 +389,7 @@ void EventLoop::answer(node::ClientReply&& reply, Instant now) {
   server_of(reply.to).reply(reply.to, std::move(response));
 }
 
-// A closed terminal and scripts for other daemons send these; neither means to stop a node.
+// Handles SIGHUP and SIGUSR1/2. Closed terminals and generic scripts send them, not meaning to stop a node.
 void EventLoop::go_on_after(int signal) {
   if (parts_.reopen_log) return parts_.reopen_log();
   parts_.log.write(LogLevel::info,
@@ -412,7 +410,7 @@ void EventLoop::handle_signals(Now now) {
     }
     parts_.log.write(LogLevel::info,
                      "stopping node=" + parts_.node.name + " signal=SIG" + sigabbrev_np(number));
-    if (worked_) {  // it drains already
+    if (worked_) {  // The node has left the cluster, and is already draining.
       drain_until_ = std::min(drain_until_.value_or(Instant::never()), now.monotonic + kDrain);
       continue;
     }

@@ -8,9 +8,9 @@
 //                                               |
 //                                   take_output(): frames, replies
 //
-// A turn takes what is there, in bounded portions, and then sends: under load many events share one batch in
-// the log and one frame a peer; with a single request in flight nothing waits for company. Pauses between
-// turns, to gather more events, did not raise throughput.
+// Each iteration (`turn`) handles a bounded amount of input, and then sends. Under load, many events share
+// one log write and one frame per peer, but a single request never waits for a batch to fill. Pauses between
+// iterations, to gather more events, did not raise throughput.
 
 #include <functional>
 #include <optional>
@@ -47,7 +47,7 @@ class EventLoop {
     node::Engine& engine;
     storage::Store& store;
     wan::Transport& transport;  // to other regions
-    RingLinks& ring;            // to the others of this one
+    RingLinks& ring;            // to the other nodes of this region
     ClientServer& clients;
     ClientServer* keyed_clients;  // nullptr: the node has no users
     RespServer& resp;
@@ -59,45 +59,45 @@ class EventLoop {
     Signals& signals;
     ServiceNews& service;
     EventLog& log;
-    Duration notice;                   // that load balancers are given before the node stops
-    std::function<void()> reopen_log;  // what SIGHUP asks for; nothing: the log has no file
-    // Another topology file counts: the links follow it when this returns.
+    Duration notice;                   // the grace period for load balancers before the node stops
+    std::function<void()> reopen_log;  // called on SIGHUP; empty if the log has no file
+    // The loop calls this when the topology changes. The links must use the new topology afterwards.
     std::function<void(const topology::Revision&)> adopt;
   };
   struct End {
-    std::optional<std::string> fatal;  // what the engine cannot go on with; nothing: it was asked to stop
+    std::optional<std::string> fatal;  // the engine's fatal error; empty after an orderly stop
     bool drained = false;              // nothing was left waiting
     bool left = false;                 // the cluster goes on without this node
     bool starts_again = false;         // see node::Output
   };
 
   explicit EventLoop(const Parts& parts);
-  // Until a signal asks to stop and the engine has drained (or five seconds have passed, or a second signal
-  // insists), or the engine cannot go on, or the node has left the cluster and its clients had time to turn
-  // to other nodes.
+  // Runs until the engine fails, or the node has left the cluster and its clients had time to switch nodes,
+  // or a signal stops the node. A stop waits for the engine to drain, for up to five seconds or a second
+  // signal.
   End run();
 
  private:
-  // What the last wait found readable, and what was not taken to its end.
+  // Flags the sources that the last wait found readable, or that still have unhandled input.
   struct Ready {
     bool ring = false, transport = false, clients = false, resp = false, store = false, signals = false,
          http = false;
     bool any() const { return ring || transport || clients || resp || store || signals || http; }
   };
 
-  // What a door has received; the engine has been given those before `begun`.
+  // Holds the requests from a client port. Those before `begun` have been passed to the engine.
   struct Queue {
     std::vector<ClientServer::Accepted> requests;
     size_t begun = 0;
     bool empty() const { return begun == requests.size(); }
   };
 
-  // What peers have sent; the engine has been given the frames before `begun`.
+  // Holds the frames from peers. Those before `begun` have been passed to the engine.
   struct Inbox {
     std::vector<wan::Transport::Received> frames;
-    std::vector<wan::Transport::LinkChange> changes;  // behind the frames
+    std::vector<wan::Transport::LinkChange> changes;  // These are handled after the frames.
     size_t begun = 0;
-    size_t bytes_done = 0;  // of the frame at `begun`
+    size_t bytes_done = 0;  // the handled bytes of the frame at `begun`
   };
 
   void watch(int fd, bool Ready::*ready);
@@ -135,17 +135,16 @@ class EventLoop {
 
   Parts parts_;
   const Descriptor epoll_ = make_epoll();
-  std::vector<bool Ready::*> watched_;                     // what each of the set's descriptors stands for
-  Ready ready_{true, true, true, true, true, true, true};  // at first: descriptors tell of changes only
+  std::vector<bool Ready::*> watched_;                     // the flag of each descriptor in the epoll set
+  Ready ready_{true, true, true, true, true, true, true};  // All start set: descriptors signal only changes.
   Instant deadline_{INT64_MIN}, next_look_{INT64_MIN};
   bool is_tick_postponed_ = false;
   std::optional<std::string> fatal_;
-  bool finishing_ = false;  // the ports begin nothing, and the engine still serves what they have begun
+  bool finishing_ = false;  // The ports start no new commands, but the engine finishes those in flight.
   std::optional<Instant> drain_until_;
-  bool stopping_ = false;                // a signal has asked for it
-  std::optional<Instant> serves_until_;  // it has said so, and goes on until then
-  // A node that has left the cluster: when it last had something in work, and when clients were turned
-  // away.
+  bool stopping_ = false;                // A signal has asked the node to stop.
+  std::optional<Instant> serves_until_;  // the end of the grace period after the stop was announced
+  // After leaving the cluster, these record when the node was last busy, and when it turned clients away.
   std::optional<Instant> worked_, turned_away_;
   std::vector<RegionId> cut_;
   Queue clients_, http_;

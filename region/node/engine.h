@@ -2,11 +2,10 @@
 // A whole node without its input and output: the protocol cores of region/ and wan/ over one store. The
 // daemon (region/io) and the simulator (tests/sim) drive exactly this. Feed events, then take the output:
 //
-//   engine.handle_*(now, ...);  Output out = engine.take_output();  // send the frames, answer the clients,
-//   wait until
-//                                                                   // next_deadline or the next event
+//   engine.handle_*(now, ...);  Output out = engine.take_output();
 //
-// Durability is inside: a frame or a response appears in an output only when all that it says is synced.
+// The driver sends the output's frames and replies, and waits for `next_deadline` or the next event. A frame
+// or a reply appears in an output only once all log records on which it depends are synced.
 
 #include <algorithm>
 #include <functional>
@@ -44,8 +43,8 @@ struct Output {
   std::vector<PeerFrame> frames;
   std::vector<ClientReply> replies;
   std::vector<pubsub::Message> messages;  // for this node's subscribers, in order
-  // The topology file that counts from now on, which Host::keep_file has taken. If this node has left
-  // with it, the engine drains as after begin_drain().
+  // Holds the new topology, if any, which Host::keep_file has stored. If that topology removes this node, the
+  // engine drains as after begin_drain().
   std::shared_ptr<const topology::Revision> revision;
   // The topology file does not have this node, and no partition counts it any more. It reports that it is not
   // ready. The same holds while its region is being removed. This stays true unless the removal is undone.
@@ -55,9 +54,9 @@ struct Output {
   bool starts_again = false;
   bool refuses_clients = false;      // The node is less protected than its cluster.
   bool heartbeat_changed = false;    // A function that heartbeat() has returned would contradict `frames`.
-  std::vector<NodeNumber> renewals;  // the connections to these peers carry nothing: replace them
+  std::vector<NodeNumber> renewals;  // the peers whose connections deliver nothing, and must be replaced
   Instant next_deadline = Instant::never();
-  std::optional<std::string> fatal;  // the node must stop: say this and exit with an error
+  std::optional<std::string> fatal;  // If this is set, the driver must log it and exit with an error.
 };
 
 // Describes the store's file system. Both numbers are 0 if they are unknown.
@@ -93,37 +92,36 @@ inline region::Protections protections_of(const region::Access& access) {
 
 class Engine {
  public:
-  // `revision`: the last one that an output had; at first the file that the node was started with. `store`
-  // and `log` outlive the engine.
+  // `revision` is the latest Output::revision, or the node's topology file on the first start. `store` and
+  // `log` must outlive the engine.
   Engine(const EngineConfig& config, const topology::Revision& revision, storage::Store& store,
          EventLog& log);
   ~Engine();
 
-  // Recovers the store and logs a fresh start. Errc::refused: the topology gives this node other partitions
-  // than the store holds, or answers for them with other replicas. Errc::corrupt, Errc::version, Errc::io:
-  // the data directory cannot be used.
+  // Recovers the store and logs a new incarnation. Fails with Errc::refused if the topology's partitions or
+  // replicas for this node differ from the store's. Errc::corrupt, Errc::version and Errc::io mean that the
+  // data directory cannot be used.
   Status start(Now now);
 
   // Handles the next few kilobytes of a frame's messages, so that clients can have a turn before the rest.
   // `done` is 0 at first, and the frame's size at the end.
   void handle_peer_portion(Now now, NodeNumber from, BytesView frame, size_t& done);
-  // Something of this peer has arrived, a part of a frame perhaps, and waits to be handed over: it is not
-  // silent.
+  // Reports that the peer is not silent: a frame of it, or part of one, has arrived and awaits handling.
   void handle_unread(Now now, NodeNumber from);
-  // Data for this peer has waited so long on a link that is slow, but making progress.
+  // Reports how long data for this peer has waited on a link that is slow, but making progress.
   void handle_backlog(Now now, NodeNumber peer, Duration waited);
   // The transport saw the link to a peer come up or go down. Only a hint: messages are what proves anything.
   void handle_link(Now now, NodeNumber peer, bool up);
-  // A node of the region has refused this one's connection, for its topology file does not have it.
+  // Reports that a peer has refused this node's connection, because the peer's topology lacks this node.
   void handle_refused(Now now, NodeNumber by);
-  // The link to a peer of the region has so much to send yet. What makes it much more waits.
+  // Reports the bytes queued for a peer of this region. Large reads wait while this is high.
   void handle_unsent(NodeNumber peer, size_t bytes);
   void handle_request(Now now, const ClientId& client, region::Admitted&& admitted);
-  // A topology file that the regions have agreed on. Errc::refused: it is not one for this node.
+  // Adopts a topology that the regions have agreed on. Fails with Errc::refused if this node cannot use it.
   Status handle_revision(Now now, const topology::Revision& revision);
   void handle_storage(Now now);  // the store's event_fd was readable
   void handle_tick(Now now);     // next_deadline has passed
-  // The rights that count from now on, and why a changed users file does not count.
+  // Sets the current permissions. `fault` says why a changed users file was rejected, or is empty.
   void set_access(const region::Access& access, const std::string& fault);
   // This peer's client port has refused a request without credentials.
   void handle_stranger_refused(NodeNumber by);
@@ -136,11 +134,11 @@ class Engine {
   bool predates_disks(const region::SeenIn& seen) const;
   // Counts the subscribers that a message would have now. Errc::unavailable: pub/sub cannot be used.
   Result<int64_t> audience(pubsub::Kind kind, BytesView channel) const;
-  // It will drain soon: whoever asks is told that it is not ready, and served.
+  // Makes the node report that it is not ready, ahead of a drain. The node still serves requests.
   void announce_stop();
-  // SIGTERM: hands over what it coordinates, answers nothing new. drained() when nothing waits any more.
+  // Hands over the partitions that this node leads, and refuses new requests. drained() reports completion.
   void begin_drain(Now now);
-  // The clients of a node that is not needed any more have been let go.
+  // Ends the grace period of a removed node, after its clients have been disconnected.
   void end_notice(Now now);
   bool drained() const;
 
@@ -148,7 +146,7 @@ class Engine {
   std::function<Bytes(uint64_t wall_ms)> heartbeat() const;
 
   Output take_output();
-  // Values of megabytes: it is to be taken before further events make more of it.
+  // Returns whether megabytes of output wait, which the caller should take before it feeds more events.
   bool has_much_output() const;
 
   // For /status and tests: cut links are decided in the engine and enforced by the transport.

@@ -36,7 +36,7 @@ bool verifies(const std::string& text) {
   return last != std::string::npos && text.substr(last) == checksum_line(text.substr(0, last));
 }
 
-// The word behind `name` at the beginning of a line.
+// Returns the rest of the line that begins with `name`, or an empty string.
 std::string field(const std::string& text, const std::string& name) {
   std::istringstream lines(text);
   for (std::string line; std::getline(lines, line);)
@@ -70,7 +70,7 @@ Status make_directory(const std::string& path) {
   return ok();
 }
 
-// The file that standard output or error goes into.
+// Returns whether standard output or standard error is redirected to this file.
 bool is_own_output(const fs::path& path) {
   struct stat file {
   }, own{};
@@ -80,9 +80,8 @@ bool is_own_output(const fs::path& path) {
   });
 }
 
-// What a directory may hold that has never been a node's: what belongs to its volume, what people keep there
-// for the node, and what the process was started with. Whoever starts the node writes its pid while it is
-// looking.
+// Returns whether a new data directory may already contain this file: the volume's own files, keys,
+// configuration, the process's output, or a pid file, which a launcher may be writing during this check.
 bool may_lie_beside(const fs::path& path) {
   const std::string name = path.filename().string();
   return name.starts_with('.') || name == "lost+found" || name == "pid" || name == "pid.new" ||
@@ -110,7 +109,7 @@ std::string Directory::log_path() const {
 Result<Directory> Directory::open(const std::string& path, const DirectoryIdentity& identity) {
   try {
     return open_or_throw(path, identity);
-  } catch (const fs::filesystem_error& error) {  // of a folder that belongs to somebody else
+  } catch (const fs::filesystem_error& error) {  // For example, a folder belongs to another user.
     return system_error("read " + error.path1().string(), error.code().value());
   }
 }

@@ -1,10 +1,9 @@
 #pragma once
-// The log while it is written: group commit (DeWitt et al., SIGMOD 1984). The protocol thread puts records
-// into the waiting group as they will lie in the file, and goes on; the worker takes all that waits, writes
-// it with one pwrite and one fdatasync, and says how far the log is synced. It is told at the end of a turn
-// of the loop, and waits for no company then; while it syncs, the next group gathers. The protocol thread
-// encodes because it has the records in its cache; of many at once the worker hears first, and wakes up
-// meanwhile.
+// Writes the log with group commit (DeWitt et al., SIGMOD 1984). The protocol thread encodes records into the
+// waiting group, because it has them in its cache, and does not block. The worker writes the whole group with
+// one pwrite and one fdatasync, and publishes the synced position. Meanwhile the next group gathers. The
+// worker is woken at the end of a loop iteration, and never waits for more records. A large append wakes the
+// worker first, so that the wake-up overlaps with the encoding.
 //
 // The file is written through the page cache, since streams to other regions read its latest records from
 // there; O_DIRECT would save about 15 µs for 32 KiB. A worker that waited 50 to 400 µs for more records made
@@ -25,11 +24,11 @@
 
 namespace atolldb::storage {
 
-// A kept part of the log.
+// Describes a segment that the log still retains.
 struct Segment {
   SegmentFile segment;
   SegmentHeader header;
-  uint64_t end = 0;  // position behind its last record
+  uint64_t end = 0;  // the position after the segment's last record
 };
 
 class LogWriter final : public Worker {
@@ -41,7 +40,7 @@ class LogWriter final : public Worker {
   };
   struct Hooks {
     std::function<void()> wake;    // there is something to write
-    std::function<void()> notify;  // durable(), synced() or failed() changed; from the worker
+    std::function<void()> notify;  // called by the worker when durable(), synced() or failed() changes
   };
   // Continues behind `kept`, whose records are all synced. `begin` is where the next record goes: the end of
   // the last kept segment, or further after damage.
@@ -49,38 +48,38 @@ class LogWriter final : public Worker {
             uint64_t next_sequence, SegmentPool& pool, Hooks hooks);
 
   // -- the protocol thread
-  bool has_room() const;  // for more that waits
-  // Makes sure that the next append() has a place for a large record of up to `bytes`: in the segments at
-  // hand, or else in a segment of its own. False: the disk has no space for that segment.
+  bool has_room() const;  // whether more records may be queued
+  // Reserves space for a large record of up to `bytes` in the next append(), either in the available segments
+  // or in a dedicated segment. Returns false if the disk has no space for that segment.
   bool secure(size_t bytes);
   // Returns a segment that secure() has allocated for a record that was not appended.
   void release_unused();
-  // The records' positions. Any number are taken; the caller asks has_room() first.
+  // Queues any number of records, and returns their positions. The caller must check has_room() first.
   std::vector<LogPosition> append(const std::vector<Bytes>& records);
-  // Whether something was appended since the last time: the caller wakes the worker, or does its work. Of
-  // much at once append() has told it already.
+  // Returns whether there are records of which the worker has not been notified. The caller must then wake
+  // the worker, or do its work. A large append() notifies the worker by itself.
   bool take_news() { return std::exchange(told_, end_) != end_; }
-  // Left of the segment at work and of those that are ready: what may be appended without a new one.
+  // Returns the free bytes in the current and the spare segments.
   uint64_t space() const;
   LogPosition end() const { return {end_}; }
   LogPosition begin() const;
   Result<Bytes> read(LogPosition at) const;
   // Gives segments that end at or below `position` back to the pool; the newest stays.
   void drop_below(LogPosition position);
-  // The same for the oldest ones until at most `bytes` are kept, but none that ends above `limit`.
+  // Drops the oldest segments until at most `bytes` are kept, but no segment that ends above `limit`.
   void drop_to_size(uint64_t bytes, LogPosition limit);
   uint64_t kept_bytes() const;
   uint64_t syncs() const { return syncs_.load(std::memory_order_relaxed); }
 
   // -- any thread
-  // Everything below is synced (written, where periodic).
+  // All records below this position are synced, or only written if durability is periodic.
   LogPosition durable() const { return {durable_.load(std::memory_order_acquire)}; }
   LogPosition synced() const;
   std::optional<Error> failed() const;
   // The worker ends when it has written what waits, as far as it can without waiting for space.
   void stop() override;
 
-  // -- the worker. A piece is what of a group fits into one segment, and its sync.
+  // -- the worker. A task writes and syncs the part of a group that fits into one segment.
   bool begin(Instant now) override;
   void complete(Instant now) override;
   Instant wake_at() const override;
@@ -103,28 +102,28 @@ class LogWriter final : public Worker {
   const Hooks hooks_;
   const uint64_t start_;  // everything from here on is in segments of this process
 
-  // The worker's own.
+  // Only the worker uses these members.
   std::shared_ptr<Segment> current_;
   uint64_t next_sequence_;
   uint64_t written_;                    // end of what is in the file
-  size_t next_ = 0;                     // of writing_: its first record that is not
-  bool syncing_ = false;                // complete() is to
-  Instant sync_at_ = Instant::never();  // of what is written and not synced; periodic only
-  std::optional<Instant> retry_at_;     // the disk is full
+  size_t next_ = 0;                     // the first unwritten record in writing_
+  bool syncing_ = false;                // complete() must sync.
+  Instant sync_at_ = Instant::never();  // when the next periodic sync is due
+  std::optional<Instant> retry_at_;     // when to retry after the disk was full
 
-  // The protocol thread's own.
+  // Only the protocol thread uses these members.
   uint64_t end_;
-  uint64_t told_;                       // up to here the worker has been told
+  uint64_t told_;                       // The worker has been notified of the records below this.
   std::optional<SegmentFile> secured_;  // for the large record of the next append()
 
   mutable std::mutex mutex_;
   LogGroup waiting_, writing_;  // swapped and emptied under the lock; what is being written does not change
-  std::map<uint64_t, SegmentFile> own_segments_;  // of large records that are not written yet, by position
+  std::map<uint64_t, SegmentFile> own_segments_;  // dedicated segments of unwritten records, by position
   bool stopping_ = false;
   std::deque<std::shared_ptr<Segment>> kept_;
   uint64_t synced_;
   std::optional<Error> failed_;
-  std::atomic<bool> broken_{false};  // failed_ is there: asked for with every write
+  std::atomic<bool> broken_{false};  // lets every write check for failed_ without the lock
 
   std::atomic<uint64_t> durable_, syncs_{0};
   std::atomic<bool> full_{false};

@@ -3,7 +3,7 @@
 // time, so that a sync of the log writes data and no metadata, and so that a full disk shows here, where
 // nothing is lost yet, and not in the middle of a record.
 //
-// Its worker makes and recycles; the log writer's takes segments, the protocol thread gives them back.
+// The pool's worker creates and recycles segments. The log writer takes them, and the loop returns them.
 
 #include <atomic>
 #include <deque>
@@ -17,17 +17,17 @@
 
 namespace atolldb::storage {
 
-// From finding the disk full to trying it again.
+// A write that found the disk full is retried after this time.
 inline constexpr Duration kFullRetry = Duration::millis(200);
 
-// A segment's file; what lies in it is LogWriter's business.
+// Holds a segment's file. LogWriter defines its content.
 struct SegmentFile {
   std::unique_ptr<File> file;
-  uint64_t bytes = 0;  // of the file, header block included
+  uint64_t bytes = 0;  // the file's size, including the header block
   bool filled = true;  // false: its space is allocated, and SegmentPool::fill() is still to come
 };
 
-// The path of the file in slot `slot`; names mean nothing else.
+// Returns the path of a slot's file. The name says nothing about the file's position in the log.
 std::string segment_path(const std::string& directory, uint64_t slot);
 
 class SegmentPool final : public Worker {
@@ -35,20 +35,20 @@ class SegmentPool final : public Worker {
   struct Options {
     std::string directory;
     uint64_t segment_bytes = 16u << 20;
-    size_t spares = 2;       // made ahead
-    size_t spares_kept = 4;  // of those that come back
+    size_t spares = 2;       // the number of segments that are created in advance
+    size_t spares_kept = 4;  // Returned segments are reused up to this number of spares.
   };
   struct Hooks {
-    std::function<void()> wake;    // there is something to do
-    std::function<void()> notify;  // a segment is ready, or has_room() or failed() changed; from the worker
+    std::function<void()> wake;    // wakes the worker
+    std::function<void()> notify;  // signals a new spare, or a change of has_room() or failed()
   };
-  // `next_slot`: files are named by a number that no file in the directory has yet.
+  // New files are numbered from `next_slot`, which no file in the directory may use yet.
   SegmentPool(const Options& options, FileSystem& files, uint64_t next_slot, Hooks hooks);
 
   // -- any thread
-  // A segment with a header of zeros, of at least `bytes`. Nothing: none is ready; `notify` says when.
+  // Returns a segment of at least `bytes` with a zeroed header, if one is ready. Otherwise wait for `notify`.
   std::optional<SegmentFile> take(uint64_t bytes);
-  // A segment for one large record, at once. It may not be filled yet. Errc::full, Errc::io.
+  // Allocates a segment for one large record at once; it may need fill(). Fails with Errc::full or Errc::io.
   Result<SegmentFile> allocate(uint64_t bytes);
   // Writes and syncs the zeros of a segment from allocate(). That takes time, so it is for workers only.
   Status fill(SegmentFile& segment);
@@ -56,14 +56,14 @@ class SegmentPool final : public Worker {
   void want(uint64_t bytes);
   // A segment that is no longer needed: kept as a spare, or deleted.
   void give_back(SegmentFile&& segment);
-  // For records, in the segments that take() has, or will have: those that were given back, and the first
-  // one, which is taken for granted.
+  // Returns the space for records in the spare segments. This includes returned segments that are still being
+  // recycled, and the first segment even before it exists.
   uint64_t ready_bytes() const;
   uint64_t usual_bytes() const { return options_.segment_bytes; }
-  // False: no spare is left, and none could be made because the disk is full. Tried again every fifth of a
-  // second. What is left of the segment at work is the log's reserve.
+  // Returns false if no spare is left and the disk is too full to create one, which is retried every 200 ms.
+  // The rest of the current segment is the log's reserve.
   bool has_room() const;
-  // Anything but a full disk: the node must stop.
+  // Returns any error other than a full disk. The node must then stop.
   std::optional<Error> failed() const;
   void stop() override;
 
@@ -88,7 +88,7 @@ class SegmentPool final : public Worker {
   FileSystem& files_;
   const Hooks hooks_;
 
-  // The worker's own: the piece that begin() took up.
+  // These hold the task that begin() started. Only the worker uses them.
   std::optional<SegmentFile> recycling_;
   std::unique_ptr<File> preparing_;
   uint64_t preparing_bytes_ = 0;
@@ -96,14 +96,14 @@ class SegmentPool final : public Worker {
   mutable std::mutex mutex_;
   std::deque<SegmentFile> ready_;
   std::deque<SegmentFile> returned_;
-  size_t coming_ = 0;          // of the usual size, given back and not ready yet
+  size_t coming_ = 0;          // the number of returned segments of the usual size that are not ready yet
   uint64_t large_wanted_ = 0;  // bytes of a segment larger than usual that somebody waits for
   uint64_t next_slot_;
   Instant retry_at_{INT64_MIN};
   bool short_ = false;  // the disk had no space for a segment
   bool stopped_ = false, made_one_ = false;
   std::optional<Error> failed_;
-  std::atomic<bool> broken_{false};  // failed_ is there: asked for with every write
+  std::atomic<bool> broken_{false};  // lets every write check for failed_ without the lock
 };
 
 }  // namespace atolldb::storage

@@ -32,7 +32,7 @@ class BackwardWalk {
   const Gap& widest() const { return widest_; }
 
  private:
-  // The beginning of a range that one of the first `newer` memtables has erased.
+  // Returns the start of a range around `key` that one of the first `newer` memtables has erased, or nullptr.
   const Bytes* erased_since(size_t newer, BytesView key) const {
     for (size_t i = 0; i < newer; ++i)
       if (const auto* range = memtables_[i]->erased_range(key)) return &range->first;
@@ -103,7 +103,7 @@ class BackwardWalk {
   const std::span<const Memtable* const> memtables_;
   Table::Cursor& base_;
   const BytesView from_;
-  std::array<std::optional<Memtable::Iterator>, kWalkedMemtablesMax> at_;  // nothing: that memtable is done
+  std::array<std::optional<Memtable::Iterator>, kWalkedMemtablesMax> at_;  // empty for exhausted memtables
   Gap gap_, widest_;
   size_t passed_ = 0;
   bool undamaged_ = true;

@@ -26,10 +26,10 @@ namespace {
 constexpr uint64_t kMapBytesMin = 64u << 20;
 constexpr uint64_t kMapBytesUsual = uint64_t{256} << 30;  // address space, not memory
 constexpr unsigned kNamedTables = 4;
-constexpr MDB_dbi kFreePages = 0;  // LMDB's table of them: each record begins with their number
+constexpr MDB_dbi kFreePages = 0;  // LMDB's free list; each record begins with its number of pages
 constexpr uint64_t kReservedWrites = 2;
 constexpr uint64_t kReserveStep = 1u << 20;
-constexpr uint64_t kFileMapBytes = 64u << 10;  // blocks that say where a file lies count as its own
+constexpr uint64_t kFileMapBytes = 64u << 10;  // A file's block count includes its extent metadata.
 
 // LMDB's own errors are negative, the system's are not.
 Error lmdb_error(const std::string& what, const std::string& path, int rc) {
@@ -39,8 +39,8 @@ Error lmdb_error(const std::string& what, const std::string& path, int rc) {
   return {code, what + path + ": " + mdb_strerror(rc) + (corrupt ? "; " + damage_remedy(path) : "")};
 }
 
-// LMDB calls a write that the disk cut short EIO. It leaves the last commit as it was, and a retry writes
-// every page again; what cannot be retried, LMDB answers with MDB_PANIC.
+// LMDB reports a short write on a full disk as EIO. The last commit stays intact, and a retry writes every
+// page again. LMDB returns MDB_PANIC for failures that cannot be retried.
 bool nearly_full(const std::string& path) {
   constexpr uint64_t kWriteBytesMax = 4u << 20;  // more than LMDB hands over in one call
   return !has_space(path, kWriteBytesMax);
@@ -56,16 +56,16 @@ struct LmdbTable::Impl {
   uint64_t map_bytes = 0;
   std::shared_mutex mapped;  // touch() shares it, because the map must not move under a reader.
   uint64_t page_bytes = 0;
-  uint64_t reserved_end = 0;  // of the file: up to here space was taken
+  uint64_t reserved_end = 0;  // the file offset up to which disk space is allocated
   bool is_reserve_known = false;
   LogPosition checkpoint;
   std::string path;
   const DiskFaults* faults = nullptr;
   size_t runs_bytes = 0;
   std::unique_ptr<LmdbRuns> runs;
-  bool pressed = false;  // the checkpointer's: there was no reserve at the last look
+  bool pressed = false;  // The last check found no disk reserve. Only the checkpointer uses this.
 
-  // Of the present read.
+  // These members belong to the current read transaction.
   LmdbRuns::Layers layers;
   std::array<const Memtable*, 2> above{};
   size_t above_count = 0;
@@ -78,7 +78,7 @@ struct LmdbTable::Impl {
   }
   MDB_dbi dbi(Part part) const { return tables.parts[static_cast<size_t>(part)]; }
 
-  // A cursor for points, in the present read transaction.
+  // Caches a cursor for point reads in the current read transaction.
   struct Probe {
     MDB_cursor* cursor = nullptr;
     uint64_t reader = 0;
@@ -104,7 +104,7 @@ struct LmdbTable::Impl {
     return false;
   }
 
-  // Nothing: LMDB has no read transaction to give.
+  // Returns the current read transaction, and begins one if necessary.
   MDB_txn* reader() {
     if (reading) return read_txn;
     if (runs) hold_layers();
@@ -115,7 +115,7 @@ struct LmdbTable::Impl {
     return read_txn;
   }
 
-  // First those, then the tree: what is no longer among them is in it by then.
+  // Pins the layers before the tree's snapshot is taken, so rows that have left the layers are in that tree.
   void hold_layers() {
     layers = runs->layers();
     above_count = 0;
@@ -156,7 +156,7 @@ Status LmdbTable::Impl::open(uint64_t bytes) {
   int rc = open_env(bytes);
   while (rc == ENOMEM && usual && bytes > kMapBytesMin) rc = open_env(bytes /= 2);
   if (rc != 0) return lmdb_error("open ", path, rc);
-  // LMDB raises a map that is smaller than its data.
+  // LMDB enlarges a map that is smaller than its data.
   MDB_envinfo info;
   mdb_env_info(env, &info);
   map_bytes = info.me_mapsize;
@@ -234,9 +234,9 @@ Found LmdbTable::get(Part part, BytesView key, Bytes& value) {
   return Found::yes;
 }
 
-// What a search does not find may be there all the same, behind a key that a flipped bit has put out of
-// order, or under that key. A search that is led astray ends beside what did it: so the two entries on either
-// side have to stand in order, and the nearest to verify. `at` stands on `next`, where `found` says so.
+// A flipped bit in a key can hide a row from a search. A misled search ends next to the damaged key, so the
+// two entries on each side must be in order, and the nearest ones must pass their checksums. `found` is the
+// search's result code; if it is 0, the cursor `at` is on `next`.
 bool LmdbTable::Impl::is_absent(MDB_cursor* at, BytesView key, int found, MDB_val next, MDB_val data,
                                 RowChecks& checks) {
   if (found != 0 && found != MDB_NOTFOUND) return disordered();
@@ -315,8 +315,8 @@ std::span<const Memtable* const> LmdbTable::above() {
 uint64_t LmdbTable::above_bytes() const { return impl_->runs->bytes(); }
 std::vector<Batch::Range> LmdbTable::rows_damaged() const { return impl_->runs->state().damaged; }
 
-// A file that a copy or a repair has cut short. LMDB would read behind its end, and the system ends a process
-// that does. Pages that were freed before they were ever written may be missing at the end.
+// Detects a file that a copy or a repair has truncated. LMDB would read past its end, which kills the
+// process. Pages that were freed before they were ever written may be missing at the end.
 Status LmdbTable::Impl::check_length() const {
   MDB_envinfo info;
   mdb_env_info(env, &info);
@@ -330,8 +330,7 @@ Status LmdbTable::Impl::check_length() const {
                              damage_remedy(path)};
 }
 
-// Pages in the file that hold nothing, from this number on. Those of the last commit are used again by the
-// next but one.
+// Counts the free pages from page number `from` on. Pages that a commit frees are reused two commits later.
 uint64_t LmdbTable::Impl::free_pages(uint64_t from) const {
   MDB_txn* txn = nullptr;
   MDB_cursor* at = nullptr;
@@ -340,7 +339,7 @@ uint64_t LmdbTable::Impl::free_pages(uint64_t from) const {
   if (mdb_cursor_open(txn, kFreePages, &at) == 0) {
     MDB_val key, data;
     while (mdb_cursor_get(at, &key, &data, MDB_NEXT) == 0) {
-      const auto number = [&](uint64_t i) {  // how many, then which
+      const auto number = [&](uint64_t i) {  // A record holds a count, followed by page numbers.
         uint64_t value = 0;
         std::memcpy(&value, static_cast<const char*>(data.mv_data) + i * sizeof value, sizeof value);
         return value;
@@ -372,8 +371,8 @@ void LmdbTable::Impl::find_reserve(uint64_t end, uint64_t most) {
   }
 }
 
-// A step of merging may write each page of a small table anew, and rows of runs are there twice until all of
-// theirs are merged, on pages that are two thirds full.
+// The reserve allows for a merge step that rewrites every page of a small table. The rows of runs are also
+// stored twice until their merge is complete, on pages that are two thirds full.
 bool LmdbTable::reserve(uint64_t largest) {
   const uint64_t end = used_bytes();
   const uint64_t step = kMergeStep.rows * impl_->page_bytes;
@@ -391,14 +390,14 @@ bool LmdbTable::reserve(uint64_t largest) {
   const uint64_t more = (wanted - free + kReserveStep - 1) / kReserveStep * kReserveStep;
   impl_->pressed = true;
   if (impl_->faults && impl_->faults->full) return false;
-  // Where it does not suffice, some file systems would take what there is all the same.
+  // Some file systems would consume all remaining space in a failing fallocate().
   if (!has_space(impl_->path, more - std::min(reserved, more))) return false;
   mdb_filehandle_t file;
   if (mdb_env_get_fd(impl_->env, &file) != 0) return true;
   const bool taken =
       ::fallocate(file, FALLOC_FL_KEEP_SIZE, static_cast<off_t>(end), static_cast<off_t>(more)) == 0;
   if (taken) impl_->reserved_end = end + more;
-  // A file system that cannot do this keeps no reserve.
+  // On a file system without fallocate(), the table works without a reserve.
   impl_->pressed = !taken && (errno == ENOSPC || errno == EDQUOT);
   return !impl_->pressed;
 }
@@ -417,7 +416,7 @@ Table::Written LmdbTable::write(const MemtablePair& changes, LogPosition positio
   return impl_->outcome(impl_->runs->write(changes, position), "checkpoint into ", error);
 }
 
-// A full disk may have room again when removes have arrived in the tree.
+// On a full disk, merging deletions into the tree may free space.
 bool LmdbTable::wants_merge() const { return impl_->runs->wants_merge(impl_->pressed); }
 bool LmdbTable::is_full() const { return impl_->runs->is_full(); }
 
@@ -448,7 +447,7 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
       if (rc == 0 && !go_back()) rc = step(MDB_SET_RANGE);
     }
     settle(rc);
-    // A key that `from` continues with zeros lies behind it here, because of its chunk number.
+    // If `from` is a stored key plus zero bytes, that key's chunk number can make it sort after `from`.
     while (valid_ && key_ < from) next();
   }
   void next() override {
@@ -480,15 +479,15 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
     return found;
   }
 
-  // The row that a walk ends at is not read, and yet it has to be what it says.
+  // The row at which a walk stops is not read, but is verified, because its key may be damaged.
   bool sound() override {
     if (valid_ && !checks_.is_other_row(to_view(stored_key_), to_view(data_))) sound_ = false;
     return sound_;
   }
 
  private:
-  // To the entry whose key is stored_key_ from the two before it, where is_absent() has looked: much less
-  // than to search again. False: it is not there.
+  // Moves the cursor forward to stored_key_, after is_absent() has left it up to two entries earlier. This is
+  // much cheaper than a new search. Returns false if the entry was not reached.
   bool go_back() {
     MDB_val key, data;
     int rc = mdb_cursor_get(cursor_, &key, &data, MDB_GET_CURRENT);
@@ -500,7 +499,7 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
   static constexpr size_t kPageBytes = 4096, kLineBytes = 64;
   static uintptr_t page_of(const void* at) { return reinterpret_cast<uintptr_t>(at) / kPageBytes; }
 
-  // The entries of a page lie in it in no order: without this, nearly each would be waited for.
+  // A page stores its entries in no order, so without prefetching nearly each would be a cache miss.
   void prefetch_page() const {
     const auto* const page = reinterpret_cast<const char*>(page_of(stored_key_.mv_data) * kPageBytes);
     for (size_t line = 0; line < kPageBytes; line += kLineBytes) __builtin_prefetch(page + line);
@@ -515,7 +514,7 @@ class LmdbTable::LmdbCursor final : public Table::Cursor {
       const BytesView stored = to_view(stored_key_);
       key_ = stored.substr(0, stored.size() - std::min(stored.size(), kChunkNumberBytes));
       if (!key_.empty() && chunk_of(stored) == 0) break;
-      // The store's own entry is no row. Others are a row's later chunks, which mostly follow it.
+      // The checkpoint entry is not a row. Other entries are later chunks, usually of the previous row.
       if (kStep == MDB_NEXT && (stored == kCheckpointKey || key_ == row)) continue;
       const auto chunk = decode_row(stored, to_view(data_));
       if (!chunk || chunk->kind != RowKind::more) sound_ = false;

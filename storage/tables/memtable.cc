@@ -9,7 +9,7 @@ namespace {
 
 constexpr size_t kBlockBytesMin = 1u << 10, kBlockBytesMax = 64u << 10;
 constexpr size_t kInlineBytesMax = 4096;  // larger values are not copied
-constexpr size_t kRangeBytes = 112;       // a tree node with its two strings' heads
+constexpr size_t kRangeBytes = 112;       // the size of a map node with two string objects
 constexpr uint32_t kErased = UINT32_MAX;
 constexpr size_t kAhead = 8, kCacheLine = 64;
 
@@ -17,20 +17,20 @@ constexpr size_t round_up(size_t n) { return (n + 7) / 8 * 8; }
 
 }  // namespace
 
-// The head of an entry in the arena; behind it the key, and room for a value.
+// An entry in the arena begins with this header, followed by the key and room for a value.
 struct Memtable::Item {
   uint32_t value_bytes = kErased;
   uint16_t key_bytes : 15 = 0;
-  uint16_t is_new : 1 = 0;  // nothing below has the key
+  uint16_t is_new : 1 = 0;  // No older layer has the key.
   uint16_t room = 0;
-  Bytes* large = nullptr;  // in large_: a value that has no place here
+  Bytes* large = nullptr;  // points into large_ for a value that is too large for the arena
 
   char* bytes() { return reinterpret_cast<char*>(this + 1); }
   const char* bytes() const { return reinterpret_cast<const char*>(this + 1); }
   BytesView key() const { return {bytes(), key_bytes}; }
 };
 
-// A chunk with its place in both lists.
+// This is the memory of one chunk, including its entries in chunks_ and firsts_.
 constexpr size_t Memtable::kChunkTakes = sizeof(Chunk) + sizeof(Slot) + sizeof(void*);
 
 uint64_t Memtable::prefix_of(BytesView key) {
@@ -79,7 +79,7 @@ Memtable::Iterator Memtable::search(uint64_t prefix, BytesView key) const {
 
 Memtable::Iterator Memtable::lower_bound(BytesView key) const { return search(prefix_of(key), key); }
 
-// All between two keys that begin alike begins as they do.
+// If both bounds have the same prefix, so do all keys between them, and the filter can rule them out.
 Memtable::Iterator Memtable::lower_bound(BytesView key, const Bound& to) const {
   const uint64_t prefix = prefix_of(key);
   return prefix == to.prefix_ && !filter_.may_have(prefix) ? end() : search(prefix, key);
@@ -123,7 +123,7 @@ Memtable::Entry Memtable::entry(const Item& item) {
   return {item.key(), false, {item.bytes() + item.key_bytes, item.value_bytes}};
 }
 
-// The number first: most keys differ in it, and the other one's lies elsewhere.
+// The prefix is compared first, because it usually differs, and reading the entry's key may miss the cache.
 bool Memtable::stands_at(const Iterator& at, uint64_t prefix, BytesView key) const {
   return at != end() && slot(at).prefix == prefix && at.key() == key;
 }
@@ -169,7 +169,7 @@ void Memtable::Filter::clear(size_t count) {
   shift_ = 64 - std::countr_zero(words);
 }
 
-// Of the entry that has come last.
+// Adds the newest entry's prefix to the filter, and rebuilds the filter if it is full.
 void Memtable::note(uint64_t prefix) {
   if (filter_.has_room_for(size_)) return filter_.add(prefix);
   bytes_ -= filter_.bytes();
@@ -180,7 +180,7 @@ void Memtable::note(uint64_t prefix) {
 }
 
 void Memtable::insert(Iterator at, const Slot& slot) {
-  // What belongs between two chunks goes to the end of the first, if that one has room or both are full.
+  // A slot between two chunks goes to the end of the first chunk, if that has room or both are full.
   const auto full = [&](size_t chunk) {
     return chunk >= chunks_.size() || chunks_[chunk]->count == kChunkSlots;
   };
@@ -201,7 +201,7 @@ void Memtable::remove(const Iterator& at) {
   drop_empty(at.chunk_, at.chunk_ + 1);
 }
 
-// Their bytes stay taken until the memtable goes. The chunk may be empty then.
+// Removes the slots [begin, end), which may empty the chunk. Their arena space is freed with the memtable.
 void Memtable::cut(Chunk& chunk, size_t begin, size_t end) {
   for (size_t i = begin; i < end; ++i) {
     Item& item = *chunk.slots[i].item;
@@ -230,8 +230,7 @@ void Memtable::drop_empty(size_t begin, size_t end) {
                 firsts_.begin() + static_cast<ptrdiff_t>(end));
 }
 
-// Makes room at a place in a full chunk, and says where the place is then. Keys that come in order leave full
-// chunks behind.
+// Splits a full chunk, and returns the new insertion point. Ascending inserts leave full chunks behind.
 Memtable::Iterator Memtable::split(const Iterator& at) {
   const size_t kept = chunks_.empty() ? 0 : at.slot_ == kChunkSlots ? kChunkSlots : kChunkSlots / 2;
   const size_t next = chunks_.empty() ? 0 : at.chunk_ + 1;
@@ -279,7 +278,7 @@ void Memtable::set_value(Slot& slot, std::optional<Bytes>&& value) {
     bytes_ += bytes;
     *item->large = std::move(*value);
   } else if (bytes > item->room) {
-    // A value that grows again and again shall not fill the arena with what it was.
+    // Spare room keeps a value that grows repeatedly from filling the arena with old copies.
     Item* const larger = make_item(item->key(), std::min(kInlineBytesMax, bytes + bytes / 2));
     larger->large = item->large;
     larger->is_new = item->is_new;
@@ -309,7 +308,7 @@ bool Memtable::erases_in(BytesView from, BytesView to) const {
   return behind != ranges_.begin() && std::prev(behind)->second > from;
 }
 
-// Joined with the ranges that it overlaps or touches.
+// Adds an erased range, and merges it with the ranges that it overlaps or touches.
 void Memtable::add_range(Bytes from, Bytes to) {
   auto range = ranges_.upper_bound(to);
   while (range != ranges_.begin()) {
@@ -336,7 +335,7 @@ void Memtable::append(const Slot& slot) {
   filter_.add(slot.prefix);
 }
 
-// A copy of an entry whose key may lie below: what had erased it there is joined with it.
+// Copies an entry without `is_new`. The entry replaces a tombstone, so an older layer may have its key.
 Memtable::Item* Memtable::as_old(const Item& item) {
   const bool here = item.value_bytes != kErased && item.value_bytes <= kInlineBytesMax;
   Item* const copy = make_item(item.key(), here ? item.value_bytes : 0);

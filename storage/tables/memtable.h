@@ -1,14 +1,14 @@
 #pragma once
-// What the log has and LMDB has not yet: an ordered table from key to value or erasure, ranges in which
-// everything below was erased, and the count of the bytes that it takes. One thread changes it; once frozen,
-// any number may read it.
+// Holds the changes that are in the log but not yet in LMDB: an ordered map from keys to values or
+// tombstones, and erased ranges, which hide all older layers. It counts its own memory. One thread changes a
+// memtable; once it is frozen, any number of threads may read it.
 //
-// Entries lie in an arena that goes as a whole with the memtable. They are found through sorted chunks of
-// slots, each with the first eight bytes of its key beside it: row keys begin with a hash, so that a search
-// compares numbers that lie together and looks at one key in the end. Most keys that are asked for are in no
-// memtable, and a filter of these numbers mostly says so.
+// Entries are stored in an arena that is freed with the memtable. Sorted chunks of slots index them, and each
+// slot holds its key's first eight bytes, the *prefix*. Row keys begin with a hash, so a search compares
+// adjacent prefixes and reads only one key. Most requested keys are in no memtable, which a Bloom filter of
+// the prefixes usually detects.
 //
-// Two that no longer change become one without a copy of their entries, in time that goes with the slots.
+// Two frozen memtables are merged without copying their entries, in time linear in their slots.
 
 #include <array>
 #include <cstdint>
@@ -29,30 +29,29 @@ class Memtable {
   struct Entry {
     BytesView key;
     bool erased = false;
-    BytesView value;  // until the next change of this key
+    BytesView value;  // valid until the next change of this key
   };
   using Ranges = std::map<Bytes, Bytes, std::less<>>;  // from -> to, disjoint
 
-  // What both say together, `newer` above `older`. It shares their entries, and takes their memory for as
-  // long as it lives: none of the three may be changed from now on.
+  // Merges two memtables, with `newer` taking precedence. The result shares their entries and keeps that
+  // memory alive, so none of the three may be changed afterwards.
   static Memtable merged(const Memtable& older, const Memtable& newer);
 
-  // No value: the key is erased. `is_new`: nothing below has the key, so that its erasure leaves no entry.
+  // A missing value erases the key. `is_new` says that no older layer has the key, so it needs no tombstone.
   void change(BytesView key, std::optional<Bytes>&& value, bool is_new = false);
-  // Everything with from <= key < to, here and below. Entries made later stand above it.
+  // Erases [from, to) in this memtable and all older layers. Later entries override the range.
   void erase_range(Bytes from, Bytes to);
 
-  // Nothing: this memtable does not speak of the key.
+  // Returns nothing if this memtable has neither an entry nor an erased range for the key.
   std::optional<Entry> find(BytesView key) const;
   // Returns false only if no entry begins with the same eight bytes as this key.
   bool may_have_like(BytesView key) const { return filter_.may_have(prefix_of(key)); }
   // Returns the erased range that contains the key, or nullptr.
   const Ranges::value_type* erased_range(BytesView key) const;
-  // Whether an erased range has something of from <= key < to.
+  // Returns whether an erased range overlaps [from, to).
   bool erases_in(BytesView from, BytesView to) const;
 
-  // The end of a walk. Whether it is reached is mostly told by a number that lies beside the entry: the entry
-  // itself need not be looked at.
+  // Marks the end of a walk. Comparing its prefix with a slot's usually avoids reading the entry.
   class Bound {
    public:
     explicit Bound(BytesView key) : prefix_(prefix_of(key)), key_(key) {}
@@ -63,16 +62,16 @@ class Memtable {
     BytesView key_;
   };
 
-  // In the order of the keys; valid until the next change.
+  // Iterates in key order, and is valid until the next change.
   class Iterator {
    public:
     Entry operator*() const;
     BytesView key() const;
-    // False at the end, too.
+    // Returns false for end().
     bool is_before(const Bound& bound) const;
     Iterator& operator++();
     Iterator& operator--();  // Requires: this is not begin().
-    // Asks for the entry that a walk comes to a little later: entries lie in the order in which they came.
+    // Prefetches an entry a few steps ahead, because entries are stored in insertion order.
     void prefetch() const;
     friend bool operator==(const Iterator& a, const Iterator& b) {
       return a.chunk_ == b.chunk_ && a.slot_ == b.slot_;
@@ -87,7 +86,7 @@ class Memtable {
   Iterator begin() const { return {*this, 0, 0}; }
   Iterator end() const { return {*this, chunks_.size(), 0}; }
   Iterator lower_bound(BytesView key) const;
-  // The same of a walk up to `to`; end() where it would find nothing.
+  // Like lower_bound(key), but may return end() if there is no entry before `to`.
   Iterator lower_bound(BytesView key, const Bound& to) const;
   const Ranges& ranges() const { return ranges_; }
 
@@ -106,7 +105,7 @@ class Memtable {
     std::array<Slot, kChunkSlots> slots;
   };
 
-  // Which numbers there may be (Bloom, 1970): two bits of one word each. None that is there is left out.
+  // In this Bloom filter (Bloom, 1970), each prefix sets two bits of one word. There are no false negatives.
   class Filter {
    public:
     bool may_have(uint64_t prefix) const {
@@ -115,17 +114,17 @@ class Memtable {
     }
     void add(uint64_t prefix) { words_[word_of(prefix)] |= bits_of(prefix); }
     bool has_room_for(size_t count) const { return count * kBitsEach <= words_.size() * 64; }
-    void clear(size_t count);  // and makes room for so many, or up to twice as many
+    void clear(size_t count);  // also resizes the filter for `count` prefixes, or up to twice as many
     size_t bytes() const { return words_.size() * sizeof(uint64_t); }
 
    private:
-    static constexpr size_t kBitsEach = 16;  // with four in a word, one in 64 that is not there passes
+    static constexpr size_t kBitsEach = 16;  // Four prefixes per word give one false positive in 64.
     static constexpr uint64_t kMix = 0x9e3779b97f4a7c15;
     size_t word_of(uint64_t prefix) const { return prefix * kMix >> shift_; }
     static uint64_t bits_of(uint64_t prefix) {
       return uint64_t{1} << (prefix & 63) | uint64_t{1} << (prefix >> 6 & 63);
     }
-    std::vector<uint64_t> words_;  // a power of two
+    std::vector<uint64_t> words_;  // The size is a power of two.
     int shift_ = 0;
   };
 
@@ -151,10 +150,10 @@ class Memtable {
   void note(uint64_t prefix);
 
   std::vector<std::shared_ptr<char[]>> blocks_;
-  size_t block_bytes_ = 0, block_used_ = 0;  // of the last one
+  size_t block_bytes_ = 0, block_used_ = 0;  // the size and the used bytes of the last block
   std::vector<std::shared_ptr<Bytes>> large_;
   std::vector<std::unique_ptr<Chunk>> chunks_;  // none is empty
-  std::vector<Slot> firsts_;                    // of each chunk
+  std::vector<Slot> firsts_;                    // the first slot of each chunk
   Filter filter_;
   size_t size_ = 0;
   Ranges ranges_;

@@ -1,6 +1,5 @@
 #pragma once
-// A walk over memtables and what lies below them. The newer source wins; an erasure, of a key or of a range,
-// hides what is below.
+// Walks the memtables and the table as one. The newer source wins, and erased keys or ranges hide older rows.
 
 #include <array>
 #include <span>
@@ -12,7 +11,7 @@
 namespace atolldb::storage {
 
 inline constexpr size_t kWalkedMemtablesMax = 4;
-// A walk asks for memory ahead only after so many steps, since most walks read one key.
+// A walk starts prefetching only after this many steps, since most walks read one key.
 inline constexpr size_t kStepsOfPointRead = 3;
 
 // A range in which a walk has found nothing but erased entries. It begins at the row that the walk had
@@ -48,7 +47,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
   std::array<std::optional<Memtable::Iterator>, kWalkedMemtablesMax> at;
   const Memtable::Bound end(to);
   bool undamaged = true;
-  // The end of a range that one of the first `newer` memtables has erased.
+  // Returns the end of a range around `key` that one of the first `newer` memtables has erased, or nullptr.
   const auto erased_until = [&](size_t newer, BytesView key) -> const Bytes* {
     for (size_t i = 0; i < newer; ++i)
       if (const auto* range = memtables[i]->erased_range(key)) return &range->second;
@@ -59,7 +58,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
       if (memtable->erases_in(from, to)) return true;
     return false;
   }();
-  // What an erased range hides is passed over, and not read: it may be damaged.
+  // Entries that an erased range hides are skipped without being read, because they may be damaged.
   const auto show = [&](size_t i) {
     while (ranges && *at[i] != memtables[i]->end()) {
       const Bytes* until = erased_until(i, at[i]->key());
@@ -101,7 +100,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
     return base.sound() && undamaged;
   };
   for (;;) {
-    // The newest of those with the least key; `count`: there is none.
+    // `newest` becomes the newest memtable with the smallest key, or `count` if all are exhausted.
     size_t newest = count;
     BytesView least = to;
     for (size_t i = 0; i < count; ++i) {
@@ -111,7 +110,7 @@ bool merged_walk(std::span<const Memtable* const> memtables, Base& base, BytesVi
       newest = i;
       least = key;
     }
-    // Most entries lie in the base, many between two of the memtables.
+    // Most entries are in the base, so many of them come between two memtable entries.
     while (base.valid() && base.key() < least) {
       end_gap(base.key());
       if (stop_at(base.key())) return is_sound();

@@ -6,10 +6,10 @@
 namespace atolldb::wan {
 namespace {
 constexpr size_t kOvertakingBytesMax = 512;
-constexpr Duration kOvertakeAfter = Duration::millis(450);  // a little below the distance of heartbeats
+constexpr Duration kOvertakeAfter = Duration::millis(450);  // a little below the heartbeat interval
 }  // namespace
 
-// Only a frame that would leave its peer without news for long overtakes.
+// A small frame overtakes the queue only if its peer would otherwise receive nothing for a long time.
 bool LinkShaper::overtakes(Instant now, NodeNumber to, size_t bytes) {
   if (bytes > kOvertakingBytesMax || line_free_ < now + kOvertakeAfter) return false;
   const Instant due = now + config_.delay;

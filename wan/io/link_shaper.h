@@ -1,7 +1,6 @@
 #pragma once
-// What a link to another region does to frames beyond what the network does: a delay (dev clusters on one
-// machine) and a cap on bytes per second. Frames wait here, at the sender, in order, in bounded memory; a
-// frame that does not fit is gone. Pure: time is handed in.
+// Adds a delay (for dev clusters on one machine) and a bandwidth cap to the link to another region. Frames
+// wait at the sender in a bounded queue, and are dropped if they do not fit. The caller supplies the time.
 //
 // Under a cap, a large frame is held for its whole transmission time, and the peers would take this node for
 // dead meanwhile. So a frame of the size of a heartbeat overtakes the others if its peer has had nothing for
@@ -25,7 +24,7 @@ class LinkShaper {
  public:
   struct Config {
     Duration delay;                     // one way
-    uint64_t bytes_per_second_max = 0;  // of all that this node sends over the link; 0 = no cap
+    uint64_t bytes_per_second_max = 0;  // the cap on this node's traffic over the link; 0 means no cap
     size_t bytes_max = 192u << 20;      // held at most
   };
   struct Held {
@@ -52,7 +51,7 @@ class LinkShaper {
   Instant next_due() const { return held_.empty() ? Instant::never() : held_.front().due; }
   // How long the oldest frame has waited beyond the link's delay.
   Duration backlog(Instant now) const;
-  // The link was cut: what was on its way is gone. Returns how many frames that were.
+  // Drops all waiting frames when the link is cut, and returns their number.
   size_t clear();
   size_t bytes() const { return bytes_; }
 

@@ -1,6 +1,6 @@
 #pragma once
-// At most one log line a period for one cause, so that a hostile or broken peer cannot fill the disk with our
-// log. What was held back is counted and said with the next line.
+// Allows one log line per period for one cause, so that a hostile or broken peer cannot fill the disk.
+// Suppressed lines are counted, and the next line reports their number.
 
 #include <cstdint>
 #include <optional>
@@ -14,7 +14,7 @@ class LogLimit {
  public:
   explicit LogLimit(Duration period = Duration::seconds(1)) : period_(period) {}
 
-  // Nothing: stay silent. Otherwise write a line; the number is how many were held back since the last one.
+  // Returns nothing if the line must be suppressed, or else the number of lines suppressed since the last.
   std::optional<uint64_t> allow(Instant now) {
     if (now < next_) {
       ++held_back_;

@@ -27,18 +27,17 @@
 namespace atolldb::wan {
 namespace {
 
-constexpr int kReceivedFramesMax = 32;  // a connection, in ZeroMQ's queue
-// Handed out by one receive(), give or take one frame: a turn with several large ones would be so long that
-// peers took this node for gone.
+constexpr int kReceivedFramesMax = 32;  // per connection, in ZeroMQ's queue
+// One receive() returns this much, plus at most one frame. A loop iteration with several large frames would
+// take so long that peers would suspect this node to be down.
 constexpr size_t kReceiveBytesMax = 4 << 20;
-constexpr int kCloseLingerMs = 200;  // the last words of a clean stop
-// From connecting to the end of the handshake: longer than ZeroMQ's own limits together, for what it does not
-// tell of.
+constexpr int kCloseLingerMs = 200;  // for sending the last frames at shutdown
+// Limits connecting plus handshake. It exceeds ZeroMQ's own timeouts together, to catch unreported failures.
 constexpr Duration kTry = Duration::seconds(6);
-// Between two tries. Where many peers are away, each is tried more rarely: a try costs three sockets.
+// Bounds the pause between attempts. Each costs three sockets, so large clusters use a higher maximum.
 constexpr Duration kPause = Duration::millis(50), kPauseMax = Duration::seconds(1);
 constexpr int64_t kTriesPerSecond = 50;
-constexpr Duration kMissedAfter = Duration::seconds(10);  // then the log says so
+constexpr Duration kMissedAfter = Duration::seconds(10);  // A link that is down this long is logged.
 // Bytes that arrive so long after a peer's last frame belong to a frame that is slow.
 constexpr Duration kSlowFrame = Duration::millis(300);
 
@@ -81,14 +80,14 @@ class ZmqTransport final : public Transport {
     topology::Node node;
     std::unique_ptr<PeerLink> link;  // null between two tries
     bool up = false, finding = false;
-    bool reads_compressed = false;  // by the routing id of its last frame
-    Instant due{INT64_MIN};         // unless it is up: the next try, or when this one is given up
+    bool reads_compressed = false;  // The routing id of the peer's last frame says this.
+    Instant due{INT64_MIN};         // while the link is down: when to retry, or when the attempt times out
     Duration pause = kPause;
-    Instant changed{INT64_MIN};  // when it came up or went down; at first: when it was tried first
-    int inbound_fd = -1;         // of the connection that brought its last frame
+    Instant changed{INT64_MIN};  // when the link last came up or went down, or else was first tried
+    int inbound_fd = -1;         // the socket on which the peer's last frame arrived
     Instant received;            // when that frame was taken
     LogLimit invalid_log, oversized_log;
-    LogLimit rejected_log{Duration::seconds(10)};  // while it lasts, every try fails
+    LogLimit rejected_log{Duration::seconds(10)};  // A lasting fault makes every attempt fail.
     LogLimit missed_log{Duration::seconds(600)};
   };
 
@@ -114,20 +113,20 @@ class ZmqTransport final : public Transport {
   void refuse_frame(Instant now, Peer& peer, const std::string& why);
   bool cut(const Peer& peer) const { return cut_[raw(peer.node.region)]; }
   Peer* find(NodeNumber number);
-  // Nothing: the topology has no such node any more, or another key for it.
+  // Returns nullptr if the topology no longer has the sender, or has another key for it.
   Peer* find_sender(const Message& message);
   void log(LogLevel level, const std::string& phrase, const std::string& fields);
 
   EventLog& log_;
-  const std::string who_;  // the fields that every line begins with
+  const std::string who_;  // the first fields of every log line
   const RegionId region_;
   void* const context_;
   const PeerLink::Keys keys_;
   topology::Resolver resolver_;
-  std::unique_ptr<ZapHandler> zap_;  // outlives the router: without it nobody is let in
+  std::unique_ptr<ZapHandler> zap_;  // must outlive the router, whose connections it authenticates
   ZmqSocket router_;
   const int control_fd_;  // epoll over the monitors and the ZAP handler: one descriptor however many peers
-  const std::vector<uint16_t> ports_;  // that the router listens on
+  const std::vector<uint16_t> ports_;  // the router's listening ports
   std::map<NodeNumber, Peer> peers_;
   std::vector<LinkShaper> shapers_;  // by region
   std::vector<bool> cut_;            // by region
@@ -170,7 +169,7 @@ ZmqTransport::~ZmqTransport() {
   close(control_fd_);
 }
 
-// A peer with another address serves at the old one until it is started again.
+// A peer whose address has changed listens at its old address until it restarts.
 bool ZmqTransport::keeps_link(const Peer& peer, const topology::Topology& topology) const {
   const topology::Node* node = topology.find(peer.node.number);
   return node != nullptr && node->region != region_ && node->public_key == peer.node.public_key &&
@@ -179,7 +178,7 @@ bool ZmqTransport::keeps_link(const Peer& peer, const topology::Topology& topolo
 
 void ZmqTransport::adopt(Instant now, const topology::Topology& topology) {
   zap_->adopt(topology);
-  for (auto& [number, peer] : peers_)  // before their shapers move
+  for (auto& [number, peer] : peers_)  // end() uses the shapers, so it runs before they are moved.
     if (!keeps_link(peer, topology) && peer.link) end(now, peer, "the topology has changed");
   // The links to known regions keep their shapers, which may hold frames.
   std::vector<LinkShaper> shapers = make_shapers(topology, region_);
@@ -207,7 +206,7 @@ void ZmqTransport::watch(int fd) {
   ensure(epoll_ctl(control_fd_, EPOLL_CTL_ADD, fd, &event) == 0, "an epoll set takes a descriptor");
 }
 
-// Whatever has become of a link, it is tried again here: nothing rests on ZeroMQ telling of it.
+// Retries every link that is down, so that reconnecting does not depend on ZeroMQ's events.
 void ZmqTransport::tick(Instant now) {
   if (now < next_try_) return;
   next_try_ = Instant::never();
@@ -231,7 +230,7 @@ void ZmqTransport::find_address(Instant now, Peer& peer) {
 void ZmqTransport::take_addresses(Instant now) {
   for (const topology::FoundAddress& found : resolver_.take()) {
     Peer* peer = find(NodeNumber{static_cast<uint16_t>(found.of)});
-    if (peer == nullptr) continue;  // its node has left
+    if (peer == nullptr) continue;  // The node has left the cluster.
     peer->finding = false;
     if (found.address)
       connect(now, *peer, *found.address);
@@ -253,12 +252,12 @@ void ZmqTransport::connect(Instant now, Peer& peer, const sockaddr_storage& addr
 void ZmqTransport::come_up(Instant now, Peer& peer) {
   peer.up = true;
   peer.changed = now;
-  next_try_ = now;  // its own was the nearest, perhaps
+  next_try_ = now;  // tick() recomputes this, because it may have been this peer's timeout.
   log(LogLevel::info, "peer link up", "peer=" + peer.node.name);
   if (!cut(peer)) changes_.push_back({peer.node.number, true});
 }
 
-// What was queued on the link goes with it.
+// Closes the link, drops its queued frames, and schedules a reconnect.
 void ZmqTransport::end(Instant now, Peer& peer, const std::string& why) {
   if (peer.link) epoll_ctl(control_fd_, EPOLL_CTL_DEL, peer.link->monitor_fd(), nullptr);
   peer.link.reset();
@@ -334,7 +333,7 @@ bool ZmqTransport::transmit(Peer& peer, BytesView frame, FrameKind kind) {
   return false;
 }
 
-// The peer may miss a compressed frame, and could not read those behind it.
+// Restarts compression, because a peer that misses a compressed frame cannot read the later frames.
 void ZmqTransport::end_stream(const Peer& peer) {
   if (!compression_) return;
   compression_->restart(peer.node.number);
@@ -357,7 +356,7 @@ bool ZmqTransport::receive(Instant now, size_t frames_max, std::vector<Received>
   release_due(now);
   handle_control(now);
   if (compression_) compression_->tick(now);
-  tick(now);  // behind what has come: this node may have been too busy to look
+  tick(now);  // Timeouts are checked after the events, because this node may have been too busy to read them.
   changes.insert(changes.end(), changes_.begin(), changes_.end());
   changes_.clear();
   const size_t first = frames.size();
@@ -383,8 +382,8 @@ bool ZmqTransport::receive_one(Instant now, std::vector<Received>& frames) {
 
 void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, std::vector<Received>& frames) {
   Peer* peer = find_sender(message);
-  // Its key was replaced while it was connected. Or it came unasked, as ZeroMQ lets connections when no ZAP
-  // handler lives: without a user id it says nothing here.
+  // The sender's key was replaced while it was connected, or the connection has no user id, because ZeroMQ
+  // admits connections unauthenticated while no ZAP handler runs. The frame is dropped in both cases.
   if (peer == nullptr) {
     ++stats_.invalid;
     return;
@@ -401,7 +400,7 @@ void ZmqTransport::take_frame(Instant now, BytesView route, Message& message, st
                             std::to_string(head->kind) + " expected=" + std::to_string(kFrameVersion) + "/1");
   const BytesView body = message.bytes().substr(kFrameHeadBytes);
   std::optional<Bytes> frame =
-      unpack(now, *peer, kind, body);  // before a cut, which must not break the stream
+      unpack(now, *peer, kind, body);  // even on a cut link, to keep the compression stream intact
   if (!frame) return;
   if (cut(*peer)) {
     ++stats_.dropped;

@@ -1,10 +1,9 @@
 #pragma once
-// The settings that only this node needs, from the file that --config names. What all nodes and clients have
-// to agree on stands in the topology; nothing that has a flag stands here, so that no two places contradict
-// each other.
+// Holds this node's own settings, from the file that --config names. To avoid contradictions, they repeat
+// neither flags nor the topology, which has everything that all nodes and clients must agree on.
 //
-// A new setting is a field here with its default, a key in settings.cc, a row in docs/operations/install.md
-// and a line in docs/examples/atolld.toml, which a test reads.
+// A new setting needs a field here with its default, a key in settings.cc, a row in
+// docs/reference/settings.md and a line in docs/examples/atolld.toml, which a test reads.
 
 #include <cstdint>
 #include <optional>
@@ -24,34 +23,34 @@ namespace atolldb::region {
 using ListenAddresses = std::vector<topology::Address>;
 
 struct Settings {
-  // IPv4 and IPv6 addresses. Empty: the address that the topology gives the node.
+  // Lists each port's IPv4 and IPv6 addresses. An empty list means the node's address in the topology.
   struct Listen {
     std::vector<std::string> resp, http, client, peer, ring;
   } listen;
   struct Http {
     std::optional<uint64_t> idle_s;
-    // Names of the node that clients may use, "*" for any; none: see sites_of().
+    // Lists the host names that clients may use, or "*" for any. sites_of() defines the default.
     std::vector<std::string> hosts;
     std::vector<std::string> origins;  // other sites whose pages may write
     bool console = true;
   } http;
-  std::string access_file;  // of users; empty: everybody may do everything
-  // Of the ports for Redis and HTTP clients; empty: they take no encrypted connections.
+  std::string access_file;  // the users file; without one, everybody may do everything
+  // Configures TLS for the Redis and HTTP ports. Without a certificate, they accept no TLS connections.
   struct Tls {
     std::string certificate, key;
     TlsVersion oldest = TlsVersion::v1_3;
   } tls;
   uint64_t script_steps_max = kScriptStepsDefault;
   uint64_t out_after_s = 0;  // 0: this node does not take part in automatic re-replication
-  bool compresses = true;    // the traffic with other regions
+  bool compresses = true;    // whether traffic with other regions is compressed
 };
 
-// Errc::invalid: "FILE:LINE:COLUMN: found ..., expected ...".
+// Fails with Errc::invalid and the message "FILE:LINE:COLUMN: found ..., expected ...".
 Result<Settings> parse_settings(std::string_view toml, std::string_view file_name);
 // Errc::io: the file cannot be read.
 Result<Settings> read_settings(const std::string& path);
 
-// The topology's address, or the port of it at the addresses that are set.
+// Returns the hosts in `set` with the port of `usual`, or `usual` itself if `set` is empty.
 ListenAddresses listen_addresses(const std::vector<std::string>& set, const topology::Address& usual);
 
 // Which web pages may call the HTTP port of the node `self`.

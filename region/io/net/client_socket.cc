@@ -18,14 +18,13 @@
 namespace atolldb::region {
 namespace {
 
-// What a connection that says nothing is asked, and when it is given up.
+// Holds the TCP keepalive settings. `questions` is the number of probes.
 struct Patience {
-  int silent_seconds;  // until the first question
+  int silent_seconds;  // the idle time before the first probe
   int ask_again_seconds;
   int questions;
-  // With it the system no longer counts questions: it ends a connection at the first one that is due when
-  // nothing was heard for so long. Shorter than all the others together, and a single lost packet would do
-  // it.
+  // TCP_USER_TIMEOUT overrides the probe count: the kernel drops the connection at the first probe after this
+  // much silence. It must span all probes, or a single lost packet could end the connection.
   int unacknowledged_ms() const { return 1000 * (silent_seconds + ask_again_seconds * questions); }
 };
 
@@ -87,7 +86,7 @@ std::string local_address(int fd) { return address_of(fd, getsockname); }
 std::string peer_address(int fd) { return address_of(fd, getpeername); }
 
 bool is_this_machine(std::string address) {
-  constexpr std::string_view kIpv4 = "::ffff:";  // at a socket for IPv6
+  constexpr std::string_view kIpv4 = "::ffff:";  // An IPv6 socket shows IPv4 addresses with this prefix.
   if (address.starts_with(kIpv4)) address.erase(0, kIpv4.size());
   if (address.starts_with("127.") || address == "::1") return true;
   ifaddrs* all = nullptr;

@@ -1,9 +1,9 @@
 #pragma once
-// Begins the encrypted connections of one door's clients on a thread of its own, so that a handshake, which
-// takes as long as ten requests, never holds up a loop that serves others. The door hands over each
-// connection whose first byte is that of a handshake, and gets it back once both ends have agreed on keys.
+// Runs the TLS handshakes of one client port on a separate thread, because a handshake takes as long as ten
+// requests and must not delay other clients. The port hands over each connection whose first byte starts a
+// handshake, and gets the connection back once both ends have agreed on keys.
 //
-// Bounds (G9): each handshake has ten seconds. The door counts handshakes as connections, so its limit bounds
+// Bounds (G9): each handshake has ten seconds. The port counts handshakes as connections, so its limit bounds
 // their number; at that limit, the oldest handshake gives its place to a new connection.
 
 #include <atomic>
@@ -35,20 +35,20 @@ class Handshakes {
     std::string from;  // "HOST:PORT"
     std::unique_ptr<TlsStream> stream;
     ClientCertificate certificate;
-    Bytes first;  // what the client has said already
+    Bytes first;  // the plain text that the client has already sent
   };
 
-  // `files` and `log` outlive it.
+  // `files` and `log` must outlive this object.
   Handshakes(TlsFiles& files, TlsDoor door, std::string node, EventLog& log);
   ~Handshakes();
 
-  // `fd` is taken; `first`: what was read from it.
+  // Takes ownership of `fd`. `first` holds the bytes that were already read from it.
   void begin(int fd, std::string from, BytesView first);
   // The number of connections that begin() has received and take() has not returned yet.
   size_t count() const { return count_; }
   // Ends the oldest handshake soon. Returns false if there is none, or if many are about to end already.
   bool end_oldest();
-  // Whether clients are asked for a certificate: browsers trouble people with it.
+  // Sets whether clients are asked for a certificate, which makes browsers prompt their users.
   void ask_for_certificates(bool ask);
   int64_t certificate_ends_s() const { return files_.ends_s(); }
   // Readable when there is something to take.

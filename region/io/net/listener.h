@@ -1,5 +1,5 @@
 #pragma once
-// The sockets that one port of the node listens on, behind one descriptor: its address may be several.
+// Listens on all addresses of one port, and offers a single descriptor for polling them.
 
 #include <string>
 #include <vector>
@@ -12,7 +12,7 @@ namespace atolldb::region {
 
 class Listener {
  public:
-  // Errc::io: one of them cannot be bound; `what` names the port in that message ("RESP").
+  // Fails with Errc::io if an address cannot be bound. `what` names the port in that message ("RESP").
   static Result<Listener> open(const ListenAddresses& addresses, std::string_view what);
 
   // The descriptor is readable while a client waits. It is -1 for a default-constructed listener.

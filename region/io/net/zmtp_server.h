@@ -7,8 +7,8 @@
 // is no room is not read, so TCP holds its client back. A client that holds room and does not finish its
 // frame is disconnected.
 //
-// A thread of its own reads, writes, encrypts and shakes hands, so none of that waits for the protocol loop.
-// The public methods are the loop's.
+// A separate thread does all socket I/O, encryption and handshakes, so these never wait for the event loop.
+// Only the event loop calls the public methods.
 
 #include <atomic>
 #include <cstdint>
@@ -35,11 +35,11 @@ namespace atolldb::region {
 
 struct ZmtpLimits {
   size_t connections_max = 10'000;
-  size_t descriptors_max = SIZE_MAX;  // With so many open in the process, only the first few clients get in.
+  size_t descriptors_max = SIZE_MAX;  // With this many descriptors open, only a few clients are admitted.
   size_t input_bytes_max = 256u << 20;
   Duration handshake_max = Duration::seconds(3);
-  Duration half_sent_max = Duration::seconds(30);  // of silence within a frame
-  // The same while other frames wait for room. A frame also has to keep up a minimum rate then.
+  Duration half_sent_max = Duration::seconds(30);  // the longest silence within a frame
+  // This limit applies instead while other frames wait for memory. A minimum rate then applies too.
   Duration half_sent_pressed_max = Duration::seconds(2);
 };
 
@@ -54,11 +54,10 @@ class ZmtpServer {
   };
   struct Message {
     std::shared_ptr<const Peer> from;
-    std::optional<Bytes> bytes;  // nothing: the message had several parts
+    std::optional<Bytes> bytes;  // empty if the message had several parts
   };
 
-  // `node`: its name, for the log, which outlives the server. Without `security` clients are not
-  // authenticated.
+  // `node` is the node's name. `log` must outlive the server. Only `security` enables authentication.
   ZmtpServer(Listener listener, std::optional<ZmtpSecurity> security, const ZmtpLimits& limits,
              std::string node, EventLog& log);
   ZmtpServer(const ZmtpServer&) = delete;
@@ -68,13 +67,13 @@ class ZmtpServer {
   // Readable while messages wait.
   int fd() const { return arrived_fd_.get(); }
   std::optional<Message> take();
-  // Queues a message, which counts in `waiting` until the kernel has it. False: the connection has ended.
+  // Queues a message, and counts it in `waiting` until it is sent. Returns false if the connection has ended.
   bool send(const Peer& to, Bytes&& message, const std::shared_ptr<wan::ByteGauge>& waiting);
-  // Lets the queued messages leave.
+  // Wakes the thread to send the queued messages.
   void flush() const;
-  // The destructor gives queued messages so long to leave.
+  // Sets how long the destructor waits for queued messages to be sent.
   void set_linger(Duration linger) { linger_ = linger; }
-  // What half-sent frames, and messages that the loop has not taken, are charged.
+  // Returns the bytes charged for incomplete frames, and for messages that the loop has not taken.
   size_t input_bytes() const { return input_->load(); }
 
  private:
@@ -137,7 +136,7 @@ class ZmtpServer {
   const Descriptor epoll_ = make_epoll();
   const EventFd wake_fd_, arrived_fd_;
   const std::shared_ptr<wan::ByteGauge> input_ = std::make_shared<wan::ByteGauge>();
-  Duration linger_;  // the loop's own
+  Duration linger_;  // Only the event loop uses this.
   std::atomic<bool> some_paused_{false};
 
   std::mutex mutex_;
@@ -145,12 +144,12 @@ class ZmtpServer {
   std::vector<Outgoing> outbox_;    // guarded by mutex_
   std::optional<Instant> stop_by_;  // guarded by mutex_
 
-  // The thread's own.
+  // Only the port's thread uses these members.
   Listener listener_;
   bool accepting_ = true;
   std::map<uint64_t, std::unique_ptr<Connection>> connections_;
   std::vector<uint64_t> paused_, ended_;  // connections that wait for room, in order; those to be removed
-  std::vector<Incoming> arrived_;         // in this turn
+  std::vector<Incoming> arrived_;         // the messages read in this iteration
   uint64_t last_id_;
   Instant now_, next_expiry_;
   std::optional<Instant> ends_;

@@ -11,12 +11,12 @@
 namespace atolldb::region {
 namespace {
 
-constexpr int kWaitsSeen = 3;  // by then it is not the moment in which every node takes over
+constexpr int kWaitsSeen = 3;  // A wait that lasts this many checks is more than the initial leader election.
 constexpr Duration kLookForService = Duration::seconds(1), kLookAgainAtService = Duration::seconds(10);
-constexpr Duration kStopAfterNotice = Duration::seconds(30);  // as TimeoutStopSec of the unit
+constexpr Duration kStopAfterNotice = Duration::seconds(30);  // the systemd unit's TimeoutStopSec
 constexpr Duration kExtendEvery = Duration::seconds(1);
 
-// One line that says what the node does. `known`: it serves, or it is known what it waits for.
+// Returns a one-line status. `known` is set if the node serves, or if the reason for its wait is known.
 std::string state_of_service(const std::string& status, bool& serves, bool& known) {
   const auto report = nlohmann::json::parse(status, nullptr, false);
   if (!report.is_object()) return "";
@@ -47,7 +47,7 @@ ServiceNews::ServiceNews(const node::Engine& engine, Duration notice) : engine_(
   if (name == nullptr || (name[0] != '/' && name[0] != '@') || std::strlen(name) >= sizeof address.sun_path)
     return;
   std::memcpy(address.sun_path, name, std::strlen(name));
-  if (name[0] == '@') address.sun_path[0] = '\0';  // no file has this name
+  if (name[0] == '@') address.sun_path[0] = '\0';  // The socket is in the abstract namespace.
   const auto size = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + std::strlen(name));
   socket_ = Descriptor(::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
   if (::connect(socket_.get(), reinterpret_cast<const sockaddr*>(&address), size) != 0) socket_.close();

@@ -1,6 +1,6 @@
 #pragma once
-// Tells the service manager how the node does, where it was started by one (sd_notify(3)): that it serves, or
-// for whom it waits. `systemctl start` returns with the first of both, and `systemctl status` shows the last.
+// Tells the service manager, if any, that the node serves or what the node waits for (sd_notify(3)).
+// `systemctl start` returns as soon as either is known, and `systemctl status` shows the latest state.
 
 #include <optional>
 #include <string>
@@ -13,11 +13,11 @@ namespace atolldb::region {
 
 class ServiceNews {
  public:
-  // `engine` outlives it. The manager's socket is named by the environment; without one this does nothing.
+  // `engine` must outlive this object, which does nothing unless NOTIFY_SOCKET names the manager's socket.
   // `notice` is the time for which the node goes on serving after it was told to stop.
   ServiceNews(const node::Engine& engine, Duration notice);
 
-  // To be called often; it looks once a second, and less often once the node serves.
+  // Call this often. It checks the node's state once a second, and less often once the node serves.
   void tick(Instant now);
   void tell_stopping();
   // To be called often while the stopping node waits for transactions. It renews the manager's timeout.
@@ -32,7 +32,7 @@ class ServiceNews {
   Instant next_look_{INT64_MIN};
   std::optional<Instant> next_extension_;
   bool started_ = false, stopping_ = false;
-  int waits_ = 0;  // looks in a row that found it waiting for others
+  int waits_ = 0;  // the number of consecutive checks that found the node waiting
   std::string told_;
 };
 

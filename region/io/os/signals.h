@@ -1,6 +1,5 @@
 #pragma once
-// The signals that people and scripts send, as a file descriptor: the protocol loop takes them like any other
-// event.
+// Delivers signals through a file descriptor, so that the event loop handles them like any other event.
 
 #include "region/io/os/descriptor.h"
 

@@ -11,11 +11,11 @@
 namespace atolldb::region {
 namespace {
 
-constexpr size_t kPendingKeptMax = 256;  // responses that a client's queue keeps memory for
+constexpr size_t kPendingKeptMax = 256;  // An emptied response queue keeps its memory up to this capacity.
 
 constexpr uint32_t kFirstKeyed = 1u << 31;
 
-// What still fits into a frame of responses.
+// Tracks the remaining capacity of a frame of responses.
 class FrameRoom {
  public:
   bool take(const Response& response) {
@@ -110,7 +110,7 @@ bool ClientServer::receive(Instant now, size_t frames_max, std::vector<Accepted>
   return true;
 }
 
-// Nothing: the connection has to be refused.
+// Identifies the client. Returns nothing if the connection must be refused.
 std::optional<ClientServer::Sender> ClientServer::sender_of(const ZmtpSession::Client& client) const {
   if (!keyed_) return Sender{{}, client.address};
   // A client that chooses a routing id expects to get the replies to its earlier connections, and never will.
@@ -155,7 +155,7 @@ void ClientServer::take_frame(Instant now, const ZmtpServer::Message& message,
                                    " held_back=" + std::to_string(*held_back));
 }
 
-// Without a correlation number it is about all that the client has sent and that is not answered.
+// A rejection with correlation number 0 applies to all unanswered requests of the client.
 void ClientServer::refuse_frame(uint32_t client, Errc code, std::string why) {
   queue(client, rejection_of(0, node_.number, code, std::move(why)));
 }
@@ -167,7 +167,7 @@ void ClientServer::turn_away(const std::string& why) {
     if (clients_[number].in_flight == 0) refuse_frame(number, Errc::version, why);
 }
 
-// Applies the user's limits. False: the request has been answered busy.
+// Applies the user's limits. Returns false if the request was rejected as busy.
 bool ClientServer::admit(Instant now, uint32_t number, Who who, const Request& request) {
   if (has_trait(request.op, op_table::kFreeOfLimits)) return true;
   Client& client = clients_[number];
@@ -202,7 +202,7 @@ void ClientServer::accept(uint32_t number, const Sender& sender, Request&& reque
   queue(number, rejection_of(request.correlation, node_.number, Errc::busy, busy));
 }
 
-// Nothing: it may send another request.
+// Returns why the client's next request must be rejected, or nullptr.
 const char* ClientServer::why_busy(const Client& client) const {
   if (client.in_flight >= limits_.requests_per_client_max)
     return "this connection has reached its limit of requests in flight; wait for responses";
@@ -260,8 +260,7 @@ uint32_t ClientServer::client_number(const std::shared_ptr<const ZmtpServer::Pee
   return number;
 }
 
-// Entries of clients that wait for nothing cost memory
-// only, and are looked for whenever their number has doubled.
+// Removes the entries of idle clients. They only cost memory, so this runs whenever the table has doubled.
 void ClientServer::forget_idle() {
   for (uint32_t number = 0; number < clients_.size(); ++number) {
     Client& client = clients_[number];

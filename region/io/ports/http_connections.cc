@@ -16,15 +16,15 @@
 namespace atolldb::region {
 namespace {
 
-constexpr int kLookMs = 500;  // how often what does not go on is looked for
+constexpr int kLookMs = 500;  // the interval between checks for stalled connections
 constexpr int kAcceptsATurn = 64;
-constexpr Duration kAcceptPause = Duration::millis(500);  // the system has no descriptor left
+constexpr Duration kAcceptPause = Duration::millis(500);  // after descriptors have run out
 constexpr size_t kReadBytes = 64u << 10;
 constexpr size_t kOutputKeptBytes = 64u << 10;
 constexpr int64_t kBodyBytesPerSecondLeast = 8 << 10;  // A body that is this fast may take any time.
 constexpr Duration kLinger = Duration::seconds(2);
 constexpr Duration kRestAfter = Duration::seconds(1);
-constexpr Duration kFlush = Duration::millis(500);  // at the end
+constexpr Duration kFlush = Duration::millis(500);  // for sending the last replies at shutdown
 
 constexpr BytesView kNodeTargets[] = {"/healthz",    "/readyz", "/metrics", "/v1/status",
                                       "/v1/cluster", "/v1/me",  "/console"};
@@ -62,7 +62,7 @@ void HttpServer::look_after() {
   }
 }
 
-// What workers have answered. True: the server closes.
+// Takes back the connections whose requests the workers have answered. Returns whether the server is closing.
 bool HttpServer::take_back() {
   std::vector<Connection*> returned;
   bool closing = false;
@@ -122,7 +122,7 @@ void HttpServer::accept() {
   }
 }
 
-// `agreed`: of an encrypted connection.
+// `agreed` is the result of the TLS handshake, or nullptr for an unencrypted connection.
 void HttpServer::welcome(int fd, const std::string& from, Handshakes::Agreed* agreed) {
   const size_t handshakes = handshakes_ ? handshakes_->count() : 0;
   if (connections_.size() + handshakes >= limits_.connections_max + limits_.refused_max && !drop_surplus()) {
@@ -151,9 +151,8 @@ size_t HttpServer::count_admitted() const {
       connections_, [](const auto& one) { return !one->surplus && one->state != Connection::State::gone; }));
 }
 
-// Frees a descriptor by ending the oldest surplus connection or the oldest handshake, whichever kind is more
-// numerous, so that a flood of one kind cannot displace a probe of the other kind. Returns false if none can
-// end.
+// Frees a descriptor by closing the oldest surplus connection or handshake, whichever kind is more numerous,
+// so that a flood of one kind cannot displace a probe of the other. Returns false if none can be closed.
 bool HttpServer::drop_surplus() {
   const auto is_gone = [](const auto& one) { return one->state == Connection::State::gone; };
   if (std::erase_if(connections_, is_gone) > 0) return true;
@@ -211,7 +210,7 @@ void HttpServer::read(Connection& connection) {
   }
 }
 
-// With what has arrived, or with what is here of the next request.
+// Parses newly received bytes. If `bytes` is empty, it parses the buffered part of the next request.
 void HttpServer::go_on(Connection& connection, BytesView bytes) {
   using Reader = http::RequestReader;
   Reader& reader = connection.reader;
@@ -241,7 +240,7 @@ bool HttpServer::has_room_for_bodies() const {
   return all <= limits_.body_bytes_all_max;
 }
 
-// Has the request carried out. The answer is written by take_back(), so pipelined requests do not recurse.
+// Dispatches a complete request. take_back() writes the answer, so pipelined requests do not recurse.
 void HttpServer::hand_over(Connection& connection) {
   connection.call = connection.reader.take_call();
   connection.late_until = {};
@@ -266,7 +265,7 @@ void HttpServer::hand_over(Connection& connection) {
   busy(connection, "too many requests wait for this node; try again soon");
 }
 
-// A worker is done with it.
+// Sends the connection's finished answer, unless the answer must be delayed.
 void HttpServer::answered(Connection& connection) {
   connection.call = {};
   connection.body_bytes = 0;
@@ -371,7 +370,7 @@ void HttpServer::expire_request(Connection& connection) {
   }
 }
 
-// Nothing more of this connection is read.
+// Sends the error and closes the connection, without reading further requests.
 void HttpServer::refuse(Connection& connection, const http::Answer& why, Instant late_until) {
   connection.output = http::answer_bytes(why, {}, true, system_now().wall_ms);
   connection.close = true;

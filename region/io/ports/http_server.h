@@ -1,12 +1,12 @@
 #pragma once
-// The HTTP port. One thread looks after the connections: it accepts, reads requests, writes answers, ends
-// what does not go on. A few others carry a whole request out each: they hand what it asks to the protocol
-// loop, and wait for the answer. The loop is woken by a descriptor and never waits for any of them.
+// Serves the HTTP port. One thread accepts connections, reads requests, writes answers and closes stalled
+// connections. Each worker thread handles one request at a time: it passes the operations to the event loop,
+// and waits for the replies. The loop is woken by a descriptor, and never waits for these threads.
 //
-// Bounds (G9): connections; for each, a head and a body; requests that wait for a thread; the bytes of all
-// bodies, and those of answers that are not taken. Past them a request is answered 503. Who sends or takes
-// nothing for a while is ended, and holds no thread meanwhile. Calls that wait for keys may hold all of
-// theirs; /readyz and its like have others, and /healthz needs none.
+// These are bounded (G9): connections, each request's headers and body, requests that wait for a worker, and
+// the total bytes of bodies and of unread answers. Beyond a bound, a request gets status 503. A stalled
+// client occupies no thread, and is disconnected after a while. Requests on keys may occupy all their
+// workers, so /readyz and similar paths have separate workers, and /healthz needs none.
 //
 // A busy node must not look dead. A connection beyond the limit is therefore kept as a surplus connection
 // until its request shows whether it is a health check or a scrape, which is answered. Any other request is
@@ -42,29 +42,29 @@ struct HttpLimits {
   size_t connections_max = 512;
   size_t refused_max = 128;  // surplus connections; the oldest of them gives its place to a new one
   size_t workers = 32;
-  size_t node_workers = 2;   // for what asks for the node itself, and no key
+  size_t node_workers = 2;   // for requests about the node instead of keys
   size_t waiting_max = 256;  // requests that wait for a worker of either kind
   size_t head_bytes_max = 32u << 10;
   size_t body_bytes_max = 16u << 20;
   size_t body_bytes_all_max = 64u << 20;
   size_t output_bytes_all_max = 64u << 20;
-  Duration idle_max = Duration::seconds(75);         // load balancers keep theirs for 60
-  Duration head_max = Duration::seconds(10);         // from its first byte to its last
+  Duration idle_max = Duration::seconds(75);         // Load balancers keep idle connections for 60 s.
+  Duration head_max = Duration::seconds(10);         // from the headers' first byte to their last
   Duration body_silent_max = Duration::seconds(10);  // between two pieces of a body
   Duration body_max = Duration::seconds(60);         // from the request's first byte to its last
   Duration surplus_max = Duration::seconds(2);       // for the request of a surplus connection
-  Duration unread_max = Duration::seconds(30);       // an answer that is not taken
+  Duration unread_max = Duration::seconds(30);       // for the client to read an answer
 };
 
 class HttpServer {
  public:
-  // `sites`: whose calls are taken. `tls`: none, connections are unencrypted; outlives it. Errc::io: an
-  // address cannot be bound.
+  // `sites` says which web pages may call. `tls` must outlive the server, or be nullptr to disable TLS. Fails
+  // with Errc::io if an address cannot be bound.
   static Result<std::unique_ptr<HttpServer>> open(
       const ListenAddresses& addresses, const std::string& node, const HttpLimits& limits, EventLog& log,
       const topology::Revision& revision, http::Sites sites,
       std::shared_ptr<const Access> access = std::make_shared<Access>(), TlsFiles* tls = nullptr);
-  // Answers what waits *unknown*, and writes for a moment what is there to be written.
+  // Answers waiting requests with the outcome *unknown*, and briefly tries to send the remaining output.
   ~HttpServer();
 
   // -- for the protocol loop
@@ -76,24 +76,24 @@ class HttpServer {
     return to.route.size() == kNameBytes && to.route.front() == kDoor;
   }
   void reply(const node::ClientId& to, Response&& response);
-  // How the loop tells its figures; called within reply().
+  // Sets the function that provides the event loop's metrics. reply() calls it.
   void set_figures(std::function<http::Figures()> figures) { figures_ = std::move(figures); }
-  // Takes no more connections; each one ends with the answer it waits for.
+  // Stops accepting connections, and closes each connection after its pending answer.
   void begin_drain();
   // While this is set, no connection is kept alive after its request, but new connections are accepted.
   void set_parting(bool parting);
 
-  // Other rights hold.
+  // Replaces the users and their permissions.
   void set_access(std::shared_ptr<const Access> access);
 
   http::DoorFigures door_figures() const;
   int64_t certificate_ends_s() const { return handshakes_ ? handshakes_->certificate_ends_s() : 0; }
-  // Another topology gives nodes their regions.
+  // Replaces the topology in which the regions of nodes are looked up.
   void adopt(const topology::Revision& revision);
 
  private:
   static constexpr char kDoor = 'h';
-  static constexpr size_t kNameBytes = 9;  // door 1 | ticket 8; no other door's names are as long
+  static constexpr size_t kNameBytes = 9;  // kDoor and an 8-byte ticket; no other port uses this length
   struct Connection;
   struct Ticket;
 
@@ -135,7 +135,7 @@ class HttpServer {
   http::Answer answer(Connection& connection);
   struct Caller {
     Who who;
-    std::optional<http::Answer> refusal;  // before anything is looked at
+    std::optional<http::Answer> refusal;  // if set, the request is refused without being examined
   };
   Caller sign_in(Connection& connection, const Access& access);
   static std::optional<http::Answer> apply_limits(Connection& connection, const Access& access, Who who);
@@ -156,7 +156,7 @@ class HttpServer {
   Listener listener_;
   const EventFd wake_fd_, asked_fd_;
 
-  // Of the thread of the connections.
+  // Only the connection thread uses these members, unless noted otherwise.
   std::vector<std::unique_ptr<Connection>> connections_;
   wan::LogLimit refused_log_;
   wan::LogLimit wrong_log_, unknown_log_{Duration::seconds(60)};  // guarded by mutex_
@@ -170,17 +170,17 @@ class HttpServer {
   std::shared_ptr<const topology::Revision> revision_;
   std::shared_ptr<const Access> access_;
   Queue keys_, node_calls_;
-  std::vector<Connection*> returned_;  // by workers
+  std::vector<Connection*> returned_;  // the connections whose answers are ready
   std::vector<ClientServer::Accepted> asked_;
   std::unordered_map<uint64_t, Ticket*> tickets_;
   uint64_t last_ticket_ = 0;
-  bool stopping_ = false;  // workers end
-  bool closing_ = false;   // the thread of the connections does
+  bool stopping_ = false;  // The workers must exit.
+  bool closing_ = false;   // The connection thread must exit.
 
   std::atomic<bool> draining_{false}, parting_{false};
   std::atomic<size_t> output_bytes_{0}, count_{0};
   std::atomic<uint64_t> opened_{0}, refused_{0};
-  std::unique_ptr<Handshakes> handshakes_;  // none: connections are unencrypted
+  std::unique_ptr<Handshakes> handshakes_;  // null without TLS
   std::vector<std::thread> workers_;
   std::thread connections_thread_;
 };

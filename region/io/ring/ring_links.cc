@@ -22,16 +22,16 @@ namespace {
 
 constexpr size_t kLengthBytes = 4;
 constexpr size_t kHeadBytes = kLengthBytes + wan::kFrameHeadBytes;
-constexpr size_t kReadAtOnceBytes = 256u << 10;  // at once
+constexpr size_t kReadAtOnceBytes = 256u << 10;  // per recv()
 constexpr size_t kReadTurnBytes =
-    8u << 20;  // of one connection in one turn: turns with large values are long
-constexpr size_t kSmallFrameBytes = 16u << 10;  // head and body in one record of TLS
+    8u << 20;  // per connection and iteration; large values make iterations long
+constexpr size_t kSmallFrameBytes = 16u << 10;  // Up to this size, head and body share one TLS record.
 constexpr size_t kPortionBytes = 256u << 10;    // encrypted between two writes to the socket
 constexpr size_t kQueueBytesMax = 192u << 20;   // waiting for one peer
-constexpr size_t kKeptBytes = 1u << 20;         // of a queue's memory once it is empty
+constexpr size_t kKeptBytes = 1u << 20;         // An emptied queue keeps its memory up to this size.
 constexpr size_t kTurnBytesMax = 4u << 20;      // handed out by one receive(), give or take one frame
-constexpr size_t kHandshakesMax = 64;           // under way, of those who have connected
-constexpr size_t kConnectionsMax = 4;  // from one node: a clone has one, and so has what broke unnoticed
+constexpr size_t kHandshakesMax = 64;           // concurrent handshakes of incoming connections
+constexpr size_t kConnectionsMax = 4;  // per node, allowing for a clone and for silently broken connections
 constexpr Duration kPatience = Duration::seconds(3);  // from the first try to the end of the handshake
 constexpr Duration kPause = Duration::millis(50), kPauseMax = Duration::seconds(1);
 constexpr Duration kAcceptAgain = Duration::millis(100);
@@ -48,12 +48,12 @@ struct RingLinks::Connection {
 
   size_t unsent() { return session.output().size() - sent; }
 
-  int fd;  // -1: it has ended
+  int fd;  // -1 once the connection is closed
   RingSession session;
-  Link* link = nullptr;               // null: the other node has connected
-  std::string address;                // of those
-  Instant gives_up;                   // of those, too: unless it is open by then
-  size_t sent = 0;                    // of the session's output
+  Link* link = nullptr;               // null for an incoming connection
+  std::string address;                // the source of an incoming connection
+  Instant gives_up;                   // when an incoming connection's handshake times out
+  size_t sent = 0;                    // the sent bytes of the session's output
   uint64_t written = 0, counted = 0;  // bytes given to the socket; bytes that the backlog knows of
   wan::SendBacklog backlog;
   uint32_t watched = 0;
@@ -69,10 +69,10 @@ struct RingLinks::Link {
   topology::Node node;
   std::unique_ptr<Connection> connection;
   bool up = false, finding = false;
-  Instant due{INT64_MIN};  // unless it is up: the next try, or when this one is given up
+  Instant due{INT64_MIN};  // while the link is down: when to retry, or when the current attempt times out
   Duration pause = kPause;
   wan::LogLimit oversized_log, invalid_log;
-  wan::LogLimit rejected_log{Duration::seconds(10)};  // while it lasts, every try fails
+  wan::LogLimit rejected_log{Duration::seconds(10)};  // A lasting fault makes every attempt fail.
 };
 
 Result<std::unique_ptr<RingLinks>> RingLinks::open(const topology::Topology& topology,
@@ -112,7 +112,7 @@ void RingLinks::adopt(const topology::Topology& topology, const topology::Node& 
   };
   for (auto& [number, link] : links_) {
     const topology::Node* node = topology.find(number);
-    // One with another address serves at the old one until it is started anew.
+    // A node whose address has changed listens at its old address until it restarts.
     const bool stays = node != nullptr && is_other(*node) && node->public_key == link.node.public_key &&
                        (link.up || node->ring.text() == link.node.ring.text());
     if (!stays && link.connection) end(*link.connection, "the topology has changed");
@@ -153,7 +153,7 @@ bool RingLinks::receive(Instant now, size_t frames_max, std::vector<Received>& f
                         std::vector<LinkChange>& changes) {
   const std::lock_guard lock(mutex_);
   now_ = now;
-  if (arrived_.empty()) {  // or the connections wait, and TCP holds the other nodes back
+  if (arrived_.empty()) {  // Otherwise the sockets are not read, so TCP slows the senders down.
     std::array<epoll_event, 64> events;
     const int count = epoll_wait(epoll_.get(), events.data(), static_cast<int>(events.size()), 0);
     for (int i = 0; i < count; ++i) {
@@ -166,7 +166,7 @@ bool RingLinks::receive(Instant now, size_t frames_max, std::vector<Received>& f
       else if (connection->fd >= 0)
         handle(*connection, events[static_cast<size_t>(i)].events);
     }
-    tick(now);  // behind what has come: this node may have been too busy to look
+    tick(now);  // Timeouts are checked after reading, because this node may have been too busy to read.
     ended_.clear();
   }
   size_t bytes = 0;
@@ -213,7 +213,7 @@ void RingLinks::find_address(Link& link) {
 void RingLinks::take_addresses() {
   for (const topology::FoundAddress& found : resolver_.take()) {
     const auto at = links_.find(NodeNumber{static_cast<uint16_t>(found.of)});
-    if (at == links_.end()) continue;  // its node has left
+    if (at == links_.end()) continue;  // The node has left the cluster.
     Link& link = at->second;
     link.finding = false;
     if (found.address)
@@ -238,13 +238,13 @@ void RingLinks::accept() {
   std::string from;
   const int fd = listener_.accept(from);
   if (fd < 0 && (errno == EAGAIN || errno == EINTR || errno == ECONNABORTED)) return;
-  if (fd < 0) {  // no descriptor is left, say, and the listener would be readable all the time
+  if (fd < 0) {  // If descriptors have run out, the listener stays readable and the loop would spin.
     accepting_ = false;
     accept_again_ = now_ + kAcceptAgain;
     try_epoll_ctl(epoll_, EPOLL_CTL_DEL, listener_.fd());
     return due(accept_again_);
   }
-  // Whoever has a key needs milliseconds: strangers that say nothing make room for others.
+  // A real peer completes its handshake in milliseconds, so the oldest handshake is dropped at the limit.
   const auto is_shaking = [](const auto& one) { return !one->session.is_open(); };
   if (static_cast<size_t>(std::ranges::count_if(incoming_, is_shaking)) >= kHandshakesMax)
     end(**std::ranges::find_if(incoming_, is_shaking), "others came, and it had not said who it is");
@@ -265,7 +265,7 @@ void RingLinks::handle(Connection& connection, uint32_t events) {
     if (error != 0) return end(connection, std::strerror(error));
     connection.connected = true;
     set_ring_socket_options(connection.fd);
-    return flush(connection);  // who has connected speaks first
+    return flush(connection);  // The connecting side starts the handshake.
   }
   if ((events & EPOLLOUT) != 0) flush(connection);
   if ((events & ~uint32_t{EPOLLOUT}) != 0 && connection.fd >= 0) read(connection);
@@ -277,7 +277,7 @@ void RingLinks::read(Connection& connection) {
     if (size < 0 && (errno == EAGAIN || errno == EINTR)) return;
     if (size <= 0) return end(connection, size == 0 ? "the other node has closed it" : std::strerror(errno));
     take(connection, {input_.get(), static_cast<size_t>(size)});
-    if (static_cast<size_t>(size) < kReadAtOnceBytes) return;  // that was all
+    if (static_cast<size_t>(size) < kReadAtOnceBytes) return;  // The socket is drained.
   }
 }
 
@@ -287,7 +287,7 @@ void RingLinks::take(Connection& connection, BytesView bytes) {
   session.receive(bytes);
   take_frames(connection);
   if (!was_open && session.is_open()) opened(connection);
-  if (connection.fd >= 0) flush(connection);  // what a handshake has to say, the reason of a refusal too
+  if (connection.fd >= 0) flush(connection);  // This sends handshake replies, including refusals.
   if (connection.fd >= 0 && session.broken()) end(connection, session.problem());
 }
 
@@ -438,7 +438,7 @@ bool RingLinks::send(NodeNumber to, BytesView frame) {
   send_in_portions(connection, frame);
   ended_.clear();
   if (!link->up) {
-    due(now_);  // the change is to be told
+    due(now_);  // receive() must report that the link is down.
     ++stats_.dropped;
     return false;
   }
@@ -467,7 +467,7 @@ int RingLinks::send_output(Connection& connection) {
   return 0;
 }
 
-// Sends what there is, and watches for room where there is none.
+// Sends the pending output, and watches for EPOLLOUT if the socket is full.
 void RingLinks::flush(Connection& connection) {
   Bytes& output = connection.session.output();
   size_t& sent = connection.sent;
@@ -490,7 +490,7 @@ void RingLinks::watch(Connection& connection, uint32_t events) {
   connection.watched = events;
 }
 
-// The connection stays in ended_ for whoever has it in their hands.
+// Closes the connection. The object stays in ended_, because callers may still refer to it.
 void RingLinks::end(Connection& connection, const std::string& why) {
   if (connection.link == nullptr) {
     if (!connection.session.is_open() || connection.session.broken()) refuse(connection.address, why);
@@ -502,13 +502,13 @@ void RingLinks::end(Connection& connection, const std::string& why) {
     ended_.push_back(std::move(connection.link->connection));
     if (connection.session.is_unknown_there())
       changes_.push_back({connection.link->node.number, false, true});
-    // Who is away, or has not started yet, is no news.
+    // A failed attempt is not logged if the peer is merely down or has not started yet.
     end_link(*connection.link, why, connection.session.broken() ? "peer handshake failed" : nullptr);
   }
   close(std::exchange(connection.fd, -1));
 }
 
-// `problem`: what the log says where there was no link yet; null: nothing.
+// Schedules a reconnect. If the link was not up, `problem` is the event to log, or nullptr for none.
 void RingLinks::end_link(Link& link, const std::string& why, const char* problem) {
   link.due = now_ + link.pause;
   link.pause = std::min(link.pause + link.pause, kPauseMax);

@@ -1,12 +1,11 @@
 #pragma once
-// Frames between the nodes of one region, over TCP connections that the protocol loop itself reads and
-// writes: a write waits for them twice before it is answered, and each further thread that it passes through
-// would have to wake up for it (docs/internals/architecture.md, "Threads of the daemon"). Between regions
-// ZeroMQ does this (wan/io/transport.h).
+// Carries frames between the nodes of one region over TCP. The event loop drives the sockets itself, because
+// a write crosses these links twice before its reply, and each extra thread would add a wake-up
+// (docs/internals/architecture.md, "Threads of the daemon"). wan/io/transport.h links regions with ZeroMQ.
 //
-// What is promised is the same (docs/internals/formats/ring.md): a frame arrives once or not at all, in order
-// within one connection, and what is sent to a node that is away is refused. Each direction has a connection
-// of its own; whoever has something to say opens it.
+// Both give the same guarantees (docs/internals/formats/ring.md): a frame arrives at most once, and in order
+// within one connection. Frames for an unreachable node are refused. Each direction has its own connection,
+// which the sender opens.
 //
 // One thread, the loop's, calls everything but send_keepalive().
 
@@ -39,42 +38,41 @@ class RingLinks {
   using Received = wan::Transport::Received;
   using LinkChange = wan::Transport::LinkChange;
 
-  // Listens at these addresses, or at the node's ring address where there are none; the first receive()
-  // starts connecting to the others of its region. `log` outlives it. Errc::io: one cannot be
-  // bound. Errc::invalid: a node's public key is none.
+  // Listens at `addresses`, or at the node's ring address if that list is empty. The first receive() starts
+  // connecting to the region's other nodes. `log` must outlive this object. Fails with Errc::io if an address
+  // cannot be bound, and with Errc::invalid if a node's public key is invalid.
   static Result<std::unique_ptr<RingLinks>> open(const topology::Topology& topology,
                                                  const topology::Node& self, const std::string& secret_key,
                                                  EventLog& log, const ListenAddresses& addresses = {});
   ~RingLinks();
 
-  // Another topology counts: connections come and go with its nodes, their addresses and their keys.
+  // Opens and closes connections to match the nodes, addresses and keys of a new topology.
   void adopt(const topology::Topology& topology, const topology::Node& self, const std::string& secret_key);
 
-  // Whether frames for this node go here.
+  // Returns whether these links carry the frames for `peer`.
   bool has(NodeNumber peer) const;
   bool is_empty() const { return links_.empty(); }  // the node is alone in its region
-  // Never blocks. False: the node is away, too much waits for it, or the frame is too large; it is gone.
+  // Never blocks. Drops the frame and returns false if it is too large, or if the link is down or full.
   bool send(NodeNumber to, BytesView frame);
   // Sends a frame to all nodes, or more of the frames that wait for them. It may be called on any thread, and
   // leaves every failure for the loop to find.
   void send_keepalive(BytesView frame);
-  // The connection to a peer carries nothing, whatever it seems to be: opens another one in its place.
+  // Replaces a connection that seems to be up but delivers nothing.
   void renew(NodeNumber peer);
-  // Appends what has arrived, at most `frames_max` frames, and which links have come or gone; goes on with
-  // what is unfinished. To be called when fd() is readable. True: there is more. A link's end is told behind
-  // the frames that came before it.
+  // Appends up to `frames_max` received frames and the link changes, and continues pending I/O. Call this
+  // when fd() is readable. Returns whether more frames wait. A link's failure is reported after its frames.
   bool receive(Instant now, size_t frames_max, std::vector<Received>& frames,
                std::vector<LinkChange>& changes);
-  // The nodes of which a part of a frame has arrived since the last call. A large one can take seconds.
+  // Returns the nodes that have sent part of a frame since the last call. A large frame can take seconds.
   std::vector<NodeNumber> take_arriving() { return std::exchange(arriving_, {}); }
   // Appends the nodes whose frames have arrived and wait behind others, here or in their sockets.
   void find_unread(std::vector<NodeNumber>& unread) const;
   // Appends the nodes for which data waits on a slow link; call it a few times a second.
   void look(Instant now, std::vector<wan::SlowSend>& sending);
   int fd() const { return epoll_.get(); }
-  // What waits to be sent to each of the others, in bytes.
+  // Calls `tell` with the number of unsent bytes for each peer.
   void each_unsent(const std::function<void(NodeNumber, size_t)>& tell) const;
-  // When receive() has to be called even so.
+  // Returns when receive() must be called even if fd() is not readable.
   Instant next_deadline() const { return next_deadline_; }
   wan::TransportStats stats() const { return stats_; }
 
@@ -111,14 +109,14 @@ class RingLinks {
   topology::Resolver resolver_;
   RingKeys keys_;
   EventLog& log_;
-  const std::string who_;  // the fields that every line begins with
+  const std::string who_;  // the first fields of every log line
   const Descriptor epoll_ = make_epoll();
   Listener listener_;
-  Instant accept_again_;  // while the listener is not watched
+  Instant accept_again_;  // when to resume watching the listener
   bool accepting_ = false;
   std::map<NodeNumber, Link> links_;
   std::vector<std::unique_ptr<Connection>> incoming_;  // oldest first
-  std::vector<std::unique_ptr<Connection>> ended_;     // of this turn: events may still name them
+  std::vector<std::unique_ptr<Connection>> ended_;     // closed, but pending events may refer to them
   std::deque<Received> arrived_;
   std::vector<LinkChange> changes_;
   std::vector<NodeNumber> arriving_;

@@ -26,7 +26,7 @@ struct AccessRules {
 
 inline constexpr size_t kAccessBytesMax = 4u << 20;
 
-// Errc::invalid: "FILE:LINE:COLUMN: found ..., expected ...". Secrets are never repeated.
+// Fails with Errc::invalid and "FILE:LINE:COLUMN: found ..., expected ...". Errors never quote a secret.
 Result<AccessRules> parse_access(std::string_view toml, std::string_view file_name);
 
 // A user's secret for a certificate, as the file has it: "certificate:DIGEST until 2027-01-31T12:00:00Z".
@@ -38,14 +38,14 @@ int64_t expiry_of(std::string_view secret);
 // A time in seconds since 1970 as "2027-01-31T12:00:00Z".
 std::string utc_text(int64_t seconds);
 
-// In 64 lower-case hexadecimal digits.
+// Returns the hash as 64 lower-case hexadecimal digits.
 std::string sha256_of(BytesView text);
 // The secret that a file has for this password: its SHA-256, as in Redis' ACL files.
 std::string password_secret(BytesView password);
-// A short digest of the whole file: people compare it.
+// Returns a short digest by which operators compare the users files of nodes.
 std::string access_digest(BytesView file);
 
-// As a name in a file of users may be: HTTP has a colon behind it, and terminals act on some letters.
+// A name has no blanks, no colon, which ends it in HTTP, and no control characters, which terminals obey.
 bool is_user_name(std::string_view name);
 
 }  // namespace atolldb::region
