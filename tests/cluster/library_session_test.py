@@ -5,6 +5,7 @@ told that us lacks them (G8)."""
 import os
 import shutil
 import subprocess
+import sys
 import unittest
 
 from cluster import ATOLL, Cluster, ClusterTest, main, wait_until
@@ -76,7 +77,7 @@ class LibrarySessionTest(ClusterTest):
                                capture_output=True, text=True, timeout=120)
         values = shell.stdout.splitlines()
         self.assertEqual(shell.returncode, 1 if "(nil)" in values else 0, shell.stderr)
-        print("{} keys are missing; {}".format(values.count("(nil)"), shell.stderr[:200]), flush=True)
+        print("{} keys are missing; {}".format(values.count("(nil)"), shell.stderr[:200]), file=sys.stderr)
         return "stale" not in shell.stderr and values == ["written %d" % i for i in range(NOTES)]
 
     def test_its_region_is_killed_when_the_next_one_has_it_all(self):
