@@ -504,6 +504,26 @@ TEST_CASE("transport: delayed link, frames wait their time, in order, and those 
   CHECK(a.transport().next_deadline() == Instant::never());
 }
 
+TEST_CASE("transport: a new topology changes a link, its settings apply and frames keep their order",
+          "[wan]") {
+  Cluster cluster({1, 1});
+  cluster.delay(RegionId{1}, RegionId{0}, 1);
+  Process a(cluster, 1), b(cluster, 2);
+  REQUIRE(eventually({&a, &b}, [&] { return a.up(b) && b.up(a); }));
+  topology::Topology next = cluster.topology;
+  next.links.front().delay_ms = 3'600'000;
+  a.transport().adopt(monotonic_now(), next);
+  REQUIRE(a.send(b, numbered(0)));
+  REQUIRE(eventually(
+      {&a, &b}, [&] { return a.transport().next_deadline() > monotonic_now() + Duration::seconds(60); }));
+  REQUIRE(a.transport().next_deadline() != Instant::never());
+  next.links.clear();
+  a.transport().adopt(monotonic_now(), next);
+  REQUIRE(a.send(b, numbered(1)));
+  REQUIRE(eventually({&a, &b}, [&] { return b.received.size() == 2; }));
+  CHECK(b.received.front().frame == numbered(0));
+}
+
 TEST_CASE("transport: cut while frames are on a delayed link, they are gone", "[wan]") {
   Cluster cluster({1, 1});
   cluster.delay(RegionId{0}, RegionId{1}, 1000);

@@ -9,6 +9,13 @@ constexpr size_t kOvertakingBytesMax = 512;
 constexpr Duration kOvertakeAfter = Duration::millis(450);  // a little below the heartbeat interval
 }  // namespace
 
+void LinkShaper::inherit(Instant now, LinkShaper&& previous) {
+  if (config_ == previous.config_)
+    *this = std::move(previous);
+  else
+    for (Held& held : previous.held_) hold(now, held.to, std::move(held.frame), false, held.kind);
+}
+
 // A small frame overtakes the queue only if its peer would otherwise receive nothing for a long time.
 bool LinkShaper::overtakes(Instant now, NodeNumber to, size_t bytes) {
   if (bytes > kOvertakingBytesMax || line_free_ < now + kOvertakeAfter) return false;

@@ -26,6 +26,7 @@ class LinkShaper {
     Duration delay;                     // one way
     uint64_t bytes_per_second_max = 0;  // the cap on this node's traffic over the link; 0 means no cap
     size_t bytes_max = 192u << 20;      // held at most
+    friend bool operator==(const Config&, const Config&) = default;
   };
   struct Held {
     Instant due;
@@ -36,6 +37,8 @@ class LinkShaper {
   };
 
   explicit LinkShaper(const Config& config) : config_(config) {}
+  // Takes over the frames of the link's previous shaper, and schedules them anew if the settings differ.
+  void inherit(Instant now, LinkShaper&& previous);
 
   // Returns false if frames pass straight through, so that hold() need not be called.
   bool shapes() const { return config_.delay > Duration{} || config_.bytes_per_second_max > 0; }

@@ -180,13 +180,12 @@ void ZmqTransport::adopt(Instant now, const topology::Topology& topology) {
   zap_->adopt(topology);
   for (auto& [number, peer] : peers_)  // end() uses the shapers, so it runs before they are moved.
     if (!keeps_link(peer, topology) && peer.link) end(now, peer, "the topology has changed");
-  // The links to known regions keep their shapers, which may hold frames.
   std::vector<LinkShaper> shapers = make_shapers(topology, region_);
   std::vector<bool> is_kept(shapers.size());
   for (const auto& [number, peer] : peers_)
     if (const size_t region = raw(peer.node.region); region < shapers.size() && !is_kept[region]) {
       is_kept[region] = true;
-      shapers[region] = std::move(shapers_[region]);
+      shapers[region].inherit(now, std::move(shapers_[region]));
     }
   const auto is_far = [this](const topology::Node* node) {
     return node != nullptr && node->region != region_;
@@ -197,6 +196,7 @@ void ZmqTransport::adopt(Instant now, const topology::Topology& topology) {
   for (const topology::Node& node : topology.nodes)
     if (is_far(&node)) peers_[node.number].node = node;
   next_try_ = now;
+  release_due(now);  // On a link that is no longer shaped, new frames must not pass the held frames.
 }
 
 void ZmqTransport::watch(int fd) {
