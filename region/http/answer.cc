@@ -1,4 +1,4 @@
-// Finds the path that a call names, and what goes for all of them.
+// Routes an HTTP call to its handler, and applies the checks that all paths share.
 
 #include <algorithm>
 #include <array>
@@ -14,7 +14,7 @@
 namespace atolldb::http {
 namespace {
 
-constexpr int64_t kDeadlineMaxMs = 60'000;  // of HTTP: a waiting call holds a thread
+constexpr int64_t kDeadlineMaxMs = 60'000;  // A waiting HTTP call occupies a thread.
 constexpr std::array<const char*, 7> kKeyParameters{"r",           "w",         "sloppy",  "local",
                                                     "deadline_ms", "on_behind", "database"};
 
@@ -45,14 +45,14 @@ const Path* find_path(const Target& target) {
   return nullptr;
 }
 
-// Other paths are not even known to exist before somebody has signed in.
+// Returns whether the path is public. Unauthenticated callers cannot even learn that other paths exist.
 bool is_for_anybody(const Path* path) {
   return path != nullptr && std::ranges::any_of(path->methods, [](const Path::Method& method) {
            return method.need == region::Need::nothing;
          });
 }
 
-// To OPTIONS, and to a method that the path does not have.
+// Answers OPTIONS, or a method that the path does not support, with the list of allowed methods.
 Answer methods_of(const Path& path, const std::string& found) {
   std::string names;
   for (const auto& method : path.methods) {
@@ -66,12 +66,12 @@ Answer methods_of(const Path& path, const std::string& found) {
   return out;
 }
 
-// What asks for the whole server; some load balancers do to see whether it lives.
+// Detects an OPTIONS request for the whole server, which some load balancers use as a health check.
 bool asks_for_server(const Call& call) {
   return call.method == "OPTIONS" && (call.target == "*" || call.target == "/");
 }
 
-// The parameters that the query may have; all others are mistakes.
+// Rejects unknown query parameters, and repeated parameters other than `member` and `field`.
 Status check_parameters(const Path::Method& method, const Target& target) {
   std::vector<std::string> known(method.parameters.begin(), method.parameters.end());
   known.insert(known.end(), kKeyParameters.begin(), kKeyParameters.end());
@@ -101,7 +101,7 @@ Result<region::Request> common_of(const Path& path, const Target& target) {
   if (!local) return local.error();
   const auto sloppy = flag(target, "sloppy");
   if (!sloppy) return sloppy.error();
-  const auto deadline = number(target, "deadline_ms", 1, kDeadlineMaxMs, 0);  // 0: the door's
+  const auto deadline = number(target, "deadline_ms", 1, kDeadlineMaxMs, 0);  // 0: the port's default
   if (!deadline) return deadline.error();
   if (const auto choice = target.query.find("on_behind"); choice != target.query.end()) {
     constexpr std::array<const char*, 3> kNames{"wait", "stale", "fail"};
@@ -118,14 +118,14 @@ Result<region::Request> common_of(const Path& path, const Target& target) {
   return out;
 }
 
-// Whether the call has a condition that nobody would look at. GET is told everything where it asks for what a
-// client does not have yet: answers have no tags by which to know it.
+// Returns whether the call has a precondition that its handler would ignore. A GET may have If-None-Match
+// with an entity tag. It then gets the full response, because responses have no tags that could match.
 bool is_condition_ignored(const Path::Method& method, const Call& call) {
   if (method.conditional || (!call.if_match && !call.if_none_match)) return false;
   return method.name != BytesView("GET") || call.if_match || call.if_none_match == "*";
 }
 
-// A call of a session: what its requests are answered at goes into its token.
+// Sends a call's requests within a session, and merges the token of each response into the session's token.
 class SessionDoor {
  public:
   SessionDoor(const Door& door, Bytes&& token) : token_(std::move(token)), door_(door) {
@@ -161,7 +161,7 @@ class SessionDoor {
   Door door_;
 };
 
-// "new" and nothing at all begin a session.
+// Parses the Atoll-Session header. The value "new" or an empty value begins a session.
 Result<Bytes> token_of(const std::string& header) {
   if (header.empty() || header == "new") return Bytes();
   auto token = region::token_from_text(header);
@@ -173,7 +173,7 @@ Result<Bytes> token_of(const std::string& header) {
   return std::move(*token);
 }
 
-// With what all paths of keys and conflicts have in common.
+// Runs the handler of a key or conflict path, after the parsing and checks that these paths share.
 Answer answer_of_data(const Path& path, const Path::Method& method, const Target& target, const Call& call,
                       const Door& door) {
   auto common = common_of(path, target);
@@ -195,12 +195,12 @@ Answer answer_of_data(const Path& path, const Path::Method& method, const Target
 
 Answer answer(const Call& call, const Door& door) {
   if (asks_for_server(call)) return no_content();
-  // The page's addresses are relative, so it must not be served below a slash.
+  // The page's links are relative, so its URL must not end with a slash.
   if (call.target == "/console/" && door.has_console) return {308, {}, {}, {{"Location", "../console"}}};
   const auto target = parse_target(call.target);
   if (!target) return invalid(target.error().message);
   const Path* path = find_path(*target);
-  const bool asks_for_methods = call.method == "OPTIONS";  // browsers do, without the password
+  const bool asks_for_methods = call.method == "OPTIONS";  // Browsers send OPTIONS without a password.
   if (!asks_for_methods && !door.may(region::Need::user, {}) && !is_for_anybody(path)) return forbidden(door);
   if (path == nullptr)
     return failure(

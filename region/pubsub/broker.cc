@@ -13,14 +13,14 @@ namespace atolldb::pubsub {
 namespace {
 
 constexpr Duration kLookEvery = Duration::millis(50);
-// No peer takes this node for down after a shorter pause (rule 31).
+// A pause shorter than this makes no peer consider this node down (rule 31).
 constexpr Duration kPauseMin = Duration::millis(500);
 // Within this time after a pause, the node has heard from the nodes of its region that run.
 constexpr Duration kWakingMax = Duration::seconds(2);
 constexpr Duration kWaitMax = Duration::millis(region::kDeadlineDefaultMs);
 constexpr size_t kWaitingMax = 16'384, kWaitingBytesMax = 64U << 20;
 constexpr size_t kListedBytesMax = 24U << 20;  // A list of names has to fit a client's frame.
-constexpr size_t kListedNameBytes = 32;        // beside the name
+constexpr size_t kListedNameBytes = 32;        // the overhead of each listed name
 constexpr const char* kTooManyWait = "too many commands of pub/sub wait at this node; try again soon";
 
 Result<Kind> kind_of_request(const region::Request& request) {
@@ -42,7 +42,7 @@ Status check_message(const region::Request& request) {
 
 // -- peers
 
-// Peers keep their links with a process that takes no part for a while, so only a new process drops its own.
+// Peers keep their links while this process is briefly out of pub/sub, so only a new process resets links.
 void Broker::look(Instant now) {
   now_ = now;
   if (is_in_use_ && now - next_look_ >= kPauseMin - kLookEvery) note_pause(now - next_look_);
@@ -115,8 +115,8 @@ void Broker::flush_now(Instant now) {
 
 // -- requests
 
-// After a pause, this node does not know which of its peers are up, or under which process. The peers have
-// also taken it for down, and it hears that before it hears that they are back.
+// After a pause, this node does not know which peers are up, or which have restarted. The peers have also
+// considered this node down, and that news arrives before the news that they are up again.
 bool Broker::is_waking() const {
   if (now_ >= waking_until_ || canary(Canary::woken_node_serves_at_once)) return false;
   return std::ranges::any_of(links_, [](const auto& link) {
@@ -164,8 +164,8 @@ void Broker::reject(const Caller& caller, const Error& error) {
   port_.reply(caller, region::rejected(error));
 }
 
-// A peer that is down still gets the messages for its subscribers, since it may only have paused. They do not
-// count in the reply.
+// A peer that is down still gets the messages for its subscribers, since it may only have paused. The reply
+// does not count those subscribers.
 void Broker::publish(const Caller& caller, region::Request&& request) {
   if (const Status valid = check_message(request); !valid) return reject(caller, valid.error());
   Message message{*kind_of_request(request), std::move(request.key).bytes(), std::move(request.value)};
@@ -216,7 +216,7 @@ void Broker::confirm_announcements() {
   }
 }
 
-// -- questions
+// -- queries
 
 int64_t Broker::own_audience(Kind kind, BytesView channel) const {
   int64_t count = 0;

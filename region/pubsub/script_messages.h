@@ -14,9 +14,9 @@
 
 namespace atolldb::pubsub {
 
-inline constexpr size_t kScriptMessageBytesMax = 20U << 20;  // of one run; a message counts as an entry
+inline constexpr size_t kScriptMessageBytesMax = 20U << 20;  // per run; each message adds kEntryBytes
 
-// Counts the subscribers of a channel. Errc::unavailable: pub/sub cannot be used.
+// Counts the subscribers of a channel. Fails with Errc::unavailable if pub/sub cannot be used.
 using Audience = std::function<Result<int64_t>(Kind kind, BytesView channel)>;
 
 // The channels on which a script may publish.
@@ -36,10 +36,10 @@ class Grant {
   Bytes list_;
 };
 
-// The arguments of a script or transaction, without the list of a grant.
+// Returns the arguments of a script or transaction, without the channel list that a Grant has appended.
 std::span<const Bytes> arguments_of(const region::Request& request);
 
-// No reply of a script begins like its messages.
+// Messages begin with '>', which a script's own reply never does.
 inline bool has_messages(BytesView reply) { return reply.starts_with('>'); }
 void put_messages_before(Bytes& reply, std::vector<Message>&& messages);
 // Removes the messages from the reply. A malformed reply becomes an error.

@@ -22,7 +22,7 @@ inline constexpr std::array kKinds{Kind::channel, Kind::pattern, Kind::shard};
 
 inline constexpr size_t kNameBytesMax = 1024;
 inline constexpr size_t kPayloadBytesMax = 16U << 20;
-// Bounds count an entry of a table as its name and this many bytes.
+// Memory limits count each table entry as the size of its name plus this overhead.
 inline constexpr size_t kEntryBytes = 128;
 
 struct Message {

@@ -68,13 +68,13 @@ class Allowance {
   void set_limits(const UserLimits& limits);
   bool has_limits() const { return has_limits_.load(std::memory_order_relaxed); }
 
-  // Pays for a request in advance, and returns when it may begin. Waiting requests so begin in their order.
+  // Pays for a request in advance, and returns when it may begin. Waiting requests thus begin in order.
   Instant reserve(Instant now, uint64_t bytes);
   // Takes back the payment for a reserved request that will never begin. The figures still count it.
   void refund(Instant now, uint64_t bytes);
   // Whether a request would have to wait now.
   bool is_in_debt(Instant now) const;
-  // The same for the limit on bytes alone.
+  // Returns whether the byte rate limit alone would make a request wait now.
   bool owes_bytes(Instant now) const { return paid_until_ns_[Limit::bytes] > now.ns; }
   // Pays for a request only if it may begin now.
   std::optional<Refusal> try_begin(Instant now, uint64_t bytes);

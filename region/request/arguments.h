@@ -70,8 +70,8 @@ using ToRight = Flag<2, Op::lmove>;
 
 // -- Resolutions of conflicts (request_resolve.h)
 
-// The user has sent no context. The coordinator journals each replaced value that has arrived since somebody
-// may first have read the conflict, unless the new value carries it on.
+// The user has sent no context. The coordinator journals each replaced value that has arrived since the
+// conflict could first have been read, unless the new value incorporates that value.
 using JournalLaterValues = Flag<1, Op::set_context, Op::restore>;
 // The user may have read the conflict in another region, so the winning value counts as a later value too.
 using JournalWinner = Flag<2, Op::set_context>;

@@ -66,7 +66,7 @@ class RegionProgress {
   class View;
   struct Snapshot {
     crdt::DotSet dots;  // the updates that the regions must have before the step ends
-    crdt::Hlc covered;  // `dots` has all that sessions saw in the departed region up to this timestamp.
+    crdt::Hlc covered;  // `dots` covers all that sessions saw in the departed region up to this timestamp.
   };
 
   bool has_given_notice(const View& view, RegionId region);

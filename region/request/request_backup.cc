@@ -41,9 +41,9 @@ namespace {
 
 constexpr uint8_t kPieceVersion = 1;
 constexpr size_t kPageKeysBytes = 2;
-// Nodes of version 0.4 take this page size for the largest one.
+// Nodes of version 0.4 treat this value as the largest page size.
 constexpr uint64_t kOneKeyWithCounters = 0x8001;
-// A context begins with 1.
+// This tag differs from 1, with which an encoded context begins.
 constexpr uint64_t kCounterTag = 2;
 constexpr size_t kValueFields = 3, kTotalFields = 5;
 

@@ -13,22 +13,21 @@
 namespace atolldb::region {
 
 inline constexpr uint64_t kScriptStepsDefault = 100'000;
-inline constexpr size_t kScriptBytesMax = 64u << 10;  // of a script's text
+inline constexpr size_t kScriptBytesMax = 64u << 10;  // the limit for a script's source
 inline constexpr const char* kNoInterpreter = "this node runs no scripts";
 
-// The work left to one run of a script. All kinds of work count in steps, so that a script ends
-// in the same way on every machine, however busy. The weights follow what tests/script/script_bench.cc
-// measures.
+// The remaining work budget of one script run. All kinds of work are counted in steps, so a script ends in
+// the same way on every machine, however busy. tests/script/script_bench.cc measures the weights.
 class ScriptBudget {
  public:
   static constexpr Duration kStep = Duration::nanos(3);  // about one instruction of Lua
-  static constexpr size_t kBytesInStep = 8;              // that are allocated, copied or compared
+  static constexpr size_t kBytesInStep = 8;              // bytes allocated, copied or compared per step
 
-  // A script may pass its arguments on, whatever their size: a plain command could do as much with them.
+  // The first copies of the arguments are free at any size, because a plain command would copy them too.
   ScriptBudget(uint64_t steps_max, size_t argument_bytes)
       : steps_max_(steps_max), free_bytes_(kCopiesOfArguments * argument_bytes) {}
 
-  // False: the script has had all its steps, and ends.
+  // Returns false if the budget is exhausted. The script must then stop.
   bool spend(uint64_t steps) {
     steps_ += std::min(steps, steps_max_ + 1);
     return !is_spent();
@@ -54,26 +53,26 @@ class ScriptBudget {
 class ScriptKey {
  public:
   virtual ~ScriptKey() = default;
-  // The answer counts for nothing once the budget is spent.
+  // The response is meaningless once the budget is spent.
   virtual Response perform(const Request& request, ScriptBudget& budget) = 0;
 };
 
 class Interpreter {
  public:
   struct Context {
-    ScriptKey* key = nullptr;  // nullptr: the script has none
-    uint64_t now_ms = 0;       // stands still
+    ScriptKey* key = nullptr;  // nullptr if the script has no key
+    uint64_t now_ms = 0;       // The time is constant during a run.
     uint64_t seed = 0;
   };
   struct Ran {
     Bytes reply;  // in the Redis protocol
     bool compiled = false;
-    bool failed = false;  // an error has ended it, and what it wrote is to be dropped
-    uint64_t steps = 0;   // with those of the compiler, so they may exceed steps_max()
+    bool failed = false;  // An error has ended the script, so its writes must be discarded.
+    uint64_t steps = 0;   // This includes compilation, so it may exceed steps_max().
   };
 
   virtual ~Interpreter() = default;
-  // Nothing of a run is left for the next.
+  // Runs a script. No state carries over from one run to the next.
   virtual Ran run(const Request& script, const Context& context) = 0;
   // Reads the commands of one transaction. The result does not outlive the interpreter.
   virtual std::unique_ptr<TransactionCommands> begin_transaction(uint64_t seed) = 0;
@@ -82,7 +81,7 @@ class Interpreter {
   virtual Duration time_used() const = 0;
 };
 
-// The answer to the client of a script. Response::found: its text is Lua.
+// Builds the response for a script's client. Response::found says whether the source compiled.
 inline Response response_to(Interpreter::Ran&& ran) {
   Response response;
   response.value = std::move(ran.reply);

@@ -43,8 +43,7 @@ using WatchActionArg = arg::Choice<WatchAction::release, Op::watch>;
 enum class TransactionFlag : uint8_t {
   // The request commits nothing, and locks the key against writes. Version 0.4 sends this flag without
   // `stays_open`, to learn the replies to its encoded requests. The draft is then dropped, and a later
-  // request
-  // repeats the commands.
+  // request repeats the commands.
   uncommitted = 4,
   // The sender cannot pass the replies to its client yet, and asks for a small first portion of them.
   replies_later = 8,

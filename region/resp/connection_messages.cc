@@ -26,7 +26,7 @@ std::optional<std::string> Connection::why_not_with_messages(const Command& comm
   const BytesView name = command.name;
   const bool subscribes = (command.flags & Command::kSubscribes) != 0;
   if (session_.queued) {
-    // Another user may end subscriptions, and the reply to EXEC has no place for their confirmations.
+    // A change of user may end subscriptions, and the reply to EXEC has no place for their confirmations.
     if (subscribes || (session_.subscriber && may_change_user(command) && !node_.access->is_open()))
       return "NOTOFFERED '" + Bytes(name) +
              "' cannot be part of a transaction; send it before MULTI or after EXEC";

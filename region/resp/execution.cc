@@ -40,8 +40,8 @@ bool needs_name(const std::deque<Step>& steps, const WatchedKeys& watched) {
   return !watched.tokens.empty() || std::ranges::find(steps, Step::Kind::combine, &Step::kind) != steps.end();
 }
 
-// The first step finds an older coordinator before anything has happened. A later step would find it too
-// late, so its transaction is refused in advance.
+// The first step detects a coordinator of an older version before anything has taken effect. A later step
+// would detect that too late, so a transaction that combines keys later is refused in advance.
 Result<std::deque<Step>> first_steps(const TransactionPlan& plan, Grouping grouping, const Node& node) {
   Result<std::deque<Step>> steps = plan.steps(grouping);
   const auto combines_later = [](const Step& step) {

@@ -25,7 +25,7 @@ void add_to_number(Bytes& reply, size_t at, size_t more) {
   reply.replace(at + 1, digits.size(), std::to_string(sum));
 }
 
-// Requires: the command has accepted its words. As in SCAN, the last option of a kind counts.
+// Requires: the command's arguments are valid. As in SCAN, the last occurrence of an option wins.
 bool is_selected(const QueuedCommand& queued, BytesView key, BytesView type) {
   const std::vector<Bytes>& words = queued.words;
   if (BytesView(queued.command->name) == "keys") return matches(words[1], key);

@@ -18,8 +18,8 @@ using resp::Command;
 constexpr uint64_t kCommandSteps = 120, kRefusedSteps = 500, kAnsweredValueSteps = 20, kPublishSteps = 100;
 constexpr size_t kWordShown = 128;
 
-// Atoll's own commands name updates, and a draft's have no names yet. The commands that store sets are of
-// several keys.
+// ATOLL.* commands are excluded because they refer to updates by id, and buffered writes have no ids yet. The
+// commands that store sets are excluded because they use several keys.
 bool is_for_scripts(const Command& command) {
   if (is_named(command, {"echo", "ping", "publish", "select", "spublish", "time"})) return true;
   const bool has_keys = command.first_key != 0 || (command.flags & Command::kCountedKeys) != 0;
@@ -27,7 +27,7 @@ bool is_for_scripts(const Command& command) {
          BytesView(command.group) != "atoll";
 }
 
-// A negative count asks for so many members at random, each as often as it comes.
+// Returns how many random draws with repetition the command requests through a negative count.
 size_t repetitions(const Command& command, const std::vector<BytesView>& words) {
   if (!is_named(command, {"srandmember", "hrandfield", "zrandmember"}) || words.size() < 3) return 0;
   return static_cast<size_t>(
@@ -39,8 +39,7 @@ uint64_t own_steps(const Command& command, const std::vector<BytesView>& words) 
   return kCommandSteps + kAnsweredValueSteps * repetitions(command, words);
 }
 
-// How often the command may pass over what its requests answer: for each letter of a pattern, or each
-// repetition.
+// Returns how often the command may traverse its responses: once per pattern character, or per repetition.
 size_t passes_of(const Command& command, const std::vector<BytesView>& words) {
   if (!is_named(command, {"sscan", "hscan", "zscan"})) return 1 + repetitions(command, words);
   size_t letters = 1;
@@ -108,8 +107,7 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
   return run.budget.spend_bytes(out.size()) ? std::move(out).joined() : Bytes();
 }
 
-// The message leaves later, from the client's node. The reply counts the subscribers that this node knows
-// now.
+// The client's node publishes the message later. The reply counts the subscribers that this node knows now.
 void Commands::publish(Run& run, const Command& command, const std::vector<BytesView>& words,
                        resp::Output& out) const {
   resp::Writer reply = writer(out, run.protocol);

@@ -1,6 +1,6 @@
 #pragma once
-// The commands that scripts give. They are those of the Redis door, with its handlers and its replies; their
-// requests are carried out at once on the script's key, and on no other.
+// Runs the commands that scripts call, with the handlers and replies of the Redis port. Their requests are
+// carried out at once on the script's key, and on no other key.
 
 #include <memory>
 #include <optional>
@@ -19,14 +19,14 @@ class Commands {
 
   void set_audience(pubsub::Audience audience) { node_.audience = std::move(audience); }
   void begin(const Run& run);
-  // The reply in the run's protocol, errors included. It counts for nothing once the budget is spent.
+  // Returns the reply or error in the run's protocol. The result is meaningless once the budget is spent.
   Bytes call(Run& run, const std::vector<BytesView>& words);
-  // Why the script may not give this command. Nothing: it may.
+  // Returns why the script may not call this command, or nothing if the call is allowed.
   std::optional<std::string> why_not(const Run& run, const std::vector<BytesView>& words) const;
 
   std::unique_ptr<region::TransactionCommands> begin_transaction(uint64_t seed) const;
 
-  // For replies that no client's statistics count.
+  // Returns a writer whose replies do not count in the statistics of clients.
   resp::Writer writer(resp::Output& output, resp::Protocol protocol) const {
     return {output, protocol, *node_.statistics};
   }

@@ -11,7 +11,7 @@
 
 namespace atolldb::script {
 
-// The result of a run, as far as it gets.
+// The result of a run, which is partial if the run ends early.
 struct Outcome {
   region::Interpreter::Ran ran;
   std::optional<Bytes> error;
@@ -30,8 +30,8 @@ BytesView take_word(BytesView& text, char between) {
   return word;
 }
 
-// A first line such as "#!lua flags=no-writes" is taken off the text, up to its line end. Returns its fault,
-// or nothing. Flags other than no-writes speak of states that a node does not have.
+// Removes a first line such as "#!lua flags=no-writes" from the source, but keeps its line break. Returns an
+// error if the line is invalid. Flags other than no-writes concern Redis states that a node does not have.
 std::optional<Bytes> read_shebang(BytesView& text, bool& read_only) {
   if (!text.starts_with("#!")) return std::nullopt;
   const size_t end = text.find('\n');
@@ -77,7 +77,7 @@ int note_line(lua_State* lua) {
   return 1;
 }
 
-// The error on top of the stack, as Redis words it.
+// Formats the error on top of the stack as Redis does.
 Bytes text_of_error(lua_State* lua) {
   const std::optional<BytesView> of_command = lua_istable(lua, -1) ? tagged_text(lua, "err") : std::nullopt;
   const BytesView raised = lua_isstring(lua, -1) != 0 ? text_at(lua, -1) : "unknown error";
@@ -87,7 +87,7 @@ Bytes text_of_error(lua_State* lua) {
          std::to_string(std::max(run.error_line, 1)) + ".";
 }
 
-// Runs under protection: whatever allocates may find the budget spent.
+// Runs in Lua's protected mode, because any allocation may exhaust the budget and raise an error.
 int run_protected(lua_State* lua) {
   Outcome& outcome = *static_cast<Outcome*>(lua_touserdata(lua, 1));
   Run& run = run_of(lua);

@@ -1,6 +1,6 @@
 #pragma once
-// Runs the scripts of EVAL with Lua 5.1, the version of Redis (docs/reference/scripts.md). One thread; nodes
-// of a simulation may share one. The outcome of a run follows from the script, its input and its data alone.
+// Runs EVAL scripts with Lua 5.1, as Redis does (docs/reference/scripts.md). The interpreter uses one thread,
+// and simulated nodes may share it. A run's outcome depends only on the script, its input and its data.
 
 #include <memory>
 
@@ -16,11 +16,11 @@ struct Outcome;
 
 class LuaInterpreter final : public region::Interpreter {
  public:
-  // Compiling has a budget of its own, of at least so many steps. It suffices for any ordinary source of
-  // region::kScriptBytesMax.
+  // Compilation has its own budget of at least this many steps, which suffices for any ordinary source of up
+  // to region::kScriptBytesMax bytes.
   static constexpr uint64_t kCompileSteps = 1'000'000;
 
-  // Returns the thread's processor time. The node paces scripts by it; it never ends one.
+  // Returns the thread's processor time. The node uses this time to pace scripts, but never to abort them.
   using Clock = Duration (*)();
 
   explicit LuaInterpreter(uint64_t steps_max = region::kScriptStepsDefault, Clock clock = nullptr);
@@ -30,7 +30,7 @@ class LuaInterpreter final : public region::Interpreter {
   std::unique_ptr<region::TransactionCommands> begin_transaction(uint64_t seed) override;
   uint64_t steps_max() const override { return steps_max_; }
   Duration time_used() const override { return clock_ == nullptr ? Duration{} : clock_(); }
-  // Says what PUBLISH returns in a script. At first no channel has subscribers.
+  // Sets the function that counts subscribers for PUBLISH in scripts. By default, the count is 0.
   void set_audience(pubsub::Audience audience);
   // The memory of Lua between two runs, with the compiled scripts.
   size_t state_bytes() const;

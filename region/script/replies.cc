@@ -14,9 +14,9 @@ namespace atolldb::script {
 namespace {
 
 constexpr int kReplyDepthMax = 100;
-constexpr size_t kHeadBytesMax = 32;  // of a value, without its text
+constexpr size_t kHeadBytesMax = 32;  // the encoded size of a value, excluding its text
 
-// Pushes what the table on top of the stack has under `tag`, if that is of this type.
+// Pushes the entry `tag` of the table on top of the stack and returns true, if the entry has this type.
 bool push_entry(lua_State* lua, const char* tag, int type) {
   lua_pushstring(lua, tag);
   lua_rawget(lua, -2);
@@ -90,13 +90,13 @@ class ReplyWriter {
     if (run_of(lua_).protocol == resp::Protocol::resp3) return reply_.boolean(value);
     value ? reply_.integer(1) : reply_.null();
   }
-  // Version 2 of the protocol has a bulk string for it.
+  // Writes a one-line RESP3 value of type `kind`. RESP2 uses a bulk string instead.
   void line(char kind, BytesView text) {
     if (!reply_.three()) return reply_.bulk(text);
     out.tail().append(1, kind).append(text).append("\r\n");
   }
 
-  // False: the table on top of the stack has none of the entries that make it something else than an array.
+  // Writes the table on top of the stack if it has a tag such as `err`. Returns false for a plain array.
   bool special(int depth) {
     spend(lua_, 7 * kValueSteps);
     if (const auto error = tagged_text(lua_, "err"))

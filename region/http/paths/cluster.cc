@@ -1,4 +1,4 @@
-// GET /v1/cluster: the topology, the latest report of every node, and what is wrong.
+// GET /v1/cluster returns the topology, the latest report of every node, and the diagnosed problems.
 
 #include <algorithm>
 #include <map>

@@ -18,7 +18,7 @@ constexpr int64_t kMost = INT64_MAX;
 
 // -- sets
 
-// A page of members, or of a map's fields, and where the next one begins. `add` puts the page's items in.
+// Answers with a page of set members or hash fields, and the next cursor. `add` appends the items as JSON.
 template <typename Add>
 Answer page(const Exchange& exchange, Op op, const char* items, const char* type, Add&& add) {
   Request request = exchange.request(op);
@@ -79,7 +79,7 @@ Answer value_of(const Exchange& exchange) {
   return response.found ? counter_answer(response) : marked(not_found("counter"), response);
 }
 
-// {"amount": 5}, or ?amount=5; neither: one.
+// Reads the amount from the body {"amount": 5} or from ?amount=5. The default is 1.
 Result<int64_t> amount_of(const Exchange& exchange) {
   const bool named = exchange.target.query.contains("amount");
   if (exchange.call.body.empty() || named) {
@@ -103,7 +103,7 @@ Answer add_to(const Exchange& exchange, Op op, std::vector<Bytes>&& args) {
   request.args = std::move(args);
   const Response response = exchange.door.ask(std::move(request));
   if (failed(response)) return failure(response);
-  // Found by its request id: it was counted once, and the sum of then is not kept.
+  // A retry was recognized by its request id. The increment counted once, but its result was not stored.
   if (response.value.empty()) return json_answer({{"value", nullptr}});
   return counter_answer(response);
 }
@@ -119,7 +119,7 @@ Answer fields(const Exchange& exchange) {
   });
 }
 
-// A JSON object: its names are fields, and their values what they are set to.
+// The body is a JSON object that maps field names to their new values.
 Answer set_fields(const Exchange& exchange) {
   const char* const wrong =
       "found another body, expected a JSON object of fields and values, each a string or {\"base64\": ...}";

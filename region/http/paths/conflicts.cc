@@ -1,4 +1,4 @@
-// /v1/conflicts: values that concurrent writes left behind what is shown, or overwrote unseen.
+// /v1/conflicts serves the values that concurrent writes have hidden as siblings, or overwritten unseen.
 
 #include <algorithm>
 #include <array>
@@ -18,9 +18,9 @@ namespace {
 using nlohmann::json;
 using region::ConflictEntry;
 
-constexpr size_t kIdAt = 2;  // of /v1/conflicts/{id}
+constexpr size_t kIdAt = 2;  // the index of {id} in /v1/conflicts/{id}
 constexpr int64_t kLimitDefault = 100, kLimitMax = 1000;
-constexpr int kPagesMax = 256;  // that one call looks at: most keys are in no conflict
+constexpr int kPagesMax = 256;  // This limits the pages scanned per call, since most keys have no conflict.
 
 void with_listed(const Door& door, const std::function<void(ListedConflicts&)>& use) {
   if (door.with_listed) door.with_listed(use);
@@ -52,7 +52,7 @@ json object_of(const ConflictEntry& entry, const Door& door) {
   return out;
 }
 
-// The conflicts that the query chooses.
+// The filter that the query applies to conflicts.
 struct Wanted {
   Bytes prefix;
   bool open = true, lost = true;
@@ -83,7 +83,7 @@ Result<Wanted> wanted_of(const Exchange& exchange) {
   return {Errc::invalid, "found another value of state, expected open or lost"};
 }
 
-// A page ends behind a whole page of a node, so that it may have somewhat more than `limit`.
+// The node's pages are never split, so a response may have somewhat more than `limit` conflicts.
 Answer list(const Exchange& exchange) {
   const auto wanted = wanted_of(exchange);
   if (!wanted) return invalid(wanted.error().message);
@@ -121,7 +121,7 @@ Answer list(const Exchange& exchange) {
 struct Found {
   std::optional<ConflictEntry> entry;
   Answer instead;
-  Response read;  // whether it was stale
+  Response read;  // This tells whether the lookup was stale.
 };
 
 Found find(const Exchange& exchange) {
@@ -154,7 +154,7 @@ Answer one(const Exchange& exchange) {
   return marked(json_answer(object_of(*found.entry, exchange.door)), found.read);
 }
 
-// Repeated without harm: the conflict is gone then, 404.
+// Repeating a restore is harmless: the conflict no longer exists, so the answer is 404.
 Answer restore(const Exchange& exchange) {
   if (!exchange.call.body.empty()) return invalid("found a body, expected none");
   const Found found = find(exchange);
@@ -165,7 +165,7 @@ Answer restore(const Exchange& exchange) {
   return change_existing(exchange, std::move(request), "conflict");
 }
 
-// The value that a read shows, and what it is made of.
+// Returns the value that a read would return, and which of the winner and the increments it includes.
 std::pair<Bytes, region::Kept> shown_of(const Response& siblings) {
   std::optional<Bytes> value, added;
   for (const Bytes& one : siblings.values) {
@@ -178,8 +178,8 @@ std::pair<Bytes, region::Kept> shown_of(const Response& siblings) {
 
 // What the caller of `resolve` has sent.
 struct Choice {
-  std::optional<Bytes> value;    // nothing: the shown value stays
-  std::optional<Bytes> context;  // of the conflict, as it was listed
+  std::optional<Bytes> value;    // If this is unset, the winning value stays.
+  std::optional<Bytes> context;  // the conflict's context, as it was listed
 };
 
 Result<Choice> choice_of(const Call& call) {
@@ -199,7 +199,7 @@ Result<Choice> choice_of(const Call& call) {
 // Says how this node knows which values the caller has seen.
 enum class Basis : uint8_t { context, listing, id };
 
-// Writes `value` over what the resolution names. The key keeps its TTL.
+// Replaces the values in the resolution's context with `value`. The key keeps its TTL.
 Answer write_resolution(const Exchange& exchange, const ConflictEntry& conflict, const Response& siblings,
                         Bytes&& value, const region::Resolution& resolution, Basis basis) {
   Request write = exchange.request(Op::set_context);
@@ -255,9 +255,8 @@ Answer resolve(const Exchange& exchange) {
       region::resolution(conflict.key, siblings.value,
                          seen ? seen->context : region::assumed_context(conflict, siblings.value), kept);
   if (!resolution) return invalid(resolution.error().message);
-  // Increments that are left count on top of the new value, which is right only if the caller has not seen
-  // them. All conflicts of a key's sum have one id, so what is remembered of it may be of an earlier
-  // conflict.
+  // Remaining increments are added to the new value, which is right only if the caller has not seen them. All
+  // conflicts of a key's sum share one id, so the remembered listing may describe an earlier conflict.
   const bool may_have_seen = !seen || (!choice->context && conflict.what == crdt::Hidden::added);
   if (is_new && ((seen && seen->changed) || (may_have_seen && resolution->leaves_increments))) {
     with_listed(exchange.door, [&](ListedConflicts& listed) { listed.forget(conflict.id); });

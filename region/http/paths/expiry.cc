@@ -15,7 +15,7 @@ using region::Expiry;
 
 constexpr uint64_t kSecondsMax = region::kExpiryMsMax / 1000;
 
-// "30", "1.5" or "0.25": seconds to the millisecond, in milliseconds.
+// Converts seconds with up to three decimals, such as "30" or "0.25", to milliseconds.
 std::optional<uint64_t> milliseconds_of(BytesView text) {
   const size_t point = text.find('.');
   const BytesView whole = text.substr(0, point);

@@ -1,5 +1,5 @@
 #pragma once
-// What the paths of sets, hashes, sorted sets and lists share.
+// Helpers shared by the HTTP paths of sets, hashes, sorted sets and lists.
 
 #include <optional>
 #include <string>
@@ -9,7 +9,7 @@
 
 namespace atolldb::http {
 
-// The place in a path such as /v1/set/{key}/{member} of the member, field or index.
+// The position of the member, field or list index in a path such as /v1/set/{key}/{member}.
 inline constexpr size_t kMemberAt = 3;
 inline constexpr int64_t kPageItemsMax = 1000;
 

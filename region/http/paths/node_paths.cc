@@ -1,4 +1,4 @@
-// What the node tells about itself.
+// The HTTP paths that report on the node itself.
 
 #include <nlohmann/json.hpp>
 
@@ -12,10 +12,10 @@ namespace {
 using nlohmann::json;
 using region::Outcome;
 
-// The process lives and takes calls; whether it can serve them is /readyz.
+// Reports that the process is alive and accepts calls. /readyz reports whether the node can serve them.
 Answer healthz(const Exchange&) { return content("text/plain", "ok\n"); }
 
-// A load balancer goes by the status: during an upgrade all nodes refuse the same keys, and serve all others.
+// Load balancers use the status code. It stays 200 in an upgrade, when all nodes refuse only the same keys.
 Answer ready(const json& status) {
   std::string names;
   for (const json& node : status.value("awaits_upgrade_of", json::array()))
@@ -55,7 +55,7 @@ Answer status(const Exchange& exchange) {
   return content("application/json", std::move(response.value));
 }
 
-// docs/openapi.json, as this node was built with it.
+// Serves the copy of docs/openapi.json that was built into this program.
 Answer openapi(const Exchange&) { return content("application/json", Bytes(kOpenApi)); }
 
 Answer metrics(const Exchange& exchange) {

@@ -14,14 +14,13 @@ using nlohmann::json;
 using region::Condition;
 
 constexpr const char* kBytes = "application/octet-stream";
-constexpr size_t kContextBytesMax = 6000;  // as base64 in a header line of at most 8192
+constexpr size_t kContextBytesMax = 6000;  // Its base64 form must fit a header line of 8192 bytes.
 
 void add_context(Answer& answer, BytesView context) {
   if (context.size() <= kContextBytesMax) answer.headers.emplace_back("Atoll-Context", base64(context));
 }
 
-// {"values": [...], "added": ..., "behind": [...], "context": ...}; the first value is the one that GET
-// shows.
+// Answers {"values": [...], "added": ..., "behind": [...], "context": ...}. GET returns the first value.
 Answer siblings_of(const Response& siblings) {
   json out{{"values", json::array()}, {"added", nullptr}, {"behind", json::array()}};
   for (const Bytes& one : siblings.values) {
@@ -48,8 +47,8 @@ Answer get(const Exchange& exchange) {
     if (*all) return marked(siblings_of(siblings), siblings);
     context = siblings.value;
   }
-  // The value is read behind its context: what came in between is not named, and stays when the client
-  // writes.
+  // The value is read after its context. A write between the two reads is thus not in the context, and
+  // survives the client's next write.
   value = exchange.ask(Op::get);
   if (failed(value)) return failure(value);
   if (value.found && value.hidden > 0 && context.empty()) {
@@ -67,8 +66,8 @@ Answer get(const Exchange& exchange) {
   return marked(std::move(out), value);
 }
 
-// ?context_in=body: {"value": ..., "context": "..."} instead of the bytes alone, for a context that no header
-// has room for. As large as a body may be, less what base64 costs.
+// With ?context_in=body, the body is {"value": ..., "context": "..."} instead of raw bytes. This allows a
+// context that is too large for a header: the limit is that of a body, less the overhead of base64.
 Status take_body(const Exchange& exchange, Request& request) {
   const auto where = exchange.target.query.find("context_in");
   if (where == exchange.target.query.end() || where->second == "header") {

@@ -1,4 +1,4 @@
-// ACL: who a connection is. Users are in a file, docs/operations/users.md.
+// The ACL command, which reports a connection's user. A file defines the users (docs/operations/users.md).
 
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/subcommands.h"

@@ -1,4 +1,4 @@
-// What Redis has no words for: several values at once, and how many replicas are asked.
+// The ATOLL.* commands, for features that Redis lacks, such as siblings and quorums.
 
 #include "region/resp/dispatch/commands.h"
 #include "region/resp/dispatch/conflicts.h"
@@ -6,7 +6,7 @@
 namespace atolldb::resp {
 namespace {
 
-// [values, what was added or null, other types that stand behind, the context that names them all]
+// Replies [values, sum of increments or null, hidden types, the context that covers all of these].
 void siblings(Call& call) {
   if (call.words.size() > 3) return call.reply.error(wrong_arity(call.words[0]));
   Request request = request_of(Op::siblings, call.words[1]);
@@ -67,7 +67,7 @@ void write_token(Writer& reply, const Session& session, const Node& node) {
   reply.bulk(BytesView(region::token_text(node.make_token(session.seen))));
 }
 
-// [region, milliseconds or null], or null: the last answer was not behind.
+// Replies [region, lag in milliseconds or null], or null if the last response did not lag behind the session.
 void write_behind(Writer& reply, const Session& session, const Node& node) {
   if (!session.behind) return reply.null();
   reply.array(2);

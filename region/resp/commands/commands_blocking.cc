@@ -99,7 +99,7 @@ PopCommand pop_of_one(const Words<Bytes>& words, BytesView end, bool of_sorted_s
   return command;
 }
 
-// numkeys key [key ...] end [COUNT count], from the word `at` on.
+// Parses `numkeys key [key ...] end [COUNT count]`, starting at the argument `at`.
 PopCommand pop_of_many(const Words<Bytes>& words, size_t at, bool of_sorted_set) {
   const int64_t keys = parse_number(words[at]).value_or(0);
   if (keys <= 0) return {.fault = "ERR numkeys should be greater than 0"};
@@ -128,7 +128,7 @@ PopCommand pop_and_push(const Words<Bytes>& words, BytesView from, BytesView to)
 
 // -- Popping and waiting
 
-// A command from its first wait to its end. It keeps its place among the waiting clients and its timeout,
+// The state of a blocked command. The command keeps its place among the waiting clients and its timeout,
 // however often other clients take the items for which it was woken.
 class BlockedPop {
  public:

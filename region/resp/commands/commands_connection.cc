@@ -1,4 +1,4 @@
-// The connection itself.
+// The commands that manage the connection, such as PING, AUTH and HELLO.
 
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/commands.h"
@@ -58,7 +58,7 @@ constexpr const char* kHelloFirst =
     "<user> <pass> option can be used to authenticate the client and select the RESP protocol version at the "
     "same time";
 
-// Where there are no users, there is one, "default", who needs no password.
+// If no users are configured, only the user "default" exists, and needs no password.
 bool sign_in(Call& call, BytesView user, BytesView password) {
   if (call.node.access->is_open()) {
     if (user != region::kDefaultUser) call.reply.error(kWrongPassword);

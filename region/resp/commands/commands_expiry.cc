@@ -16,7 +16,7 @@ constexpr int64_t kSecond = 1000;
 constexpr auto kDeadlineMax = static_cast<int64_t>(region::kExpiryMsMax);
 
 constexpr int64_t kEarlierThanNow =
-    1'700'000'000'000;  // Redis refuses what leaves 64 bits with the present time
+    1'700'000'000'000;  // Redis refuses a TTL that overflows 64 bits when added to the current time.
 
 struct TimeUnit {
   const char* option;
@@ -32,7 +32,7 @@ std::string invalid_time(BytesView command) {
   return "ERR invalid expire time in '" + lower(command) + "' command";
 }
 
-// Deadlines beyond the last that can be written stand for it.
+// Clamps the expiry time to the largest value that can be stored.
 Expiry expiry_of(const TimeUnit& unit, int64_t amount) {
   const int64_t ms = amount > kDeadlineMax / unit.ms ? kDeadlineMax : amount * unit.ms;
   return {unit.kind, static_cast<uint64_t>(ms)};
@@ -80,7 +80,7 @@ void set_expiring(Call& call, const char* option) {
 void setex(Call& call) { set_expiring(call, "ex"); }
 void psetex(Call& call) { set_expiring(call, "px"); }
 
-// A time that cannot be is an error only where there is a value.
+// GETEX reports an invalid expiry time only if the key has a value.
 void render_fault(Writer& reply, Response&& response, int64_t is_number) {
   if (!response.found) return reply.null();
   reply.error(is_number != 0 ? invalid_time("getex") : kNotANumber);
@@ -104,7 +104,7 @@ constexpr struct {
 } kConditions[] = {
     {"nx", region::kIfNone}, {"xx", region::kIfAny}, {"gt", region::kIfLater}, {"lt", region::kIfEarlier}};
 
-// Nothing: the reply says why.
+// Parses NX, XX, GT and LT. Returns nothing after replying with an error.
 std::optional<int64_t> conditions_of(Call& call) {
   int64_t out = 0;
   for (size_t i = 3; i < call.words.size(); ++i) {
@@ -128,7 +128,7 @@ std::optional<int64_t> conditions_of(Call& call) {
   return out;
 }
 
-// A deadline that has passed deletes the key.
+// An expiry time in the past deletes the key.
 void expire(Call& call, const TimeUnit& unit) {
   const auto amount = parse_number(call.words[2]);
   if (!amount) return call.reply.error(kNotANumber);
@@ -147,7 +147,7 @@ void expire_in_ms(Call& call) { expire(call, kTimeUnits[1]); }
 void expire_at_second(Call& call) { expire(call, kTimeUnits[2]); }
 void expire_at_ms(Call& call) { expire(call, kTimeUnits[3]); }
 
-// `unit`: in milliseconds; rounded as Redis does.
+// Replies with the time in units of `unit` milliseconds, rounded as in Redis.
 void render_time(Writer& reply, const Response& response, std::optional<int64_t> ms, int64_t unit) {
   if (!response.found) return reply.integer(-2);
   reply.integer(ms ? (*ms + unit / 2) / unit : -1);

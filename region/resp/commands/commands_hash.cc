@@ -75,8 +75,8 @@ Routine show_map(Conversation& c, const Node&) {
 
 Routine hscan(Conversation& c, const Node&) { return scan_items(c, Op::hgetall); }
 
-// Fields that some at random are drawn among: all of a small map; of a large one a page or more of neighbours
-// in hash order, from a random place on, and round.
+// Collects the candidates from which HRANDFIELD draws. A small hash supplies all of its fields. A large hash
+// supplies a page or more of consecutive fields in hash order, from a random position and wrapping around.
 class Drawn {
  public:
   Drawn(size_t wanted, Prng& random) : among_(wanted), random_(random) {}
@@ -87,9 +87,9 @@ class Drawn {
     if (!place_.empty()) page.args.push_back(place_);
     return page;
   }
-  // False: there are enough.
+  // Takes a page of fields. Returns false if no further page is needed.
   bool take(Conversation& c, Response&& page) {
-    if (begin_.empty() && !page.value.empty()) {  // there is more than this page
+    if (begin_.empty() && !page.value.empty()) {  // The hash has more than one page.
       among_ = std::max(among_, page.values.size() / 2);
       begin_ = place_ = random_place(random_);
       c.disregard_answers();
@@ -98,7 +98,7 @@ class Drawn {
     c.keep(page);
     std::move(page.values.begin(), page.values.end(), std::back_inserter(items_));
     if (begin_.empty()) return false;
-    if (items_.size() / 2 >= among_) {  // never more, or those at the end of a page had less of a chance
+    if (items_.size() / 2 >= among_) {  // Keeping more would bias the draw against fields at a page's end.
       items_.resize(2 * among_);
       return false;
     }
@@ -107,11 +107,11 @@ class Drawn {
     place_ = std::move(page.value);
     return true;
   }
-  // In random order. They borrow from here.
+  // Returns the fields and their values in random order. The views point into this object.
   std::vector<std::pair<BytesView, BytesView>> fields() const {
     std::vector<std::pair<BytesView, BytesView>> out;
     for (size_t i = 0; i + 1 < items_.size(); i += 2) out.emplace_back(items_[i], items_[i + 1]);
-    // The round's last page may reach behind the place that it began at.
+    // After wrapping around, the last page may pass the starting position and repeat fields.
     std::sort(out.begin(), out.end());
     const auto same = [](const auto& a, const auto& b) { return a.first == b.first; };
     out.erase(std::unique(out.begin(), out.end(), same), out.end());
@@ -124,7 +124,7 @@ class Drawn {
 
   size_t among_;
   Prng& random_;
-  Bytes begin_, place_;  // empty: from the start
+  Bytes begin_, place_;  // cursors; an empty cursor is the start of the hash
   bool round_ = false;
   std::vector<Bytes> items_;
 };

@@ -11,7 +11,7 @@
 namespace atolldb::resp {
 namespace {
 
-// As Redis calls them.
+// Returns the Redis name of a type.
 BytesView redis_type(BytesView type) { return type == "map" ? BytesView("hash") : type; }
 
 std::vector<Request> one_each(Op op, const Words<Bytes>& words) {
@@ -42,8 +42,8 @@ void type(Call& call) {
   });
 }
 
-// Keys that one SCAN shows at most, whatever its COUNT; keys and partitions that it looks at where few are to
-// be shown.
+// One SCAN returns at most kScanShownMax keys, whatever its COUNT. The other two constants govern how many
+// keys and partitions it examines when few keys match.
 constexpr size_t kScanShownMax = 10'000, kScanLooksMin = 1000, kScanPartitionsMax = 1024;
 
 Routine scan(Conversation& c, const Node& node) {
@@ -92,8 +92,8 @@ Routine keys(Conversation& c, const Node& node) {
 
 constexpr size_t kPickedAmong = 1000;
 
-// Among all keys of a small store; of a large one among neighbours from a random place on, so many that the
-// gaps between their hashes even out.
+// Picks among all keys of a small store. In a large store, it picks among consecutive keys from a random
+// position, and reads enough keys to even out the gaps between their hashes.
 Routine randomkey(Conversation& c, const Node& node) {
   const uint64_t begin = c.random.next() >> 16;
   std::vector<Bytes> names;
@@ -109,7 +109,7 @@ Routine randomkey(Conversation& c, const Node& node) {
     walk = KeyWalk(0, node.partitions, true);
     round = true;
   }
-  // The last pages of the round may have what the first ones had.
+  // After wrapping around, the last pages may repeat keys of the first pages.
   std::sort(names.begin(), names.end());
   names.erase(std::unique(names.begin(), names.end()), names.end());
   if (names.empty())
@@ -133,8 +133,8 @@ std::vector<Request> in_database(std::vector<Request>&& requests, uint8_t databa
   return std::move(requests);
 }
 
-// A delete of every key that is seen: updates that no replica here has seen survive. FLUSHALL goes on with
-// the databases that the walk through the first one has met.
+// Deletes every key that a scan finds, so updates that no local replica has seen survive. FLUSHALL continues
+// with the other databases that the scan of the first database has encountered.
 Routine flush(Conversation& c, const Node& node) {
   if (!is_flush({c.words.begin(), c.words.end()})) {
     c.reply.error(kSyntax);
@@ -167,7 +167,7 @@ Routine flush(Conversation& c, const Node& node) {
   c.reply.ok();
 }
 
-constexpr size_t kEmbeddedBytesMax = 44;  // as Redis calls short strings
+constexpr size_t kEmbeddedBytesMax = 44;  // Redis reports strings up to this size as "embstr".
 
 const char* string_encoding(BytesView value) {
   if (parse_number(value)) return "int";
@@ -176,7 +176,7 @@ const char* string_encoding(BytesView value) {
 
 constexpr Subcommand kOfObject[] = {{"encoding", 3, "<key>", nullptr}};
 
-// ENCODING answers a Redis name for how a value of this type and size would lie in memory.
+// OBJECT ENCODING replies with a Redis name for the in-memory encoding of a value of this type and size.
 Routine object(Conversation& c, const Node&) {
   if (c.words.size() == 2) {
     write_help(c.reply, *find_command(c.words[0]));

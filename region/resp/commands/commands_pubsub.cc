@@ -25,14 +25,14 @@ void confirm_subscription(Conversation& c, std::optional<BytesView> name, int64_
   c.reply.integer(count);
 }
 
-// The connection is no subscriber any more once it has no names.
+// Removes subscriptions. A connection without any subscriptions stops being a subscriber.
 void drop_names(Session& session, pubsub::Kind kind, const std::vector<BytesView>& names) {
   if (!session.subscriber) return;
   for (const BytesView name : names) session.subscriber->remove(kind, name);
   if (session.subscriber->empty()) session.subscriber.reset();
 }
 
-// The connection gets all of the names or none. It may be closing by the time that the other nodes answer.
+// Subscribes to all of the names or to none. The connection may be closing when the other nodes answer.
 template <pubsub::Kind kKind>
 Routine subscribe(Conversation& c, const Node& node) {
   Session& session = *c.session;
@@ -65,7 +65,7 @@ int64_t subscriptions_left(const Subscriber* subscriber, pubsub::Kind kind) {
   return subscriber != nullptr ? subscriber->count(kind) : 0;
 }
 
-// The reply waits for the other nodes only so that their counts are right. It is the same if they fail.
+// The reply waits for the other nodes only so that their subscriber counts are right. Failures are ignored.
 template <pubsub::Kind kKind>
 Routine unsubscribe(Conversation& c, const Node& /*node*/) {
   Session& session = *c.session;

@@ -1,4 +1,4 @@
-// Scripts. The door knows their texts by their digests; a request carries the text to where the script runs.
+// Script commands. The Redis port caches sources by digest, and sends the source to the node that runs it.
 
 #include <algorithm>
 
@@ -12,7 +12,7 @@
 namespace atolldb::resp {
 namespace {
 
-constexpr size_t kScriptArgumentBytesMax = 20u << 20;  // the largest value and some more fit a frame
+constexpr size_t kScriptArgumentBytesMax = 20u << 20;  // This exceeds the largest value, and fits a frame.
 
 std::optional<std::string> too_long(BytesView text) {
   if (text.size() <= region::kScriptBytesMax) return std::nullopt;
@@ -20,7 +20,7 @@ std::optional<std::string> too_long(BytesView text) {
          std::to_string(region::kScriptBytesMax);
 }
 
-// Requires: script_fault() has found none.
+// Requires: script_fault() has found no error.
 Request script_request(const Conversation& c, BytesView text, bool read_only) {
   const bool has_key = c.words[2] == "1";
   Request request = request_of(!has_key    ? Op::script_alone
@@ -36,7 +36,7 @@ Request script_request(const Conversation& c, BytesView text, bool read_only) {
   return request;
 }
 
-// An error counts in the statistics as any other does.
+// Forwards a script's reply. The statistics count a script's error like any other error.
 void pass_on_reply(Conversation& c, Response&& ran) {
   if (c.failed(ran)) return;
   c.is_scripts_reply = true;
@@ -65,7 +65,7 @@ Request lookup_of(const Node& node, const Words<Bytes>& digests) {
   return request;
 }
 
-// After EVAL, the text is known at once: clients send EVALSHA behind an EVAL without waiting for its reply.
+// EVAL caches the source at once, because clients send EVALSHA after an EVAL without waiting for its reply.
 template <bool by_digest, bool read_only>
 Routine eval(Conversation& c, const Node& node) {
   const Bytes digest = by_digest ? lower(c.words[1]) : script_digest(c.words[1]);
@@ -124,7 +124,7 @@ Routine forget_scripts(Conversation& c) {
   if (!c.failed(done)) c.reply.ok();
 }
 
-// A script ends by itself before the node reads another command.
+// SCRIPT KILL never finds a running script, because a script ends before the node reads another command.
 Routine kill_or_help(Conversation& c) {
   if (equals(c.words[1], "kill"))
     c.reply.error("NOTBUSY No scripts in execution right now.");

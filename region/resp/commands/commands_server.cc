@@ -1,4 +1,4 @@
-// The node and its commands.
+// The commands that describe the node and its command table, such as INFO, CONFIG and COMMAND.
 
 #include <algorithm>
 
@@ -69,7 +69,7 @@ void docs(Call& call) {
 
 constexpr const char* kNoKeys = "ERR The command has no key arguments";
 
-// The words that are asked about may be no command, or one of too few words.
+// The arguments of COMMAND GETKEYS may name an unknown command, or give that command too few arguments.
 void get_keys(Call& call) {
   const Words words = call.words.from(2);
   const Command* found = find_command(words[0]);
@@ -122,7 +122,7 @@ void command(Call& call) {
   run_subcommand(call);
 }
 
-// With an estimate of the keys, which takes the node a look at some of them: once a second at most.
+// INFO includes an estimate of the key count, for which the node samples keys at most once a second.
 Routine info(Conversation& c, const Node& node) {
   const region::Who who = std::exchange(c.who, region::kNodeItself);
   Request wanted = request_of(Op::status, {});
@@ -138,7 +138,7 @@ Routine info(Conversation& c, const Node& node) {
   c.reply.verbatim(info_text(node, status, sections));
 }
 
-// What programs ask a Redis for before they trust it: here it follows from the topology.
+// Returns the settings that programs check before they trust a Redis server, as the topology implies them.
 std::vector<std::pair<const char*, std::string>> settings(const Node& node) {
   return {{"appendfsync", node.strict ? "always" : "everysec"},
           {"appendonly", "yes"},

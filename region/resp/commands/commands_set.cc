@@ -19,8 +19,8 @@ void render_memberships(Writer& reply, Response&& response, int64_t) {
 
 using Members = std::set<Bytes>;
 
-// Takes the next page of a set. False: it failed, and the reply says how.
-// (A coroutine cannot be called from another one here; this is what the loop around `ask` shares.)
+// Takes the next page of a set. Returns false after replying with an error. The caller has to loop around
+// `ask` itself, because one Routine cannot call another.
 bool take_page(Conversation& c, Response&& page, Members& members, Request& next) {
   if (c.failed(page)) return false;
   c.keep(page);
@@ -43,7 +43,7 @@ Routine smembers(Conversation& c, const Node&) {
 enum class Combine { intersection, difference, all };
 
 constexpr size_t kCombinedBytesMax = 64u << 20;
-// Looking a member up costs about as much as reading this many in a page.
+// Looking up one member costs about as much as reading this many members in a page.
 constexpr size_t kReadInsteadOfLookup = 4;
 constexpr size_t kLookupsAtOnce = 1000, kLookupBytesAtOnce = 4u << 20;
 
@@ -59,7 +59,7 @@ std::vector<Request> questions_for_sizes(const std::vector<Operand>& sets) {
   return out;
 }
 
-// Asks whether the set has the next few candidates, and moves `next` behind them.
+// Builds a request that looks up the next batch of candidates in the set, and advances `next` past them.
 Request lookups_in(BytesView key, Members::const_iterator& next, Members::const_iterator end) {
   Request request = request_of(Op::smismember, key);
   for (size_t bytes = 0; next != end && request.args.size() < kLookupsAtOnce && bytes < kLookupBytesAtOnce;)
@@ -176,8 +176,8 @@ void spop(Call& call) {
            });
 }
 
-constexpr int64_t kFewLarge = 200;     // members of any size fit an answer
-constexpr int64_t kDrawnAmong = 1000;  // at the least, where members may come again
+constexpr int64_t kFewLarge = 200;     // This many members of any size fit a response.
+constexpr int64_t kDrawnAmong = 1000;  // This is the minimum sample size if members may repeat.
 
 Routine srandmember(Conversation& c, const Node&) {
   if (c.words.size() > 3) {
@@ -198,11 +198,11 @@ Routine srandmember(Conversation& c, const Node&) {
   const int64_t among = *count < 0 ? std::max(wanted, kDrawnAmong) : wanted;
   c.asks_again = *count < 0;
   Response found = co_await c.ask(random_members(Op::sample, c.words[1], among, c.random));
-  if (*count < 0 && found.code == Errc::too_large)  // some of them will do: they may come again
+  if (*count < 0 && found.code == Errc::too_large)  // A smaller sample suffices, since members may repeat.
     found = co_await c.ask(random_members(Op::sample, c.words[1], kFewLarge, c.random));
   if (c.failed(found)) co_return;
   if (*count >= 0 || found.values.empty()) co_return c.reply.strings(found.values);
-  std::vector<BytesView> shown(static_cast<size_t>(wanted));  // a negative count: members may come again
+  std::vector<BytesView> shown(static_cast<size_t>(wanted));  // With a negative count, members may repeat.
   size_t bytes = 0;
   for (BytesView& member : shown) {
     member = found.values[c.random.below(found.values.size())];

@@ -22,7 +22,7 @@ Request set_of(BytesView key, BytesView value) {
   return request;
 }
 
-// The old value where it was asked for, else OK; null where the condition did not hold.
+// Replies with the old value if it was requested. Otherwise replies OK, or null if the condition failed.
 void render_set(Writer& reply, Response&& response, int64_t wants_old) {
   if (wants_old != 0) return render_value(reply, std::move(response), 0);
   if (response.number == 0) return reply.null();
@@ -77,7 +77,7 @@ void setrange(Call& call) {
   call.ask(std::move(request), render_number);
 }
 
-// From and to as Redis counts them: negative ones from the end, both included.
+// As in Redis, both offsets are inclusive, and negative offsets count from the end.
 BytesView range_of(BytesView value, int64_t from, int64_t to) {
   const auto size = static_cast<int64_t>(value.size());
   if (from < 0 && to < 0 && from > to) return {};
@@ -131,7 +131,7 @@ Routine mset(Conversation& c, const Node&) {
   if (!c.any_write_failed(done)) c.reply.ok();
 }
 
-// Atomic for each key: one that appears meanwhile is left alone, and the answer says so.
+// This routine is atomic only per key. A key that is created meanwhile is kept, and the reply reports that.
 Routine msetnx(Conversation& c, const Node&) {
   if (c.words.size() % 2 == 0) co_return c.reply.error(wrong_arity(c.words[0]));
   std::vector<Request> looks;
@@ -143,7 +143,7 @@ Routine msetnx(Conversation& c, const Node&) {
     co_return;
   }
   std::vector<Request> sets = sets_of(c.words);
-  // The last value of a key that comes twice stands, as in Redis.
+  // If a key is given twice, its last value wins, as in Redis.
   std::unordered_set<Bytes> later;
   std::vector<Request> once;
   for (auto set = sets.rbegin(); set != sets.rend(); ++set) {

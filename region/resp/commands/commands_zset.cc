@@ -100,11 +100,11 @@ Routine zadd(Conversation& c, const Node&) {
 
 // -- Removing
 
-// A transaction would not remove more members within its timeout.
+// A transaction could not remove more members than this within its timeout.
 constexpr int64_t kRemovedAtomicallyMax = 300'000;
 
-// Each reply names the range that is left, until nothing is. If the command can still become a transaction,
-// its first request removes either the whole range or nothing.
+// Each response names the remaining range, until all is removed. If the command can still become a
+// transaction, its first request removes either the whole range or nothing.
 Routine remove_range(Conversation& c, const char* kind) {
   Request next = request_of(Op::zremrange, c.words[1]);
   const auto limit = static_cast<int64_t>(portion_size(c));
@@ -221,7 +221,7 @@ bool draw_with_repetition(std::vector<Bytes>& pairs, int64_t count, Prng& random
   return true;
 }
 
-// A negative count allows a member to come several times. Such members are drawn among a sample.
+// A negative count allows members to repeat. The members are then drawn from a sample.
 Routine zrandmember(Conversation& c, const Node&) {
   constexpr int64_t kAmongMin = 1000, kAmongMax = 20'000, kAmongLarge = 200;
   const bool with_scores = c.words.size() == 4;

@@ -1,5 +1,5 @@
 #pragma once
-// What the plain and the blocking commands of lists share.
+// Argument parsing shared by the blocking and non-blocking list commands.
 
 #include <optional>
 
@@ -14,7 +14,7 @@ inline std::optional<bool> is_right(BytesView word) {
   return equals(word, "right");
 }
 
-// Returns the request of LMOVE, or nothing if a word names no end.
+// Returns the request of LMOVE, or nothing if `from` or `to` is neither LEFT nor RIGHT.
 inline std::optional<region::Request> move_request(BytesView key, BytesView from, BytesView to) {
   const std::optional<bool> from_right = is_right(from), to_right = is_right(to);
   if (!from_right || !to_right) return std::nullopt;

@@ -1,4 +1,4 @@
-// Commands of Redis that a node does not have, and why: who sends one is told more than that it is unknown.
+// The Redis commands that Atoll does not support, each with the reason that its error reply gives.
 // docs/reference/redis.md has the same table, and a test compares the two.
 
 #include "region/resp/dispatch/commands.h"
@@ -7,7 +7,7 @@ namespace atolldb::resp {
 namespace {
 
 struct NotOffered {
-  BytesView names;  // with a blank behind each
+  BytesView names;  // A space follows each name.
   const char* why;
 };
 
@@ -34,7 +34,7 @@ constexpr NotOffered kNotOffered[] = {
     {"asking cluster readonly readwrite ",
      "every node serves every key, so connect in standalone mode instead of cluster mode"},
     {"latency memory slowlog ", "latency and memory statistics are at /metrics on the HTTP port"},
-    // Subcommands of what is offered.
+    // These are unsupported subcommands of supported commands.
     {"acl|cat acl|deluser acl|dryrun acl|genpass acl|getuser acl|list acl|load acl|log acl|save acl|setuser "
      "acl|users ",
      "users are defined in a file; manage them with the command atoll access"},

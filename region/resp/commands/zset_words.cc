@@ -14,10 +14,10 @@ namespace atolldb::resp {
 
 namespace {
 
-// So many members of any size fit a page.
+// This many members of any size fit a page.
 constexpr int64_t kShortRange = region::kRangePageBytes / kElementBytesMax - 1;
 
-// Returns nothing unless the whole word is a number. `convert` is strtod or one of its relatives.
+// Returns nothing unless the whole argument is a number. `convert` is strtod or a similar function.
 template <typename Number>
 std::optional<Number> convert_word(BytesView word, Number (*convert)(const char*, char**), bool is_strict) {
   const std::string text(word);
@@ -57,7 +57,7 @@ std::optional<double> parse_score_word(BytesView word) {
   return convert_word<double>(word, std::strtod, true);
 }
 
-// A decimal word keeps all of its digits. Other words, such as hexadecimal ones, are converted.
+// A decimal argument keeps all of its digits. Other notations, such as hexadecimal, are converted.
 std::optional<Bytes> parse_increment_word(BytesView word) {
   if (Decimal::parse(word)) return Bytes(word);
   const std::optional<long double> number = convert_word<long double>(word, std::strtold, true);

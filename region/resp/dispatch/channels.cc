@@ -61,7 +61,7 @@ pubsub::Grant grant_of(const Node& node, region::Who who) {
   return why_no_messages(node) ? pubsub::Grant() : pubsub::Grant(user->may_publish());
 }
 
-// No pattern is matched against a shard channel, so this question is cheap.
+// Probes whether pub/sub is available. Using a shard channel is cheap, because no patterns are matched.
 std::optional<std::string> why_no_messages(const Node& node) {
   const Result<int64_t> subscribers = node.audience(pubsub::Kind::shard, {});
   return subscribers ? std::nullopt : std::optional(text_of(subscribers.error()));

@@ -1,6 +1,6 @@
 #pragma once
-// The commands that a node answers: one table, from which dispatch, COMMAND and its documentation come. A
-// command is either one request or an answer at once (`run`), or a routine of several requests.
+// The table of Redis commands, which drives dispatch, COMMAND and its documentation. A command's handler
+// either replies at once or makes one request (`run`), or is a coroutine with several requests (`routine`).
 
 #include <optional>
 #include <span>
@@ -16,25 +16,25 @@
 
 namespace atolldb::resp {
 
-// A command in front of its handler. `words` borrow from the connection's input, and last for the call.
+// One call of a command's handler. `words` point into the connection's input, and are valid during the call.
 struct Call {
   Words<BytesView> words;
   Session& session;
   const Node& node;
   Prng& random;
-  Writer reply;  // for an answer at once
+  Writer reply;  // for an immediate reply
 
-  // The command is this request, and its answer is rendered so.
+  // Makes the command send the request `asked`. `how` renders the response, and gets `with` as its option.
   void ask(region::Request&& asked, Render how, int64_t with = 0) {
     request = std::move(asked);
     render = how;
     option = with;
   }
-  // The answer is made once all commands before this one have theirs.
+  // answer_later() defers writing the reply until all earlier commands have their replies.
   using Later = void (*)(Writer& reply, const Session& session, const Node& node);
   void answer_later(Later how) { later = how; }
   Later later = nullptr;
-  // The same error for a wrong password comes late, and nothing behind it begins before: guessing is slow.
+  // The password was wrong. To slow down guessing, a uniform error is sent late, and later commands wait.
   bool refused = false;
   bool executes = false;  // the connection is to carry out the session's queued commands
   std::optional<region::Request> request;
@@ -42,12 +42,12 @@ struct Call {
   int64_t option = 0;
 };
 
-// What a command's second word may ask for. HELP, which answers what there is, need not be listed.
+// A subcommand, selected by a command's first argument. HELP lists the subcommands, and needs no entry.
 struct Subcommand {
   const char* name;         // lower case
-  int arity;                // with both words; negative: at least so many
-  const char* form;         // the words behind the name, for HELP
-  void (*run)(Call& call);  // nullptr: the command's own routine does it
+  int arity;                // includes the command and subcommand names; -n means at least n
+  const char* form;         // the syntax of the arguments, for HELP
+  void (*run)(Call& call);  // nullptr if the command's coroutine handles the subcommand
 };
 
 struct Command {
@@ -56,65 +56,65 @@ struct Command {
     kReadOnly = 2,
     kFast = 4,
     kAdmin = 8,
-    kOneStep = 16,  // a routine that asks once: the commands behind it need not wait
+    kOneStep = 16,  // makes one round of requests, so later commands need not wait
     kDangerous = 32,
-    kPublishes = 1U << 20,   // its first word is a channel, and its second a message
+    kPublishes = 1U << 20,   // its first argument is a channel, and its second a message
     kSubscribes = 1U << 21,  // changes the connection's subscriptions
     kConnection = 64,
-    kAtOnce = 128,           // inside a transaction, too
-    kCountedKeys = 256,      // the first word says how many keys follow
+    kAtOnce = 128,           // runs immediately even after MULTI, instead of being queued
+    kCountedKeys = 256,      // the first argument says how many keys follow
     kStores = 512,           // writes its first key, which is not counted, and only reads the others
-    kAllKeys = 1024,         // for those only who may touch every key
-    kAnybody = 2048,         // before a connection has signed in, too
-    kScript = 4096,          // the second word says how many keys follow
+    kAllKeys = 1024,         // requires access to every key
+    kAnybody = 2048,         // is allowed before authentication
+    kScript = 4096,          // the second argument says how many keys follow
     kSetsQuorum = 1U << 15,  // the commands before it have to be answered first
     kBlocks = 1U << 24,      // may wait; with kCountedKeys, its timeout stands before the number of keys
     kSameKey = 1U << 25,     // its two keys have to be the same
-    kPortions = 1U << 26,    // a routine that sends its arguments in portions, not in one request each
+    kPortions = 1U << 26,    // a coroutine that sends its arguments in batches, not in one request each
     kLooksFirst = 1U << 27,  // a write whose first round of requests either completes it or has no effect
     kRead = kReadOnly | kFast,
     kFastWrite = kWrite | kFast,
   };
 
   const char* name;  // lower case
-  int arity;         // with the name; negative: at least so many
+  int arity;         // includes the name; -n means at least n
   uint32_t flags;
-  int first_key, last_key, key_step;  // 0: no keys; a negative last counts from the end
+  int first_key, last_key, key_step;  // 0 if there are no keys; a negative last_key counts from the end
   const char* group;
   const char* summary;
   void (*run)(Call& call);
   Routine (*routine)(Conversation& conversation, const Node& node);
   std::span<const Subcommand> subcommands = {};
-  uint16_t number = 0;  // its place in all_commands()
+  uint16_t number = 0;  // the command's index in all_commands()
 };
 
-std::span<const Command> all_commands();  // by name
-// Whatever the case. Nothing: it is not offered.
+std::span<const Command> all_commands();  // sorted by name
+// Looks up a command, ignoring case. Returns nullptr if the command is not supported.
 const Command* find_command(BytesView name);
-// Of a command that Redis has: why it is not offered. nullptr: Redis has none of that name either.
+// Returns why Atoll does not support a Redis command, or nullptr if Redis has no such command either.
 const char* why_not_offered(BytesView name);
-// Reply for a name that is not, and for a wrong number of words. Of what Redis has it does not begin with
-// ERR: some libraries answer `false` for that, which their callers take for a result.
+// These return the errors for an unknown command and a wrong argument count. Unsupported Redis commands avoid
+// the prefix ERR, because some libraries turn it into `false`, which their callers mistake for a result.
 std::string unknown_command(const std::vector<BytesView>& words);
 std::string wrong_arity(BytesView name);
-// Reply to a command of several keys, one of which is too long or the cluster's own: nothing is done for the
-// others either. The same for what script_fault() finds.
+// Returns an error if a multi-key command names a key that is too long or reserved for the cluster. The
+// command then runs for none of its keys. For a script, this returns the result of script_fault().
 std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
                                      uint8_t database);
-// The keys that a command names, as far as its words reach.
+// Returns the keys that a command names. Key positions beyond its last argument are ignored.
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words);
-// Reply to EVAL or one of its kind that no node can run, such as one of several keys.
+// Returns the error for an EVAL or similar command that no node can run, such as a script on several keys.
 std::optional<std::string> script_fault(const Command& command, const std::vector<BytesView>& words);
 inline bool is_named(const Command& command, std::initializer_list<BytesView> names) {
   return std::ranges::find(names, BytesView(command.name)) != names.end();
 }
-// Whether a command, or subcommand, of this arity takes so many words.
+// Returns whether a command or subcommand of this arity accepts `words` arguments, including its name.
 constexpr bool takes(int arity, size_t words) {
   const auto count = static_cast<int>(words);
   return arity >= 0 ? count == arity : count >= -arity;
 }
 
-// The word of a command with kCountedKeys or kScript that says how many keys follow.
+// Returns the index of the argument that holds the number of keys, for kCountedKeys and kScript.
 constexpr size_t key_count_at(const Command& command) {
   return (command.flags & (Command::kScript | Command::kStores | Command::kBlocks)) != 0 ? 2 : 1;
 }
@@ -125,7 +125,7 @@ region::Request request_to_end_wait(uint64_t connection, region::WaitEnd how);
 inline void add_args(region::Request& request, const Words<BytesView>& words) {
   request.args.assign(words.begin(), words.end());
 }
-// This is the handler of every command whose words behind the key are the arguments of its operation.
+// Handles every command whose arguments after the key are passed unchanged to its operation.
 template <Op kOp, Render kRender, int64_t kOption = 0>
 void plain(Call& call) {
   Request request = request_of(kOp, call.words[1]);
@@ -134,16 +134,16 @@ void plain(Call& call) {
 }
 // Returns the request of an operation that draws `count` members at random.
 Request random_members(Op op, BytesView key, int64_t count, Prng& random);
-bool equals(BytesView word, const char* option);  // options in any case
+bool equals(BytesView word, const char* option);  // ignores the case of `word`
 Bytes lower(BytesView word);
-// As Redis reads numbers: decimal, no blanks, no plus, no leading zeros.
+// Parses an integer as Redis does: decimal, without spaces, a plus sign or leading zeros.
 std::optional<int64_t> parse_number(BytesView word);
-// The Redis whose behaviour is offered; some libraries look at it.
+// The Redis version whose behaviour Atoll follows. Some client libraries check this version.
 inline constexpr const char* kRedisVersion = "7.0.15";
-// Begins errors about Atoll's own limits, for the same reason as unknown_command().
+// Errors about Atoll's own limits have this prefix instead of ERR; unknown_command() explains why.
 inline constexpr const char* kTooLarge = "TOOLARGE ";
 inline constexpr const char* kNotANumber = "ERR value is not an integer or out of range";
-inline constexpr int64_t kRepeatedMax = 1 << 20;  // at random, one again and again
+inline constexpr int64_t kRepeatedMax = 1 << 20;  // the limit for random draws with repetition
 inline constexpr const char* kCountOutOfRange =
     "ERR value is out of range, value must between -1048576 and 9223372036854775807";
 inline constexpr const char* kTooManyAgain =
@@ -152,7 +152,7 @@ inline constexpr const char* kNoRoomForCommands =
     "this node's buffer for commands in flight is full; try again soon";
 inline constexpr const char* kSyntax = "ERR syntax error";
 Bytes random_place(Prng& random);
-// Printable, and no blanks: CLIENT INFO separates fields by them.
+// A client name must be printable and have no spaces, because CLIENT INFO separates fields with spaces.
 bool is_client_name(BytesView name);
 inline constexpr const char* kBadClientName =
     "ERR Client names cannot contain spaces, newlines or special characters.";

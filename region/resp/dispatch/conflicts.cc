@@ -13,7 +13,7 @@ constexpr const char* kUsage =
     "ERR found an unknown argument, expected a cursor with MATCH pattern and COUNT n, or GET id, RESTORE id, "
     "DROP id";
 constexpr size_t kCountDefault = 100;
-constexpr int kPagesMax = 256;  // that one call looks at: most keys are in no conflict
+constexpr int kPagesMax = 256;  // This limits the pages scanned per call, since most keys have no conflict.
 
 void write(Writer& reply, const Node& node, const ConflictEntry& entry) {
   reply.map(12);
@@ -32,12 +32,12 @@ void write(Writer& reply, const Node& node, const ConflictEntry& entry) {
 }
 
 struct Wanted {
-  Bytes place;  // empty: the beginning
+  Bytes place;  // the cursor, which is empty for the first page
   Bytes pattern = "*";
   size_t count = kCountDefault;
 };
 
-// [cursor] [MATCH pattern] [COUNT n]. Nothing: the reply says what is wrong.
+// Parses `[cursor] [MATCH pattern] [COUNT n]`. Returns nothing after replying with an error.
 std::optional<Wanted> wanted_of(Conversation& c) {
   Wanted out;
   const bool has_cursor = c.words.size() > 1 && !equals(c.words[1], "match") && !equals(c.words[1], "count");
@@ -86,7 +86,7 @@ Routine list(Conversation& c, const Node& node) {
   for (const ConflictEntry& entry : found) write(c.reply, node, entry);
 }
 
-// GET, RESTORE or DROP of one id. The last two answer 1, or 0 where the conflict is gone.
+// Runs GET, RESTORE or DROP for one id. RESTORE and DROP reply 1, or 0 if the conflict no longer exists.
 Routine one(Conversation& c, const Node& node) {
   if (c.words.size() != 3) {
     c.reply.error(kUsage);
@@ -135,7 +135,7 @@ Routine one(Conversation& c, const Node& node) {
 }  // namespace
 
 Routine conflicts(Conversation& conversation, const Node& node) {
-  conversation.names_databases = true;  // they are listed of all
+  conversation.names_databases = true;  // The conflicts of all databases are listed.
   const auto& words = conversation.words;
   const bool of_one = words.size() > 1 &&
                       (equals(words[1], "get") || equals(words[1], "restore") || equals(words[1], "drop"));

@@ -14,7 +14,7 @@ void Conversation::run(Routine&& routine) {
 
 namespace {
 
-constexpr size_t kApartBytes = 80;  // of a value in a vector or a tree
+constexpr size_t kApartBytes = 80;  // the memory overhead of a value in a vector or a tree
 
 }  // namespace
 
@@ -102,7 +102,7 @@ bool Conversation::failed(const region::Response& response) {
 }
 
 bool Conversation::any_failed(const std::vector<region::Response>& responses) {
-  // What may have happened weighs more than what certainly has not.
+  // An unknown outcome takes precedence over a rejection, because that request may have taken effect.
   const auto worst = std::max_element(responses.begin(), responses.end(), [](const auto& a, const auto& b) {
     return static_cast<int>(a.outcome) < static_cast<int>(b.outcome);
   });

@@ -8,8 +8,8 @@
 //     c.reply.ok();
 //   }
 //
-// Sans-I/O: a routine that asks stops; whoever drives the conversation takes the requests, sends them, and
-// hands in each answer. One thread.
+// There is no I/O here. A coroutine suspends when it makes requests. The conversation's driver takes the
+// requests, sends them, and passes in each response. Everything runs on one thread.
 
 #include <coroutine>
 #include <exception>
@@ -36,7 +36,7 @@ class Conversation;
 struct Session;
 struct WatchedKeys;
 
-// The coroutine of one command; destroying it ends it wherever it waits.
+// The coroutine of one command. Destroying a Routine cancels the coroutine wherever it is suspended.
 class Routine {
  public:
   struct promise_type {
@@ -68,13 +68,12 @@ class Conversation {
 
  public:
   static constexpr size_t kAskedAtOnce = 256;
-  // What the answers to one command's reads hold together; beyond, the rest of them are refused.
+  // This limits the total size of the responses to one command's reads. Further responses are refused.
   static constexpr size_t kAnswerBytesMax = 64u << 20;
-  // The same with what it takes to keep them apart, where they are many and small.
+  // This limit also counts the overhead per value, which matters if there are many small values.
   static constexpr size_t kHeldBytesMax = 160u << 20;
 
-  // `prng`, `statistics` and the room of `hold` outlive the conversation; `hold` has room for the command
-  // itself.
+  // `prng`, `statistics` and the Room of `hold` outlive the object. `hold` reserves the command's own memory.
   Conversation(std::vector<Bytes>&& command, Protocol protocol, Prng& prng, Statistics& statistics,
                Hold&& hold)
       : command_(std::move(command)),
@@ -86,25 +85,25 @@ class Conversation {
   Conversation(const Conversation&) = delete;
   Conversation& operator=(const Conversation&) = delete;
 
-  const Words<Bytes> words;  // of the command, its name first
+  const Words<Bytes> words;  // the command's name, followed by its arguments
   Output output;
   Writer reply;
-  // Its requests say themselves in which database they look; otherwise in the connection's.
+  // If true, each request names its own database. Otherwise the connection's database is used.
   bool names_databases = false;
-  bool asks_again = false;         // despite Command::kOneStep: the commands behind it have to wait
-  bool may_restart = false;        // Its driver may drop it when it asks a second time (lone_command.h).
-  bool is_in_group = false;        // It runs at a coordinator, among the commands of a transaction.
-  bool is_scripts_reply = false;   // whatever it says, the command was carried out
-  region::Who who;                 // who gave the command, or the node itself where that asks for them
-  bool has_read = false;           // it has asked for a read
-  bool writes = false;             // the command may write what it has read
-  WatchedKeys* watched = nullptr;  // of the connection; nullptr between MULTI and EXEC
-  Session* session = nullptr;      // of the connection; nullptr at a coordinator
+  bool asks_again = false;         // Later commands have to wait, despite Command::kOneStep.
+  bool may_restart = false;        // The driver may restart the command at its second round (lone_command.h).
+  bool is_in_group = false;        // The command runs at a coordinator, as part of a transaction.
+  bool is_scripts_reply = false;   // A script wrote the reply, so even an error means that the command ran.
+  region::Who who;                 // the command's user, or the node itself if it acts on the user's behalf
+  bool has_read = false;           // The command has requested a read.
+  bool writes = false;             // The command may write what it has read.
+  WatchedKeys* watched = nullptr;  // the connection's watched keys; nullptr between MULTI and EXEC
+  Session* session = nullptr;      // the connection's session; nullptr at a coordinator
   pubsub::Grant grant;             // where a script may publish
-  // The routine publishes its script's messages. Otherwise it leaves them in its reply for its transaction.
+  // If true, the coroutine publishes its script's messages. Otherwise they stay in the reply, for EXEC.
   bool publishes = false;
-  bool awaits_turn = false;           // what it asks next is sent when all commands before it are answered
-  uint8_t database = 0;               // of the connection
+  bool awaits_turn = false;           // The next requests wait until all earlier commands are answered.
+  uint8_t database = 0;               // the connection's database
   std::span<const KeyView> left_out;  // sorted; pages of keys arrive without these keys (left_out.h)
   Prng& random;
   // The connection sends this request once a second while the routine runs, and drops the responses.
@@ -113,13 +112,13 @@ class Conversation {
   // The state of a blocking pop.
   struct Blocking {
     uint64_t connection = 0;    // 0: the command must not wait, because it is part of a script or transaction
-    bool is_waiting = false;    // Its wait is under way, and nobody has asked to end it.
+    bool is_waiting = false;    // The pop is waiting, and nobody has asked to end the wait.
     bool is_abandoned = false;  // The connection is closed or closing, so nothing may be popped.
-    bool gave_up = false;       // It has ended for that reason, and no later command may begin.
+    bool gave_up = false;       // The pop has ended for that reason, and no later command may begin.
   };
   Blocking blocking;
 
-  // Answers in the order of the requests.
+  // Awaiting the result yields the responses in the order of the requests.
   auto ask_all(std::vector<region::Request>&& requests) {
     struct Awaiter {
       Conversation& c;
@@ -153,19 +152,19 @@ class Conversation {
     return ask(std::move(first));
   }
 
-  // Of the answers to the last question, so much is kept while the next one is asked; without a word it is
-  // all let go.
+  // Declares how much response data the command keeps during its next round of requests. The memory reserved
+  // for all other responses is released when that round begins.
   void keep(const region::Response& answer);
   void keep(size_t bytes, size_t values);
-  // The reply will not depend on the answers so far, so the next question counts as the first.
+  // The reply will not depend on the responses so far, so the next round of requests counts as the first.
   void disregard_answers() { questions_ = 0; }
-  // True: it failed, and the reply says how.
+  // If a request has failed, these write its error as the reply and return true.
   bool failed(const region::Response& response);
   bool any_failed(const std::vector<region::Response>& responses);
-  // The same of writes: where some are done, nobody can say of the command that nothing has happened.
+  // Like any_failed(), for writes. If some writes have succeeded, the error must not imply that none has.
   bool any_write_failed(const std::vector<region::Response>& responses, bool some_done_before = false);
 
-  // -- whoever drives it
+  // -- The driver's interface
   void run(Routine&& routine);
   // Requests to send, each with its number.
   struct Asked {
@@ -177,7 +176,7 @@ class Conversation {
   void answer(uint32_t number, region::Response&& response);
   bool done() const { return routine_->done(); }
   bool is_past_first_question() const { return questions_ > 1; }
-  // Something of what it asks has not been taken yet.
+  // Returns whether there are requests that take_asked() has not returned yet.
   bool has_more_to_ask() const { return sent_ < asked_.size(); }
 
  private:
@@ -188,7 +187,7 @@ class Conversation {
 
   void begin(std::vector<region::Request>&& requests);
   bool ask_next_page(Response& page);
-  // Refuses an answer for which there is no room.
+  // Replaces a response with an error if it exceeds the memory limits.
   void bound(region::Response& response);
   void remove_left_out(const region::Request& request, region::Response& page) const;
 
@@ -198,9 +197,9 @@ class Conversation {
   std::vector<region::Response> answers_;
   size_t sent_ = 0, answered_ = 0, questions_ = 0;
   Hold hold_;
-  size_t command_bytes_;              // of hold_
-  size_t kept_bytes_ = 0, kept_ = 0;  // of answers; the same with what keeps them apart
-  size_t answer_bytes_ = 0;           // those that are kept, and those to the question that is open
+  size_t command_bytes_;              // the part of hold_ that is reserved for the command itself
+  size_t kept_bytes_ = 0, kept_ = 0;  // the size of the kept responses, without and with overhead
+  size_t answer_bytes_ = 0;           // the size of the kept responses plus those of the current round
 };
 
 }  // namespace atolldb::resp

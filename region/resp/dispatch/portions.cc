@@ -31,7 +31,7 @@ bool comes_in_portions(const std::vector<BytesView>& words) {
 
 bool portion_failed(Conversation& c, Response& portion, size_t done_before) {
   if (portion.outcome != Outcome::done && done_before > 0) {
-    portion.outcome = Outcome::unknown;  // of the command as a whole
+    portion.outcome = Outcome::unknown;  // The command as a whole has partly taken effect.
     portion.message = "the first " + std::to_string(done_before) + " are done, and then: " + portion.message;
   }
   return c.failed(portion);

@@ -1,5 +1,5 @@
 #pragma once
-// What a node answers, as Redis clients know it.
+// Converts a node's responses to Redis replies.
 
 #include "region/request/request.h"
 #include "region/resp/dispatch/writer.h"
@@ -10,12 +10,12 @@ using region::Op;
 using region::Request;
 using region::Response;
 
-// `option` is the command's own.
+// Each command defines the meaning of its `option`.
 using Render = void (*)(Writer& reply, region::Response&& response, int64_t option);
 
-// Requires: the outcome is not done. The first word tells programs what to do: ERR and WRONGTYPE, the command
-// is wrong; BUSY, FULL, UNAVAILABLE, BEHIND, TIMEOUT, nothing happened, try again; UNKNOWN, it may have
-// happened.
+// Requires: the outcome is not `done`. The error's first word tells programs what to do. ERR and WRONGTYPE
+// mean that the command is wrong. BUSY, FULL, UNAVAILABLE, BEHIND and TIMEOUT mean that it had no effect and
+// can be retried. UNKNOWN means that it may have taken effect.
 std::string failure_text(const region::Response& response);
 void render_failure(Writer& reply, const region::Response& response);
 
@@ -25,8 +25,8 @@ inline void render_outcome(Writer& reply, Response&& response, Render render, in
   render(reply, std::move(response), option);
 }
 
-// The reply to an increment that a retry has found by its request id. The sum of then is not kept, and the
-// present one may include the increments of others.
+// The reply to a retried increment that was recognized by its request id. The original result is not stored,
+// and the current value may include other clients' increments.
 inline constexpr const char* kCounted =
     "COUNTED the increment was counted, once; the node that processed it went down before it could "
     "return the new value: do not retry, and read the counter instead";

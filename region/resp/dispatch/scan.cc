@@ -18,7 +18,7 @@ Bytes big_endian(uint64_t number) {
   return out;
 }
 
-// As Redis reads them, with strtoul(): a sign is allowed, nothing at all is 0, and -1 is the highest.
+// Parses a cursor like strtoul() in Redis: a sign is allowed, an empty string is 0, and -1 is the maximum.
 std::optional<uint64_t> parse_cursor(BytesView word) {
   if (word.empty()) return 0;
   const bool negative = word.front() == '-';
@@ -91,7 +91,7 @@ uint64_t key_cursor(BytesView place) {
 
 Bytes item_place(uint64_t cursor) {
   if (cursor == 0) return {};
-  const bool whole = cursor > kItemCursorMax;  // of a node of an earlier version: 64 bits of the id
+  const bool whole = cursor > kItemCursorMax;  // Cursors of earlier versions hold 64 bits of the row id.
   return big_endian(whole ? cursor - 1 : cursor * kItemStep - 1) + Bytes(8, '\xff');
 }
 uint64_t item_cursor(BytesView place) {

@@ -1,8 +1,8 @@
 #pragma once
 // What SCAN, SSCAN and HSCAN share: their options, patterns, and cursors.
 //
-// A cursor is a place in the order in which rows lie: the upper bits of a hash. It needs no memory anywhere,
-// and what was there throughout is visited whatever happens to the rest. 0 is the beginning, and the end.
+// A cursor is a position in the order of the rows: the upper bits of a hash. Nodes keep no state for it. An
+// item that exists throughout a scan is visited, however the others change. A scan begins and ends with 0.
 
 #include <optional>
 #include <string>
@@ -22,21 +22,20 @@ struct ScanOptions {
   bool takes(BytesView name) const { return !pattern || matches(*pattern, name); }
 };
 
-// Reads `cursor [MATCH p] [COUNT n] [TYPE t]` from the word `first` on. Nothing: it is wrong, and the reply
-// says so.
+// Parses `cursor [MATCH p] [COUNT n] [TYPE t]` from index `first`. On an error, replies and returns nothing.
 std::optional<ScanOptions> scan_options(Conversation& c, size_t first, bool with_type);
 
 // Runs SSCAN, HSCAN or ZSCAN with the operation that reads a page. `show` converts the value of each item.
 Routine scan_items(Conversation& c, Op op, Bytes (*show)(BytesView value) = nullptr);
 
-// Among all keys: the upper 48 bits of a key's hash.
+// A cursor over keys is the upper 48 bits of a key's hash.
 inline constexpr uint64_t kKeyCursorMax = UINT64_MAX >> 16;
 Bytes key_place(uint64_t cursor);
 uint64_t key_cursor(BytesView place);
-// Among the members of a set or the fields of a map: one more than the upper 52 bits of the row id that was
-// last, which no client takes for another number: JavaScript's are whole below 2^53, and PHP's have a sign. A
-// place is what `smembers` and `hgetall` go on behind. Two ids that are alike in these bits, with a page's
-// end between them, would hide the second one: of a million members that meets one scan in millions.
+// A cursor over members or fields is the upper 52 bits of the last row id, plus 1. Every client can represent
+// it: JavaScript's integers are exact below 2^53, and PHP's are signed. A `place` is the position after which
+// `smembers` and `hgetall` continue. If a page ends between two ids that share these bits, the second id is
+// skipped. With a million members, that affects one scan in millions.
 Bytes item_place(uint64_t cursor);
 uint64_t item_cursor(BytesView place);
 

@@ -1,6 +1,6 @@
 #pragma once
-// Replies as bytes, in the version of the protocol that the connection speaks: what version 2 has no form for
-// is written as it always was (a map as an array of twice the length, null as a null bulk string).
+// Encodes replies in the connection's protocol version. Types that RESP2 lacks use their traditional
+// encoding: a map becomes an array of twice the length, and null becomes a null bulk string.
 
 #include <cstdint>
 #include <optional>
@@ -23,9 +23,9 @@ class Writer {
   Writer(Output& out, Protocol protocol, Statistics& statistics)
       : out_(&out), statistics_(&statistics), protocol_(protocol) {}
 
-  void simple(BytesView text);  // without line ends
+  void simple(BytesView text);  // `text` must not contain line breaks.
   void ok() { out_->append(BytesView("+OK\r\n")); }
-  // "CODE sentence"; line ends in it become blanks.
+  // `text` has the format "CODE sentence". Line breaks are replaced with spaces.
   void error(BytesView text);
   void integer(int64_t number) { line(':', number); }
   void bulk(BytesView value);
@@ -46,7 +46,7 @@ class Writer {
   void null();
   void null_array() { out_->append(three() ? BytesView("_\r\n") : BytesView("*-1\r\n")); }
   void boolean(bool value);
-  // So many replies follow.
+  // These write the header of an aggregate. The caller then writes its elements.
   void array(size_t count) { line('*', static_cast<int64_t>(count)); }
   void set(size_t count) { line(three() ? '~' : '*', static_cast<int64_t>(count)); }
   void push(size_t count) { line(push_mark(protocol_), static_cast<int64_t>(count)); }
