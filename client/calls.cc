@@ -19,7 +19,7 @@ void take_got(Response& response, Got& got) {
   got.hidden = response.hidden;
 }
 
-// A time that is not above 0 has passed.
+// A TTL of 0 or less yields an expiry time in the past.
 region::Expiry expiry_in(std::chrono::milliseconds lives) {
   if (lives.count() <= 0) return {region::Expiry::Kind::at, 1};
   return {region::Expiry::Kind::in, std::min(static_cast<uint64_t>(lives.count()), crdt::kDeadlineMax)};

@@ -1,13 +1,13 @@
 #pragma once
-// Every operation as a value that is made now and carried out later: alone or with many others, waiting for
-// the reply or not, by a Client or a Session (caller.h).
+// Represents each operation as a value that a Client or a Session (caller.h) executes later, alone or in a
+// batch, and synchronously or asynchronously.
 //
 //   auto sum = client.start(calls::add("visits", 1));                                // a future
 //   client.start(calls::get("cart"), [](Reply<Got>&& reply) { ... });                // a callback
 //   auto replies = client.run_all(std::vector{calls::get("a"), calls::get("b")});    // a batch
 //
-// A call owns its bytes. Limits: keys 1 to 480 bytes, values 16 MiB, members and fields 64 KiB each, 32 MiB
-// and 2^18 arguments a call; beyond them it is rejected.
+// A call owns its bytes. A call is rejected if it exceeds a limit: 1 to 480 bytes per key, 16 MiB per value,
+// 64 KiB per member or field, and 32 MiB and 2^18 arguments per call.
 
 #include <algorithm>
 #include <chrono>
@@ -25,11 +25,10 @@
 
 namespace atolldb::client {
 
-// How many replicas take part in a call. docs/concepts/weak-quorums.md says what each setting gives and
-// risks.
+// Sets how many replicas take part in a call. docs/concepts/weak-quorums.md explains the trade-offs.
 struct Quorum {
-  uint8_t r = 0, w = 0;  // 0: the topology's
-  bool sloppy = false;   // other nodes may stand in for replicas that are away
+  uint8_t r = 0, w = 0;  // 0 selects the topology's quorum.
+  bool sloppy = false;   // Other nodes may stand in for unreachable replicas.
 
   void apply_to(region::Request& request) const {
     request.r = r;
@@ -40,16 +39,16 @@ struct Quorum {
 
 template <typename T>
 struct Call {
-  // Its r, w (quorums), local and deadline_ms may be changed before it is carried out.
+  // The request's r, w (quorums), local and deadline_ms may be changed before the call is executed.
   region::Request request = without_deadline();
-  // Moves what a response that is done brings into the value.
+  // Moves the result of a successful response into `value`.
   void (*take)(region::Response& response, T& value) = nullptr;
-  // The response is a page: the next one begins at its cursor, until there is none.
+  // If this is set, further pages are requested until a response has no cursor.
   bool paged = false;
 
   static region::Request without_deadline() {
     region::Request request;
-    request.deadline_ms = 0;  // the caller's
+    request.deadline_ms = 0;  // 0 selects the timeout of the Client or Session.
     return request;
   }
 };
@@ -98,31 +97,31 @@ Call<T> with(const Quorum& quorum, Call<T> call) {
 // ---- strings
 Call<Got> get(BytesView key);
 Call<Unit> set(BytesView key, BytesView value);
-// Over the siblings that the context names; what came meanwhile stands beside the new value. Errc::corrupt:
-// not a context.
+// Overwrites the siblings that the context names. Values written since then become siblings of the new value.
+// Fails with Errc::corrupt if the context is malformed.
 Call<Unit> set(BytesView key, BytesView value, BytesView context);
 Call<Siblings> siblings(BytesView key);
-// Values of a map's field, as `set` and `siblings` above do it for a string.
+// These calls do for a hash field what `set` and `siblings` above do for a string.
 Call<Unit> hset(BytesView key, BytesView field, BytesView value, BytesView context);
 Call<Siblings> siblings(BytesView key, BytesView field);
 // These calls resolve a conflict of a member's score, or of a list's item, whose position is the `field` of
 // its conflict. `siblings` reads both as fields. Errc::not_found: the item is gone.
 Call<Unit> zadd(BytesView key, const ScoredMember& member, BytesView context);
 Call<Unit> lset(BytesView key, BytesView position, BytesView item, BytesView context);
-// The key, whatever its type. Keys deleted: 0 or 1.
+// Deletes a key of any type, and returns the number of deleted keys (0 or 1).
 Call<int64_t> del(BytesView key);
 
 // ---- keys that expire
-// The value goes after that time, by the clock of who coordinates the key; at once if it is not above 0.
+// Sets a value with a TTL, measured by the coordinator's clock. A TTL of 0 or less expires the value at once.
 Call<Unit> set_for(std::chrono::milliseconds lives, BytesView key, BytesView value);
-// Lets a key of any type expire. False: there is none. A time that is not above 0 deletes the key.
+// Sets the TTL of a key of any type, or returns false if the key is absent. A TTL of 0 or less deletes it.
 Call<bool> expire(BytesView key, std::chrono::milliseconds lives);
-Call<bool> persist(BytesView key);  // false: it had no deadline
+Call<bool> persist(BytesView key);  // Returns false if the key had no TTL.
 Call<Life> life(BytesView key);
 
 // ---- counters: strings that are numbers, or absent
-// Counts exactly once, however often it is sent. The sum; nothing when a retry found that it had counted
-// already: then the sum of that moment is not kept.
+// Applies the increment exactly once, even if it is retried. Returns the new value, or nothing if a retry
+// finds the increment already applied, because the value of that moment is not kept.
 Call<std::optional<int64_t>> add(BytesView key, int64_t amount);
 // Adds a decimal number such as "0.1" or "-2.5e3", and otherwise works like `add`. The sum is exact text.
 Call<std::optional<Bytes>> add_decimal(BytesView key, BytesView amount);
@@ -130,7 +129,7 @@ Call<std::optional<Bytes>> add_decimal(BytesView key, BytesView amount);
 // ---- sets
 Call<int64_t> sadd(BytesView key, std::vector<Bytes> elements);  // elements that were new
 Call<int64_t> srem(BytesView key, std::vector<Bytes> elements);  // elements that were there
-Call<std::vector<Bytes>> smembers(BytesView key);  // in the order of the rows; each page as it stands then
+Call<std::vector<Bytes>> smembers(BytesView key);  // in storage order; pages are read at different times
 Call<bool> sismember(BytesView key, BytesView element);
 Call<int64_t> scard(BytesView key);
 
@@ -152,7 +151,7 @@ Call<std::optional<double>> zscore(BytesView key, BytesView member);  // nothing
 Call<std::optional<int64_t>> zrank(BytesView key, BytesView member, bool descending = false);  // likewise
 Call<int64_t> zcard(BytesView key);
 Call<int64_t> zcount(BytesView key, const MemberRange& range);
-// A long range is read in pages, each as it stands then.
+// A long range is read in pages, which do not form a snapshot.
 Call<std::vector<ScoredMember>> zrange(BytesView key, const MemberRange& range = {},
                                        const RangeOrder& order = {});
 // Removes and returns up to `count` members. After an unknown outcome, the members may be gone.
@@ -170,23 +169,23 @@ Call<int64_t> llen(BytesView key);
 Call<std::vector<Bytes>> lrange(BytesView key, int64_t first = 0, int64_t last = -1);  // as zrange
 Call<std::optional<Bytes>> lindex(BytesView key, int64_t index);  // nothing: there is no such item
 Call<Unit> lset(BytesView key, int64_t index, BytesView item);    // Errc::not_found: there is no such item
-// Inserts beside the first item that equals `pivot`. The new length, 0 without the key, or -1 without the
-// pivot.
+// Inserts beside the first item that equals `pivot`. Returns the new length, 0 if the key is absent, or -1 if
+// the pivot is absent.
 Call<int64_t> linsert_before(BytesView key, BytesView pivot, BytesView item);
 Call<int64_t> linsert_after(BytesView key, BytesView pivot, BytesView item);
-// Removes the first `count` equal items, the last ones if `count` is negative, or all if it is 0. How many
-// went.
+// Removes the first `count` equal items, the last ones if `count` is negative, or all if it is 0. Returns the
+// number of removed items.
 Call<int64_t> lrem(BytesView key, BytesView item, int64_t count = 0);
-Call<int64_t> ltrim(BytesView key, int64_t first, int64_t last);  // keeps that range; how many items went
+Call<int64_t> ltrim(BytesView key, int64_t first, int64_t last);  // keeps that range; counts removed items
 
 // ---- conflicts, of all keys
-Call<ConflictPage> conflicts(BytesView from = {});  // a page; from: the `next` of the one before
-// Whole, by its id or how that begins: none, or several where that is too little. Errc::invalid: no id.
+Call<ConflictPage> conflicts(BytesView from = {});  // Reads one page. `from` is the previous page's `next`.
+// Returns in full all conflicts whose id begins with `id`. Fails with Errc::invalid if `id` is malformed.
 Result<Call<std::vector<Conflict>>> conflict(BytesView id);
-// Writes its value back, over the one that was shown beside it. False: somebody has put it right. A sum that
-// was lost comes back in the region alone that had counted it.
+// Writes the conflict's value back over the winning value that was listed with it. Returns false if the
+// conflict is already resolved. Lost increments can be restored only in the region that counted them.
 Call<bool> restore(const Conflict& conflict);
-// Removes the record of a lost value. False: it is gone.
+// Removes the record of a lost value. Returns false if the record is already gone.
 Call<bool> drop(const Conflict& conflict);
 
 }  // namespace atolldb::client::calls

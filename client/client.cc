@@ -45,7 +45,7 @@ Client::Client(std::unique_ptr<Loop> loop, RegionId region, const Options& optio
       database_(options.database),
       deadline_ms_(options.deadline_ms) {}
 
-// A process that was forked off lets the loop lie: its sockets are the other one's.
+// A forked child leaks the loop on purpose, because the loop's sockets belong to the parent.
 Client::~Client() {
   if (loop_->forked()) (void)loop_.release();
 }

@@ -1,4 +1,4 @@
-// Where attempts go: slots, links, timers and frames. What answers mean is in core_answers.cc.
+// Routes attempts, and manages slots, links, timers and frames. core_answers.cc handles the responses.
 
 #include "client/core.h"
 
@@ -13,22 +13,22 @@
 namespace atolldb::client {
 namespace {
 
-constexpr size_t kFrameFillBytes = 1u << 20;  // where a frame counts as full; a larger request goes alone
+constexpr size_t kFrameFillBytes = 1u << 20;  // the size of a full frame; a larger request is sent alone
 constexpr size_t kFrameSlackBytes = 64;
 constexpr int64_t kAnswerMarginMs = 100;
-// For a connection and its handshake: longer than the sockets' own limits together, for what they do not
-// tell.
+// The timeout for connecting and the handshake. It is longer than the sum of the sockets' own timeouts, and
+// catches failures that the sockets do not report.
 constexpr Duration kOpenMax = Duration::seconds(6);
 constexpr Duration kReconnectMin = Duration::millis(50);
 constexpr Duration kReconnectMax = Duration::millis(1'000);
-constexpr uint32_t kFailuresOfMoved = 4;  // then the node may have another address
+constexpr uint32_t kFailuresOfMoved = 4;  // After more failures, the node's address may have changed.
 
 Duration doubled(Duration base, uint32_t times, Duration max) {
   return std::min(max, base * (int64_t{1} << std::min<uint32_t>(times, 16)));
 }
 
-// The node's deadline is a little before the client's, so that what it says at the end still arrives: it may
-// know that nothing happened where the client would have to call it unknown.
+// The node times out slightly before the client, so that its last response still arrives. The node may know
+// that the request had no effect, whereas the client would have to report an unknown outcome.
 uint32_t node_deadline_ms(Duration left) {
   const int64_t ms = left.as_millis();
   return static_cast<uint32_t>(std::max<int64_t>(1, ms - std::min<int64_t>(kAnswerMarginMs, ms / 5)));
@@ -168,8 +168,8 @@ uint32_t Core::first_link_of(NodeNumber node) const { return first_links_[raw(no
 
 void Core::mark_tried(Slot& slot, NodeNumber node) { slot.tried |= uint64_t{1} << (places_[raw(node)] & 63); }
 
-// The best link for the next attempt: in the order of Routes, without the nodes that failed in this round or
-// that cannot be connected to now; nodes that left an attempt without an answer come last.
+// Picks the link for the next attempt in the order of Routes. Skips nodes that failed in this round or cannot
+// be connected to now. Nodes that left an attempt unanswered come last.
 std::optional<uint32_t> Core::pick(Instant now, const Slot& slot, uint32_t lane) {
   if (slot.target.node)
     order_.assign(1, *slot.target.node);
@@ -197,13 +197,13 @@ void Core::route(Instant now, uint32_t index) {
   end_round(now, index);
 }
 
-// Every node of the region has failed this request once.
-// A node that was named and is connected: of a key, it is worth waiting for, as nobody else is asked. What
-// the node itself is asked is to tell soon whether it is there.
+// A request on a key keeps waiting for its target node while that node is connected, because no other node
+// will be asked. A request without a key fails fast, so that the caller soon learns whether the node is up.
 bool Core::may_yet_answer(const Slot& slot) const {
   return slot.target.node && !slot.request.key.empty() && links_[slot.link].state == LinkState::up;
 }
 
+// Runs when every node of the region has failed this request once.
 void Core::end_round(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   slot.tried = 0;
@@ -212,7 +212,7 @@ void Core::end_round(Instant now, uint32_t index) {
     absences_.leave(now, slot.region, slot.request.key);
   if (next_region(slot)) return route(now, index);
   if (has_left && !has_region(*topology_, slot.region)) {
-    doubts_topology_ = true;  // a new region may take its name
+    doubts_topology_ = true;  // A new region may reuse the departed region's name.
     return fail(index, Errc::unavailable,
                 "region " + topology_->region(slot.region).name +
                     " has left the cluster; open the client with another region, or with any_region");
@@ -229,8 +229,7 @@ bool Core::next_region(Slot& slot) {
   return !bound && config_.any_region && to_next_rank(slot);
 }
 
-// On to the next nearest region that is not away. False: there is none further; the slot is at the first
-// again.
+// Moves the slot to the next nearest available region. After the last one, wraps around and returns false.
 bool Core::to_next_rank(Slot& slot) {
   const size_t begin = slot.rank + 1;
   for (slot.rank = begin; slot.rank < config_.regions.size(); ++slot.rank)
@@ -345,7 +344,7 @@ void Core::handle_link_up(Instant now, LinkId id) {
   link.failures = 0;
   link.patience = patience_for(now - link.opened_at);  // the handshake takes two round trips or more
   link.watched = false;
-  if (link.silent) {  // whether it carries anything is open
+  if (link.silent) {  // The new connection does not prove that the node responds.
     watch(now, id.index);
     ask_for_sign(now, id.index);
   }
@@ -359,7 +358,7 @@ void Core::handle_link_down(Instant now, LinkId id, const std::string& why, Errc
   link.wants_sign = false;
   link.retry_at = now + doubled(kReconnectMin, link.failures++, kReconnectMax);
   doubts_topology_ = doubts_topology_ || link.failures > kFailuresOfMoved;
-  link.watched = link.silent;  // nobody else would try a node that others are preferred to
+  link.watched = link.silent;  // Requests avoid a silent node, so only this timer reconnects to it.
   link.watch_due = link.retry_at;
   if (link.watched) watch_next_ = std::min(watch_next_, link.watch_due);
   link.queue.clear();
@@ -400,8 +399,8 @@ Bytes Core::take_frame(Instant now, LinkId id) {
   return region::encode_requests(outgoing_);
 }
 
-// The attempt leaves now: its correlation number, what is left of the deadline, and an increment's id. While
-// it is certain that nothing happened, every attempt is the first one of a fresh id.
+// Gives the outgoing attempt its correlation number, the remaining timeout and, for an increment, an id.
+// Every attempt gets a fresh id as long as no earlier attempt can have taken effect.
 void Core::begin_attempt(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   region::Request& request = slot.request;
@@ -413,7 +412,7 @@ void Core::begin_attempt(Instant now, uint32_t index) {
     hedges_.earn();
   }
   request.correlation = (slot.sequence << kSlotBits) | index;
-  // A session's read may wait at the node: not longer than its answer is waited for.
+  // A session's read may block at the node, but no longer than the client waits for this attempt.
   const bool may_wait = !request.token.empty() && region::reads_key(request.op);
   request.deadline_ms =
       node_deadline_ms((may_wait ? std::min(slot.attempt_due, slot.deadline) : slot.deadline) - now);

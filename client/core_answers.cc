@@ -1,4 +1,4 @@
-// What answers, lost links and passing time mean for a request (core.h has the rules).
+// Decides how responses, lost links and timeouts affect a request. core.h states the rules.
 
 #include <algorithm>
 #include <memory>
@@ -14,7 +14,7 @@ using region::Op;
 using region::Outcome;
 using region::Response;
 
-constexpr uint32_t kBehindsAtOnce = 3;  // new ids without backoff; more in a row mean that nobody coordinates
+constexpr uint32_t kBehindsAtOnce = 3;  // retries without backoff; more in a row suggest no coordinator
 constexpr Duration kAvoid = Duration::millis(2'000);
 
 // Gives the region the id that it has in the client's topology, where departed regions keep their names.
@@ -27,7 +27,7 @@ void renumber_behind(const topology::Topology& known, Response& response) {
 
 }  // namespace
 
-// ---- endings
+// ---- completing requests
 
 void Core::complete(uint32_t index, Response&& response) {
   const Slot& slot = slots_[index];
@@ -39,7 +39,7 @@ void Core::complete(uint32_t index, Response&& response) {
   release(index);
 }
 
-// Nothing of what is certain gets lost: once an attempt's fate is open, the outcome is `unknown`.
+// Fails the request. A write's outcome is `unknown` if any of its attempts may have taken effect.
 void Core::fail(uint32_t index, Errc code, std::string message) {
   const Slot& slot = slots_[index];
   Response response;
@@ -96,8 +96,8 @@ void Core::handle_response(Instant now, LinkId link, Response&& response) {
   if (response.behind) renumber_behind(*topology_, response);
   const bool last = sequence == slot.sequence;
   if (response.outcome == Outcome::done) {
-    // Of a repeated plain write only the last attempt's answer speaks: an earlier one's would leave a later
-    // attempt to overwrite whatever comes after it.
+    // Only the last attempt's response completes a retried plain write. Otherwise, an attempt that is still
+    // in flight could overwrite the caller's next write.
     if (!last && !region::is_read(slot.request.op) && !region::takes_request_id(slot.request.op)) return;
     measure(now, slot);
     return complete(index, std::move(response));
@@ -111,7 +111,7 @@ void Core::handle_response(Instant now, LinkId link, Response&& response) {
     handle_unknown(now, index, std::move(response));
 }
 
-// The region is behind what the session has seen: on to the next one, and back to wait when all are.
+// Tries the next region, as this one is behind the session. If all are, waits in the first region.
 bool Core::go_elsewhere(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   if (!slot.target.elsewhere || slot.target.node || slot.target.region || slot.maybe_happened) return false;
@@ -124,13 +124,13 @@ bool Core::go_elsewhere(Instant now, uint32_t index) {
   return true;
 }
 
-// A session's read that has waited as long as an attempt may take, and not yet until its deadline.
+// Returns whether a session's read may keep waiting: its attempt has timed out, but the request has not.
 bool Core::may_wait_on(const Slot& slot) const {
   return region::reads_key(slot.request.op) && slot.request.on_behind == region::OnBehind::wait &&
          slot.attempt_due < slot.deadline;
 }
 
-// Certainly nothing came of this attempt.
+// Handles an attempt that has certainly had no effect.
 void Core::handle_rejected(Instant now, uint32_t index, LinkId link, Response&& response) {
   Slot& slot = slots_[index];
   const NodeNumber node = node_of(link);
@@ -140,7 +140,7 @@ void Core::handle_rejected(Instant now, uint32_t index, LinkId link, Response&& 
     case Errc::behind:
       if (response.behind && go_elsewhere(now, index)) return;
       if (response.behind && may_wait_on(slot)) return wait(now, index);
-      if (response.behind) break;  // what the session asked to be told
+      if (response.behind) break;  // The session asked to be notified that the region is behind.
       if (region::takes_request_id(slot.request.op) && !slot.maybe_happened &&
           slot.behinds++ < kBehindsAtOnce)
         return route(now, index);
@@ -176,8 +176,8 @@ void Core::handle_unknown(Instant now, uint32_t index, Response&& response) {
   wait(now, index);
 }
 
-// A frame of ours was refused as a whole. Of another protocol version the node has carried out nothing on
-// this connection; for any other reason it is open which requests were meant.
+// Handles a node's refusal of a whole frame. After a protocol version mismatch, the node has executed nothing
+// on this connection. After any other refusal, it is unknown which requests were affected.
 void Core::handle_refused_frame(Instant now, LinkId link, const Response& response) {
   const NodeNumber node = node_of(link);
   const std::string why = describe(node) + ": " + response.message;
@@ -206,8 +206,8 @@ bool Core::may_repeat(const Slot& slot) const {
   return config_.retry_unknown_writes && !region::is_batched(op) && !pops;
 }
 
-// What came of the attempt is open, except that no node carries out an increment whose id has no stamp: that
-// attempt only asked for one.
+// Records that the attempt may have taken effect. The exception is an increment whose id has no timestamp:
+// such an attempt only asks for a timestamp, and no node executes it.
 void Core::leave_open(Slot& slot) {
   const auto& id = slot.request.id;
   if (region::takes_request_id(slot.request.op) && id && id->made_ms == 0) return;
@@ -227,8 +227,7 @@ void Core::handle_lost(Instant now, uint32_t index, const std::string& why, Errc
   route(now, index);
 }
 
-// The attempt has no answer yet. Others are asked first from now on; what may not be repeated goes on
-// waiting.
+// Handles an overdue attempt. Other nodes are now preferred. A request that cannot be retried keeps waiting.
 void Core::handle_timeout(Instant now, uint32_t index) {
   Slot& slot = slots_[index];
   if (const Instant due = links_[slot.link].moved_at + config_.attempt_timeout; due > now) {

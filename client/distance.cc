@@ -74,7 +74,7 @@ bool share_host(const topology::Topology& topology, RegionId a, RegionId b) {
   });
 }
 
-// Whether what was measured of `other` does not make it farther than the nearest one, `first`.
+// Returns whether the measured round trips show `other` to be about as near as the nearest region, `first`.
 bool as_near(const topology::Topology& topology, const std::vector<RoundTrip>& trips, RegionId first,
              RegionId other) {
   const RoundTrip near = trips[raw(first)], far = trips[raw(other)];

@@ -29,7 +29,7 @@ constexpr Duration kAskForTopologyEvery = Duration::seconds(5);
 constexpr Duration kRefreshTopologyEvery = Duration::seconds(10);
 constexpr uint32_t kTopologyDeadlineMs = 2'000;
 
-// How often this process has been forked off: the child counts, before it goes on.
+// Counts the forks that have led to this process. A child increments the count before fork() returns.
 std::atomic<uint64_t> forks{0};
 
 void count_forks() {
@@ -54,7 +54,7 @@ Instant monotonic_now() {
 
 }  // namespace
 
-// A signal may interrupt it, and then its threads and descriptors would stay.
+// Retries after a signal, which would otherwise leak the context's threads and descriptors.
 void Loop::ContextEnd::operator()(void* context) const {
   while (zmq_ctx_term(context) != 0 && errno == EINTR) continue;
 }
@@ -186,9 +186,9 @@ void Loop::look_for_progress() {
   for (const LinkId link : links_.take_progress()) core_.handle_progress(now_, link);
 }
 
-// A node of the home region says by which file the cluster goes. Older ones know no such question. If the
-// home region does not answer, it may have left, so the other regions are asked in turn. A client that may
-// use any region also asks without a reason, to hear of new regions before it needs them.
+// Asks a node of the home region for the current topology; older versions do not support this. If the home
+// region does not answer, it may have left, so the other regions are asked in turn. A client that may use any
+// region also asks periodically, to learn of new regions before it needs them.
 void Loop::ask_for_topology() {
   if (now_ < ask_for_topology_at_) return;
   if (refresh_topology_at_ == Instant()) refresh_topology_at_ = now_ + kRefreshTopologyEvery;

@@ -73,7 +73,7 @@ class Comparison {
               : std::string("its nodes are asked in another order")));
   }
 
-  // Of all replicas by the new ring, those that come to a node which does not have them; rounded up.
+  // Returns the percentage of the new ring's replicas that must be copied to another node, rounded up.
   uint32_t moved_percent(RegionId region, const Ring& new_ring) const {
     const size_t replicas = to_.placement.partitions * new_ring.replicas(PartitionId{0}).size();
     size_t moved = 0;

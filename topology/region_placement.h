@@ -1,7 +1,7 @@
 #pragma once
-// Where a region's data lies, and how many replicas answer for it: what a changed topology file must leave as
-// it is, for nothing moves a partition that is somewhere else by then. Nodes keep it beside their data and
-// tell each other.
+// Describes which nodes hold a region's data, and the region's quorums. Restarting with an edited topology
+// file must not change the placement, because a restart moves no partitions. Nodes store the placement beside
+// their data, and send it to each other.
 
 #include <string>
 #include <vector>
@@ -14,14 +14,14 @@ namespace atolldb::topology {
 struct RegionPlacement {
   std::string name;
   uint32_t n = 0, r = 0, w = 0;
-  std::vector<NodeNumber> nodes;  // ascending; for people: `replicas` says what counts of them
+  std::vector<NodeNumber> nodes;  // sorted, and used in messages; equality compares `replicas` instead
   uint64_t replicas = 0;          // hash of the preference lists of all partitions
 
   friend bool operator==(const RegionPlacement& a, const RegionPlacement& b) {
     return a.name == b.name && a.n == b.n && a.r == b.r && a.w == b.w && a.replicas == b.replicas;
   }
 };
-// As bytes (crdt/encoding/fields.h).
+// Lists the fields for encoding and decoding (crdt/encoding/fields.h).
 template <typename Io>
 void fields(Io& io, RegionPlacement& p) {
   io(p.name, p.n, p.r, p.w, p.nodes, p.replicas);
@@ -37,8 +37,8 @@ using RegionPlacements = std::vector<RegionPlacement>;  // in the order of the r
 RegionPlacement placement_of(const Topology& topology, RegionId region, const Ring& ring);
 RegionPlacements placements_of(const Topology& topology);
 
-// What of `found` lies elsewhere than `expected` says, in words: "found ..., expected ...". Empty: nothing.
-// Regions at the end that only one of the two has make no difference: data of the others lies where it lay.
+// Describes the difference as "found ..., expected ...", or returns "" if there is none. Trailing regions
+// that only one list has are ignored, because they do not affect the placement in other regions.
 std::string difference(const RegionPlacements& found, const RegionPlacements& expected);
 
 // Returns `earlier` without its last regions, as far as none of their nodes is in `later`. Those regions were

@@ -32,7 +32,7 @@ void depart(Revision& next, RegionId region, bool given_up) {
   vacate(next.other, region);
 }
 
-// Copies a region that the placed file lacks back into it.
+// Copies a region that `file` lacks from `before` into the region's vacant slot in `file`.
 void keep_for_now(Topology& file, const Topology& before, RegionId region) {
   file.regions[raw(region)] = before.region(region);
   for (const Node& node : before.nodes)
@@ -59,9 +59,9 @@ std::string describe(const Topology& file, const RegionState& state) {
   return region + (state.step == RegionStep::arriving ? " is still being added" : " is still being removed");
 }
 
-// What one file does to the regions.
+// Lists the changes that a topology file makes to the set of regions.
 struct Edit {
-  std::vector<RegionId> added, removed, given_up, withdrawn;  // `withdrawn`: they were still arriving
+  std::vector<RegionId> added, removed, given_up, withdrawn;  // Withdrawn regions were still being added.
   bool begins() const { return !added.empty() || !removed.empty(); }
   size_t size() const { return added.size() + removed.size() + given_up.size() + withdrawn.size(); }
 };

@@ -20,7 +20,7 @@
 namespace atolldb::topology {
 namespace {
 
-constexpr size_t kThreadsMax = 8;  // names that are not found hold up no more than so many
+constexpr size_t kThreadsMax = 8;  // Slow lookups block at most this many threads.
 
 Result<sockaddr_storage> ask_system(const Address& named, int flags) {
   const std::string host = named.host.starts_with('[') && named.host.ends_with(']')
@@ -91,7 +91,7 @@ struct Resolver::Shared {
 };
 
 void Resolver::Shared::run() {
-  sigset_t all;  // signals are the application's, which has threads of its own for them
+  sigset_t all;  // Signals are left to the application's own threads.
   sigfillset(&all);
   pthread_sigmask(SIG_BLOCK, &all, nullptr);
   std::unique_lock lock(mutex);
@@ -124,7 +124,7 @@ std::optional<sockaddr_storage> Resolver::find(uint64_t of, const Address& named
     std::thread([shared = shared_] { shared->run(); }).detach();
     ++shared_->threads;
   } catch (const std::system_error& error) {
-    if (shared_->threads > 0) return std::nullopt;  // one of those finds it
+    if (shared_->threads > 0) return std::nullopt;  // A running thread will do the lookup.
     shared_->wanted.clear();
     shared_->tell({of, {Errc::io, std::string("no thread to resolve names: ") + error.what()}});
   }
@@ -145,7 +145,7 @@ std::string find_stray_loopback(const Topology& topology, const Node& self, cons
   const bool strays = std::ranges::any_of(topology.nodes, [&](const Node& node) {
     if (!looked_at.insert(node.peer.host).second) return false;
     const auto other = look_up(node.peer);
-    return !other || !is_loopback(*other);  // a name that nobody knows here is not this machine's
+    return !other || !is_loopback(*other);  // A name that does not resolve belongs to another machine.
   });
   return strays ? host_of(*own) : std::string();
 }

@@ -1,7 +1,7 @@
 #pragma once
-// Finds the numeric addresses of the topology's hosts. The system's resolver blocks, for many seconds where
-// no name server answers: whoever owns a loop asks here, and neither the loop nor another name waits. ZeroMQ
-// is given numbers only, for it would resolve names on the thread that serves all of its connections.
+// Resolves the topology's host names in the background. The system's resolver blocks for many seconds if no
+// name server answers, which must delay neither an event loop nor other lookups. ZeroMQ gets only numeric
+// addresses, because it would resolve names on the thread that serves all of its connections.
 
 #include <sys/socket.h>
 
@@ -17,15 +17,15 @@
 
 namespace atolldb::topology {
 
-// Blocks where the host is a name. IPv4 where it has such an address, else IPv6: who listens at a name and
-// who connects to it choose the same. Errc::io says what the system said.
+// Blocks if the host is a name. Prefers IPv4 to IPv6, so that a listener and its clients choose the same
+// address. Fails with Errc::io and the system's error message.
 Result<sockaddr_storage> find_address(const Address& named);
 
-// "tcp://127.0.0.1:7001", "tcp://[::1]:7001": as ZeroMQ takes it.
+// Returns a ZeroMQ endpoint such as "tcp://127.0.0.1:7001" or "tcp://[::1]:7001".
 std::string endpoint_of(const sockaddr_storage& address);
 
 struct FoundAddress {
-  uint64_t of = 0;  // as find() was told
+  uint64_t of = 0;  // the tag that was passed to find()
   Result<sockaddr_storage> address;
 };
 
@@ -38,15 +38,15 @@ class Resolver {
   Resolver(const Resolver&) = delete;
   Resolver& operator=(const Resolver&) = delete;
 
-  // The address, where the host is a number. Nothing: it is a name, and take() will tell.
+  // Returns a numeric host's address at once. For a name, returns nothing; take() yields the result later.
   std::optional<sockaddr_storage> find(uint64_t of, const Address& named);
-  // What was found since the last time; fd() is readable when there is something.
+  // Returns the lookups that have finished since the last call. fd() is readable while there are any.
   std::vector<FoundAddress> take();
   int fd() const;
 
  private:
   struct Shared;
-  std::shared_ptr<Shared> shared_;  // with the threads, which end by themselves
+  std::shared_ptr<Shared> shared_;  // This is shared with the lookup threads, which exit by themselves.
 };
 
 // Debian's /etc/hosts gives a machine's own name 127.0.1.1. A node whose address is that name listens where

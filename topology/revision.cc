@@ -15,8 +15,8 @@ using Left = std::pair<NodeNumber, RegionId>;
 
 Error refuse(std::string&& why) { return {Errc::refused, std::move(why)}; }
 
-// The number belongs to a node that has left, and this is not that node. It may return: after a change that
-// was taken back, for example.
+// Returns whether the node's number belongs to a different node that has left. The original node may return
+// with its number, for example after a change was undone.
 bool has_other_owner(const Revision& now, const Node& node) {
   const auto left = std::ranges::find(now.left, node.number, &Left::first);
   if (left == now.left.end()) return false;
@@ -25,7 +25,7 @@ bool has_other_owner(const Revision& now, const Node& node) {
   return had_another_region || std::ranges::count(now.left_identities, returned) == 0;
 }
 
-// What no change may touch. Empty: nothing of it.
+// Says which rule for all topology changes the file violates, or returns "" if there is none.
 std::string never_changes(const Revision& now, const Topology& file) {
   for (const Region& after : file.regions)
     if (!is_gone(after) && after.nodes.size() < after.n)
@@ -50,7 +50,7 @@ std::string never_changes(const Revision& now, const Topology& file) {
   return find_moved_together(known, file);
 }
 
-// Says which region has too few nodes in its ring. Empty: none.
+// Says which region has too few nodes in its ring, or returns "" if none has.
 std::string find_short_ring(const Topology& file, const OutNodes& out) {
   for (const Region& region : file.regions) {
     std::string names;

@@ -1,6 +1,6 @@
 #pragma once
-// Who exists and where. Parsed from one TOML file, the same on every node and for every client
-// (docs/reference/topology.md).
+// Describes the cluster's regions and nodes, and their addresses. All nodes and clients parse the topology
+// from the same TOML file (docs/reference/topology.md).
 
 #include <cstdint>
 #include <optional>
@@ -55,11 +55,11 @@ struct Topology {
   Durability durability = Durability::strict;
   bool strict_disks = false;
   uint64_t outbox_bytes_max = uint64_t{1} << 30;
-  uint64_t memtable_bytes = uint64_t{32} << 20;  // of each of the two
+  uint64_t memtable_bytes = uint64_t{32} << 20;  // the size of each of the two memtables
   std::vector<Region> regions;                   // index = RegionId
   std::vector<Node> nodes;                       // sorted by number
   std::vector<Link> links;
-  std::string digest;  // hex hash of what a cluster is for ever: name, seed, partitions
+  std::string digest;  // a hexadecimal hash of the immutable settings: name, seed and partitions
   // No further fields: programs that were built with an earlier libatoll.so.0 have a topology of this size.
 
   const Node* find(std::string_view node_name) const;
@@ -69,18 +69,18 @@ struct Topology {
   // The name of a node's region, or "node N" for one that has left the topology.
   std::string region_of(NodeNumber number) const;
   const Link* link(RegionId a, RegionId b) const;
-  // Of all that the file says, in whatever layout and order of nodes and links. Slow: it writes the file
-  // again.
+  // Hashes all settings, ignoring layout and the order of nodes and links. This is slow, because it formats
+  // the whole file.
   uint64_t file_hash() const;
-  // The same for people, who compare it.
+  // Returns file_hash() in hexadecimal digits, for people to compare.
   std::string file_digest() const;
 };
 
-// The ring port where the file gives none: this far above the peer port.
+// By default, the ring port is this far above the peer port.
 inline constexpr uint16_t kRingOffset = 2000;
-// Clients that sign in with a key connect this far above the client port.
+// Clients that authenticate with a key connect this far above the client port.
 inline constexpr uint16_t kKeyedClientOffset = 2000;
-// Port 0: the client port is too high for that.
+// The returned port is 0 if the client port is too high for the offset.
 inline Address keyed_client(const Address& client) {
   const bool fits = client.port <= UINT16_MAX - kKeyedClientOffset;
   return {client.host, fits ? static_cast<uint16_t>(client.port + kKeyedClientOffset) : uint16_t{0}};

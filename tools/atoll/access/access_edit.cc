@@ -23,7 +23,7 @@ Error file_error(const std::string& file, const char* what, int error) {
 }
 
 Result<Descriptor> open_file(const std::string& file) {
-  Descriptor opened(::open(file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));  // a pipe holds up nobody
+  Descriptor opened(::open(file.c_str(), O_RDONLY | O_CLOEXEC | O_NONBLOCK));  // A FIFO must not block.
   if (opened.get() < 0) return file_error(file, "read the file", errno);
   struct stat info {};
   if (::fstat(opened.get(), &info) != 0 || !S_ISREG(info.st_mode))
@@ -48,7 +48,7 @@ Result<std::string> read_all(const std::string& file, int fd) {
   return text;
 }
 
-// The file that `file` names, which nobody else changes until it is closed.
+// Opens and locks the file, so that no other command changes it until the descriptor is closed.
 Result<Descriptor> lock_file(const std::string& file) {
   for (;;) {
     auto opened = open_file(file);
@@ -96,7 +96,7 @@ Result<std::string> read_access(const std::string& file) {
 
 Status edit_access(const std::string& file, const std::function<Status(AccessText&)>& change) {
   std::error_code error;
-  const std::string target = std::filesystem::weakly_canonical(file, error);  // a link stays one
+  const std::string target = std::filesystem::weakly_canonical(file, error);  // This preserves a symlink.
   const std::string& path = error ? file : target;
   const auto locked = lock_file(path);
   if (!locked) return {locked.error().code, file + locked.error().message.substr(path.size())};

@@ -20,7 +20,7 @@ region::Request write_probe(const Cluster& cluster, Key key) {
   return {.op = region::Op::srem, .key = std::move(key), .deadline_ms = cluster.retry_limit_ms()};
 }
 
-// Whether a node has judged the probe. Any verdict other than `forbidden` means that the user has the right.
+// Fails unless a node has evaluated the probe. Any result but `forbidden` means that the user has the right.
 Status check_judged(const Cluster& cluster, const region::Response& response) {
   const bool judged = response.outcome == region::Outcome::done || response.code == Errc::forbidden ||
                       response.code == Errc::invalid || response.code == Errc::wrong_type;

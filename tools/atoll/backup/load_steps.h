@@ -18,7 +18,7 @@ namespace atolldb::tools::backup {
 // Visits the selected lines of a backup or file. Every walk yields the same lines.
 using Source = std::function<Status(const LineVisitor&)>;
 
-// What a first walk over the source has found.
+// Holds the results of the first pass over the source.
 class Survey {
  public:
   explicit Survey(const Cluster& cluster) : witnesses(cluster) {}

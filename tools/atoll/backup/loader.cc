@@ -23,8 +23,8 @@ constexpr size_t kWarningsMax = 100;
 constexpr uint64_t kStampAheadMsMax = 3'600'000;
 constexpr Duration kAttemptMin = Duration::millis(50);
 
-// Gives the values timestamps that keep their order, unless they have such timestamps. A person may have left
-// the timestamps out, and a node with a wrong clock may have made one that lies far in the future.
+// Replaces unusable timestamps with ones that keep the values' order. A person may have left the timestamps
+// out, and a node with a wrong clock may have made one that lies far in the future.
 void repair_stamps(std::vector<crdt::PieceValue>& values, uint64_t time_ms, uint64_t stamp_ms_max) {
   bool usable = true;
   for (size_t i = 0; i < values.size(); ++i) {
@@ -93,7 +93,7 @@ Status Loader::put(crdt::Piece&& piece) {
   }
   if (continues) {
     if (Status ran = calls_.run_until([this] { return last_->is_done; }); !ran) return ran;
-    // The items behind a refused piece would leave a gap in the list.
+    // Writing the items that follow a refused piece would leave a gap in the list.
     if (last_->is_other_list || (job->numbered > 0 && last_->counted == Fate::refused)) return ok();
     if (last_->may_replace_late)
       warn(*job,
@@ -173,7 +173,7 @@ Status Loader::take_result(const JobPointer& job, const region::Response& respon
   return ok();
 }
 
-// Without a context, the whole number goes beneath the increments. Returns false if nothing has changed.
+// Without a context, existing increments are added to the whole saved sum. Returns whether anything changed.
 bool Loader::drop_contexts(Job& job, const std::vector<Bytes>& names) {
   bool has_changed = false;
   for (crdt::PieceItem& item : job.put.piece.items)

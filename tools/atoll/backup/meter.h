@@ -38,8 +38,7 @@ class Meter {
     if (shown_) progress_.show(1, 1, text());
   }
 
-  // Waits until the items that were admitted before have had their time. A pause earns little credit, so no
-  // burst follows it.
+  // Sleeps until the rate allows further items. A pause earns little credit, so no burst follows it.
   void admit(uint64_t items) {
     if (rate_ == 0) return;
     const Instant now = monotonic_now();

@@ -27,7 +27,7 @@ struct ItemHashes {
       : name(crdt::hash_of({}, item.name).low), content(hash_of_item(item, name, 0)) {}
 };
 
-// One key of the backup, and what the cluster has shown of it so far. A key without items must be absent.
+// Holds one key of the backup, and what has been read back so far. A key without items must be absent.
 struct ReadBack::Check {
   Key key;
   Duty duty = Duty::content;

@@ -44,7 +44,7 @@ Result<std::pair<size_t, uint64_t>> check_file(const File& file, const Selection
           R"( again, expected each key once; "more":true continues a collection in the next line)");
 }
 
-// Each region gets an equal share of what the concurrent values of one key may have together.
+// The concurrent values of a key have a total size limit, of which each region gets an equal share.
 Status check_share(const File& file, const Cluster& cluster, std::pair<size_t, uint64_t> largest) {
   const size_t regions = cluster.topology().regions.size(), share = crdt::kRowValuesBytesMax / regions;
   if (largest.first <= share) return ok();

@@ -1,7 +1,7 @@
 #pragma once
-// Processes that outlive the command that started them. A pid alone names nobody: the kernel gives it to
-// somebody else after a while. A ProcessId therefore carries the start time, and every signal goes through a
-// pidfd that was opened first and checked second (pidfd_open(2)), so that no other process can be hit.
+// Manages processes that outlive the command that started them. The kernel reuses pids, so a ProcessId also
+// carries the start time. Every signal goes through a pidfd (pidfd_open(2)) that is opened before the start
+// time is checked, so that the signal cannot reach another process.
 
 #include <sys/types.h>
 
@@ -26,32 +26,32 @@ struct SpawnSpec {
   std::string log_file;           // standard output and error are appended to it
 };
 
-// Starts a process in a session of its own, with no terminal, no standard input and no other descriptor of
-// ours. It is nobody's child: init reaps it. Errc::io when it cannot be executed or the log cannot be opened.
+// Starts a process in a new session, without a terminal, standard input or inherited descriptors. Init adopts
+// and reaps it. Fails with Errc::io if the program cannot be executed or the log cannot be opened.
 Result<ProcessId> spawn_detached(const SpawnSpec& spec);
 
-// True while it runs; a process that has ended and was not reaped yet does not run.
+// A process that has exited but has not been reaped yet does not count as running.
 bool is_running(const ProcessId& process);
-// Returns a field of /proc/PID/stat, numbered as in proc(5), or nothing if the process is gone.
 enum class StatField : uint8_t { user_ticks = 14, system_ticks = 15, start_ticks = 22, resident_pages = 24 };
+// Returns a field of /proc/PID/stat, numbered as in proc(5), or nothing if the process is gone.
 std::optional<uint64_t> process_stat(pid_t pid, StatField wanted);
 
-// SIGKILL has reached it, whoever sent that. One with gigabytes still runs for a second, with its ports and
-// files, while the kernel takes its memory back.
+// Returns whether the process has received SIGKILL from any sender. A killed process with gigabytes of memory
+// keeps its ports and files for about a second, while the kernel frees that memory.
 bool is_killed(const ProcessId& process);
 
-// Sends the signal; false when the process was gone already. Errc::refused: it belongs to somebody else.
+// Returns false if the process is already gone. Fails with Errc::refused if another user owns the process.
 Result<bool> send_signal(const ProcessId& process, int signal);
 
-// Waits until the process has ended; false when the time is over and it still runs.
+// Waits for the process to exit. Returns false if it still runs after `limit`.
 bool wait_until_gone(const ProcessId& process, Duration limit);
 
 // The pid file holds "PID START_TICKS\n" and is replaced as a whole.
 Status write_pid_file(const std::string& path, const ProcessId& process);
-// nullopt: there is no such file, or it holds something else; either way nobody can be named.
+// Returns nullopt if the file is missing or malformed.
 std::optional<ProcessId> read_pid_file(const std::string& path);
 
-// The directory of the running executable, where its siblings are found.
+// Returns the directory of the running executable, which also holds Atoll's other programs.
 Result<std::string> executable_directory();
 
 }  // namespace atolldb::tools

@@ -1,4 +1,4 @@
-// `atoll bench`: load on a cluster, and what it costs.
+// `atoll bench` puts load on a cluster, and measures throughput, latency and CPU use.
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -86,7 +86,7 @@ void warm_up(double seconds) {
   while (!interrupted && monotonic_now() < end) std::this_thread::sleep_for(std::chrono::milliseconds(10));
 }
 
-// Until the time is over or all requests are answered.
+// Shows progress until the time is over or all requests are answered.
 void watch(const std::vector<std::unique_ptr<Load>>& loads, const BenchArgs& args, Instant begin) {
   Progress progress(stderr);
   const uint64_t all =

@@ -34,7 +34,7 @@ void add_to(OperationResult& sum, const OperationResult& one) {
   sum.unknown += one.unknown;
 }
 
-// The same operation over all loads.
+// Sums the results of each operation over all loads.
 std::vector<OperationResult> by_operation(const std::vector<LoadResult>& results) {
   std::vector<OperationResult> out = results.front().operations;
   for (size_t i = 1; i < results.size(); ++i)

@@ -1,4 +1,4 @@
-// `atoll conflicts show`, `restore`, `drop` and `resolve` explain and settle conflicts.
+// `atoll conflicts show`, `restore`, `drop` and `resolve` explain and resolve conflicts.
 
 #include <unistd.h>
 

@@ -17,7 +17,7 @@ namespace {
 
 constexpr int kOptionsVersion = 2;
 constexpr size_t kLabelBytesMax = 63;
-constexpr size_t kStatefulSetBytesMax = 52;  // Its pods carry a label with this name and a hash.
+constexpr size_t kStatefulSetBytesMax = 52;  // Pods carry a label with the StatefulSet's name and a hash.
 constexpr size_t kCronJobBytesMax = 52;
 constexpr std::string_view kRegionWord = "{region}";
 constexpr std::string_view kLabelForm = "lower-case letters and digits, with '-' inside";

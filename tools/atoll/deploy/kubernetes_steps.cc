@@ -129,7 +129,7 @@ class KubectlSteps {
            words + " --key $k' <" + shell_word(folder_.file("ops.key")) + "\n";
   }
 
-  // A running pod does not follow its anchor, and its volume cannot.
+  // Changing a node's zone moves neither its running pod nor its volume, even though the pod's anchor moves.
   std::string moved_pods() const {
     std::string names;
     for (const topology::Node& node : cluster_.target().nodes) {

@@ -15,16 +15,16 @@ namespace atolldb::tools {
 
 struct DrillOptions {
   uint64_t seed = 1;
-  uint32_t in_flight = 64;                  // writes of each loader
-  Duration outage = Duration::seconds(15);  // at most; the region returns earlier when the others are done
+  uint32_t in_flight = 64;                  // the maximum of concurrent writes per loader
+  Duration outage = Duration::seconds(15);  // The outage ends earlier if the other regions are done.
   Duration retry_limit =
-      Duration::seconds(600);  // of one write in the killed region; request ids live as long
+      Duration::seconds(600);  // per write in the killed region; equals the lifetime of request ids
   Duration converge_limit = Duration::seconds(300);
-  bool verify_only = false;  // the load has been there before: only compare
+  bool verify_only = false;  // Skips the load, and only checks the data of an earlier run.
 };
 
-// `cluster` is null where no region is to be killed; else it is the cluster of `topology`, whose last region
-// is. Errors: what kept the drill from being run to its end. What it found wrong stands in the report.
+// Unless `cluster` is null, it is the dev cluster of `topology`, and its last region is killed. An error
+// means that the drill could not finish. Faults that the drill has found are in the report.
 Result<DrillReport> run_drill(const topology::Topology& topology, DevCluster* cluster,
                               const PackageIndex& index, const DrillOptions& options, Progress& progress);
 

@@ -16,7 +16,7 @@ namespace atolldb::tools {
 namespace {
 
 constexpr Duration kProgressPause = Duration::millis(50);
-constexpr uint32_t kDeadlineMs = 30'000;  // where nothing is to go wrong
+constexpr uint32_t kDeadlineMs = 30'000;  // the request timeout in regions that are not killed
 
 // Runs the loaders and the outage, and times the phases. The calling thread supervises the loaders, whose
 // threads wake it only when they have finished.
@@ -59,7 +59,7 @@ class LoadRun {
       if (cluster_ && i + 1 == plan_.size()) {
         config.may_go_down = true;
         config.deadline_ms = static_cast<uint32_t>(options_.retry_limit.as_millis());
-        // However fast it is, there are writes left to lose when its region dies.
+        // The gate ensures that even a fast loader still has writes to send when its region is killed.
         config.gate = plan_[i].size() * 3 / 4;
       }
       auto loader = Loader::open(config, topology_, index_, plan_[i], phase_, [this] { on_finished(); });
@@ -190,7 +190,7 @@ class LoadRun {
   std::condition_variable changed_;
   size_t finished_ = 0;
 
-  std::vector<std::unique_ptr<Loader>> loaders_;  // last: their threads end before the rest goes
+  std::vector<std::unique_ptr<Loader>> loaders_;  // This comes last, so that its threads stop first.
 };
 
 }  // namespace

@@ -14,7 +14,7 @@
 namespace atolldb::tools::migration {
 namespace {
 
-// In the order in which they are printed.
+// Commands are printed in the order of these categories.
 enum class Support : uint8_t { not_offered, in_part, for_tools, offered };
 constexpr std::array kSupportNames = {"not offered", "in part", "tools only", "offered"};
 

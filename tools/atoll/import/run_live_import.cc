@@ -261,8 +261,8 @@ class LiveImport {
     return status ? overlap : status.error();
   }
 
-  // A script passes --yes whatever it finds, and a supervisor repeats the script after the guard has stopped
-  // it.
+  // --yes does not confirm a mass deletion, because a script always passes that flag, and a supervisor reruns
+  // the script after the guard against mass deletions has stopped it.
   Status confirm(const Overlap& overlap) const {
     if (!arguments_.yes || options_.allows_mass_deletion || !overlap.is_mass_loss())
       return backup::confirm(arguments_);

@@ -57,8 +57,7 @@ int tell_count(const std::string& command, const Globals& globals, const KeyArgs
 
 std::string shown_value(const Globals& globals, const KeyArgs& args, const std::optional<Bytes>& value) {
   const bool at_terminal = isatty(STDOUT_FILENO) == 1;
-  // In a file or a pipe, "(nil)" could not be told from a value. The exit status says that the key is
-  // missing.
+  // In a file or a pipe, "(nil)" would look like a value. The exit status says that the key is missing.
   if (!value) return at_terminal || globals.shell != nullptr ? "(nil)\n" : "";
   if (args.raw) return *value;
   if (at_terminal) return printable(*value, "\n\t") + "\n";

@@ -1,4 +1,4 @@
-// `atoll keys`: what is in a region.
+// `atoll keys` lists the keys of a region.
 
 #include <CLI/CLI.hpp>
 #include <iostream>
@@ -48,7 +48,7 @@ int list_keys(const Globals& globals, const KeysAsked& asked) {
       ++found;
       if (!asked.count) print_key(globals, asked, key, type);
     }
-    // A reader that is gone, as behind `| head`, wants no more.
+    // The listing stops if the reader has closed the pipe, as `| head` does.
     return std::cout ? ok() : Status(Error{Errc::io, "standard output is closed"});
   };
   const Status walked = walk_partitions(**client, topology->placement, (*client)->region(), region::Op::keys,

@@ -31,8 +31,7 @@ Status replace_file(const std::string& path, const std::string& content, mode_t 
 // Returns an empty text if the file cannot be read.
 std::string read_whole(const std::string& path);
 
-// Turns automatic re-replication on in the settings file of a new cluster, unless the file already decides
-// that.
+// Enables automatic re-replication in a new cluster's settings file, unless the file already configures it.
 Status enable_healing(const std::string& settings);
 Status write_topology(const std::string& path, const topology::Topology& topology);
 
@@ -41,7 +40,7 @@ struct Cut {
   bool link_only = false;  // A third region may carry the traffic between the two.
   friend bool operator==(const Cut&, const Cut&) = default;
 };
-// Returns the cuts in the order in which they were made. Without a file, no link is cut.
+// Lists the cuts in the order in which they were made. Without a file, no link is cut.
 using Cuts = std::vector<Cut>;
 // Returns each cut as its two region names, followed by "link" if only the direct link is cut.
 std::vector<std::vector<std::string>> words_of(const Cuts& cuts);

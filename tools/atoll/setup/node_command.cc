@@ -1,4 +1,4 @@
-// `atoll node init`: makes what a machine needs for its node, and starts it.
+// `atoll node init` creates the files that a machine needs for its node, and starts the node.
 
 #include <fcntl.h>
 #include <spawn.h>
@@ -47,7 +47,7 @@ struct InitOptions {
   bool section = false, no_start = false;
 
   NodeFiles files() const { return {topology, data + "/" + name}; }
-  // As the package's unit has it.
+  // Returns whether systemd is running and the paths are those of the package's unit.
   bool has_unit() const {
     return topology == kTopology && data == kData && fs::exists("/run/systemd/system");
   }
@@ -95,7 +95,7 @@ std::string daemon_command(const InitOptions& options) {
          (fs::exists(files.settings(), ignored) ? " --config " + shell_word(files.settings()) : "");
 }
 
-// Of a node whose files are complete.
+// Starts a node whose files are complete, unless --no-start was given.
 int start(const InitOptions& options, const topology::Node& node) {
   if (options.no_start) {
     std::cout << "Made " << options.topology << " and the key of " << node.name << ".\n";
@@ -181,7 +181,7 @@ int print_section(const InitOptions& options, const topology::Topology* known) {
     return refuse("expected the address of this machine where the other nodes reach it: --address HOST");
   topology::Node node = node_at(options.name, options.address, options.base_port);
   node.number = choose_number(options, known);
-  // Names and addresses are judged before a key is made.
+  // Names and addresses are validated before a key is created.
   node.public_key = std::string(topology::kPublicKeyBytes, '0');
   const std::string others =
       known != nullptr ? read_whole(options.topology) + "\n" + region_text + topology::format(region, node)
@@ -252,7 +252,7 @@ int make_cluster(const InitOptions& options) {
   if (!seed) return report("node init", seed.error());
   const std::string region = options.region.empty() ? "main" : options.region;
   const auto text = [&] { return cluster_of_one(options.cluster, region, *seed, node); };
-  // Names and addresses are judged before the first file is made.
+  // Names and addresses are validated before the first file is created.
   node.public_key = std::string(topology::kPublicKeyBytes, '0');
   if (const auto valid = topology::parse(text(), "the new topology"); !valid)
     return report("node init", valid.error());
@@ -273,7 +273,7 @@ int init(const InitOptions& options) {
                   ": install atoll-server first, or name another one with --data");
   if (::access(options.data.c_str(), W_OK) != 0)
     return refuse("cannot write to " + options.data + ": run this as root");
-  // Two commands at a time take turns.
+  // The lock serializes concurrent commands.
   const Descriptor turn(::open(options.data.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!turn.valid() || ::flock(turn.get(), LOCK_EX) != 0) return refuse("cannot lock " + options.data);
   if (!fs::exists(options.topology, ignored))

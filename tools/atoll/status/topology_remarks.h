@@ -1,6 +1,6 @@
 #pragma once
-// What `atoll status` says of a changed topology file that nodes are on their way to, and of one on this
-// machine that is outdated (docs/operations/monitoring.md).
+// Builds the remarks of `atoll status` about a topology change in progress, and about an outdated local
+// topology file (docs/operations/monitoring.md).
 
 #include <string>
 #include <vector>
@@ -11,14 +11,13 @@
 namespace atolldb::tools {
 
 struct TopologyNews {
-  bool is_outdated = false;    // -t is another file than `now`
-  topology::Revision now;      // what the nodes go by
-  Arrivals arrivals;           // while it moves partitions
-  bool is_half_begun = false;  // the regions have noted the next file, and the nodes do not have it
+  bool is_outdated = false;    // The file that -t names differs from `now`.
+  topology::Revision now;      // the revision that the nodes use
+  Arrivals arrivals;           // the progress of the partitions that `now` moves
+  bool is_half_begun = false;  // The next revision has been proposed, but the nodes do not use it yet.
 };
 
-// Asks the nodes of `known` that have answered to `status`; `nodes` has what they said, in the topology's
-// order.
+// Queries the nodes of `known` that have reported their status. `nodes` has the reports, in topology order.
 std::vector<std::string> find_topology_remarks(const topology::Topology& known,
                                                const std::vector<nlohmann::ordered_json>& nodes);
 std::vector<std::string> remarks_on(const TopologyNews& news);

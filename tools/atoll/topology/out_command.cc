@@ -105,7 +105,7 @@ void register_hold(CLI::App& node, Globals& globals) {
       return;
     }
     ApplyOptions how;
-    how.no_wait = true;  // A change that is under way is not this command's business.
+    how.no_wait = true;  // This command does not wait for a change that is in progress.
     globals.exit_status = run_order(globals, "node hold", how, *order);
   });
 }

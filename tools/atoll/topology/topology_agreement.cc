@@ -40,11 +40,11 @@ void pause(std::random_device& entropy) { sleep_for(kPause + Duration::nanos(ent
 
 struct Votes {
   std::set<NodeNumber> given;
-  std::set<NodeNumber> older;  // nodes that do not vote
-  uint64_t highest = 0;        // ballot that any has promised
-  FileVote accepted;           // under the highest ballot
-  uint64_t known = 0;          // the highest number that any goes by
-  std::string forbidden;       // why this user may not ask
+  std::set<NodeNumber> older;  // nodes whose version is too old to vote
+  uint64_t highest = 0;        // the highest ballot that any node has promised
+  FileVote accepted;           // the vote with the highest accepted ballot
+  uint64_t known = 0;          // the highest revision number that any node uses
+  std::string forbidden;       // the error message if a node refuses this user
 };
 
 // Asks the nodes that the file lists; the others have no vote.
@@ -73,7 +73,7 @@ Votes ask_for_votes(const Topology& present, std::vector<NodeNumber> nodes, cons
   return out;
 }
 
-// -- the key that older versions know
+// ---- Older versions agree on a revision by writing it to a key.
 
 enum class Written : uint8_t { yes, other, not_now };
 
@@ -124,13 +124,13 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
   const Topology present = now.with_leaving();
   const Statuses statuses = ask_statuses(present, numbers_outside(present, dead));
   std::random_device entropy;
-  // No older version reads other revisions, and stewards do not write keys.
+  // Older versions cannot read revisions with region changes or excluded nodes, and stewards write no keys.
   const auto is_old_form = [](const Revision& one) { return one.regions.empty() && !one.excludes_nodes(); };
   const bool has_keys = is_old_form(now) && is_old_form(next) && !next.is_by_steward();
-  bool in_all = has_keys;  // regions
+  bool in_all = has_keys;  // This stays true if every region stores the key.
   for (const Region& region : now.file.regions) {
     if (!has_keys) break;
-    Written written = Written::not_now;  // a takeover may be under way
+    Written written = Written::not_now;  // The write is retried, as a failover may be in progress.
     for (const Instant end = monotonic_now() + kWriteWithin;; pause(entropy)) {
       written = write_key(now.file, region, next.number, bytes, statuses);
       if (written != Written::not_now || monotonic_now() >= end ||
@@ -140,7 +140,7 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
     if (written == Written::other) return {Errc::refused, another_file(next.number)};
     in_all &= written == Written::yes;
   }
-  std::vector<NodeNumber> nodes;  // others would be waited for
+  std::vector<NodeNumber> nodes;  // Silent nodes are left out, because each would cost a timeout.
   for (const auto& [node, status] : statuses) nodes.push_back(node);
   uint64_t highest = 0;
   std::string missing, older;

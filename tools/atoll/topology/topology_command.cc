@@ -1,7 +1,7 @@
 // `atoll topology check FILE`: says what a topology file means, or what is wrong with it.
-// `atoll topology show`: prints the file that the nodes go by.
+// `atoll topology show`: prints the file that the nodes use.
 // `atoll topology plan NEW`: says what a changed file changes (topology_plan.h).
-// `atoll topology apply NEW`: hands it to the nodes (topology_apply.h).
+// `atoll topology apply NEW`: sends a changed file to the nodes (topology_apply.h).
 // `atoll topology keygen --out FILE`: makes a node's CURVE key pair.
 
 #include <unistd.h>

@@ -10,9 +10,9 @@
 namespace atolldb::tools {
 namespace {
 
-constexpr uint32_t kMovesPerSecond = 4;  // of the partitions that a node leads, seen on an idle machine
+constexpr uint32_t kMovesPerSecond = 4;  // partitions per coordinating node, measured on an idle machine
 
-// What of a region's keys one node can stop; empty: nothing.
+// Says whether keys cannot be "read" or "written" while one node is down. Returns "" if both still work.
 std::string stopped_by_one(const topology::Region& region) {
   const uint32_t needed = std::max({region.r, region.w, region.n - region.w + 1});
   if (region.n > needed) return {};

@@ -26,20 +26,20 @@ std::string standing_of(const Statuses& statuses, NodeNumber node) {
   return status == statuses.end() ? "" : status->second.value("standing", "unknown");
 }
 
-// The node of the cluster that answers for the new one: only who has the secret key does.
+// Finds the existing node with the new node's public key. Only the holder of that key can have answered.
 const Node* find_same(const Topology& known, const Node& fresh) {
   const auto found = std::ranges::find(known.nodes, fresh.public_key, &Node::public_key);
   return found == known.nodes.end() ? nullptr : &*found;
 }
 
-// A node that returns after it has left must not bring what it had then.
+// A node that rejoins the cluster must not bring its old data.
 bool has_old_disk(const Revision& now, const Node& node, const Json& status) {
   const bool returns = now.has_left(node.number);
   return status.value("file_number", uint64_t{0}) > 0 || (returns && status.value("start", uint64_t{0}) > 1);
 }
 
-// A new node must wait for the file: one that has begun by itself would bring data and updates of another
-// cluster, or of this one under another number.
+// A new node must wait for the topology file. A node that has started serving alone would bring data and
+// updates from another cluster, or from this cluster under another node number.
 std::string need_of_new_node(const Revision& now, const Node& node, const Statuses& statuses) {
   const std::string standing = standing_of(statuses, node.number);
   if (standing == "joining" && !has_old_disk(now, node, statuses.at(node.number))) return {};
@@ -66,8 +66,8 @@ bool awaits_restart(const Statuses& statuses, NodeNumber node) {
   return status != statuses.end() && status->second.value("awaits_restart", false);
 }
 
-// It has a vote, and each other node of the region hears it. `moved` is not asked: it may be back from a
-// wrong address.
+// Returns whether `node` is a voting member that all other nodes of its region can reach. The report of
+// `moved` is ignored, because that node may be returning from a wrong address.
 bool takes_part(const Node& node, const Node& moved, const Topology& known, const Statuses& statuses) {
   if (standing_of(statuses, node.number) != "vote") return false;
   return std::ranges::none_of(statuses, [&](const auto& status) {
@@ -79,7 +79,7 @@ bool takes_part(const Node& node, const Node& moved, const Topology& known, cons
   });
 }
 
-// While one node is away, another one's address must not change: were it wrong, two would be.
+// No address may change while another node is down, because a wrong address would leave two nodes down.
 std::string need_of_moved_node(const Topology& known, const Topology& file, const Region& region,
                                const Statuses& statuses, const std::vector<NodeNumber>& dead) {
   const auto moved = topology::nodes_moved(known, file, region.id);
@@ -102,8 +102,8 @@ std::string need_of_moved_node(const Topology& known, const Topology& file, cons
   return {};
 }
 
-// Partitions are not brought to a new ring before all that are to get them there have voted (rule 21 of
-// docs/internals/replication.md). One that is dead never does, and the change would not end.
+// A partition moves to the new ring only after all its new replicas have voted (rule 21 of
+// docs/internals/replication.md). A dead node never votes, so the change would never complete.
 std::string need_of_silent_node(const Revision& now, const Topology& file, const Region& region,
                                 const Statuses& statuses) {
   for (const auto& [node, gets] : topology::find_newcomers(now.ring_file(), file, region.id)) {

@@ -1,6 +1,5 @@
 #pragma once
-// What `atoll node out`, `in` and `hold` make of the revision that the nodes use
-// (docs/operations/self-healing.md).
+// Computes the revisions for `atoll node out`, `in` and `hold` (docs/operations/self-healing.md).
 
 #include <cstdint>
 #include <string>
@@ -24,7 +23,7 @@ Result<topology::OutNodes> out_after(const topology::Revision& now, const NodeOr
 Result<topology::Revision> revision_with_holds(const topology::Revision& now, const NodeOrder& order,
                                                const Statuses& statuses);
 
-// Says why the cluster cannot take such orders yet. Empty: it can.
+// Says why the cluster does not support these commands yet, or returns "" if it does.
 std::string need_of_form(const topology::Revision& now, const Statuses& statuses);
 
 // Describes the step to `file` with the nodes of `out` out of the ring. next_revision_with() has accepted it.

@@ -23,23 +23,23 @@ using topology::Revision;
 using topology::Topology;
 
 constexpr uint64_t kMemtables =
-    7;  // an empty node takes the room of so many (docs/operations/sizing.md#disk-space)
+    7;  // An empty node needs disk space for this many memtables (docs/operations/sizing.md#disk-space).
 
 struct Plan {
   topology::Change change;
-  bool answered = false;     // by a node; else -t is compared with
-  bool is_outdated = false;  // -t is another file than that of the nodes
+  bool answered = false;     // If no node has answered, the plan starts from the file that -t names.
+  bool is_outdated = false;  // The file that -t names differs from the file that the nodes use.
   uint64_t file_number = 0;
   std::vector<std::string> needs, risks;
   Json moves = Json::array();
-  uint64_t bytes = 0, seconds = 0;  // of what moves; 0 bytes: not known
+  uint64_t bytes = 0, seconds = 0;  // the size and duration of the move; 0 bytes means unknown
   bool is_taken() const { return change.refused.empty(); }
 };
 
 std::string megabytes(uint64_t bytes) { return std::to_string((bytes + (1u << 20) - 1) >> 20) + " MB"; }
 
 uint64_t bytes_per_partition(const Statuses& statuses) {
-  uint64_t bytes = 0, partitions = 0;  // of those that answer
+  uint64_t bytes = 0, partitions = 0;  // totals over the nodes that have answered
   for (const auto& [node, status] : statuses) {
     bytes += status.value("map_bytes", uint64_t{0});
     partitions += status.value("partitions", uint64_t{0});
@@ -47,7 +47,7 @@ uint64_t bytes_per_partition(const Statuses& statuses) {
   return partitions == 0 ? 0 : bytes / partitions;
 }
 
-// Which partitions come to whom, and how many bytes that is.
+// Adds to the plan how many partitions and bytes each node receives.
 void add_moves(const Revision& now, const Topology& to, const Statuses& statuses, Plan& plan) {
   const uint64_t each = bytes_per_partition(statuses);
   const Topology from = now.ring_file();

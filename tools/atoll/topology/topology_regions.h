@@ -1,5 +1,5 @@
 #pragma once
-// What `atoll topology` and `atoll status` check and say when regions come and go
+// Provides the checks and messages of `atoll topology` and `atoll status` for adding and removing regions
 // (docs/operations/regions.md).
 
 #include <string>
@@ -10,14 +10,14 @@
 
 namespace atolldb::tools {
 
-// What the names after --dead stand for.
+// Holds the nodes and regions that --dead names.
 struct Dead {
-  std::vector<NodeNumber> nodes;  // of regions that stay
-  std::vector<RegionId> regions;  // they are given up
+  std::vector<NodeNumber> nodes;  // dead nodes of the regions that stay
+  std::vector<RegionId> regions;  // dead regions, which are given up
 };
 
-// `file` is the topology that is to be applied. A region that it lacks is dead if `names` has its name or the
-// names of all its nodes. Errc::refused: something that is called dead answers.
+// `file` is the topology to apply. A region that the file lacks is dead if `names` has the region's name or
+// the names of all its nodes. Fails with Errc::refused if a supposedly dead node answers.
 Result<Dead> find_dead(const topology::Revision& now, const topology::Topology& file,
                        const std::vector<std::string>& names);
 

@@ -187,7 +187,7 @@ Error Follower::unexplained_differences(const std::string& shortfall) const {
               "running the import again overwrites them."};
 }
 
-// A guide that does not answer costs a timeout, so the pause grows with the cost.
+// Asking a silent Sentinel or cluster node costs a timeout, so the pause grows with the time that was spent.
 Status Follower::watch_layout() {
   const Instant began = monotonic_now();
   if (began < next_discovery_at_) return ok();

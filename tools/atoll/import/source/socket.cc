@@ -21,7 +21,7 @@ namespace atolldb::tools::migration {
 namespace {
 
 constexpr Duration kHandshakeLimit = Duration::seconds(10);
-// The kernel gives up on a machine that has stopped answering. A server that is only busy still answers it.
+// TCP keepalive detects a dead machine. The machine of a server that is only busy still answers the probes.
 constexpr int kDeadPeerMs = 10'000, kKeepAliveSeconds = 2;
 constexpr size_t kTransferBytesMax = 64u << 10;
 

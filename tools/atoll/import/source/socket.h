@@ -1,6 +1,6 @@
 #pragma once
 // A client's byte stream to a server, over TCP, TLS or a Unix socket. Every wait has a time limit. A failure
-// that a new connection may not have is Errc::unavailable.
+// that reconnecting may cure is reported as Errc::unavailable.
 
 #include <memory>
 
@@ -21,7 +21,7 @@ class Socket {
   Status send(BytesView bytes, Duration patience);
   // Appends what has arrived. Returns false if nothing arrives within the time.
   Result<bool> receive(Bytes& out, Duration patience);
-  // Ends the waits of another thread.
+  // Interrupts another thread that is waiting on this socket.
   void shut_down() const;
   // Returns whether the connection was closed or has failed. A timeout does not break it.
   bool is_broken() const { return is_broken_; }
@@ -34,7 +34,7 @@ class Socket {
   Socket(Descriptor descriptor, std::string peer)
       : descriptor_(std::move(descriptor)), peer_(std::move(peer)) {}
   Status start_tls(const Address& address);
-  // Repeats a non-blocking call until it returns a positive count. Returns 0 after the time.
+  // Repeats a non-blocking call until it returns a positive count. Returns 0 on a timeout.
   template <typename Call>
   Result<size_t> repeat(short event, Duration patience, const Call& call);
 
