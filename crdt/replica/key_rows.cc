@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/replica/replica.h"
 
@@ -105,6 +106,10 @@ std::optional<KeyRows::SortIndex> KeyRows::sort_index(RowTag tag) const {
 }
 
 void KeyRows::note_broken_index() const { replica_.sort_indexes_.note_broken(prefix_); }
+
+bool may_end_page(BytesView last, const RowName& next) {
+  return (read_big_endian(last.substr(0, 8)) ^ read_big_endian({next.id.data(), 8})) >> 12 != 0;
+}
 
 Status check_position(Type type, BytesView after) {
   if (after.empty() || after.size() == sizeof(RowId)) return ok();

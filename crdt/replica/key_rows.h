@@ -91,5 +91,8 @@ class KeyRows {
 
 // Returns Errc::invalid unless a client's cursor `after` is valid for walk_items().
 Status check_position(Type type, BytesView after);
+// Returns whether a page may end between the item with the id `last` and the row `next`. The cursors of Redis
+// scans hold only the upper 52 bits of an id, so they cannot point between two ids that share these bits.
+bool may_end_page(BytesView last, const RowName& next);
 
 }  // namespace atolldb::crdt

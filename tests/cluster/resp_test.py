@@ -497,6 +497,21 @@ class RespTest(SharedClusterTest):
             self.assertEqual(sorted(seen), sorted(members))
             self.assertEqual(client.call("DBSIZE"), len(keys) + 2 + steps)
 
+    def test_scans_return_items_whose_cursors_are_equal(self):
+        twins = [b"4076328130353486", b"1377893349399323"]  # The upper 52 bits of their hashes are equal.
+        items = twins + [b"m%d" % i for i in range(600)]
+        with Client(self.ports[0]) as client:
+            client.call("SADD", "SSCAN", *items)
+            client.call("HSET", "HSCAN", *(word for item in items for word in (item, 1)))
+            client.call("ZADD", "ZSCAN", *(word for item in items for word in (1, item)))
+            for scan, width in (("SSCAN", 1), ("HSCAN", 2), ("ZSCAN", 2)):
+                seen, cursor = [], None
+                while cursor != b"0":
+                    cursor, page = client.call(scan, scan, cursor or 0, "COUNT", 1)
+                    seen += page[::width]
+                with self.subTest(scan):
+                    self.assertCountEqual(seen, items)
+
     def test_clients_find_the_fields_of_redis(self):
         """CLIENT INFO has all of them in their order, and what stands in a line of INFO is taken apart as there."""
         with RedisServer() as reference, Client(reference.port) as redis, Client(self.ports[0]) as ours:

@@ -87,11 +87,11 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
   std::optional<Error> failed;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     if (!holds_live(bytes)) return true;
-    if (out.fields.size() == limit || size >= bytes_max) {
+    const RowName item = name_in(row_key);
+    if ((out.fields.size() >= limit && may_end_page(last, item)) || size >= bytes_max) {
       out.next = last;
       return false;
     }
-    const RowName item = name_in(row_key);
     Row row = decode_stored(item, bytes);
     Result<Bytes> value = register_of(row).value();
     if (!value) {
