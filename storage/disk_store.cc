@@ -64,12 +64,10 @@ DiskStore::DiskStore(const DiskStoreOptions& options, Directory&& directory, Par
 DiskStore::~DiskStore() {
   prefetcher_.reset();
   if (recovered()) {
-    stop_checkpoints();
-    thread(Job::checkpoint).join();
-    stop_log();
-    thread(Job::log).join();
-    stop_segments();
-    thread(Job::segments).join();
+    for (const Job job : {Job::checkpoint, Job::log, Job::segments}) {
+      worker(job).stop();
+      thread(job).join();
+    }
   }
   ::close(bell_);
 }
@@ -123,7 +121,7 @@ void DiskStore::wake(Job job) {
 
 void DiskStore::notify() {
   const uint64_t one = 1;
-  // It fails only when the counter is full, and then it rings already.
+  // The write fails only if the counter is full, and then the descriptor is already readable.
   [[maybe_unused]] const ssize_t n = ::write(bell_, &one, sizeof one);
 }
 

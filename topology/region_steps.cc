@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "topology/places.h"
-#include "topology/region_placement.h"
+#include "topology/ring_needs.h"
 
 namespace atolldb::topology {
 namespace {
@@ -32,7 +32,7 @@ void depart(Revision& next, RegionId region, bool given_up) {
   vacate(next.other, region);
 }
 
-// Copies a region that the placed file lacks back into it.
+// Copies a region that `file` lacks from `before` into the region's vacant slot in `file`.
 void keep_for_now(Topology& file, const Topology& before, RegionId region) {
   file.regions[raw(region)] = before.region(region);
   for (const Node& node : before.nodes)
@@ -52,14 +52,6 @@ std::string find_reused(const Topology& file, const Topology& before, RegionId r
   return {};
 }
 
-std::string find_other_ring(const Topology& before, const Topology& file) {
-  for (const RegionId id : present_regions(before))
-    if (has_region(file, id) &&
-        !(placement_of(before, id, Ring(before, id)) == placement_of(file, id, Ring(file, id))))
-      return file.region(id).name;
-  return {};
-}
-
 std::string describe(const Topology& file, const RegionState& state) {
   const std::string region = "region " + file.region(state.region).name;
   if (state.step == RegionStep::levelling)
@@ -67,9 +59,9 @@ std::string describe(const Topology& file, const RegionState& state) {
   return region + (state.step == RegionStep::arriving ? " is still being added" : " is still being removed");
 }
 
-// What one file does to the regions.
+// Lists the changes that a topology file makes to the set of regions.
 struct Edit {
-  std::vector<RegionId> added, removed, given_up, withdrawn;  // `withdrawn`: they were still arriving
+  std::vector<RegionId> added, removed, given_up, withdrawn;  // Withdrawn regions were still being added.
   bool begins() const { return !added.empty() || !removed.empty(); }
   size_t size() const { return added.size() + removed.size() + given_up.size() + withdrawn.size(); }
 };
@@ -102,15 +94,15 @@ std::string judge(const Revision& now, const Topology& file, const Edit& edit) {
   };
   if (std::ranges::none_of(present_regions(file), serves))
     return "the file keeps no region that has the cluster's data";
-  const std::string ring = find_other_ring(now.file, file);
-  if (!ring.empty() && edit.size() > 0)
-    return "the file changes the set of regions, and also the nodes or quorums of region " + ring +
-           ": apply these changes one after the other";
+  const std::vector<RegionId> moving = regions_that_move(now.file, file);
+  if (!moving.empty() && edit.size() > 0)
+    return "the file changes the set of regions, and also the nodes or quorums of region " +
+           file.region(moving.front()).name + ": apply these changes one after the other";
   if (edit.begins() && now.moves())
     return std::string("partitions are still on their way from the last change") + kWait;
   for (const RegionState& state : now.regions) {
     const bool levels = state.step == RegionStep::levelling;
-    if (state.step == RegionStep::gone || (!edit.begins() && (levels || ring.empty()))) continue;
+    if (state.step == RegionStep::gone || (!edit.begins() && (levels || moving.empty()))) continue;
     return describe(now.file, state) + (levels ? ": `atoll topology apply --resume` completes that" : kWait);
   }
   return {};

@@ -2,6 +2,8 @@
 
 #include <xxhash.h>
 
+#include "crdt/base/printable.h"
+
 namespace atolldb::crdt {
 
 Digest& Digest::operator+=(const Digest& other) {
@@ -17,7 +19,7 @@ Digest& Digest::operator-=(const Digest& other) {
   return *this;
 }
 
-// The key's hash is the seed of the row's: one pass over each, and no copy to put them side by side.
+// The key's hash seeds the row's hash, so each is read once and they need not be concatenated.
 Digest hash_of(BytesView row_key, BytesView canonical_live_row) {
   const XXH64_hash_t seed = XXH3_64bits(row_key.data(), row_key.size());
   const XXH128_hash_t hash =
@@ -25,12 +27,6 @@ Digest hash_of(BytesView row_key, BytesView canonical_live_row) {
   return {hash.high64, hash.low64};
 }
 
-std::string to_hex(const Digest& digest) {
-  static constexpr char kDigits[] = "0123456789abcdef";
-  std::string out;
-  for (const uint64_t half : {digest.high, digest.low})
-    for (int shift = 60; shift >= 0; shift -= 4) out.push_back(kDigits[half >> shift & 15]);
-  return out;
-}
+std::string to_hex(const Digest& digest) { return hex_word(digest.high) + hex_word(digest.low); }
 
 }  // namespace atolldb::crdt

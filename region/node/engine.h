@@ -2,11 +2,10 @@
 // A whole node without its input and output: the protocol cores of region/ and wan/ over one store. The
 // daemon (region/io) and the simulator (tests/sim) drive exactly this. Feed events, then take the output:
 //
-//   engine.handle_*(now, ...);  Output out = engine.take_output();  // send the frames, answer the clients,
-//   wait until
-//                                                                   // next_deadline or the next event
+//   engine.handle_*(now, ...);  Output out = engine.take_output();
 //
-// Durability is inside: a frame or a response appears in an output only when all that it says is synced.
+// The driver sends the output's frames and replies, and waits for `next_deadline` or the next event. A frame
+// or a reply appears in an output only once all log records on which it depends are synced.
 
 #include <algorithm>
 #include <functional>
@@ -19,12 +18,9 @@
 #include "crdt/base/log.h"
 #include "crdt/base/time.h"
 #include "region/core/cluster/protection.h"
-#include "region/core/state/clear_steps.h"
-#include "region/core/state/fold_pace.h"
+#include "region/core/state/host.h"
 #include "region/core/state/reply_to.h"
 #include "region/pubsub/subscriptions.h"
-#include "region/request/file_vote.h"
-#include "region/request/known_scripts.h"
 #include "region/request/request.h"
 #include "region/request/request_access.h"
 #include "region/request/request_script.h"
@@ -47,64 +43,44 @@ struct Output {
   std::vector<PeerFrame> frames;
   std::vector<ClientReply> replies;
   std::vector<pubsub::Message> messages;  // for this node's subscribers, in order
-  // The topology file that counts from now on, which EngineConfig::keep_file has taken. If this node has left
-  // with it, the engine drains as after begin_drain().
+  // Holds the new topology, if any, which Host::keep_file has stored. If that topology removes this node, the
+  // engine drains as after begin_drain().
   std::shared_ptr<const topology::Revision> revision;
   // The topology file does not have this node, and no partition counts it any more. It reports that it is not
   // ready. The same holds while its region is being removed. This stays true unless the removal is undone.
   bool unneeded = false;
   // The cluster gives this node's region another id than the file that the engine was made with. The engine
-  // has to be made again, from the revision that EngineConfig::keep_file has taken.
+  // has to be made again, from the revision that Host::keep_file has taken.
   bool starts_again = false;
   bool refuses_clients = false;      // The node is less protected than its cluster.
   bool heartbeat_changed = false;    // A function that heartbeat() has returned would contradict `frames`.
-  std::vector<NodeNumber> renewals;  // the connections to these peers carry nothing: replace them
+  std::vector<NodeNumber> renewals;  // the peers whose connections deliver nothing, and must be replaced
   Instant next_deadline = Instant::never();
-  std::optional<std::string> fatal;  // the node must stop: say this and exit with an error
+  std::optional<std::string> fatal;  // If this is set, the driver must log it and exit with an error.
 };
 
-// Of the file system that the store lies on. 0, 0: not known.
+// Describes the store's file system. Both numbers are 0 if they are unknown.
 struct DiskSpace {
   uint64_t bytes = 0, free_bytes = 0;
 };
 
 struct EngineConfig {
   NodeNumber self{};
-  uint64_t seed = 0;  // of everything random: the actor, jitter. From the system's entropy in the daemon.
+  uint64_t seed = 0;  // It seeds all random choices. The daemon takes it from the system's entropy.
   region::ClearSteps clears;
-  std::string version;                                                 // of the program, for the others
-  std::function<DiskSpace()> disk_space = [] { return DiskSpace{}; };  // never waits
-  // Makes another topology file durable, before the node goes by it. Where that fails, the node goes on as
-  // it is, and its peers tell it again.
-  std::function<Status(const topology::Revision&)> keep_file = [](const topology::Revision&) { return ok(); };
-  bool joins = false;  // a cluster that runs already: with an empty disk it waits until a file is applied
-  size_t walked_max = region::kWalkedMax;  // at least 1
-  // The node's vote on the next topology file, from its disk, and what makes a new vote durable.
-  region::FileVote vote;
-  std::function<Status(const region::FileVote&)> keep_vote = [](const region::FileVote&) { return ok(); };
+  std::string version;                                                 // Peers are told this version.
+  std::function<DiskSpace()> disk_space = [] { return DiskSpace{}; };  // It never blocks.
+  region::Host host = {};
+  region::FileVote vote;    // The node's disk has this vote on the next topology file.
   Duration out_after = {};  // the setting `out_after_s`; zero: this node never acts as a steward
-  // Makes programs that do not read this form refuse the node's data. It is called again until it succeeds.
-  std::function<Status(uint32_t form)> refuse_older = [](uint32_t) { return ok(); };
   // What protects the node's client ports. Without a value, the node serves whatever its peers require.
   std::optional<region::Protection::Start> protection = {};
-  std::function<Status(const region::ProtectionMemory&)> keep_protection = [](const auto&) { return ok(); };
-  // Says what is wrong with the node's TLS certificate; empty if nothing is.
-  std::function<std::string()> certificate_fault = [] { return std::string(); };
-  // Names the regions that run as a separate cluster since one side gave the other up.
-  std::function<std::vector<std::string>()> regions_apart = [] { return std::vector<std::string>(); };
-  std::shared_ptr<region::Interpreter> interpreter;  // nullptr: scripts are refused
-  // The texts that the node's Redis clients may name by their digests.
-  std::shared_ptr<region::KnownScripts> scripts = std::make_shared<region::KnownScripts>();
   // What the node's Redis clients have subscribed to.
   std::shared_ptr<const pubsub::Subscriptions> subscriptions = std::make_shared<pubsub::Subscriptions>();
-  // A node that is not needed any more serves on until end_notice(); otherwise it drains at once.
-  bool gives_notice = false;
-  std::string token_key = {};  // the fingerprint of the token secret; empty: there is none
   // Returns the counters of the requests that the node has served, as a JSON object or an empty string.
   std::function<std::string()> traffic = [] { return std::string(); };
   // A larger replication backlog may travel as a sync. The value must be at least 1.
   uint64_t backlog_sync_bytes = wan::kBacklogSyncBytes;
-  region::FoldPace folds = {};
 };
 
 // The protections that these rights give.
@@ -116,37 +92,36 @@ inline region::Protections protections_of(const region::Access& access) {
 
 class Engine {
  public:
-  // `revision`: the last one that an output had; at first the file that the node was started with. `store`
-  // and `log` outlive the engine.
+  // `revision` is the latest Output::revision, or the node's topology file on the first start. `store` and
+  // `log` must outlive the engine.
   Engine(const EngineConfig& config, const topology::Revision& revision, storage::Store& store,
          EventLog& log);
   ~Engine();
 
-  // Recovers the store and logs a fresh start. Errc::refused: the topology gives this node other partitions
-  // than the store holds, or answers for them with other replicas. Errc::corrupt, Errc::version, Errc::io:
-  // the data directory cannot be used.
+  // Recovers the store and logs a new incarnation. Fails with Errc::refused if the topology's partitions or
+  // replicas for this node differ from the store's. Errc::corrupt, Errc::version and Errc::io mean that the
+  // data directory cannot be used.
   Status start(Now now);
 
   // Handles the next few kilobytes of a frame's messages, so that clients can have a turn before the rest.
   // `done` is 0 at first, and the frame's size at the end.
   void handle_peer_portion(Now now, NodeNumber from, BytesView frame, size_t& done);
-  // Something of this peer has arrived, a part of a frame perhaps, and waits to be handed over: it is not
-  // silent.
+  // Reports that the peer is not silent: a frame of it, or part of one, has arrived and awaits handling.
   void handle_unread(Now now, NodeNumber from);
-  // Data for this peer has waited so long on a link that is slow, but making progress.
+  // Reports how long data for this peer has waited on a link that is slow, but making progress.
   void handle_backlog(Now now, NodeNumber peer, Duration waited);
   // The transport saw the link to a peer come up or go down. Only a hint: messages are what proves anything.
   void handle_link(Now now, NodeNumber peer, bool up);
-  // A node of the region has refused this one's connection, for its topology file does not have it.
+  // Reports that a peer has refused this node's connection, because the peer's topology lacks this node.
   void handle_refused(Now now, NodeNumber by);
-  // The link to a peer of the region has so much to send yet. What makes it much more waits.
+  // Reports the bytes queued for a peer of this region. Large reads wait while this is high.
   void handle_unsent(NodeNumber peer, size_t bytes);
   void handle_request(Now now, const ClientId& client, region::Admitted&& admitted);
-  // A topology file that the regions have agreed on. Errc::refused: it is not one for this node.
+  // Adopts a topology that the regions have agreed on. Fails with Errc::refused if this node cannot use it.
   Status handle_revision(Now now, const topology::Revision& revision);
   void handle_storage(Now now);  // the store's event_fd was readable
   void handle_tick(Now now);     // next_deadline has passed
-  // The rights that count from now on, and why a changed users file does not count.
+  // Sets the current permissions. `fault` says why a changed users file was rejected, or is empty.
   void set_access(const region::Access& access, const std::string& fault);
   // This peer's client port has refused a request without credentials.
   void handle_stranger_refused(NodeNumber by);
@@ -159,11 +134,11 @@ class Engine {
   bool predates_disks(const region::SeenIn& seen) const;
   // Counts the subscribers that a message would have now. Errc::unavailable: pub/sub cannot be used.
   Result<int64_t> audience(pubsub::Kind kind, BytesView channel) const;
-  // It will drain soon: whoever asks is told that it is not ready, and served.
+  // Makes the node report that it is not ready, ahead of a drain. The node still serves requests.
   void announce_stop();
-  // SIGTERM: hands over what it coordinates, answers nothing new. drained() when nothing waits any more.
+  // Hands over the partitions that this node leads, and refuses new requests. drained() reports completion.
   void begin_drain(Now now);
-  // The clients of a node that is not needed any more have been let go.
+  // Ends the grace period of a removed node, after its clients have been disconnected.
   void end_notice(Now now);
   bool drained() const;
 
@@ -171,7 +146,7 @@ class Engine {
   std::function<Bytes(uint64_t wall_ms)> heartbeat() const;
 
   Output take_output();
-  // Values of megabytes: it is to be taken before further events make more of it.
+  // Returns whether megabytes of output wait, which the caller should take before it feeds more events.
   bool has_much_output() const;
 
   // For /status and tests: cut links are decided in the engine and enforced by the transport.

@@ -6,10 +6,17 @@
 namespace atolldb::wan {
 namespace {
 constexpr size_t kOvertakingBytesMax = 512;
-constexpr Duration kOvertakeAfter = Duration::millis(450);  // a little below the distance of heartbeats
+constexpr Duration kOvertakeAfter = Duration::millis(450);  // a little below the heartbeat interval
 }  // namespace
 
-// Only a frame that would leave its peer without news for long overtakes.
+void LinkShaper::inherit(Instant now, LinkShaper&& previous) {
+  if (config_ == previous.config_)
+    *this = std::move(previous);
+  else
+    for (Held& held : previous.held_) hold(now, held.to, std::move(held.frame), false, held.kind);
+}
+
+// A small frame overtakes the queue only if its peer would otherwise receive nothing for a long time.
 bool LinkShaper::overtakes(Instant now, NodeNumber to, size_t bytes) {
   if (bytes > kOvertakingBytesMax || line_free_ < now + kOvertakeAfter) return false;
   const Instant due = now + config_.delay;
@@ -21,11 +28,6 @@ bool LinkShaper::overtakes(Instant now, NodeNumber to, size_t bytes) {
   }
   overtaken = now;
   return true;
-}
-
-bool LinkShaper::push(Instant now, NodeNumber to, Bytes&& frame, bool urgent) {
-  const bool ahead = urgent || overtakes(now, to, frame.size());
-  return hold(now, to, std::move(frame), ahead, FrameKind::node);
 }
 
 bool LinkShaper::hold(Instant now, NodeNumber to, Bytes&& frame, bool ahead, FrameKind kind) {
@@ -80,11 +82,9 @@ std::vector<LinkShaper> make_shapers(const topology::Topology& topology, RegionI
   std::vector<LinkShaper> shapers;
   for (const auto& region : topology.regions) {
     LinkShaper::Config config;
-    for (const auto& link : topology.links) {
-      const bool ours = (link.a == own && link.b == region.id) || (link.b == own && link.a == region.id);
-      if (!ours || region.id == own) continue;
-      config.delay = Duration::millis(link.delay_ms);
-      config.bytes_per_second_max = link.bytes_per_second_max;
+    if (const topology::Link* link = topology.link(own, region.id)) {
+      config.delay = Duration::millis(link->delay_ms);
+      config.bytes_per_second_max = link->bytes_per_second_max;
     }
     shapers.emplace_back(config);
   }

@@ -1,7 +1,6 @@
 #pragma once
-// What a link to another region does to frames beyond what the network does: a delay (dev clusters on one
-// machine) and a cap on bytes per second. Frames wait here, at the sender, in order, in bounded memory; a
-// frame that does not fit is gone. Pure: time is handed in.
+// Adds a delay (for dev clusters on one machine) and a bandwidth cap to the link to another region. Frames
+// wait at the sender in a bounded queue, and are dropped if they do not fit. The caller supplies the time.
 //
 // Under a cap, a large frame is held for its whole transmission time, and the peers would take this node for
 // dead meanwhile. So a frame of the size of a heartbeat overtakes the others if its peer has had nothing for
@@ -25,8 +24,9 @@ class LinkShaper {
  public:
   struct Config {
     Duration delay;                     // one way
-    uint64_t bytes_per_second_max = 0;  // of all that this node sends over the link; 0 = no cap
+    uint64_t bytes_per_second_max = 0;  // the cap on this node's traffic over the link; 0 means no cap
     size_t bytes_max = 192u << 20;      // held at most
+    friend bool operator==(const Config&, const Config&) = default;
   };
   struct Held {
     Instant due;
@@ -37,14 +37,15 @@ class LinkShaper {
   };
 
   explicit LinkShaper(const Config& config) : config_(config) {}
+  // Takes over the frames of the link's previous shaper, and schedules them anew if the settings differ.
+  void inherit(Instant now, LinkShaper&& previous);
 
-  // False: frames pass straight through and push() need not be called.
+  // Returns false if frames pass straight through, so that hold() need not be called.
   bool shapes() const { return config_.delay > Duration{} || config_.bytes_per_second_max > 0; }
-  // False: no room, the frame is gone. An `urgent` frame counts against the cap, but does not wait for it.
-  bool push(Instant now, NodeNumber to, Bytes&& frame, bool urgent = false);
-  // The same in two steps, for a caller that compresses the frames which keep their order. If overtakes()
-  // returns true, the frame has to be held as one that is `ahead`.
+  // Decides whether a frame passes those that wait. If so, the caller must hold the frame as `ahead`.
   bool overtakes(Instant now, NodeNumber to, size_t bytes);
+  // Queues a frame, or drops it and returns false if there is no room. A frame that is `ahead` counts against
+  // the cap, but does not wait for it.
   bool hold(Instant now, NodeNumber to, Bytes&& frame, bool ahead, FrameKind kind);
   // Drops the compressed frames for a peer, because their stream has ended. Returns how many these are.
   size_t drop_compressed(NodeNumber to);
@@ -53,7 +54,7 @@ class LinkShaper {
   Instant next_due() const { return held_.empty() ? Instant::never() : held_.front().due; }
   // How long the oldest frame has waited beyond the link's delay.
   Duration backlog(Instant now) const;
-  // The link was cut: what was on its way is gone. Returns how many frames that were.
+  // Drops all waiting frames when the link is cut, and returns their number.
   size_t clear();
   size_t bytes() const { return bytes_; }
 

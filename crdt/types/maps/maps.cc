@@ -87,11 +87,11 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
   std::optional<Error> failed;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     if (!holds_live(bytes)) return true;
-    if (out.fields.size() == limit || size >= bytes_max) {
+    const RowName item = name_in(row_key);
+    if ((out.fields.size() >= limit && may_end_page(last, item)) || size >= bytes_max) {
       out.next = last;
       return false;
     }
-    const RowName item = name_in(row_key);
     Row row = decode_stored(item, bytes);
     Result<Bytes> value = register_of(row).value();
     if (!value) {
@@ -224,10 +224,7 @@ Result<Mutation> add(Replica& replica, KeyView name, BytesView field, const Amou
   const Live* previous = nullptr;
   for (const Live& l : row.live)
     if (l.is_total() && l.dot.actor == dot.actor) previous = &l;
-  if (previous != nullptr) {
-    part.after.push_back(previous->dot);
-    delta.after_add = previous->dot.counter;
-  }
+  if (previous != nullptr) part.after.push_back(previous->dot);
   if (const auto held = baseline_of(row.baselines, dot.actor)) part.baselines.push_back({dot.actor, *held});
   Result<Incremented> next = increment(register_of(row), previous, dot, amount, true);
   if (!next) return next.error();

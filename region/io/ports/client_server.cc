@@ -5,16 +5,17 @@
 #include <utility>
 
 #include "region/io/log/log_line.h"
+#include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 
 namespace atolldb::region {
 namespace {
 
-constexpr size_t kPendingKeptMax = 256;  // responses that a client's queue keeps memory for
+constexpr size_t kPendingKeptMax = 256;  // An emptied response queue keeps its memory up to this capacity.
 
 constexpr uint32_t kFirstKeyed = 1u << 31;
 
-// What still fits into a frame of responses.
+// Tracks the remaining capacity of a frame of responses.
 class FrameRoom {
  public:
   bool take(const Response& response) {
@@ -51,18 +52,9 @@ size_t payload_bytes(const Request& request) {
   return bytes;
 }
 
-size_t payload_bytes(const Response& response) {
-  size_t bytes = response.value.size();
-  for (const Bytes& value : response.values) bytes += value.size();
-  return bytes;
-}
-
-Response rejected(uint64_t correlation, NodeNumber node, Errc code, std::string message) {
-  Response response;
+Response rejection_of(uint64_t correlation, NodeNumber node, Errc code, std::string message) {
+  Response response = rejected(code, std::move(message));
   response.correlation = correlation;
-  response.outcome = Outcome::rejected;
-  response.code = code;
-  response.message = std::move(message);
   response.node = node;
   return response;
 }
@@ -118,7 +110,7 @@ bool ClientServer::receive(Instant now, size_t frames_max, std::vector<Accepted>
   return true;
 }
 
-// Nothing: the connection has to be refused.
+// Identifies the client. Returns nothing if the connection must be refused.
 std::optional<ClientServer::Sender> ClientServer::sender_of(const ZmtpSession::Client& client) const {
   if (!keyed_) return Sender{{}, client.address};
   // A client that chooses a routing id expects to get the replies to its earlier connections, and never will.
@@ -163,9 +155,9 @@ void ClientServer::take_frame(Instant now, const ZmtpServer::Message& message,
                                    " held_back=" + std::to_string(*held_back));
 }
 
-// Without a correlation number it is about all that the client has sent and that is not answered.
+// A rejection with correlation number 0 applies to all unanswered requests of the client.
 void ClientServer::refuse_frame(uint32_t client, Errc code, std::string why) {
-  queue(client, rejected(0, node_.number, code, std::move(why)));
+  queue(client, rejection_of(0, node_.number, code, std::move(why)));
 }
 
 // The code `version` is the only one after which a client knows that nothing of its frame was done.
@@ -175,7 +167,7 @@ void ClientServer::turn_away(const std::string& why) {
     if (clients_[number].in_flight == 0) refuse_frame(number, Errc::version, why);
 }
 
-// Applies the user's limits. False: the request has been answered busy.
+// Applies the user's limits. Returns false if the request was rejected as busy.
 bool ClientServer::admit(Instant now, uint32_t number, Who who, const Request& request) {
   if (has_trait(request.op, op_table::kFreeOfLimits)) return true;
   Client& client = clients_[number];
@@ -188,7 +180,8 @@ bool ClientServer::admit(Instant now, uint32_t number, Who who, const Request& r
     if (const auto refusal = allowance->try_begin(now, payload_bytes(request))) reached = refusal->limit;
   if (!reached) return true;
   ++stats_.requests;
-  queue(number, rejected(request.correlation, node_.number, Errc::busy, allowance->why_limited(*reached)));
+  queue(number,
+        rejection_of(request.correlation, node_.number, Errc::busy, allowance->why_limited(*reached)));
   return false;
 }
 
@@ -206,10 +199,10 @@ void ClientServer::accept(uint32_t number, const Sender& sender, Request&& reque
     busy = "this node has reached its limit of requests in flight";
   }
   ++stats_.busy;
-  queue(number, rejected(request.correlation, node_.number, Errc::busy, busy));
+  queue(number, rejection_of(request.correlation, node_.number, Errc::busy, busy));
 }
 
-// Nothing: it may send another request.
+// Returns why the client's next request must be rejected, or nullptr.
 const char* ClientServer::why_busy(const Client& client) const {
   if (client.in_flight >= limits_.requests_per_client_max)
     return "this connection has reached its limit of requests in flight; wait for responses";
@@ -229,7 +222,7 @@ bool ClientServer::may_begin(const node::ClientId& to) {
   const char* busy = place == nullptr ? nullptr : why_too_much_waits(clients_[place->client]);
   if (busy == nullptr) return true;
   ++stats_.busy;
-  reply(to, rejected(0, node_.number, Errc::busy, busy));
+  reply(to, rejection_of(0, node_.number, Errc::busy, busy));
   return false;
 }
 
@@ -267,8 +260,7 @@ uint32_t ClientServer::client_number(const std::shared_ptr<const ZmtpServer::Pee
   return number;
 }
 
-// Entries of clients that wait for nothing cost memory
-// only, and are looked for whenever their number has doubled.
+// Removes the entries of idle clients. They only cost memory, so this runs whenever the table has doubled.
 void ClientServer::forget_idle() {
   for (uint32_t number = 0; number < clients_.size(); ++number) {
     Client& client = clients_[number];
@@ -295,13 +287,14 @@ void ClientServer::flush_client(Instant now, Client& client) {
     (send(client, frame) ? stats_.responses : dropped) += frame.size();
   };
   if (client.allowance)
-    for (const Response& response : client.pending) client.allowance->charge(now, 0, payload_bytes(response));
+    for (const Response& response : client.pending)
+      client.allowance->charge(now, 0, bytes_of_values(response));
   for (auto& response : client.pending)
     if (!FrameRoom().take(response))
-      response = rejected(response.correlation, node_.number, Errc::too_large,
-                          "the answer is larger than one frame may be; ask for less at a time");
-  if (FrameRoom room; std::all_of(client.pending.begin(), client.pending.end(),
-                                  [&](const Response& response) { return room.take(response); }))
+      response = rejection_of(response.correlation, node_.number, Errc::too_large,
+                              "the answer is larger than one frame may be; ask for less at a time");
+  if (FrameRoom room;
+      std::ranges::all_of(client.pending, [&](const Response& response) { return room.take(response); }))
     send_frame(client.pending);
   else
     for (const auto& frame : split(std::move(client.pending))) send_frame(frame);

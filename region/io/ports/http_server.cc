@@ -2,7 +2,6 @@
 
 #include <poll.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -17,9 +16,9 @@
 #include "region/http/protocol/exchange.h"
 #include "region/io/net/client_socket.h"
 #include "region/io/os/clock.h"
-#include "region/io/os/event_fd.h"
 #include "region/io/ports/http_connection.h"
 #include "region/io/security/access_rules.h"
+#include "region/request/refusals.h"
 
 namespace atolldb::region {
 namespace {
@@ -30,17 +29,8 @@ constexpr Duration kLateBy = Duration::seconds(1);
 // The node itself replies at a request's timeout. A worker waits this much longer for a late reply.
 constexpr Duration kGrace = Duration::seconds(1);
 
-Response failed(Outcome outcome, Errc code, const char* message) {
-  Response response;
-  response.outcome = outcome;
-  response.code = code;
-  response.message = message;
-  return response;
-}
-
 http::Answer unread() {
-  return http::failure(
-      failed(Outcome::rejected, Errc::busy, "this node's buffer for unread responses is full"));
+  return http::failure(rejected(Errc::busy, "this node's buffer for unread responses is full"));
 }
 
 // Identifies the caller. Returns nothing if the name or password is wrong, or the header is malformed.
@@ -93,11 +83,7 @@ HttpServer::HttpServer(const std::string& node, const HttpLimits& limits, EventL
       sites_(std::move(sites)),
       limits_(limits),
       log_(log),
-      revision_(std::make_shared<topology::Revision>(revision)) {
-  wake_fd_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-  asked_fd_ = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-  ensure(wake_fd_ >= 0 && asked_fd_ >= 0, "event descriptors can be made");
-}
+      revision_(std::make_shared<topology::Revision>(revision)) {}
 
 void HttpServer::adopt(const topology::Revision& revision) {
   auto next = std::make_shared<topology::Revision>(revision);
@@ -126,7 +112,7 @@ HttpServer::~HttpServer() {
     const std::lock_guard lock(mutex_);
     stopping_ = true;
     for (auto& [number, ticket] : tickets_) {
-      ticket->response = failed(Outcome::unknown, Errc::unavailable, "this node has stopped");
+      ticket->response = uncertain(Errc::unavailable, "this node has stopped");
       ticket->done = true;
       ticket->answered.notify_one();
     }
@@ -140,11 +126,9 @@ HttpServer::~HttpServer() {
     closing_ = true;
   }
   if (connections_thread_.joinable()) {
-    wake();
+    wake_fd_.signal();
     connections_thread_.join();
   }
-  for (const int fd : {wake_fd_, asked_fd_})
-    if (fd >= 0) ::close(fd);
 }
 
 void HttpServer::start() {
@@ -153,16 +137,14 @@ void HttpServer::start() {
   for (size_t i = 0; i < limits_.node_workers; ++i) workers_.emplace_back([this] { work(node_calls_); });
 }
 
-void HttpServer::wake() { signal_fd(wake_fd_); }
-
 void HttpServer::begin_drain() {
   draining_ = true;
-  wake();
+  wake_fd_.signal();
 }
 
 void HttpServer::set_parting(bool parting) {
   parting_ = parting;
-  wake();
+  wake_fd_.signal();
 }
 
 http::DoorFigures HttpServer::door_figures() const { return {count_, opened_, refused_}; }
@@ -170,7 +152,7 @@ http::DoorFigures HttpServer::door_figures() const { return {count_, opened_, re
 // -- Called by the event loop
 
 void HttpServer::take_requests(std::vector<ClientServer::Accepted>& requests) {
-  drain_fd(asked_fd_);
+  asked_fd_.drain();
   const std::lock_guard lock(mutex_);
   std::move(asked_.begin(), asked_.end(), std::back_inserter(requests));
   asked_.clear();
@@ -202,30 +184,27 @@ Response HttpServer::ask(Request&& request, Who who, http::Figures* figures) {
   Ticket ticket;
   ticket.figures = figures;
   std::unique_lock lock(mutex_);
-  if (stopping_)
-    return failed(Outcome::rejected, Errc::unavailable, "this node is stopping; use another one");
+  if (stopping_) return rejected(Errc::unavailable, "this node is stopping; use another one");
   const uint64_t number = ++last_ticket_;
   Bytes name(kNameBytes, kDoor);
   memcpy(name.data() + 1, &number, sizeof number);
   tickets_.emplace(number, &ticket);
   asked_.push_back({{name}, std::move(request), who});
-  signal_fd(asked_fd_);
+  asked_fd_.signal();
   if (ticket.answered.wait_until(lock, until, [&] { return ticket.done; })) return std::move(ticket.response);
   tickets_.erase(number);
   const auto queued = std::find_if(asked_.begin(), asked_.end(),
                                    [&](const auto& accepted) { return accepted.client.route == name; });
   const bool not_begun = queued != asked_.end();
   if (not_begun) asked_.erase(queued);
-  return failed(read || not_begun ? Outcome::rejected : Outcome::unknown, Errc::timeout,
-                "the node did not reply before the timeout");
+  const char* why = "the node did not reply before the timeout";
+  return read || not_begun ? rejected(Errc::timeout, why) : uncertain(Errc::timeout, why);
 }
 
 std::string HttpServer::metrics() {
   const auto revision = latest_revision();
   const auto figures = std::make_unique<http::Figures>();
-  Request request;
-  request.op = Op::status;
-  const Response response = ask(std::move(request), kNodeItself, figures.get());
+  const Response response = ask({.op = Op::status}, kNodeItself, figures.get());
   if (response.outcome != Outcome::done) return {};
   figures->users = access()->figures_of_limited();
   if (const topology::Node* self = revision->file.find(node_)) figures->zone = self->zone;
@@ -246,7 +225,7 @@ void HttpServer::work(Queue& queue) {
     carry_out(connection);
     lock.lock();
     returned_.push_back(&connection);
-    wake();
+    wake_fd_.signal();
   }
 }
 
@@ -342,11 +321,7 @@ http::Answer HttpServer::answer(Connection& connection) {
       [this](RegionId id) { return latest_revision()->file.region(id).name; },
       [this](NodeNumber node) { return latest_revision()->region_name_of(node); },
       [&](Need need, KeyView key) { return access->may(caller.who, need, key); },
-      [this] {
-        Request request;
-        request.op = Op::status;
-        return ask(std::move(request), kNodeItself, nullptr);
-      },
+      [this] { return ask({.op = Op::status}, kNodeItself, nullptr); },
       [this](const std::function<void(http::ListedConflicts&)>& use) {
         const std::lock_guard lock(listed_mutex_);
         use(listed_);

@@ -39,8 +39,7 @@ Result<std::shared_ptr<Client>> connect(const Globals& globals, const Whom& whom
 
 KeyCommand::KeyCommand(CLI::App& app, Globals& globals, const char* name, bool reads, const char* help,
                        const KeyRunner& run)
-    : command_(*app.add_subcommand(name, help)) {
-  add_common_options(command_, globals);
+    : command_(add_command(app, globals, name, help)) {
   add_whom_options(command_, args_->whom, reads);
   command_.callback([&globals, &command = command_, name, args = args_, run] {
     if (globals.shell != nullptr) fill_from_shell(command, *globals.shell, args->whom);
@@ -58,8 +57,7 @@ int tell_count(const std::string& command, const Globals& globals, const KeyArgs
 
 std::string shown_value(const Globals& globals, const KeyArgs& args, const std::optional<Bytes>& value) {
   const bool at_terminal = isatty(STDOUT_FILENO) == 1;
-  // In a file or a pipe, "(nil)" could not be told from a value. The exit status says that the key is
-  // missing.
+  // In a file or a pipe, "(nil)" would look like a value. The exit status says that the key is missing.
   if (!value) return at_terminal || globals.shell != nullptr ? "(nil)\n" : "";
   if (args.raw) return *value;
   if (at_terminal) return printable(*value, "\n\t") + "\n";

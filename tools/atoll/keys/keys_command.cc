@@ -1,4 +1,4 @@
-// `atoll keys`: what is in a region.
+// `atoll keys` lists the keys of a region.
 
 #include <CLI/CLI.hpp>
 #include <iostream>
@@ -48,7 +48,7 @@ int list_keys(const Globals& globals, const KeysAsked& asked) {
       ++found;
       if (!asked.count) print_key(globals, asked, key, type);
     }
-    // A reader that is gone, as behind `| head`, wants no more.
+    // The listing stops if the reader has closed the pipe, as `| head` does.
     return std::cout ? ok() : Status(Error{Errc::io, "standard output is closed"});
   };
   const Status walked = walk_partitions(**client, topology->placement, (*client)->region(), region::Op::keys,
@@ -61,9 +61,8 @@ int list_keys(const Globals& globals, const KeysAsked& asked) {
 }  // namespace
 
 void register_key_list(CLI::App& app, Globals& globals) {
-  CLI::App& command = *app.add_subcommand("keys", "List the keys of a region, one per line, unsorted");
+  CLI::App& command = add_command(app, globals, "keys", "List the keys of a region, one per line, unsorted");
   const auto asked = std::make_shared<KeysAsked>();
-  add_common_options(command, globals);
   command
       .add_option("PATTERN", asked->pattern,
                   "Only keys that match this glob pattern, such as 'user:*'; supports *, ? and [a-z]")

@@ -5,7 +5,6 @@
 #include <random>
 #include <set>
 #include <string>
-#include <thread>
 #include <utility>
 #include <vector>
 
@@ -14,6 +13,7 @@
 #include "tools/atoll/base/clock.h"
 #include "topology/agreement.h"
 #include "topology/ring.h"
+#include "topology/wording.h"
 
 namespace atolldb::tools {
 namespace {
@@ -36,17 +36,15 @@ std::string another_file(uint64_t number) {
          "--resume` continues that change";
 }
 
-void pause(std::random_device& entropy) {
-  std::this_thread::sleep_for(std::chrono::nanoseconds(kPause.ns + entropy() % kPause.ns));
-}
+void pause(std::random_device& entropy) { sleep_for(kPause + Duration::nanos(entropy() % kPause.ns)); }
 
 struct Votes {
   std::set<NodeNumber> given;
-  std::set<NodeNumber> older;  // nodes that do not vote
-  uint64_t highest = 0;        // ballot that any has promised
-  FileVote accepted;           // under the highest ballot
-  uint64_t known = 0;          // the highest number that any goes by
-  std::string forbidden;       // why this user may not ask
+  std::set<NodeNumber> older;  // nodes whose version is too old to vote
+  uint64_t highest = 0;        // the highest ballot that any node has promised
+  FileVote accepted;           // the vote with the highest accepted ballot
+  uint64_t known = 0;          // the highest revision number that any node uses
+  std::string forbidden;       // the error message if a node refuses this user
 };
 
 // Asks the nodes that the file lists; the others have no vote.
@@ -56,10 +54,9 @@ Votes ask_for_votes(const Topology& present, std::vector<NodeNumber> nodes, cons
   request.op = region::Op::file;
   request.args.push_back(region::encode_ballot(ballot));
   Votes out;
-  if (nodes.empty()) return out;
   for (const NodeAnswer& answer : ask_nodes(present, nodes, request, kVoteWithin)) {
     if (answer.response && answer.response->code == Errc::forbidden) out.forbidden = answer.response->message;
-    if (!answer.response || answer.response->outcome != region::Outcome::done) continue;
+    if (!answer.done()) continue;
     if (const auto revision = region::decode_revision(answer.response->value))
       out.known = std::max(out.known, revision->number);
     if (answer.response->values.empty()) {
@@ -76,7 +73,7 @@ Votes ask_for_votes(const Topology& present, std::vector<NodeNumber> nodes, cons
   return out;
 }
 
-// -- the key that older versions know
+// ---- Older versions agree on a revision by writing it to a key.
 
 enum class Written : uint8_t { yes, other, not_now };
 
@@ -127,13 +124,13 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
   const Topology present = now.with_leaving();
   const Statuses statuses = ask_statuses(present, numbers_outside(present, dead));
   std::random_device entropy;
-  // No older version reads other revisions, and stewards do not write keys.
+  // Older versions cannot read revisions with region changes or excluded nodes, and stewards write no keys.
   const auto is_old_form = [](const Revision& one) { return one.regions.empty() && !one.excludes_nodes(); };
   const bool has_keys = is_old_form(now) && is_old_form(next) && !next.is_by_steward();
-  bool in_all = has_keys;  // regions
+  bool in_all = has_keys;  // This stays true if every region stores the key.
   for (const Region& region : now.file.regions) {
     if (!has_keys) break;
-    Written written = Written::not_now;  // a takeover may be under way
+    Written written = Written::not_now;  // The write is retried, as a failover may be in progress.
     for (const Instant end = monotonic_now() + kWriteWithin;; pause(entropy)) {
       written = write_key(now.file, region, next.number, bytes, statuses);
       if (written != Written::not_now || monotonic_now() >= end ||
@@ -143,7 +140,7 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
     if (written == Written::other) return {Errc::refused, another_file(next.number)};
     in_all &= written == Written::yes;
   }
-  std::vector<NodeNumber> nodes;  // others would be waited for
+  std::vector<NodeNumber> nodes;  // Silent nodes are left out, because each would cost a timeout.
   for (const auto& [node, status] : statuses) nodes.push_back(node);
   uint64_t highest = 0;
   std::string missing, older;
@@ -158,9 +155,7 @@ Status agree_on(const Revision& now, const Revision& next, const std::vector<Reg
       if (votes.accepted.accepted > 0 && votes.accepted.file != bytes)
         return {Errc::refused, another_file(next.number)};
       missing = find_missing(now, votes.given, dead);
-      older.clear();
-      for (const NodeNumber node : votes.older)
-        older += (older.empty() ? "" : ", ") + now.file.find(node)->name;
+      older = joined(votes.older, [&](NodeNumber node) { return now.file.find(node)->name; });
       std::set<NodeNumber> all = votes.given;
       all.insert(votes.older.begin(), votes.older.end());
       if (!missing.empty() && in_all && are_enough(now, all)) return ok();
@@ -191,7 +186,7 @@ std::optional<Revision> find_begun(const Revision& now, const std::vector<NodeNu
   const auto asked = std::ranges::find_if(nodes, is_first);
   if (asked == nodes.end()) return std::nullopt;
   for (const NodeAnswer& answer : ask_nodes(now.file, {*asked}, read, kVoteWithin))
-    if (answer.response && answer.response->outcome == region::Outcome::done && answer.response->found)
+    if (answer.done() && answer.response->found)
       if (auto found = region::decode_revision(answer.response->value)) return *found;
   return std::nullopt;
 }

@@ -21,7 +21,7 @@ namespace atolldb::tools::migration {
 namespace {
 
 constexpr Duration kHandshakeLimit = Duration::seconds(10);
-// The kernel gives up on a machine that has stopped answering. A server that is only busy still answers it.
+// TCP keepalive detects a dead machine. The machine of a server that is only busy still answers the probes.
 constexpr int kDeadPeerMs = 10'000, kKeepAliveSeconds = 2;
 constexpr size_t kTransferBytesMax = 64u << 10;
 
@@ -117,6 +117,7 @@ Result<size_t> Socket::repeat(short event, Duration patience, const Call& call) 
       const std::string reason = tls_error == SSL_ERROR_SSL ? tls_reason()
                                  : error != 0               ? std::strerror(error)
                                                             : "the server has closed it";
+      is_broken_ = true;
       return {Errc::unavailable, "the connection to " + peer_ + " broke: " + reason};
     }
     if (!await_event(descriptor_.get(), event, until)) return size_t{0};
