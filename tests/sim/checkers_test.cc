@@ -317,6 +317,16 @@ TEST_CASE("G5: what was seen and overwritten stays so, whatever the stamps say",
   CHECK_THAT(check_causality(story.evidence()), Fails("overwritten before it began"));
 }
 
+TEST_CASE("G5, G8: a value is set twice, a read of it is not taken for the older write", "[sim]") {
+  Story story;
+  story.wrote(Op::set, story.set(0, "k", "0"), 0, 5);
+  story.wrote(Op::set, story.set(0, "k", "0"), 6, 9);
+  story.get(0, "k", "0", 10, 11);
+  story.deliver_all();
+  CHECK_THAT(check_causality(story.evidence()), Passes());
+  CHECK_THAT(check_sessions(story.evidence()), Passes());
+}
+
 TEST_CASE("G6: what was removed and seen removed stays away", "[sim]") {
   Story story;
   const auto a = story.sadd(0, "s", "x");

@@ -6,6 +6,7 @@
 #include <set>
 
 #include "tests/sim/checkers/checker.h"
+#include "tests/sim/checkers/writers.h"
 
 namespace atolldb::sim {
 
@@ -39,9 +40,9 @@ void check_end(const Evidence& e, const Judge& judge, const Bytes& key, const He
 using Answered = std::map<std::pair<uint32_t, Bytes>, std::vector<const Operation*>>;
 
 void check_read(const Evidence& e, const Operation& read, const std::vector<const Operation*>& sets,
-                const std::map<std::pair<Bytes, Bytes>, const Update*>& by_value, Verdict& verdict) {
+                const Writers& by_value, Verdict& verdict) {
   const auto shown = by_value.find({read.key, read.shown});
-  if (shown == by_value.end()) return;
+  if (shown == by_value.end() || shown->second == nullptr) return;
   ++verdict.judged;
   for (const Operation* set : sets) {
     if (set->returned >= read.invoked) return;
@@ -61,9 +62,7 @@ Verdict check_causality(const Evidence& e) {
   const Judge judge(e.facts);
   if (e.converged)
     for (const auto& [key, held] : e.held) check_end(e, judge, key, held, verdict);
-  std::map<std::pair<Bytes, Bytes>, const Update*> by_value;
-  for (const Update& update : e.facts.updates())
-    if (update.kind == UpdateKind::set) by_value.emplace(std::pair(update.key, update.value), &update);
+  const Writers by_value = find_writers(e);
   Answered answered;
   for (const Operation& o : e.history)
     if (o.op == region::Op::set && o.done() && o.update >= 0 && !o.is_weak())

@@ -5,6 +5,7 @@
 #include <map>
 
 #include "tests/sim/checkers/checker.h"
+#include "tests/sim/checkers/writers.h"
 
 namespace atolldb::sim {
 
@@ -46,12 +47,10 @@ bool deleted_since(const Evidence& e, const Update& observed, Instant until) {
 
 Verdict check_sessions(const Evidence& e) {
   Verdict verdict{"G8"};
-  std::map<std::pair<Bytes, Bytes>, const Update*> by_value;
+  const Writers by_value = find_writers(e);
   std::map<Bytes, bool> unclear;  // which update a read shows
-  for (const Update& u : e.facts.updates()) {
-    if (u.kind == UpdateKind::set) by_value.emplace(std::pair(u.key, u.value), &u);
+  for (const Update& u : e.facts.updates())
     if (u.kind == UpdateKind::add || u.kind == UpdateKind::sadd) unclear[u.key] = true;
-  }
   for (const Operation& o : e.history)
     if (o.op == Op::restore) unclear[o.key] = true;  // two updates have the same value
   std::map<SessionName, Session> sessions;
@@ -75,6 +74,7 @@ Verdict check_sessions(const Evidence& e) {
     }
     if (o.op != Op::get) continue;
     const auto shown = o.found ? by_value.find({o.key, o.shown}) : by_value.end();
+    if (shown != by_value.end() && shown->second == nullptr) continue;
     const Update* now = shown == by_value.end() ? nullptr : shown->second;
     if (session.observed != nullptr) {
       ++verdict.judged;
