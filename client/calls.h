@@ -6,8 +6,8 @@
 //   client.start(calls::get("cart"), [](Reply<Got>&& reply) { ... });                // a callback
 //   auto replies = client.run_all(std::vector{calls::get("a"), calls::get("b")});    // a batch
 //
-// A call owns its bytes. A call is rejected if it exceeds a limit: 1 to 480 bytes per key, 16 MiB per value,
-// 64 KiB per member or field, and 32 MiB and 2^18 arguments per call.
+// A call owns its bytes. A call is rejected if it exceeds a limit: 1 byte to 64 KiB per key, 16 MiB per
+// value, member or field name, and 32 MiB and 2^18 arguments per call.
 
 #include <algorithm>
 #include <chrono>

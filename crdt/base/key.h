@@ -12,8 +12,10 @@
 namespace atolldb {
 
 inline constexpr uint8_t kDatabases = 16;
-inline constexpr size_t kKeyBytesMax = 480;            // a row key and its chunk number fit into LMDB's 511
-inline constexpr size_t kElementBytesMax = 64u << 10;  // of a member or field
+inline constexpr size_t kKeyBytesMax = 64U << 10;
+inline constexpr size_t kElementBytesMax = 16U << 20;  // of a member or field name
+// Longer names need format 9. A row key that contains a short key fits into LMDB's 511 bytes.
+inline constexpr size_t kShortKeyBytesMax = 480, kShortElementBytesMax = 64U << 10;
 
 // Borrows its bytes. As small as a BytesView, so that it is handed over in registers.
 class KeyView {
@@ -58,6 +60,10 @@ class Key {
   Bytes bytes_;
   uint8_t database_ = 0;
 };
+
+constexpr bool is_long(KeyView key) { return key.size() > kShortKeyBytesMax; }
+// Returns how many times the key counts in a limit on the number of keys. A short key counts once.
+constexpr size_t key_weight(KeyView key) { return 1 + key.size() / 512; }
 
 inline bool operator==(KeyView a, KeyView b) {
   return a.database() == b.database() && a.bytes() == b.bytes();

@@ -70,4 +70,12 @@ inline std::string printable(BytesView bytes, BytesView kept = {}) {
   return out;
 }
 
+// Like printable(), but shows only both ends and the size of a name that is too long for a message.
+inline std::string printable_name(BytesView name) {
+  constexpr size_t kWholeBytesMax = 480, kEndBytes = 60;
+  if (name.size() <= kWholeBytesMax) return printable(name);
+  return printable(utf8_beginning(name, kEndBytes)) + "...(" + std::to_string(name.size()) + " bytes)..." +
+         printable(name.substr(name.size() - kEndBytes));
+}
+
 }  // namespace atolldb

@@ -10,6 +10,11 @@ namespace atolldb::crdt {
 using atolldb::kElementBytesMax;
 using atolldb::kKeyBytesMax;
 inline constexpr size_t kValueBytesMax = 16u << 20;
+// Returns the bytes of a field's name that count toward the size of each of the field's values. A name and a
+// value then fit into one frame, and all concurrent values fit into one delta as journal records.
+constexpr size_t counted_name_bytes(size_t name_bytes) {
+  return name_bytes > kShortElementBytesMax ? name_bytes - kShortElementBytesMax : 0;
+}
 // Values that a set with context leaves standing beside its own, in number and with it in bytes: so much is
 // the share of one region in what stands at a key.
 inline constexpr size_t kSiblingsMax = 1000;

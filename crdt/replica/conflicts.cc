@@ -138,10 +138,12 @@ size_t largest_register(const Replica& replica, const Delta& delta) {
   for (const Part& part : delta.parts) {
     const auto value = std::ranges::find_if(part.live, is_value);
     if (value == part.live.end()) continue;
-    size_t bytes = value->value.size();
+    const size_t of_name = is_item(part.name.tag) ? counted_name_bytes(part.subject.size()) : 0;
+    size_t bytes = of_name + value->value.size();
     if (std::ranges::any_of(part.live, is_standing))
       if (const auto row = KeyRows(replica, delta.key).get(part.name))
-        for (const Live& l : row->live) bytes += find(part.live, l.dot) != nullptr ? l.value.size() : 0;
+        for (const Live& l : row->live)
+          bytes += find(part.live, l.dot) != nullptr && !l.is_total() ? of_name + l.value.size() : 0;
     largest = std::max(largest, bytes);
   }
   return largest;
@@ -156,13 +158,11 @@ ConflictPlaces find_conflicts(const Replica& replica, BytesView from, BytesView 
   const Bytes end = to.empty() ? partition_end(replica.partition()) : Bytes(to);
   out.next = from.empty() ? partition_begin(replica.partition()) : Bytes(from);
   while (out.looked_at < rows_max) {
-    Key key;
     Bytes prefix;
     RowTag tag{};
     replica.rows().walk(out.next, end, [&](BytesView row_key, BytesView) {
       const std::optional<RowKeyParts> parts = parse_row_key(row_key);
       ensure(parts.has_value(), "the store holds row keys");
-      key = Key(parts->key);
       prefix = parts->prefix;
       tag = parts->name.tag;
       return false;
@@ -171,13 +171,19 @@ ConflictPlaces find_conflicts(const Replica& replica, BytesView from, BytesView 
       out.next.clear();
       return out;
     }
+    const std::optional<Key> found = find_key(replica.rows(), prefix);
+    if (!found) {  // The leaf is searched again after its repair.
+      out.next = key_end(prefix);
+      continue;
+    }
+    const Key& key = *found;
     // If a key's first row has the highest tag, the key has only that one type and no journal, so skip both.
     if (const Bytes behind_journal = tag_end(prefix, RowTag::journal);
         tag != kLastRowTag && out.next < behind_journal) {
       for (const RowName& place : {string_row(), journal_place()})
         if (in_conflict(replica, key, place)) out.places.emplace_back(key, place);
       out.next = behind_journal;
-      out.looked_at += kRowsOfAKey;
+      out.looked_at += kRowsOfAKey + key_weight(key) - 1;
       continue;
     }
     const CollectionType& items = collection_type(tag);

@@ -26,6 +26,9 @@ struct HeldRow {
 // Decodes a stored row. If `to_write` is false, only `name`, `row` and `present` are set.
 HeldRow held_row(const RowKeyParts& parts, BytesView row_key, BytesView bytes, bool to_write);
 
+// Returns how many times a row counts in a limit on the rows that are held at once.
+constexpr size_t held_weight(BytesView row) { return 1 + row.size() / (64U << 10); }
+
 // Returns an empty row if the row is not stored.
 Row stored_row(Rows& rows, BytesView prefix, const RowName& name);
 

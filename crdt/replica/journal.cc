@@ -131,7 +131,7 @@ Result<Mutation> expire_records(const Replica& replica, KeyView key, const std::
 size_t bound_journal(const Replica& replica, Delta& delta) {
   size_t records = 0, bytes = 0, written = 0;
   for (const Part& part : delta.parts) {
-    for (const Live& l : part.live) written += l.value.size();
+    for (const Live& l : part.live) written += l.value.size() + counted_name_bytes(part.subject.size());
     if (part.name.tag == RowTag::journal && !part.live.empty()) ++records, bytes += part.subject.size();
   }
   // A large value triggers the check, too, because it must fit into one sync frame together with its journal.

@@ -77,6 +77,7 @@ class KeyDump {
   }
 
   Piece& begin_piece(Type type, Piece::State state, uint64_t until_ms) {
+    if (is_long(key_.name())) bytes_ += key_.name().size();
     return out_.pieces.emplace_back(Piece{.key = Key(key_.name()),
                                           .kind = static_cast<Piece::Kind>(type),
                                           .state = state,
@@ -215,7 +216,7 @@ void KeySnapshot::walk_live(BytesView prefix, BytesView from, BytesView to, cons
 }
 
 std::optional<Piece> dump_single_row(const Replica& replica, const RowKeyParts& place, BytesView row) {
-  if (place.name.tag != RowTag::string) return std::nullopt;
+  if (place.name.tag != RowTag::string || is_of_long_key(place.prefix)) return std::nullopt;
   Row string = decode_stored(place.name, row);
   if (string.live.size() != 1 || !string.timers.empty()) return std::nullopt;
   Live& only = string.live.front();

@@ -132,6 +132,7 @@ void Replica::reset() {
 
 // Gives a new replica the state that it needs to read one key of `base`.
 void Replica::copy_for_key(const Replica& base, const Bytes& prefix) {
+  is_copy_ = true;
   clock_ = base.clock_;
   pull_ = base.pull_;
   sweeps_ = base.sweeps_.of_key(prefix);

@@ -13,6 +13,7 @@
 // - Each row that retains a context is listed in `waiting_`.
 // - The digests, counts and indexes are derived from the rows, and store() updates them on every change. Only
 //   apply_row() and repair_leaf() bypass store().
+// - keep_name() follows the calls of store() for a key (long_keys.h).
 
 #include <algorithm>
 #include <cstdint>
@@ -36,6 +37,7 @@
 #include "crdt/replica/mutation.h"
 #include "crdt/replica/named_items.h"
 #include "crdt/replica/read_time.h"
+#include "crdt/rows/long_keys.h"
 #include "crdt/rows/rows.h"
 #include "crdt/rows/sort_indexes.h"
 #include "crdt/rows/sweeps.h"
@@ -171,7 +173,7 @@ class Replica {
     DotSet clock;
     // True if `rows` match the leaf's digest, and reflect exactly the updates in `clock`.
     bool whole = false;
-    std::vector<std::pair<Bytes, Bytes>> rows;
+    std::vector<std::pair<Bytes, Bytes>> rows;  // The name entries of long keys follow the rows.
   };
   // Returns the rows of a Merkle leaf, or nothing if they exceed `bytes_max` or a key is half merged.
   std::optional<LeafRows> leaf_rows(uint32_t leaf, size_t bytes_max) const;
@@ -229,7 +231,7 @@ class Replica {
 
   // A key, with the common prefix of its row keys and its leaf in the Merkle tree.
   struct At {
-    KeyView key;
+    KeyView key;  // A long key is known only to merges that may add rows.
     Bytes prefix;
     uint32_t leaf = 0;
   };
@@ -258,9 +260,14 @@ class Replica {
                                  bool whole);
   void merge(const At& at, HeldRow& held, const Part& part, const std::vector<DotSet>& contexts,
              const std::vector<DotSet>& rests, const DotSet* excluded) const;
-  void merge_key(KeyView key, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
+  void merge_key(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
                  const DotSet* joins);
   void store(const At& at, HeldRow& held);
+  void keep_name(BytesView prefix, KeyView key = {}) {
+    if (is_of_long_key(prefix) && !is_copy_) update_name(rows_, prefix, key);
+  }
+  bool repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
+                   const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted);
   void account(uint32_t leaf, BytesView row_key, const std::optional<Digest>& before,
                const std::optional<Digest>& after);
   void strip_covered(const DotSet& covered);
@@ -282,6 +289,7 @@ class Replica {
   std::unique_ptr<Remembered> remembered_;  // This cache is dropped when any row changes.
   std::unique_ptr<Steps> steps_;
   bool in_step_ = false;
+  bool is_copy_ = false;  // The replica belongs to a draft or snapshot of one key.
 
   LeafDigests digests_;
   mutable ItemCounts counts_;

@@ -1,6 +1,8 @@
 // Finds and repairs the rows that a disk has lost (docs/internals/storage.md, Missing rows). If a leaf's rows
 // do not match its digest, another replica sends its rows, and the digest decides which are right.
 #include <algorithm>
+#include <map>
+#include <set>
 
 #include "crdt/replica/replica.h"
 #include "crdt/rows/row_type.h"
@@ -13,6 +15,30 @@ namespace {
 void derive_again(Rows& rows, LeafDigests& digests, uint32_t leaf) {
   digests.count_idle(rows, leaf);
   SortIndexes::rebuild(rows, digests.begin_of(leaf), digests.end_of(leaf));
+}
+
+void walk_names(Rows& rows, const LeafDigests& digests, uint32_t leaf, const Rows::Visitor& visit) {
+  rows.walk(name_place(digests.begin_of(leaf)), name_place(digests.end_of(leaf)), visit);
+}
+
+struct LeafSurvey {
+  Digest sum;
+  std::set<Bytes> nameless;  // the prefixes of long keys that have values, but no name entry
+};
+
+LeafSurvey survey_leaf(Rows& rows, const LeafDigests& digests, uint32_t leaf) {
+  LeafSurvey out;
+  const auto add = [&out](BytesView key, BytesView bytes) {
+    const std::optional<RowKeyParts> parts = parse_row_key(key);
+    const auto digest = parts ? digest_of_row(key, parts->name.tag, bytes) : std::nullopt;
+    if (!parts || !digest) return true;
+    out.sum += *digest;
+    if (is_of_long_key(key)) out.nameless.emplace(parts->prefix);
+    return true;
+  };
+  digests.walk_leaf(rows, leaf, std::cref(add));
+  std::erase_if(out.nameless, [&rows](const Bytes& prefix) { return find_key(rows, prefix).has_value(); });
+  return out;
 }
 
 }  // namespace
@@ -45,22 +71,52 @@ std::optional<Replica::LeafRows> Replica::leaf_rows(uint32_t leaf, size_t bytes_
   Digest sum;
   size_t bytes_seen = 0;
   const auto take = [&](BytesView key, BytesView bytes) {
-    if (const auto digest = digest_of_row(key, parse_row_key(key)->name.tag, bytes)) sum += *digest;
+    if (const auto parts = parse_row_key(key))
+      if (const auto digest = digest_of_row(key, parts->name.tag, bytes)) sum += *digest;
     bytes_seen += key.size() + bytes.size();
     out.rows.emplace_back(key, bytes);
     return bytes_seen <= bytes_max;
   };
   digests_.walk_leaf(rows_, leaf, std::cref(take));
+  walk_names(rows_, digests_, leaf, std::cref(take));
   if (bytes_seen > bytes_max) return std::nullopt;
   out.whole = sum == digests_.leaf(leaf) && sweeps_.empty() && !ahead_.any(clock_) && !pull_;
   return out;
+}
+
+// A name matches its fingerprint or not, so it can be taken from a replica with any version vector.
+bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
+                          const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted) {
+  std::map<Bytes, KeyView> names;  // by prefix
+  std::vector<std::pair<BytesView, BytesView>> others;
+  for (const auto& [place, bytes] : rows) {
+    if (const std::optional<Bytes> prefix = prefix_named_at(place)) {
+      const KeyView key(bytes, key_in(*prefix).database());
+      if (partition_of(place) != partition_ || key_prefix(placement_.place(key), key) != *prefix)
+        return false;
+      names.emplace(*prefix, key);
+    } else {
+      others.emplace_back(place, bytes);
+    }
+  }
+  const LeafSurvey own = survey_leaf(rows_, digests_, leaf);
+  const auto is_offered = [&names](const Bytes& prefix) { return names.contains(prefix); };
+  const bool lacks_only_names = !outvoted && own.sum == digests_.leaf(leaf) && !own.nameless.empty();
+  if (lacks_only_names && std::ranges::none_of(own.nameless, is_offered)) return false;
+  if (!repair_rows(leaf, clock, whole, others, outvoted)) return false;
+  walk_names(rows_, digests_, leaf, [&names](BytesView place, BytesView) {
+    if (const std::optional<Bytes> prefix = prefix_named_at(place)) names.try_emplace(*prefix);
+    return true;
+  });
+  for (const auto& [prefix, key] : names) keep_name(prefix, key);
+  return true;
 }
 
 // Tests three sets of rows against the leaf's digest: the local rows plus the missing rows; the same, but
 // with the other replica's version of each row that differs; and the other replica's rows alone, in case a
 // deleted row has reappeared here. If a missing row has been overwritten since, the digest itself is wrong.
 // The other replica's rows are then taken if the version vectors are equal, which implies equal rows (G3).
-bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
+bool Replica::repair_rows(uint32_t leaf, const DotSet& clock, bool whole,
                           const std::vector<std::pair<BytesView, BytesView>>& rows, bool outvoted) {
   struct Theirs {
     Bytes key;
@@ -90,7 +146,7 @@ bool Replica::repair_leaf(uint32_t leaf, const DotSet& clock, bool whole,
   Digest with_missing = sum, with_theirs = sum, theirs_alone;
   for (const auto& [key, bytes] : rows) {
     const std::optional<RowKeyParts> parts = parse_row_key(key);
-    if (!parts || placement_.place(parts->key).hash != parts->place.hash ||
+    if (!parts || (!is_of_long_key(key) && placement_.place(parts->key).hash != parts->place.hash) ||
         parts->place.partition != partition_ || placement_.leaf_of(parts->place.hash) != leaf)
       return false;
     Result<Row> row = decode_row(parts->name, bytes);
@@ -164,6 +220,8 @@ bool Replica::may_lack(const DotSet& clock, const std::vector<std::pair<BytesVie
     return dots;
   };
   return std::ranges::any_of(rows, [&](const auto& theirs) {
+    if (const std::optional<Bytes> prefix = prefix_named_at(theirs.first))
+      return has_lost_name(rows_, *prefix);
     const std::optional<RowKeyParts> parts = parse_row_key(theirs.first);
     if (!parts || parts->place.partition != partition_) return true;
     const Result<Row> row = decode_row(parts->name, theirs.second);
@@ -176,13 +234,17 @@ bool Replica::may_lack(const DotSet& clock, const std::vector<std::pair<BytesVie
 
 void Replica::recount(uint32_t leaf) {
   counts_.restart_leaf(*this, leaf);
-  Digest sum;
-  const auto add = [&](BytesView key, BytesView bytes) {
-    if (const auto digest = digest_of_row(key, parse_row_key(key)->name.tag, bytes)) sum += *digest;
-    return true;
-  };
-  digests_.walk_leaf(rows_, leaf, std::cref(add));
-  digests_.set_leaf(leaf, sum);
+  // No replica has these names, so the keys could never be listed, synced or backed up again.
+  for (const Bytes& prefix : survey_leaf(rows_, digests_, leaf).nameless) {
+    rows_.walk(prefix, key_end(prefix), [&](BytesView key, BytesView) {
+      note_item(rows_, prefix, name_in(key), true, {});
+      return true;
+    });
+    erase_rows(rows_, prefix, key_end(prefix));
+    remembered_.reset();
+    time_.forget_key();
+  }
+  digests_.set_leaf(leaf, survey_leaf(rows_, digests_, leaf).sum);
   derive_again(rows_, digests_, leaf);
 }
 

@@ -2,6 +2,7 @@
 // *part* of the delta, and stored. A stored row's context keeps only the dots that the version vector lacks.
 #include <algorithm>
 #include <functional>
+#include <set>
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
@@ -69,8 +70,9 @@ ItemsHeld walk_to_clear(const Replica& replica, BytesView prefix, size_t items_m
     if (at_journal || at_idle) return false;
     if (!is_item(row->name.tag))
       ++before;
-    else if (++items > items_max)
-      return false;
+    else
+      items += held_weight(bytes);
+    if (items > items_max) return false;
     out.push_back(held_row(*row, key, bytes, true));
     return true;
   };
@@ -270,9 +272,8 @@ void Replica::merge(const At& at, HeldRow& held, const Part& part, const std::ve
 
 // Merges the parts of one key; the header's part, if any, comes first. `joins` are the dots to add to the
 // version vector, or null in a sync or repair.
-void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
+void Replica::merge_key(const At& at, const std::vector<DotSet>& contexts, const std::vector<Part>& parts,
                         const DotSet* joins) {
-  const At at = locate(key);
   std::vector<DotSet> rests(contexts.size());
   for (size_t i = 0; i < contexts.size(); ++i)
     if (!retained().covers(contexts[i])) rests[i] = minus(contexts[i], retained());
@@ -304,6 +305,7 @@ void Replica::merge_key(KeyView key, const std::vector<DotSet>& contexts, const 
   const auto has_anchor = [](const Part& part) { return std::ranges::any_of(part.live, &Live::superseded); };
   if (joins == nullptr || std::ranges::any_of(parts, has_anchor)) ahead_.add(clock_, at.leaf, parts);
   for (HeldRow& row : rows) store(at, row);
+  keep_name(at.prefix, at.key);
 }
 
 void Replica::store(const At& at, HeldRow& held) {
@@ -362,6 +364,7 @@ void Replica::drop_baselines(BytesView row_key, uint64_t which) {
   drop_old_baselines(held.row);
   held.changed = true;
   store(at, held);
+  keep_name(at.prefix);
 }
 
 // Trims the retained contexts of the rows that waited for a dot in `covered`.
@@ -371,6 +374,7 @@ void Replica::strip_covered(const DotSet& covered) {
 
 // Requires: the rows have been taken from `waiting_`.
 void Replica::strip_rows(const std::vector<Bytes>& row_keys) {
+  std::set<BytesView> long_keys;
   for (const Bytes& key : row_keys) {
     remembered_.reset();
     const std::optional<RowKeyParts> parts = parse_row_key(key);
@@ -381,7 +385,9 @@ void Replica::strip_rows(const std::vector<Bytes>& row_keys) {
     store(at, held);
     if (held.row.context == held.context_before && !held.row.context.empty())
       waiting_.wait_for_last(key, held.row.context);
+    if (is_of_long_key(key)) long_keys.insert(parts->prefix);
   }
+  for (const BytesView prefix : long_keys) keep_name(prefix);
 }
 
 // Nodes are retired only if `issued` had arrived before all running scans began, because a scan needs the
@@ -414,7 +420,7 @@ bool Replica::apply(const Delta& delta) {
     return true;
   }
   ensure(delta.omitted == 0 && !is_half_merged(delta.key), "an update is applied whole, and to whole keys");
-  merge_key(delta.key, delta.contexts, delta.parts, &delta.dots);
+  merge_key(locate(delta.key), delta.contexts, delta.parts, &delta.dots);
   if (rows_.indexes_any() && !delta.parts.empty() && delta.parts.front().name.tag == RowTag::header &&
       delta.dots.size() == 1)
     rows_.note_clear(locate(delta.key).prefix, delta);

@@ -40,7 +40,7 @@ void Replica::take_step(size_t rows_max, const Merged& merged) {
   Delta& delta = steps->delta;
   delta.parts = steps->rest.take(rows_max);
   in_step_ = true;
-  merge_key(delta.key, delta.contexts, delta.parts, &delta.dots);
+  merge_key(locate(delta.key), delta.contexts, delta.parts, &delta.dots);
   in_step_ = false;
   merged(delta);
   if (!steps->rest.empty()) steps_ = std::move(steps);
@@ -57,8 +57,8 @@ void Replica::sweep(size_t rows_max) {
   size_t looked_at = 0;
   Bytes last;
   const auto visit = [&](BytesView key, BytesView bytes) {
-    if (looked_at == rows_max) return false;
-    ++looked_at;
+    if (looked_at >= rows_max) return false;
+    looked_at += held_weight(bytes);
     last = key;
     const std::optional<RowKeyParts> parts = parse_row_key(key);
     ensure(parts.has_value(), "the store holds row keys");
@@ -74,6 +74,7 @@ void Replica::sweep(size_t rows_max) {
     if (from < end && looked_at < rows_max) rows_.walk(from, end, std::cref(visit));
   }
   for (HeldRow& held : cleared) store(at, held);
+  keep_name(at.prefix);
   sweeps_.advance(std::move(last));
   if (looked_at < rows_max || canary(Canary::sweep_ends_early)) sweeps_.end_pass();
 }

@@ -26,7 +26,7 @@ bool has_key_prefix(BytesView place) {
   constexpr size_t kBeforeKey = 12;
   if (place.size() < kBeforeKey) return false;
   const size_t key_size = key_size_of(read_big_endian(place.substr(10, 2)));
-  return key_size <= kKeyBytesMax && place.size() >= kBeforeKey + key_size;
+  return key_size <= kShortKeyBytesMax && place.size() >= kBeforeKey + key_size;
 }
 
 // Whether the sync position is the row key of an item, so that the next chunk begins in the middle of a key.
@@ -42,7 +42,8 @@ void walk_journal_rows(Rows& rows, BytesView prefix, const Rows::Visitor& visit)
 class ChunkBuilder {
  public:
   // `had` is the receiver's version vector.
-  ChunkBuilder(size_t bytes_max, const DotSet& had) : bytes_max_(bytes_max), had_(had) {}
+  ChunkBuilder(Rows& rows, size_t bytes_max, const DotSet& had)
+      : rows_(rows), bytes_max_(bytes_max), had_(had) {}
 
   // Returns false if the chunk is full. The row is then the first of the next chunk.
   bool add(const RowKeyParts& row, BytesView bytes) {
@@ -57,12 +58,20 @@ class ChunkBuilder {
     size_ += kRowOverhead;
     return true;
   }
-  void begin_key(BytesView prefix, KeyView key) {
+  void begin_key(BytesView prefix) {
+    end_key();
     prefix_ = prefix;
     last_item_.reset();
-    keys_.push_back({Key(key), {}, {}});
-    size_ += key.size() + 8;
+    std::optional<Key> key = find_key(rows_, prefix);
+    lacks_name_ = !key;
+    keys_.push_back({std::move(key).value_or(Key()), {}, {}});
+    size_ += keys_.back().key.size() + 8;
   }
+  // A long key without a name is left out. It was deleted after the previous chunk, or its leaf needs repair.
+  void end_key() {
+    if (std::exchange(lacks_name_, false)) keys_.pop_back();
+  }
+  bool lacks_name() const { return lacks_name_; }
   void append(const RowName& name, BytesView bytes) {
     auto& rows = is_item(name.tag) ? keys_.back().elements : keys_.back().rows;
     if (is_item(name.tag)) last_item_ = name;
@@ -82,7 +91,7 @@ class ChunkBuilder {
   bool enter(const RowKeyParts& row) {
     if (keys_.empty() || prefix_ != row.prefix) {
       if (full()) return false;
-      begin_key(row.prefix, row.key);
+      begin_key(row.prefix);
     } else if (is_item(row.name.tag) && full() && last_item_) {
       stopped_at_ = row.name.tag;
       return false;
@@ -106,10 +115,12 @@ class ChunkBuilder {
     return out;
   }
 
+  Rows& rows_;
   const size_t bytes_max_;
   const DotSet& had_;
   size_t size_ = 0;
   Bytes prefix_;
+  bool lacks_name_ = false;
   std::vector<EncodedKey> keys_;
   std::optional<RowName> last_item_;  // the last item added for the last key in `keys_`
   std::optional<RowTag> stopped_at_;
@@ -261,7 +272,7 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
   Scans::Running& running = scans_.resume(number, cursor, digests_);
   LeafCheck& check = running.check;
   const Difference& difference = running.difference;
-  ChunkBuilder chunk(bytes_max, difference.had);
+  ChunkBuilder chunk(rows_, bytes_max, difference.had);
   const auto add = [&](const RowKeyParts& row, BytesView bytes) {
     if (sweeps_.find(row.prefix) == nullptr) return chunk.add(row, bytes);
     Row counting = decode_stored(row.name, bytes);
@@ -274,7 +285,7 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
   };
   if (inside_key(cursor)) {  // A chunk that begins inside a key repeats the key's rows other than items.
     const std::optional<RowKeyParts> at = parse_row_key(cursor);
-    chunk.begin_key(at->prefix, at->key);
+    chunk.begin_key(at->prefix);
     rows_.walk(at->prefix, items_begin(at->prefix), std::cref(append));
     if (at->name.tag > RowTag::journal)  // The walk below does not meet the key's journal rows.
       walk_journal_rows(rows_, at->prefix, std::cref(append));
@@ -287,7 +298,8 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
     if (!add(*row, bytes)) return all = false;
     last = key;
     const uint32_t leaf = placement_.leaf_of(row->place.hash);
-    check.show(leaf, digest_of_row(key, row->name.tag, bytes), digests_.leaves());
+    const std::optional<Digest> digest = digest_of_row(key, row->name.tag, bytes);
+    check.show(leaf, chunk.lacks_name() ? digest_without_name(key, digest) : digest, digests_.leaves());
     return true;
   };
   const Bytes begin = cursor.empty() ? partition_begin(partition_) : behind(cursor);
@@ -307,6 +319,7 @@ Replica::Chunk Replica::scan(uint64_t number, BytesView cursor, size_t bytes_max
     rows_.walk(behind(next), behind(last), std::cref(take_back));
   check.reach(all ? partition_end(partition_) : Bytes(next));
   if (all) check.leave_out(kTreeLeaves);
+  chunk.end_key();
   return {encode_units(clock_, chunk.keys()), std::move(next), check.take_differing()};
 }
 
@@ -366,20 +379,19 @@ void Replica::merge_range(Units&& units, const std::vector<Bytes>& own) {
     return names;
   };
   const auto merge_absent = [&] {
-    const RowKeyParts at = *parse_row_key(*row);
-    const Bytes prefix(at.prefix);
-    const Key key(at.key);
+    const RowKeyParts first = *parse_row_key(*row);
+    const At at{first.key, Bytes(first.prefix), placement_.leaf_of(first.place.hash)};
     std::vector<Part> parts;
-    add_absent(take_key(prefix), parts);
-    merge_key(key, contexts, parts, nullptr);
+    add_absent(take_key(at.prefix), parts);
+    merge_key(at, contexts, parts, nullptr);
   };
   for (KeyUnits& key : units.keys) {
-    const At at = locate(key.key);
+    const Key name = std::move(key.key);
+    const At at = locate(name);
     while (row != own.end() && parse_row_key(*row)->prefix < at.prefix) merge_absent();
-    const Key name = key.key;
     std::vector<Part> parts = parts_of(std::move(key));
     add_absent(take_key(at.prefix), parts);
-    merge_key(name, contexts, parts, nullptr);
+    merge_key(at, contexts, parts, nullptr);
   }
   while (row != own.end()) merge_absent();
 }
@@ -413,6 +425,7 @@ void Replica::drop_late(BytesView cursor, BytesView next) {
       remembered_.reset();
       const RowKeyParts parts = *parse_row_key(held.row_key);
       store({parts.key, Bytes(parts.prefix), leaf}, held);
+      if (held.row.empty()) keep_name(parts.prefix);
     }
   }
 }

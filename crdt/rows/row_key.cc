@@ -55,9 +55,33 @@ std::array<char, 10> key_head(const KeyPlace& place) {
   return out;
 }
 
-Bytes key_prefix(const KeyPlace& place, KeyView key) {
-  ensure(key.size() <= kKeyBytesMax, "keys are checked before they are placed");
+// Unlike with XXH3, no way is known to construct collisions of SipHash, which would bypass rights by prefix.
+Bytes fingerprint_of(uint64_t hash, KeyView key) {
   Bytes out;
+  append_big_endian(out, key.size(), 4);
+  append_big_endian(out, siphash24({hash, key.size()}, key.bytes()));
+  return out;
+}
+
+size_t size_in_fingerprint(BytesView fingerprint) { return read_big_endian(fingerprint.substr(0, 4)); }
+
+KeyView key_in(BytesView prefix) {
+  return {prefix.substr(kBeforeKey), static_cast<uint8_t>(static_cast<uint8_t>(prefix[kBeforeKey - 2]) >> 4)};
+}
+
+Bytes long_key_prefix(const KeyPlace& place, KeyView fingerprint) {
+  const auto head = key_head(place);
+  Bytes out(head.data(), head.size());
+  append_big_endian(out, uint64_t{fingerprint.database()} << 12 | kLongKeyMark, 2);
+  return out.append(fingerprint.bytes());
+}
+
+Bytes key_prefix(const KeyPlace& place, KeyView key) {
+  Bytes out;
+  if (is_long(key)) {
+    out = long_key_prefix(place, {fingerprint_of(place.hash, key), key.database()});
+    return out;
+  }
   out.reserve(kBeforeKey + key.size() + kAfterKey + 2);  // a row key and the store's chunk number fit as well
   const auto head = key_head(place);
   out.append(head.data(), head.size());
@@ -102,7 +126,18 @@ Bytes partition_end(PartitionId partition) {
   return partition_begin(partition).append(kBeforeKey - 2, '\xff');
 }
 
-Bytes indexes_end(PartitionId partition) { return partition_end(partition) + '\1'; }
+Bytes indexes_end(PartitionId partition) { return partition_end(partition) + '\2'; }
+
+Bytes name_place(BytesView place) {
+  return (partition_end(partition_of(place)) + '\1').append(place.substr(2));
+}
+
+std::optional<Bytes> prefix_named_at(BytesView store_key) {
+  constexpr size_t kNamePlaceBytes = kBeforeKey + 1 + kBeforeKey - 2 + kFingerprintBytes;
+  if (store_key.size() != kNamePlaceBytes || !is_index_node(store_key) || store_key[kBeforeKey] != '\1')
+    return std::nullopt;
+  return Bytes(store_key.substr(0, 2)).append(store_key.substr(kBeforeKey + 1));
+}
 
 Bytes index_place(BytesView place) {
   return (partition_end(partition_of(place)) + '\0').append(place.substr(2, sizeof(uint64_t)));
@@ -126,7 +161,7 @@ std::optional<RowKeyParts> parse_row_key(BytesView row_key) {
   if (row_key.size() < kBeforeKey + kAfterKey) return out;
   const uint64_t database_and_size = read_big_endian(row_key.substr(10, 2));
   const size_t key_size = key_size_of(database_and_size), prefix_size = kBeforeKey + key_size;
-  if (key_size > kKeyBytesMax || row_key.size() != prefix_size + kAfterKey) return out;
+  if (key_size > kShortKeyBytesMax || row_key.size() != prefix_size + kAfterKey) return out;
   const auto tag = static_cast<uint8_t>(row_key[prefix_size]);
   if (!is_row_tag(tag)) return out;
   RowKeyParts& parts = out.emplace();

@@ -5,6 +5,9 @@
 //   (numbers big-endian; the database has 4 bits, the length 12)
 //   `------------------- prefix: all rows of a key ---------------'
 //
+// A long key has kLongKeyMark in place of its length, and its fingerprint in place of its bytes
+// (long_keys.h).
+//
 // Row order is tree order: partitions, then hashes, then keys. Within a key the tags put what a point read
 // needs first. The store appends a chunk number of its own.
 
@@ -54,8 +57,25 @@ constexpr RowName string_row() { return {RowTag::string, {}}; }
 // id is XXH3-128 of the element or of the field's name, seeded with the dot's XXH3-64.
 RowName journal_row(const Dot& loser);
 RowName journal_row(const Dot& loser, BytesView item);
-// The key's length, from the two bytes before it.
-constexpr size_t key_size_of(uint64_t database_and_size) { return database_and_size & 0xfff; }
+
+inline constexpr size_t kLongKeyMark = kShortKeyBytesMax + 1, kFingerprintBytes = 12;
+// Returns the length of a long key and a second hash. With KeyPlace::hash, these identify the key.
+Bytes fingerprint_of(uint64_t hash, KeyView key);
+size_t size_in_fingerprint(BytesView fingerprint);
+// Returns the size of the key or fingerprint in a row key, from the two bytes before it.
+constexpr size_t key_size_of(uint64_t database_and_size) {
+  const size_t size = database_and_size & 0xfff;
+  return size == kLongKeyMark ? kFingerprintBytes : size;
+}
+// Requires: `prefix` begins with the prefix of a key.
+constexpr bool is_of_long_key(BytesView prefix) {
+  return static_cast<uint8_t>(prefix[11]) == (kLongKeyMark & 0xff) && (prefix[10] & 0xf) == kLongKeyMark >> 8;
+}
+// Returns the key in a prefix, or the fingerprint and the database of a long key.
+KeyView key_in(BytesView prefix);
+// Returns the prefix of a long key, given what key_in() returns for it.
+Bytes long_key_prefix(const KeyPlace& place, KeyView fingerprint);
+
 // Where all journal records of a key begin.
 constexpr RowName journal_place() { return {RowTag::journal, {}}; }
 // Of a total's name.
@@ -77,8 +97,13 @@ Bytes row_key(BytesView prefix, const RowName& name);
 Bytes partition_begin(PartitionId partition);
 Bytes partition_end(PartitionId partition);
 // The nodes of the partition's indexes (sort_indexes.h) lie behind its rows: partition_end <= key <
-// indexes_end. They are ordered by the hash of their key, like the rows.
+// indexes_end. They are ordered by the hash of their key, like the rows. The names of long keys are the last
+// of these entries, from name_place(partition_begin()) on.
 Bytes indexes_end(PartitionId partition);
+// Converts a key's prefix to the store key of its name entry, and a bound of rows to a bound of such entries.
+Bytes name_place(BytesView place);
+// Reverses name_place(). Returns nothing for any other store key.
+std::optional<Bytes> prefix_named_at(BytesView store_key);
 // Where the indexes begin of the keys whose hash is that in a key's prefix, or in the beginning of a leaf.
 Bytes index_place(BytesView place);
 bool is_index_node(BytesView store_key);
@@ -91,7 +116,7 @@ Bytes leaf_begin(const Placement& placement, PartitionId partition, uint32_t lea
 struct RowKeyParts {
   KeyPlace place;
   BytesView prefix;
-  KeyView key;
+  KeyView key;  // Of a long key, this is only the fingerprint; use find_key().
   RowName name;
 };
 // The views borrow from `row_key`. Nothing: it is no row key.

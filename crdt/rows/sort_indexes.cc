@@ -65,7 +65,7 @@ void SortIndexes::note_broken(BytesView prefix) {
 void SortIndexes::rebuild(Rows& rows, BytesView from, BytesView to) {
   const PartitionId partition = partition_of(from);
   erase_rows(rows, index_place(from),
-             to == partition_end(partition) ? indexes_end(partition) : index_place(to));
+             to == partition_end(partition) ? name_place(partition_begin(partition)) : index_place(to));
   index_rows(rows, from, to);
 }
 

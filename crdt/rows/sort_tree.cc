@@ -13,13 +13,12 @@ constexpr int kTextSizeBytes = 3, kNodeNumberBytes = 6;
 constexpr size_t kNodeHeadBytes = 1 + kNodeNumberBytes, kLinkBytes = size_t{2} * kNodeNumberBytes;
 constexpr size_t kEntriesToSplit = 4;
 constexpr uint64_t kRootId = 0;
-
-// An inner node's entry for one of its children. No string of the child is less than `bound`, unless the
-// child is the first. The entries of a leaf have the bound alone.
-struct TreeLink {
-  Bytes bound;
-  uint64_t id = 0, count = 0;
-};
+// Strings up to this size stay in their nodes, where programs before format 9 expect them.
+constexpr size_t kInlineTextBytesMax = sizeof(double) + kShortElementBytesMax;
+// This bit of an entry's size says that the entry has only its string's head, and the id of an overflow
+// entry.
+constexpr uint64_t kOverflowBit = 1U << 23;
+constexpr size_t kOverflowHeadBytes = 64;
 
 // The shortest string that is above `below` and not above `text`.
 BytesView separator(BytesView below, BytesView text) {
@@ -27,6 +26,13 @@ BytesView separator(BytesView below, BytesView text) {
 }
 
 }  // namespace
+
+// An inner node's entry for one of its children. No string of the child is less than `bound`, unless the
+// child is the first. The entries of a leaf have the bound alone.
+struct SortTree::Link {
+  Bytes bound;
+  uint64_t id = 0, count = 0;
+};
 
 // A node is changed in its encoded form, because most changes touch one entry.
 class SortTree::Node {
@@ -49,8 +55,16 @@ class SortTree::Node {
   uint8_t height() const { return static_cast<uint8_t>(bytes[0]); }
   bool is_leaf() const { return height() == 0; }
   size_t entries() const { return starts_.size(); }
+  bool overflows(size_t i) const {
+    return (static_cast<uint8_t>(bytes[starts_[i]]) & kOverflowBit >> 16) != 0;
+  }
+  uint64_t overflow_id(size_t i) const {
+    return number_at(end_of_text(starts_[i]) - kNodeNumberBytes, kNodeNumberBytes);
+  }
+  // Returns only the head of a string that overflows.
   BytesView text(size_t i) const {
-    return BytesView(bytes).substr(starts_[i] + kTextSizeBytes, number_at(starts_[i], kTextSizeBytes));
+    return BytesView(bytes).substr(starts_[i] + kTextSizeBytes,
+                                   overflows(i) ? kOverflowHeadBytes : number_at(starts_[i], kTextSizeBytes));
   }
   uint64_t child_id(size_t i) const { return number_at(end_of(i) - kLinkBytes, kNodeNumberBytes); }
   uint64_t count(size_t i) const {
@@ -65,11 +79,12 @@ class SortTree::Node {
   }
   uint64_t total() const { return count_before(entries()); }
   // In a leaf, the first entry that is not less than `wanted`. Otherwise, the child in which it belongs.
-  size_t place_of(BytesView wanted) const {
+  template <typename TextAt>
+  size_t place_of(BytesView wanted, const TextAt& text_at) const {
     size_t low = is_leaf() ? 0 : 1, high = entries();
     while (low < high) {
       const size_t middle = (low + high) / 2;
-      if (is_leaf() ? text(middle) < wanted : text(middle) <= wanted)
+      if (is_leaf() ? text_at(middle) < wanted : text_at(middle) <= wanted)
         low = middle + 1;
       else
         high = middle;
@@ -82,9 +97,9 @@ class SortTree::Node {
   void set_last_id(uint64_t last) { set_number(1, last); }
   void set_count(size_t i, uint64_t strings) { set_number(end_of(i) - kNodeNumberBytes, strings); }
 
-  void insert(size_t i, const TreeLink& link) {
+  void insert(size_t i, const Link& link, uint64_t size_flags = 0) {
     Bytes entry;
-    append_big_endian(entry, link.bound.size(), kTextSizeBytes);
+    append_big_endian(entry, link.bound.size() | size_flags, kTextSizeBytes);
     entry += link.bound;
     if (!is_leaf()) {
       append_big_endian(entry, link.id, kNodeNumberBytes);
@@ -111,9 +126,9 @@ class SortTree::Node {
     starts_.resize(kept);
     return upper;
   }
-  // The parent's entry for this node, whose left neighbour ends with the entry `before`.
-  TreeLink link(BytesView before) const {
-    return {Bytes(is_leaf() ? separator(before, text(0)) : text(0)), id, total()};
+  // The parent's entry for this node, which begins with `first`, and whose left neighbour ends with `before`.
+  Link link(BytesView before, BytesView first) const {
+    return {Bytes(is_leaf() ? separator(before, first) : first), id, total()};
   }
 
   uint64_t id;
@@ -121,7 +136,9 @@ class SortTree::Node {
 
  private:
   size_t link_bytes() const { return is_leaf() ? 0 : kLinkBytes; }
-  size_t end_of_text(size_t start) const { return start + kTextSizeBytes + number_at(start, kTextSizeBytes); }
+  size_t end_of_text(size_t start) const {
+    return start + kTextSizeBytes + (number_at(start, kTextSizeBytes) & ~kOverflowBit);
+  }
   size_t end_of(size_t i) const { return i + 1 < entries() ? starts_[i + 1] : bytes.size(); }
   uint64_t number_at(size_t at, size_t width) const { return read_big_endian({bytes.data() + at, width}); }
   void set_number(size_t at, uint64_t number) {
@@ -166,6 +183,27 @@ std::optional<SortTree::Node> SortTree::child(const Node& parent, size_t index) 
   return std::move(*node);
 }
 
+// Returns the whole string of an entry. The result may refer to `buffer`.
+std::optional<BytesView> SortTree::text_of(const Node& node, size_t index, Bytes& buffer) const {
+  if (!node.overflows(index)) return node.text(index);
+  if (!rows_->get(key_of(node.overflow_id(index)), buffer) || !buffer.starts_with(node.text(index)))
+    return std::nullopt;
+  return buffer;
+}
+
+void SortTree::add_entry(Node& node, size_t index, const Link& link, uint64_t& last_id) {
+  if (link.bound.size() <= kInlineTextBytesMax) return node.insert(index, link);
+  rows_->put(key_of(++last_id), Bytes(link.bound), false);
+  Link shortened{link.bound.substr(0, kOverflowHeadBytes), link.id, link.count};
+  append_big_endian(shortened.bound, last_id, kNodeNumberBytes);
+  node.insert(index, shortened, kOverflowBit);
+}
+
+void SortTree::remove_entry(Node& node, size_t index) {
+  if (node.overflows(index)) rows_->erase(key_of(node.overflow_id(index)));
+  node.remove(index);
+}
+
 void SortTree::store(Node&& node) { rows_->put(key_of(node.id), std::move(node.bytes), false); }
 
 // A root with one child is replaced by that child.
@@ -173,6 +211,7 @@ void SortTree::store_root(Node&& node) {
   while (!node.is_leaf() && node.entries() == 1) {
     std::optional<Node> only = child(node, 0);
     if (!only) break;  // The next reader reports the broken tree.
+    remove_entry(node, 0);
     rows_->erase(key_of(only->id));
     only->id = kRootId;
     only->set_last_id(node.last_id());
@@ -188,12 +227,22 @@ void SortTree::store_root(Node&& node) {
 
 std::optional<SortTree::Path> SortTree::find(BytesView text) const {
   Path path;
+  Bytes buffer;
+  bool is_broken = false;
+  // A head compares with `text` as its whole string does, unless `text` begins with that head.
+  const auto comparable = [&](const Node& node, size_t i) {
+    if (!node.overflows(i) || !text.starts_with(node.text(i))) return node.text(i);
+    const std::optional<BytesView> whole = text_of(node, i, buffer);
+    is_broken = is_broken || !whole;
+    return whole.value_or(BytesView());
+  };
   for (std::optional<Node> node = root(); node;) {
-    const size_t place = node->place_of(text);
+    const size_t place = node->place_of(text, [&](size_t i) { return comparable(*node, i); });
     path.rank += node->count_before(place);
     const Node& last = path.steps.emplace_back(Path::Step{std::move(*node), place}).node;
     if (last.is_leaf()) {
-      path.found = place < last.entries() && last.text(place) == text;
+      path.found = place < last.entries() && comparable(last, place) == text;
+      if (is_broken) break;
       return path;
     }
     node = child(last, place);
@@ -218,12 +267,15 @@ bool SortTree::walk(uint64_t skip, bool descending, const Visitor& visit) const 
 
 SortTree::Walked SortTree::walk(const Node& node, uint64_t skip, bool descending,
                                 const Visitor& visit) const {
+  Bytes buffer;
   for (size_t step = 0; step < node.entries(); ++step) {
     const size_t i = descending ? node.entries() - 1 - step : step;
     if (skip >= node.count(i)) {
       skip -= node.count(i);
     } else if (node.is_leaf()) {
-      if (!visit(node.text(i))) return Walked::stopped;
+      const std::optional<BytesView> text = text_of(node, i, buffer);
+      if (!text) return Walked::broken;
+      if (!visit(*text)) return Walked::stopped;
     } else {
       const std::optional<Node> below = child(node, i);
       const Walked walked = below ? walk(*below, std::exchange(skip, 0), descending, visit) : Walked::broken;
@@ -239,16 +291,20 @@ bool SortTree::insert(BytesView text) {
   std::optional<Path> path = find(text);
   if (!path || path->found) return false;
   uint64_t last_id = path->steps.front().node.last_id();
-  std::optional<TreeLink> added = TreeLink{Bytes(text)};  // the entry that the next node upwards gains
+  std::optional<Link> added = Link{Bytes(text)};  // the entry that the next node upwards gains
   for (size_t level = path->steps.size(); level-- > 0;) {
     Node& node = path->steps[level].node;
     const size_t place = path->steps[level].place;
     if (!node.is_leaf()) node.set_count(place, node.count(place) + 1 - (added ? added->count : 0));
-    if (added) node.insert(node.is_leaf() ? place : place + 1, *added);
+    if (added) add_entry(node, node.is_leaf() ? place : place + 1, *added, last_id);
     added.reset();
     if (node.bytes.size() > node_bytes_ && node.entries() >= kEntriesToSplit) {
       Node upper = node.split(++last_id);
-      added = upper.link(node.text(node.entries() - 1));
+      Bytes lower_buffer, upper_buffer;
+      const auto before = text_of(node, node.entries() - 1, lower_buffer),
+                 first = text_of(upper, 0, upper_buffer);
+      if (!before || !first) return false;
+      added = upper.link(*before, *first);
       store(std::move(upper));
     }
     if (level > 0) store(std::move(node));
@@ -258,7 +314,7 @@ bool SortTree::insert(BytesView text) {
     Node lower = std::exchange(top, Node(kRootId, static_cast<uint8_t>(top.height() + 1)));
     lower.id = ++last_id;
     top.insert(0, {{}, lower.id, lower.total()});
-    top.insert(1, *added);
+    add_entry(top, 1, *added, last_id);
     store(std::move(lower));
   }
   top.set_last_id(last_id);
@@ -274,7 +330,7 @@ bool SortTree::erase(BytesView text) {
     Node& node = path->steps[level].node;
     const size_t place = path->steps[level].place;
     if (is_gone)
-      node.remove(place);
+      remove_entry(node, place);
     else
       node.set_count(place, node.count(place) - 1);
     is_gone = node.entries() == 0;
@@ -291,21 +347,22 @@ bool SortTree::erase(BytesView text) {
 // Builds the tree level by level, from the leaves upwards.
 void SortTree::assign(const std::vector<Bytes>& sorted) {
   erase_rows(*rows_, prefix_, prefix_ + '\xff');
-  std::vector<TreeLink> links;
+  std::vector<Link> links;
   links.reserve(sorted.size());
   for (const Bytes& text : sorted) links.push_back({text});
   uint64_t last_id = 0;
   for (uint8_t height = 0; !links.empty(); ++height) {
-    std::vector<TreeLink> above;
+    std::vector<Link> above;
     for (size_t first = 0, next = 0; first < links.size(); first = next) {
       Node node(kRootId, height);
       for (; next < links.size() && (node.entries() < 2 || node.bytes.size() < node_bytes_ / 2); ++next)
-        node.insert(node.entries(), links[next]);
+        add_entry(node, node.entries(), links[next], last_id);
       if (node.entries() == links.size()) {
         node.set_last_id(last_id);
       } else {
         node.id = ++last_id;
-        above.push_back(node.link(first == 0 ? BytesView() : BytesView(links[first - 1].bound)));
+        above.push_back(
+            node.link(first == 0 ? BytesView() : BytesView(links[first - 1].bound), links[first].bound));
       }
       store(std::move(node));
     }

@@ -4,6 +4,9 @@
 // disk in the same checkpoint as the rows, and drafts overlay them. docs/internals/formats/row.md gives the
 // bytes of a node.
 //
+// A very long string is stored in an overflow entry of its own, so that a change of its neighbours does not
+// rewrite it. Each overflow entry belongs to exactly one entry of one node.
+//
 // A node is split when it is too large, and is freed only when it is empty (Johnson and Shasha, 1993).
 // Invariants: all leaves have the same depth, no node is empty, and each count equals the strings below it.
 // Every function checks these invariants in the nodes that it reads, and reports a broken tree by returning
@@ -40,6 +43,7 @@ class SortTree {
 
  private:
   class Node;
+  struct Link;
   struct Path;
   enum class Walked : uint8_t { to_the_end, stopped, broken };
 
@@ -48,6 +52,9 @@ class SortTree {
   std::optional<Node> child(const Node& parent, size_t index) const;
   std::optional<Path> find(BytesView text) const;
   Walked walk(const Node& node, uint64_t skip, bool descending, const Visitor& visit) const;
+  std::optional<BytesView> text_of(const Node& node, size_t index, Bytes& buffer) const;
+  void add_entry(Node& node, size_t index, const Link& link, uint64_t& last_id);
+  void remove_entry(Node& node, size_t index);
   void store(Node&& node);
   void store_root(Node&& node);
 

@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "crdt/base/big_endian.h"
+#include "crdt/rows/long_keys.h"
 #include "crdt/rows/row_type.h"
 
 namespace atolldb::crdt {
@@ -73,6 +74,7 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
   size_t bytes_seen = 0;
   bool all = true;
   Bytes last = scrub_.at();
+  Bytes named;  // the prefix of the latest long key whose name was found
   if (!idle_known_ && last.empty()) idle_.assign(kTreeLeaves, 0);
   const auto show = [&](BytesView key, BytesView bytes) {
     if (out.rows == rows_max || bytes_seen >= bytes_max) return all = false;
@@ -81,7 +83,16 @@ LeafDigests::Checked LeafDigests::check(Rows& rows, size_t rows_max, size_t byte
     const std::optional<RowKeyParts> row = parse_row_key(key);
     ensure(row.has_value(), "the store holds row keys");
     const uint32_t leaf = placement_.leaf_of(row->place.hash);
-    scrub_.show(leaf, digest_of_row(key, row->name.tag, bytes), leaves_);
+    std::optional<Digest> digest = digest_of_row(key, row->name.tag, bytes);
+    if (is_of_long_key(key) && named != row->prefix) {
+      if (const std::optional<Key> name = find_key(rows, row->prefix)) {
+        named = row->prefix;
+        bytes_seen += name->size();
+      } else {
+        digest = digest_without_name(key, digest);
+      }
+    }
+    scrub_.show(leaf, digest, leaves_);
     if (row_type(row->name.tag).may_hold_old_baselines(bytes))
       if (const uint64_t old = old_baselines(decode_stored(row->name, bytes)); old != 0) {
         rows.note_old_baselines(key, old);

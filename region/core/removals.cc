@@ -90,8 +90,12 @@ bool Removals::step(Partition& partition, uint64_t now_ms) {
       held_.deadlines.due(partition.id, up_to, work_.load.waiting > 0 ? kKeysBesideClients : kKeysAStep);
   storage::Batch batch;
   for (const DeadlineIndex::Due& one : due) {
-    const uint64_t next = coordinator != nullptr ? coordinator->remove_expired(one.key, up_to)
-                                                 : look_at_expired(partition, one.key, now_ms);
+    uint64_t next = crdt::kNever;
+    if (const std::optional<Key> key = crdt::find_key(partition.rows(), one.prefix))
+      next = coordinator != nullptr ? coordinator->remove_expired(*key, up_to)
+                                    : look_at_expired(partition, *key, now_ms);
+    else if (crdt::has_lost_name(partition.rows(), one.prefix))
+      next = now_ms + kFollowsAfterMs;
     if (held_.damaged.contains(partition.id)) {
       // The step's index changes were not stored, so the expiry index is read from the store again.
       held_.deadlines.reload(partition.id);

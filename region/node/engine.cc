@@ -8,6 +8,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
 #include "region/core/routing/ways.h"
+#include "region/core/state/value_share.h"
 #include "region/node/broker_port.h"
 #include "region/node/console_report.h"
 #include "region/node/departures.h"
@@ -269,22 +270,23 @@ class Engine::Impl {
         Bytes behind;
         const auto visit = [&](BytesView row_key, BytesView) {
           if (const auto parts = crdt::parse_row_key(row_key)) {
-            key = Key(parts->key);
+            key = crdt::find_key(node.rows(), parts->prefix);
             behind = crdt::key_end(parts->prefix);
           }
           return false;
         };
         node.rows().walk(from, end, visit, steps);
-        if (!key) {
+        if (behind.empty()) {
           from = steps.stopped_at.empty() ? end : std::exchange(steps.stopped_at, {});
           break;
         }
-        steps.left -= std::min(steps.left, kEntriesOfRead);
+        from = std::move(behind);
+        if (!key) continue;
+        steps.left -= std::min(steps.left, kEntriesOfRead * key_weight(*key));
         const auto shown = crdt::strings::read(partition->data(), *key);
         const bool wanted = key->database() == request.key.database();
         if (wanted && (!shown || shown->type != crdt::Type::none))
           response.values.push_back(std::move(*key).bytes());
-        from = std::move(behind);
       }
       if (response.values.size() >= kScanKeys || steps.left == 0) {
         response.value = from;
@@ -409,6 +411,11 @@ void Engine::handle_stranger_refused(NodeNumber by) {
 std::string Engine::status() const { return impl_->status(); }
 bool Engine::takes_transactions() const { return impl_->node.state().takes_transactions(); }
 bool Engine::keeps_drafts_open() const { return impl_->node.state().keeps_drafts_open(); }
+std::optional<Error> Engine::refusal_of_long_key(size_t bytes) const {
+  const region::NodeState& state = impl_->node.state();
+  const Status fits = state.compatibility.has_agreed() ? region::check_key_format(state, bytes) : ok();
+  return fits ? std::nullopt : std::optional(fits.error());
+}
 bool Engine::predates_disks(const region::SeenIn& seen) const {
   return impl_->node.state().predates_disks(seen);
 }

@@ -95,7 +95,9 @@ wan::LeafWeight WanPort::weigh_leaf(PartitionId id, uint32_t leaf, const crdt::D
         std::ranges::any_of(row.live, is_lacked) || std::ranges::any_of(row.timers, is_lacked);
     const bool is_sent = has_changed || !row.timers.empty();
     weight.changed_rows += has_changed ? 1 : 0;
-    weight.bytes += kNameBytes + (crdt::is_item(parts->name.tag) ? 0 : parts->key.size()) +
+    const size_t key_bytes =
+        crdt::is_of_long_key(row_key) ? crdt::size_in_fingerprint(parts->key.bytes()) : parts->key.size();
+    weight.bytes += kNameBytes + (crdt::is_item(parts->name.tag) ? 0 : key_bytes) +
                     (is_sent ? bytes.size() : std::min(bytes.size(), kSeenRowBytes));
     return true;
   };

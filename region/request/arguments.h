@@ -62,6 +62,8 @@ using OnlyTypeOf = Choice<Op{UINT8_MAX}, Op::del>;
 using TtlConditions = Number<Op::expire, Op::getex>;
 using ZaddOptions = Number<Op::zadd, Op::zadd_if>;
 using Descending = Flag<kDescending, Op::zrange, Op::zrank>;
+// The page has up to kWholeRangeBytes, and a larger range is refused. Older nodes ignore this flag.
+using InOnePage = Flag<2, Op::zrange>;
 using OntoSource = Flag<kOntoSource, Op::sreplace, Op::zreplace>;
 using OnlyIfListExists = Flag<1, Op::lpush, Op::rpush>;
 using BehindPivot = Flag<1, Op::linsert>;

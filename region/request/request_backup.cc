@@ -85,16 +85,32 @@ std::vector<Key> routing_keys(const Placement& placement, uint64_t reader) {
 }
 
 // A cursor is a key's prefix in the store without the partition, followed by a position within the key.
+// A long key follows its prefix, because its snapshot may outlive its name entry.
 Bytes dump_cursor_at(const Placement& placement, KeyView key) {
-  return crdt::key_prefix(placement.place(key), key).substr(sizeof(uint16_t));
+  Bytes cursor = crdt::key_prefix(placement.place(key), key).substr(sizeof(uint16_t));
+  if (is_long(key)) cursor += key.bytes();
+  return cursor;
+}
+
+std::optional<std::pair<KeyView, BytesView>> split_dump_cursor(BytesView cursor) {
+  constexpr size_t kBeforeKeyBytes = sizeof(uint64_t) + sizeof(uint16_t);
+  if (cursor.size() < kBeforeKeyBytes) return std::nullopt;
+  const uint64_t database_and_size = read_big_endian(cursor.substr(sizeof(uint64_t), sizeof(uint16_t)));
+  cursor.remove_prefix(kBeforeKeyBytes);
+  size_t size = database_and_size & 0xfff;
+  if (size > std::min(cursor.size(), crdt::kLongKeyMark)) return std::nullopt;
+  if (size == crdt::kLongKeyMark) {
+    size = crdt::size_in_fingerprint(cursor);
+    cursor.remove_prefix(crdt::kFingerprintBytes);
+    if (size > std::min(cursor.size(), kKeyBytesMax)) return std::nullopt;
+  }
+  return std::pair(KeyView(cursor.substr(0, size), static_cast<uint8_t>(database_and_size >> 12)),
+                   cursor.substr(size));
 }
 
 bool DumpPage::ends_within_key() const {
-  constexpr size_t kBeforeKeyBytes = sizeof(uint64_t) + sizeof(uint16_t);
-  if (next.size() <= kBeforeKeyBytes) return false;
-  const uint64_t database_and_size =
-      read_big_endian(BytesView(next).substr(sizeof(uint64_t), sizeof(uint16_t)));
-  return next.size() > kBeforeKeyBytes + crdt::key_size_of(database_and_size);
+  const auto parts = split_dump_cursor(next);
+  return parts && !parts->second.empty();
 }
 
 Request dump_request(const Key& routing_key, const DumpQuery& query) {

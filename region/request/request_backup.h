@@ -47,6 +47,8 @@ struct DumpPage {
 std::vector<Key> routing_keys(const Placement& placement, uint64_t reader = 0);
 // Returns the cursor of a page that begins with the key. The query must select the key.
 Bytes dump_cursor_at(const Placement& placement, KeyView key);
+// Returns the key of a cursor and the position within that key, or nothing if the cursor names no key.
+std::optional<std::pair<KeyView, BytesView>> split_dump_cursor(BytesView cursor);
 
 // With Request::session, the response has a token that covers everything on the page.
 Request dump_request(const Key& routing_key, const DumpQuery& query);

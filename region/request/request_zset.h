@@ -28,7 +28,7 @@ inline constexpr const char* kByLex = "lex";
 inline constexpr const char* kByPosition = "position";
 
 // A page of `zrange` ends with so many members, or with the member that reaches so many bytes.
-inline constexpr size_t kRangePageMembers = 100'000, kRangePageBytes = 8U << 20;
+inline constexpr size_t kRangePageMembers = 100'000, kRangePageBytes = 8U << 20, kWholeRangeBytes = 64U << 20;
 
 // The flag of `zrange` and `zrank`.
 inline constexpr int64_t kDescending = 1;

@@ -250,7 +250,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
   };
   if (!takes(command->arity, words.size())) return reject(wrong_arity(command->name));
   if (const auto fault = subcommand_fault(*command, words)) return reject(*fault);
-  if (const auto fault = unfit_key(*command, words, session_.database)) return reject(*fault);
+  if (const auto fault = unfit_key(*command, words, session_.database, &node_)) return reject(*fault);
   if (const auto fault = why_forbidden(*node_.access, session_.who, *command, words)) {
     node_.note_refused(session_, command->name);
     return reject(*fault);

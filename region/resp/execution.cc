@@ -364,7 +364,8 @@ region::Request Execution::request_for(const Step& step, Protocol protocol) {
 // region, so the transaction then continues, as in Redis.
 void Execution::fail_group(const Step& step, GroupReplies& replies, const region::Response& response) {
   const Bytes reply = error_reply(response);
-  const bool is_unfit_key = step.key.size() > kKeyBytesMax || response.code == Errc::refused;
+  const bool is_unfit_key =
+      (is_long(step.key) && response.code == Errc::too_large) || response.code == Errc::refused;
   if (is_unfit_key || response.outcome == region::Outcome::unknown)
     note_outcome(reply, !is_unfit_key);
   else

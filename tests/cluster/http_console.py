@@ -52,4 +52,4 @@ class ConsolePaths:
                          ({"base64": "/w=="}, 1000, "eu"))
         self.assert_error(self.eu.get("/v1/inspect"), 400, "invalid", "no key")
         self.assert_error(self.eu.get("/v1/inspect?key=atoll:topology:1"), 403, "refused")
-        self.assert_error(self.eu.get("/v1/inspect?key=" + "k" * 481), 413, "too_large")
+        self.assert_error(self.eu.get("/v1/inspect?key=" + "k" * 65537), 413, "too_large")

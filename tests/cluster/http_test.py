@@ -407,8 +407,8 @@ class HttpTest(ConflictCalls, ConsolePaths, MetricsPage, OrderedPaths, SharedClu
                             ("AQ" + "A" * 33, "corrupt")):
             self.assert_error(self.eu.get("/v1/kv/a", **{"Atoll-Session": token}), 400, code)
         self.assert_error(self.eu.get("/v1/kv/a?on_behind=never"), 400, "invalid")
-        self.assert_error(self.eu.get("/v1/kv/" + "k" * 481), 413, "too_large")
-        self.assert_error(self.eu.get("/v1/kv/" + "k" * 9000), 414, "invalid")
+        self.assert_error(self.eu.get("/v1/kv/" + "k" * 65537), 413, "too_large")
+        self.assert_error(self.eu.get("/v1/kv/" + "k" * (321 << 10)), 414, "invalid")
         self.assertEqual(self.eu.get("/v1/kv/a?r=1&&w=1&").status, 404)
 
     def test_a_body_that_is_too_large(self):

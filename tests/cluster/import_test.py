@@ -58,14 +58,14 @@ class Files(OneNode):
         server = self.redis("--databases", 17)
         server.run(("SET", "plain", "v"), ("PFADD", "visitors", "a"))
         expected = content(server.port)
-        server.run(*STREAM, ("SET", "k" * 481, "v"), ("SETRANGE", "huge", 16 << 20, "v"),
-                   ("SET", "atoll:topology:9", "v"), ("SADD", "long member", "m" * 65537),
+        server.run(*STREAM, ("SET", "k" * 65537, "v"), ("SETRANGE", "huge", 16 << 20, "v"),
+                   ("SET", "atoll:topology:9", "v"), ("SADD", "long member", "m" * ((16 << 20) + 1)),
                    ("SET", "eternal", "v", "PXAT", 1 << 48), ("RPUSH", "late", *range(1500), "i" * ((16 << 20) + 1)),
                    ("FUNCTION", "LOAD", "#!lua name=tools\nredis.register_function('f', function() return 1 end)"),
                    ("SELECT", 16), ("SET", "far", "v"))
         for source in (server.save(), server.url):
             self.flush()
-            self.assert_refused(source, 'streams: 1\n    "events"', "keys of more than 480 bytes: 1", '"late"',
+            self.assert_refused(source, 'streams: 1\n    "events"', "keys of more than 65536 bytes: 1", '"late"',
                                 '"huge" (16777217 bytes)', '"atoll:topology:9"', '"long member"', '"eternal"',
                                 "libraries of functions: 1", '"far" in database 16',
                                 '1 HyperLogLog, such as "visitors"', "--skip-unsupported")

@@ -143,7 +143,7 @@ def every_encoding(large=1200):
     texts = [b"", b"\xff\0", "007", "t" * 63, "u" * 64, "v" * 4096, "w" * 16377, "x" * 16378, "y" * 16379]
     scores = ["-inf", "+inf", 0.1, -7, 1e300, 5e-324, 2 ** 53]
     return [*(("SET", "string {}".format(n), value) for n, value in enumerate(numbers + texts)),
-            ("SET", "", "the empty key"), ("SET", 12345, "a numeric key"), ("SET", b"\xff" * 480, "the longest key"),
+            ("SET", "", "the empty key"), ("SET", 12345, "a numeric key"), ("SET", b"\xff" * 480, "a binary key"),
             ("SET", "random", random.Random(1).randbytes(300_000)), ("INCRBY", "counter", 41),
             *(("SADD", "intset {}".format(bits), -1, 2 ** (bits - 1) - 1) for bits in (16, 32, 64)),
             ("SADD", "small set", "a", "", 1), ("SADD", "large set", "a", *range(large)),

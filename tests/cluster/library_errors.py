@@ -53,7 +53,7 @@ def calls_of(library, key):
         (pfcount, "raised .*NOTOFFERED"),
         (["rename", "old", "new"], "raised .*NOTOFFERED"),
         (["set", "large", LARGE], "raised .*TOOLARGE"),
-        (["get", "k" * 481], "raised .*TOOLARGE"),
+        (["get", "k" * 65537], "raised .*TOOLARGE"),
         (append, "1$"),
         (["sadd", key, "x"], "false" if library.false else "raised .*WRONGTYPE"),
         (library.typo, "false" if library.false else ".*unknown command 'GETT'"),

@@ -110,7 +110,7 @@ class MigrationTest(unittest.TestCase):
         source.rpush("list", *range(600))
         source.zadd("zset", {member: member / 7 for member in range(600)})
         source.xadd("stream", {"a": 1})
-        source.set("k" * 481, "the key is too long")
+        source.set("k" * 65537, "the key is too long")
         with Cluster(regions="eu", nodes=1) as cluster:
             port = cluster.base_port + 1
             target = redis.Redis(port=port)

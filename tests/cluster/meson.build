@@ -154,6 +154,12 @@ foreach name, suite : {'Doors': 'cluster', 'Crossed': 'long', 'Upgrade': 'long'}
     depends: [atoll_exe, atolld_exe, library_ordered], suite: suite, is_parallel: name != 'Upgrade', timeout: 1800)
 endforeach
 
+foreach name, suite : {'Commands': 'cluster', 'Crossed': 'long', 'Upgrade': 'long'}
+  test('cluster long names ' + name, python, args: [files('long_names_test.py'), name],
+    env: {'ATOLL': atoll_exe.full_path(), 'ATOLL_RELEASE_DIR': meson.project_build_root()},
+    depends: [atoll_exe, atolld_exe], suite: suite, is_parallel: name != 'Upgrade', timeout: 1800)
+endforeach
+
 foreach name : ['Files', 'Servers', 'Manual']
   test('cluster import ' + name, python, args: [files('import_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
     depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 600)

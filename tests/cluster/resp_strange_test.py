@@ -120,7 +120,7 @@ class RespStrangeTest(SharedClusterTest):
                 if isinstance(found, Error):
                     self.assertTrue(client.at_end())
         with Client(self.ports[0]) as client:
-            self.assertTrue(client.call("SET", "k" * 481, "v").args[0].startswith("TOOLARGE the key has 481 bytes"))
+            self.assertTrue(client.call("SET", "k" * 65537, "v").args[0].startswith("TOOLARGE the key has 65537 bytes"))
             self.assertEqual(client.call("SET", b"nul\x00key", b"\x00\r\n"), "OK")
             self.assertEqual(client.call("GET", b"nul\x00key"), b"\x00\r\n")
             self.assertEqual(client.call("SADD", "many", *range(10000)), 10000)

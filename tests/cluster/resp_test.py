@@ -534,8 +534,8 @@ class RespTest(SharedClusterTest):
 
     def test_one_key_is_too_long_and_nothing_is_done_for_the_others(self):
         with Client(self.ports[0]) as client:
-            for words in (("MSET", "partly", 1, "x" * 481, 2), ("DEL", "a", "x" * 481), ("DEL", "x" * 481)):
-                self.assertRegex(str(client.call(*words)), "^TOOLARGE (a|the) key has 481 bytes")
+            for words in (("MSET", "partly", 1, "x" * 65537, 2), ("DEL", "a", "x" * 65537), ("DEL", "x" * 65537)):
+                self.assertRegex(str(client.call(*words)), "^TOOLARGE (a|the) key has 65537 bytes")
             self.assertIsNone(client.call("GET", "partly"))
 
     def test_members_at_random(self):

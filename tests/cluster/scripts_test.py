@@ -96,7 +96,7 @@ class ScriptsTest(SharedClusterTest):
         node = self.client("eu-1")
         self.assert_error(node.call("EVAL", "-" * 70_000, 0), "^TOOLARGE found a script of 70000 bytes")
         self.assert_error(node.call("EVAL", "return 1", 0, *["x" * (11 << 20)] * 2), "^TOOLARGE found 2 arguments")
-        self.assert_error(node.call("EVAL", TICKET, 1, "k" * 481), "^TOOLARGE the key has 481 bytes")
+        self.assert_error(node.call("EVAL", TICKET, 1, "k" * 65537), "^TOOLARGE the key has 65537 bytes")
         self.assert_error(node.call("EVAL_RO", "return 1", 1, "atoll:topology:1"), "^NOPERM")
         node.call("MULTI")
         node.call("SET", "aborted", 1)

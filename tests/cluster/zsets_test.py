@@ -95,7 +95,7 @@ class OneRegion(SharedClusterTest):
         members = [b"x" * 65535 + bytes([n]) for n in range(12)]
         for member in reversed(members):
             self.client.call("ZADD", "z", 0, member)
-        self.assertTrue(self.client.call("ZADD", "z", 1, "a", 0, b"x" * 65537).args[0].startswith("TOOLARGE"))
+        self.assertTrue(self.client.call("ZADD", "z", 1, "a", 0, b"x" * 16777217).args[0].startswith("TOOLARGE"))
         self.assertEqual(self.client.call("ZRANGEBYLEX", "z", b"(" + members[3], "+"), members[4:])
 
 

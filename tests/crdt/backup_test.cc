@@ -224,8 +224,8 @@ TEST_CASE("put-back: a malformed piece is refused with the reason") {
   CHECK_THAT(refusal([](Piece& p) { p.items[0].values.clear(); }), Contains("needs a value"));
   CHECK_THAT(refusal([](Piece& p) { p.kind = Kind::set; }), Contains("takes no value"));
   CHECK_THAT(refusal([](Piece& p) { p.kind = Kind::set, p.items.assign(1001, {}); }), Contains("1 to 1000"));
-  CHECK_THAT(refusal([](Piece& p) { p.kind = Kind::map, p.items[0].name.resize(70'000); }),
-             Contains("70000"));
+  CHECK_THAT(refusal([](Piece& p) { p.kind = Kind::map, p.items[0].name.resize(kElementBytesMax + 1); }),
+             Contains("16777217"));
   CHECK_THAT(refusal([](Piece& p) { p.items[0].values.resize(1002); }), Contains("1002 siblings"));
   CHECK_THAT(refusal([](Piece& p) { p.items[0].values[0].stamp = UINT64_MAX; }), Contains("day ahead"));
   CHECK_THAT(refusal([](Piece& p) { p.items[0].context = "x"; }), Contains("context"));

@@ -260,7 +260,7 @@ TEST_CASE("context: flipped, cut, of another key or version, refused or another 
 
 TEST_CASE("row key: parsed as it was made, and nothing else parses", "[crdt]") {
   REQUIRE(rc::check([](uint16_t partition, uint64_t hash, const std::string& text, uint8_t database) {
-    const Key key(text.substr(0, kKeyBytesMax), database % kDatabases);
+    const Key key(text.substr(0, kShortKeyBytesMax), database % kDatabases);
     const Bytes prefix = key_prefix({PartitionId{partition}, hash}, key);
     const RowName name = element_row(text);
     const Bytes whole = row_key(prefix, name);

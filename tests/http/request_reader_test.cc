@@ -121,12 +121,12 @@ TEST_CASE("http requests: chunks that two servers could read in two ways, refuse
 }
 
 TEST_CASE("http requests: over a limit, refused before they have come") {
-  CHECK(refused("GET /" + Bytes(kHeadMax, 'a')) == 431);
+  CHECK(requests_of("GET /" + Bytes(kTargetBytesMax + kHeadMax, 'a'), 1000).refused == 431);
   CHECK(refused(kPut + "X: " + Bytes(kHeadMax, 'a') + "\r\n\r\n") == 431);
   CHECK(refused(kPut + "Content-Length: 1001\r\n\r\n") == 413);
   CHECK(only(kPut + "Content-Length: 1000\r\n\r\n" + Bytes(1000, 'x')).body.size() == 1000);
   RequestReader roomy(1 << 20, kBodyMax);
-  CHECK(roomy.take("GET /" + Bytes(9000, 'a') + " HTTP/1.1\r\nHost: x\r\n\r\n") == State::refused);
+  CHECK(roomy.take("GET /" + Bytes(kTargetBytesMax, 'a') + " HTTP/1.1\r\nHost: x\r\n\r\n") == State::refused);
   CHECK(roomy.refusal().status == 414);
 }
 

@@ -65,7 +65,7 @@ TEST_CASE("hot keys: a workload with the period of the sampling, every key has i
 
 TEST_CASE("hot keys: light traffic, counted exactly by database and kind", "[region]") {
   Sketch sketch;
-  const Bytes longest(kKeyBytesMax, '\xff');
+  const Bytes longest(kKeyBytesMax, 'k');
   for (int i = 0; i < 5; ++i) {
     sketch.keys.count(request_on(Key(longest, 0)));
     sketch.keys.count(request_on(Key(longest, 15), Op::set));
@@ -85,7 +85,7 @@ TEST_CASE("hot keys: light traffic, counted exactly by database and kind", "[reg
   CHECK(report->total.all() == 15'000);
   report->keep_hottest(1, 0);
   REQUIRE(report->keys.size() == 1);
-  CHECK(report->keys[0].key.bytes() == longest);
+  CHECK(report->keys[0].key.starts_with(longest.substr(0, HotKeys::kShownBytesMax) + "..."));
   CHECK(report->keys[0].rates.writes == 0);
 }
 

@@ -37,7 +37,7 @@ TEST_CASE("RESP ATOLL.CONFLICTS: listed with and without a cursor", "[resp]") {
 
 TEST_CASE("RESP connection: one of many words is too long, nothing is done for the others", "[resp][G10]") {
   Fixture f;
-  const Bytes key(481, 'k'), member((64u << 10) + 1, 'm');
+  const Bytes key(kKeyBytesMax + 1, 'k'), member(kElementBytesMax + 1, 'm');
   f.send({"DEL", "a", key});
   f.send({"MSET", "a", "new", key, "v"});
   f.send({"SUNIONSTORE", "a", "b", key});

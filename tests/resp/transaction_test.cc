@@ -108,9 +108,9 @@ TEST_CASE("RESP transaction: up to 64 neighbours of one name follow each other, 
 
 TEST_CASE("RESP transaction: what cannot be queued makes EXEC do nothing, as in Redis", "[resp]") {
   Transactions at;
-  const std::vector<Bytes> fault =
-      GENERATE(std::vector<Bytes>{"NONSENSE"}, std::vector<Bytes>{"GET"},
-               std::vector<Bytes>{"DEL", "b", Bytes(500, 'k')}, std::vector<Bytes>{"PFADD", "z", "m"});
+  const std::vector<Bytes> fault = GENERATE(std::vector<Bytes>{"NONSENSE"}, std::vector<Bytes>{"GET"},
+                                            std::vector<Bytes>{"DEL", "b", Bytes(kKeyBytesMax + 1, 'k')},
+                                            std::vector<Bytes>{"PFADD", "z", "m"});
   at.queue({{"SET", "a", "1"}, fault, {"SET", "b", "1"}});
   at.send({"EXEC"});
   CHECK(at.asked.empty());

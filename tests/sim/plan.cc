@@ -84,6 +84,11 @@ class LoadMaker {
     last_.assign(keys_, 0);
   }
 
+  // The keys then differ only in their last bytes. Some lie on either side of the limit of short keys.
+  void lengthen_keys(Prng& dice) {
+    prefix_.resize(kShortKeyBytesMax - 2 + dice.below(dice.chance(1, 4) ? 3 : 600), '_');
+  }
+
   void draw(PlannedOperation& op, Prng& dice) {
     const auto key = static_cast<uint32_t>(hot_ && dice.chance(2, 3) ? 0 : dice.below(keys_));
     op.key = prefix_ + number(key);
@@ -296,12 +301,23 @@ std::vector<Load> draw_loads(const Scenario& scenario, Prng& dice) {
   return out;
 }
 
+// Gives a long common beginning to a few members of sets with unique members, and of sorted queues.
+void lengthen_members(Plan& plan) {
+  for (PlannedOperation& op : plan.operations) {
+    if (op.elements.empty()) continue;
+    Bytes& member = op.elements.front();
+    if (op.op == region::Op::zadd_if ? op.id % 8 == 0 : op.key.starts_with('s') && member.ends_with("17"))
+      member.insert(0, kShortElementBytesMax, '_');
+  }
+}
+
 void draw_operations(const Scenario& scenario, Plan& plan, Prng& dice) {
   const std::vector<Load> loads = draw_loads(scenario, dice);
   // Large values go to disks that keep up with them: G2 speaks of no other. A scenario knows what it asks
   // for.
   if (scenario.loads.empty() &&
-      std::any_of(loads.begin(), loads.end(), [](const Load& l) { return l.value_bytes.most > 1'000; })) {
+      (scenario.long_names ||
+       std::any_of(loads.begin(), loads.end(), [](const Load& l) { return l.value_bytes.most > 1'000; }))) {
     plan.world.sync_time = std::min(plan.world.sync_time, Duration::millis(2));
     plan.world.disk.log_bytes_max = std::max<uint64_t>(plan.world.disk.log_bytes_max, 1u << 20);
   }
@@ -311,6 +327,7 @@ void draw_operations(const Scenario& scenario, Plan& plan, Prng& dice) {
     const auto same = std::count_if(loads.begin(), loads.begin() + static_cast<ptrdiff_t>(i),
                                     [&](const Load& l) { return l.kind == loads[i].kind; });
     makers.emplace_back(loads[i], static_cast<uint32_t>(same), dice, plan.world.regions);
+    if (scenario.long_names && dice.chance(3, 4)) makers.back().lengthen_keys(dice);
     weights += loads[i].weight;
   }
   std::vector<uint32_t> homes;
@@ -493,6 +510,7 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   plan.forgets_disks = dice.chance(1, 2) || scenario.fast_folds;
   plan.scripts_in_transactions = dice.chance(1, 2);
   draw_operations(scenario, plan, operations);
+  if (scenario.long_names) lengthen_members(plan);
   if (scenario.weak_percent > 0) draw_weak_clients(scenario, plan);
   draw_deadlines(plan);
   draw_faults(scenario, plan, faults);

@@ -164,7 +164,7 @@ class Files(unittest.TestCase):
                            ('{"key":"b","value":"1","expires_ms":1798300000}', "milliseconds since 1970"),
                            ('{"key":"b","value":"1","database":16}', "0 to 15"),
                            ('{"key":"b","value":{"base64":"!"}}', "base64 with padding"),
-                           ('{"key":"%s","value":"1"}' % ("k" * 481), "at most 480"),
+                           ('{"key":"%s","value":"1"}' % ("k" * 65537), "at most 65536"),
                            ('{"key":"atoll:topology:1","value":"1"}', "belong to the cluster"),
                            ('{"key":"a","value":"2"}', "the key of line 1 again"),
                            ('[{"key":"b","value":"1"}]', "jq -c")):

@@ -29,7 +29,7 @@ void write_plain_total(Writer& writer, const PlainTotal& total) {
 
 std::optional<PlainAdd> prepare_plain(const Replica& replica, const PlainHead& head, int64_t amount,
                                       int64_t& sum) {
-  if (!may_take_short_path(replica) || !check_key(head.key)) return std::nullopt;
+  if (!may_take_short_path(replica) || is_long(head.key)) return std::nullopt;
   PlainAdd out{.head = head, .place = replica.place_of(head.key)};
   const Bytes prefix = key_prefix(out.place, head.key);
   out.row_key = row_key(prefix, total_row(head.dot.actor));

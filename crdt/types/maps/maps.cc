@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/printable.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/maps/field.h"
@@ -39,6 +40,10 @@ Result<std::vector<NamedField>> named_fields(const std::vector<FieldValue>& valu
   for (const auto& [field, value] : values) {
     if (Status checked = check_fields({field}, tag); !checked) return checked.error();
     if (Status checked = map_type(tag).check_field_value(value); !checked) return checked.error();
+    if (counted_name_bytes(field.size()) + value.size() > kValueBytesMax)
+      return {Errc::too_large, "a field's name and value have " +
+                                   std::to_string(field.size() + value.size()) + " bytes together, at most " +
+                                   std::to_string(kValueBytesMax + kShortElementBytesMax) + " are allowed"};
     named.push_back({field_row(field, tag), field, value});
   }
   return in_row_order(std::move(named));
@@ -88,7 +93,7 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     if (!holds_live(bytes)) return true;
     const RowName item = name_in(row_key);
-    if ((out.fields.size() >= limit && may_end_page(last, item)) || size >= bytes_max) {
+    if ((out.fields.size() >= limit || size >= bytes_max) && may_end_page(last, item)) {
       out.next = last;
       return false;
     }
@@ -96,7 +101,7 @@ Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t li
     Result<Bytes> value = register_of(row).value();
     if (!value) {
       failed = value.error();
-      failed->message += ", in field \"" + row.subject + "\"";
+      failed->message += ", in field \"" + printable_name(row.subject) + "\"";
       return false;
     }
     size += row.subject.size() + value->size();

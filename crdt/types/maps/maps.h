@@ -32,7 +32,7 @@ struct Fields {
   Bytes next;  // the position at which the next page begins; empty after the last page
 };
 // Returns a page of fields in row order, from behind the position `after`, or from the start if that is
-// empty. The page ends with `limit` fields (but see may_end_page()), or once they have `bytes_max` bytes.
+// empty. The page ends with `limit` fields, or once they have `bytes_max` bytes (but see may_end_page()).
 // Errc::overflow if a field's sum exceeds 64 bits.
 Result<Fields> fields(Replica& replica, KeyView name, BytesView after, size_t limit, size_t bytes_max,
                       RowTag tag = RowTag::field);

@@ -89,7 +89,7 @@ void write(Writer& writer, const PlainHead& head) {
 std::optional<PlainHead> read_plain_head(Reader& reader) {
   const size_t fields = reader.array();
   if ((fields != 5 && fields != 6) || reader.uint() != fields - 4) return std::nullopt;
-  const BytesView key = reader.bin(kKeyBytesMax);
+  const BytesView key = reader.bin(kShortKeyBytesMax);  // A long key also needs its name entry.
   const auto database = static_cast<uint8_t>(fields == 6 ? reader.uint(kDatabases - 1) : 0);
   const Dot dot = read_alone(reader);
   if (!reader.ok() || dot.counter == 0) return std::nullopt;

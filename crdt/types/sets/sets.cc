@@ -97,7 +97,7 @@ Result<Members> members(Replica& replica, KeyView name, BytesView after, size_t 
     const RowName item = name_in(row_key);
     Row row = decode_stored(item, bytes);
     if (row.live.empty()) return true;
-    if ((out.elements.size() >= limit && may_end_page(last, item)) || size >= bytes_max) {
+    if ((out.elements.size() >= limit || size >= bytes_max) && may_end_page(last, item)) {
       out.next = last;
       return false;
     }

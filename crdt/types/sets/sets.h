@@ -27,7 +27,7 @@ struct Members {
   Bytes next;  // the position at which the next page begins; empty after the last page
 };
 // Returns a page of elements in row order, from behind the position `after`, or from the start if that is
-// empty. The page ends with `limit` elements (but see may_end_page()), or once they have `bytes_max` bytes.
+// empty. The page ends with `limit` elements, or once they have `bytes_max` bytes (but see may_end_page()).
 Result<Members> members(Replica& replica, KeyView name, BytesView after, size_t limit,
                         size_t bytes_max = 8u << 20);
 

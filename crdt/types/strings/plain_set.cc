@@ -23,7 +23,7 @@ bool is_encoding_of(const DotSet& clock, BytesView encoded) {
 }  // namespace
 
 std::optional<PlainPlace> plain_place(const Replica& replica, KeyView key) {
-  if (!replica.is_quiet() || !check_key(key)) return std::nullopt;
+  if (!replica.is_quiet() || is_long(key)) return std::nullopt;
   PlainPlace out{replica.place_of(key), {}, {}};
   out.prefix = key_prefix(out.key, key);
   bool plain = true;

@@ -43,6 +43,39 @@ Ranking::Span span_behind(Ranking& ranking, const Range& range, BytesView positi
   return part_of_span(span, range.descending, 0, read_big_endian(position.substr(0, sizeof(uint64_t))));
 }
 
+// A position with a long member would fit neither a URL nor the frame of its page. It therefore has this bit
+// in its first byte, and only the member's head and row id.
+constexpr char kAbridgedBit = '\x80';
+constexpr size_t kBeforeMember = 2 * sizeof(uint64_t), kAbridgedBytes = kBeforeMember + 1024;
+
+Bytes position_behind(const Member& last, uint64_t left) {
+  Bytes out;
+  append_big_endian(out, left);
+  if (last.name.size() <= kShortElementBytesMax) return out + sort_key_of(last.score, last.name);
+  out[0] = kAbridgedBit;
+  out += sort_key_of(last.score, BytesView(last.name).substr(0, kAbridgedBytes - kBeforeMember));
+  return out.append(hashed_id(last.name).data(), sizeof(RowId));
+}
+
+// If the position's member has been removed, its head suffices unless another member shares score and head.
+Result<Bytes> whole_position(const KeyState& key, Ranking& ranking, BytesView position) {
+  if (position.size() != kAbridgedBytes + sizeof(RowId) || position[0] != kAbridgedBit)
+    return Bytes(position);
+  Bytes out(position.substr(0, kAbridgedBytes));
+  out[0] = '\0';
+  RowName name{kTag};
+  position.copy(name.id.data(), name.id.size(), kAbridgedBytes);
+  if (const std::optional<Row> row = key.get(name); row && !row->live.empty())
+    return out.substr(0, kBeforeMember) + row->subject;
+  const BytesView head = BytesView(out).substr(sizeof(uint64_t));
+  const uint64_t rank = ranking.rank_of(head);
+  for (const Member& next : ranking.take({rank, rank + 1}, false))
+    if (sort_key_of(next.score, next.name).starts_with(head))
+      return {Errc::invalid,
+              "the long member at which the previous page ended was removed: read the range again"};
+  return out;
+}
+
 // Floyd's algorithm draws each set of `wanted` ranks with the same probability.
 std::set<uint64_t> random_ranks(uint64_t size, uint64_t wanted, Prng& random) {
   std::set<uint64_t> out;
@@ -84,19 +117,19 @@ Result<Page> select(Replica& replica, KeyView name, const Selection& selection, 
                     const PageLimits& limits) {
   if (!after.empty() && after.size() < 2 * sizeof(uint64_t))
     return {Errc::invalid, "the cursor is not from a range of a sorted set"};
-  return read_sorted_set<Page>(replica, name, [&](const KeyState& key) {
+  return read_sorted_set<Page>(replica, name, [&](const KeyState& key) -> Result<Page> {
     const Range& range = selection.range;
     Ranking ranking(key);
+    const Result<Bytes> position = whole_position(key, ranking, after);
+    if (!position) return position.error();
     const Ranking::Span span = after.empty() ? part_of_span(ranking.span_of(range), range.descending,
                                                             selection.offset, selection.count)
-                                             : span_behind(ranking, range, after);
+                                             : span_behind(ranking, range, *position);
     Page page;
     page.members =
         ranking.take(part_of_span(span, range.descending, 0, limits.members), range.descending, limits.bytes);
-    if (!page.members.empty() && page.members.size() < span.size()) {
-      append_big_endian(page.next, span.size() - page.members.size());
-      page.next += sort_key_of(page.members.back().score, page.members.back().name);
-    }
+    if (!page.members.empty() && page.members.size() < span.size())
+      page.next = position_behind(page.members.back(), span.size() - page.members.size());
     return page;
   });
 }

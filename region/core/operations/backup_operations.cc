@@ -26,7 +26,7 @@ constexpr size_t kRowsBeforeJump = 4;
 
 constexpr size_t kRowKeyPartitionBytes = sizeof(uint16_t), kCursorHashBytes = sizeof(uint64_t);
 
-// A cursor is a key's prefix in the store without the partition, followed by a position within that key. If
+// A cursor is the dump_cursor_at() of a key, followed by a position within that key. If
 // the query does not select the key, the cursor is only the key's hash, so that it reveals no key name.
 struct DumpCursor {
   uint64_t hash = 0;
@@ -40,15 +40,11 @@ Result<DumpCursor> parse_dump_cursor(BytesView bytes, const Placement& placement
   if (bytes.size() < kCursorHashBytes) return foreign;
   DumpCursor out{.hash = read_big_endian(bytes.substr(0, kCursorHashBytes))};
   if (placement.partition_of(out.hash) != partition) return foreign;
-  bytes.remove_prefix(kCursorHashBytes);
-  if (bytes.empty()) return out;
-  if (bytes.size() < sizeof(uint16_t)) return foreign;
-  const uint64_t database_and_size = read_big_endian(bytes.substr(0, sizeof(uint16_t)));
-  const size_t size = crdt::key_size_of(database_and_size);
-  bytes.remove_prefix(sizeof(uint16_t));
-  if (size > std::min(bytes.size(), kKeyBytesMax)) return foreign;
-  out.key = Key(Bytes(bytes.substr(0, size)), static_cast<uint8_t>(database_and_size >> 12));
-  out.within = bytes.substr(size);
+  if (bytes.size() == kCursorHashBytes) return out;
+  const auto parts = split_dump_cursor(bytes);
+  if (!parts) return foreign;
+  out.key = Key(parts->first);
+  out.within = parts->second;
   if (placement.place(*out.key).hash != out.hash) return foreign;
   return out;
 }
@@ -85,6 +81,9 @@ class DumpWalk {
       from = crdt::key_end(from);
     }
     while (!from.empty() && !has_ended()) from = walk(from);
+    if (lacks_name_)
+      return {Errc::unavailable,
+              "the name of a long key is missing, and no other replica has supplied it yet"};
     if (!page_.found) page_.number = static_cast<int64_t>(count_updates(partition_.data().clock()));
     return std::move(page_);
   }
@@ -132,18 +131,26 @@ class DumpWalk {
 
   bool visit_key(const crdt::RowKeyParts& first, BytesView row) {
     take_single_row();
-    const bool selected = selects(first.key);
+    std::optional<Key> long_key;
+    if (crdt::is_of_long_key(first.prefix)) {
+      long_key = crdt::find_key(partition_.rows(), first.prefix);
+      lacks_name_ = lacks_name_ || !long_key;
+    }
+    const KeyView key = long_key ? KeyView(*long_key) : first.key;
+    const bool selected = !lacks_name_ && selects(key);
     if (is_full() && (selected || first.place.hash != hash_)) {
-      page_.value = first.prefix.substr(kRowKeyPartitionBytes,
-                                        first.place.hash != hash_ ? kCursorHashBytes : BytesView::npos);
+      page_.value = first.place.hash != hash_
+                        ? Bytes(first.prefix.substr(kRowKeyPartitionBytes, kCursorHashBytes))
+                        : dump_cursor_at(node_.topology.placement, key);
       return false;
     }
     prefix_ = first.prefix;
     hash_ = first.place.hash;
     rows_of_key_ = 1;
+    work_ += key_weight(key) - 1;
     if (!selected) return true;
     single_row_ = crdt::dump_single_row(partition_.data(), first, row);
-    if (!single_row_) look_up_whole(first.key);
+    if (!single_row_) look_up_whole(key);
     return !has_ended();
   }
 
@@ -157,7 +164,7 @@ class DumpWalk {
     auto dumped = crdt::dump_key(partition_.data(), key, {});
     ensure(dumped.has_value(), "every key has a beginning");
     if (!dumped->next.empty()) open_snapshot(key);
-    add(std::move(*dumped));
+    add(key, std::move(*dumped));
   }
 
   // Continues a large key from its snapshot. The page ends with this key, as a page names only one snapshot.
@@ -170,7 +177,7 @@ class DumpWalk {
     partition_.data().note_passed(snapshot->rows.data().passed());
     if (!dumped || dumped->next.empty()) snapshots.close(prefix_, reader_);
     if (!dumped) return dumped.error();
-    add(std::move(*dumped));
+    add(key, std::move(*dumped));
     work_ = std::max(work_, work_max_);
     return ok();
   }
@@ -193,9 +200,9 @@ class DumpWalk {
     return snapshot;
   }
 
-  void add(crdt::DumpedKey&& dumped) {
+  void add(KeyView key, crdt::DumpedKey&& dumped) {
     for (crdt::Piece& piece : dumped.pieces) add(std::move(piece));
-    if (!dumped.next.empty()) page_.value = prefix_.substr(kRowKeyPartitionBytes) + dumped.next;
+    if (!dumped.next.empty()) page_.value = dump_cursor_at(node_.topology.placement, key) + dumped.next;
   }
 
   void add(crdt::Piece&& piece) {
@@ -223,6 +230,7 @@ class DumpWalk {
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
   size_t work_ = 0, bytes_ = 0;
   Bytes jump_to_;
+  bool lacks_name_ = false;
   // These fields describe the key that the walk is visiting.
   Bytes prefix_;
   uint64_t hash_ = 0;

@@ -22,7 +22,7 @@ constexpr size_t kPagePlaces = 256;
 // A page examines at most this many index entries, so it may be short or empty if most conflicts expired.
 constexpr size_t kPlacesLookedAt = 1024;
 constexpr size_t kKeyBytes = 32u << 20;
-// A page may exceed this size, because the conflict journal of one key is never split between pages.
+// A page may exceed this size, because the conflict journal of a short key is never split between pages.
 constexpr size_t kPageEntryBytes = 4u << 20;
 
 Bytes shortened(Bytes&& value, size_t bytes_max) {
@@ -99,14 +99,57 @@ class WholeValues {
   size_t left_ = kKeyBytes;
 };
 
+// Each listed conflict repeats its key, so the journal of a long key may need several pages. The cursor into
+// a journal has the row id of the next record, where the index has zeros.
+constexpr size_t kCursorIdAt = sizeof(uint64_t) + 1, kCursorKeyAt = kCursorIdAt + sizeof(crdt::RowId);
+
+Bytes cursor_in_journal(uint64_t hash, const Key& key, const crdt::RowId& id) {
+  Bytes out;
+  append_big_endian(out, hash);
+  out.push_back(static_cast<char>(static_cast<uint8_t>(crdt::RowTag::journal) | key.database() << 4));
+  return out.append(id.data(), id.size()).append(key.bytes());
+}
+
+// Returns the cursor of the index entry in which `cursor` lies.
+Bytes cursor_of_entry(Bytes cursor) {
+  if (cursor.size() > kCursorKeyAt &&
+      (cursor[kCursorIdAt - 1] & 0xf) == static_cast<char>(crdt::RowTag::journal))
+    cursor.replace(kCursorIdAt, sizeof(crdt::RowId), sizeof(crdt::RowId), '\0');
+  return cursor;
+}
+
+// Keeps the records from the cursor `from` on that fit a page. Returns the cursor of the rest, if there is
+// any.
+Bytes cut_journal(uint64_t hash, const Key& key, const Bytes& from, std::vector<crdt::Conflict>& records) {
+  if (cursor_of_entry(from) == cursor_in_journal(hash, key, {})) {
+    crdt::RowName first = crdt::journal_place();
+    from.copy(first.id.data(), first.id.size(), kCursorIdAt);
+    std::erase_if(records, [&first](const crdt::Conflict& one) { return crdt::record_row(one) < first; });
+  }
+  const size_t kept = kPageEntryBytes / key.size();
+  if (records.size() <= kept) return {};
+  std::ranges::sort(records, {}, crdt::record_row);
+  Bytes rest = cursor_in_journal(hash, key, crdt::record_row(records[kept]).id);
+  records.resize(kept);
+  return rest;
+}
+
 Response conflicts_of_key(const Placement& placement, Partition& partition, const Key& key) {
   Response response;
   response.found = partition.conflicts.whole();
   WholeValues values(response);
   const uint64_t hash = placement.place(key).hash;
+  size_t name_bytes = 0;
   for (const crdt::RowName& place : partition.conflicts.places_of(key)) {
     AtPlace found = conflicts_at(partition.data(), key, place);
-    for (crdt::Conflict& conflict : found.conflicts) values.add(hash, key, std::move(conflict), found);
+    for (crdt::Conflict& conflict : found.conflicts) {
+      name_bytes += key.size() + (conflict.field ? conflict.field->size() : 0);
+      if (name_bytes > kKeyBytes)
+        return rejected(Errc::too_large,
+                        "the key's conflicts are too large for one reply: list the conflicts of all keys, "
+                        "which come in pages");
+      values.add(hash, key, std::move(conflict), found);
+    }
   }
   return response;
 }
@@ -151,17 +194,22 @@ Result<Response> read_conflicts(const NodeState& node, Partition& partition, con
   const ConflictIndex& index = partition.conflicts;
   response.found = index.whole();
   size_t bytes = 0;
-  Bytes from = first ? Bytes() : request.args[0];
+  const Bytes cursor = first ? Bytes() : request.args[0];
+  Bytes from = cursor_of_entry(cursor);
   for (size_t looked_at = 0; bytes < kPageEntryBytes && looked_at < kPlacesLookedAt; ++looked_at) {
     ConflictIndex::Page page = index.page(from, 1);
     for (const ConflictIndex::Entry& entry : page.entries) {
       const uint64_t hash = placement.place(entry.key).hash;
       AtPlace found = conflicts_at(partition.data(), entry.key, entry.place);
+      if (is_long(entry.key) && entry.place.tag == crdt::RowTag::journal)
+        response.value = cut_journal(hash, entry.key, cursor, found.conflicts);
+      looked_at += key_weight(entry.key) - 1;
       for (crdt::Conflict& conflict : found.conflicts) {
         response.values.push_back(encode(entry_of(hash, entry.key, std::move(conflict), found)));
         bytes += response.values.back().size();
       }
     }
+    if (!response.value.empty()) return response;
     from = std::move(page.next);
     if (from.empty()) {
       response.value = next_partition(placement, partition.id);

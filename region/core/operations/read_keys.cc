@@ -15,9 +15,10 @@ namespace atolldb::region {
 
 namespace {
 
-// A page ends after kPageKeys keys, or when it has visited as many rows as the node allows. Looking a key up
-// counts as visiting kRowsOfLookUp rows.
+// A page ends after kPageKeys keys, counted by key_weight(), or when it has visited as many rows as the node
+// allows. Looking a key up counts as visiting kRowsOfLookUp rows.
 constexpr size_t kPageKeys = 512, kRowsOfLookUp = 16;
+constexpr size_t kNameBytesOfRow = 128;  // A page reports this many bytes of long keys as one visited row.
 // Once a key's type is known, the walk jumps to the next key after this many further rows.
 constexpr size_t kPassedRowsMax = 4;
 
@@ -61,7 +62,7 @@ class KeyPage {
       const Bytes begin = std::exchange(at_, {});
       partition_.rows().walk(
           begin, end, [this](BytesView row_key, BytesView row) { return look(row_key, row); }, steps_);
-      passed_ = rows_max - steps_.left;
+      passed_ = rows_max - steps_.left + name_bytes_ / kNameBytesOfRow;
       if (next_) return next_;
       if (steps_.stopped_at.empty()) continue;
       // The page must advance the cursor, or the next page would begin at the same position again.
@@ -79,7 +80,7 @@ class KeyPage {
     const auto parts = crdt::parse_row_key(row_key);
     ensure(parts.has_value(), "the store holds row keys");
     if (BytesView(prefix_) != parts->prefix) {
-      if (keys_ >= kPageKeys && parts->place.hash != hash_) {
+      if (keys_ >= kPageKeys && parts->place.hash / kCursorStep != hash_ / kCursorStep) {
         next_ = parts->place.hash;
         return false;
       }
@@ -95,13 +96,23 @@ class KeyPage {
     }
     std::optional<crdt::Type> type = partition_.data().type_by(*parts, row);
     told_ = !type || *type != crdt::Type::none;
+    if (!told_) return true;
+    KeyView key = parts->key;
+    std::optional<Key> long_key;
+    if (crdt::is_of_long_key(prefix_)) {
+      long_key = crdt::find_key(partition_.rows(), prefix_);
+      if (!long_key) return true;
+      key = *long_key;
+      name_bytes_ += key.size();
+      keys_ += key_weight(key) - 1;
+    }
     if (!type) {
-      type = partition_.data().type(parts->key);
+      type = partition_.data().type(key);
       steps_.left -= std::min(steps_.left, kRowsOfLookUp);
     }
-    if (*type == crdt::Type::none || is_own(parts->key)) return true;
+    if (*type == crdt::Type::none || is_own(key)) return true;
     ++keys_;
-    visit_(parts->key, *type);
+    visit_(key, *type);
     return true;
   }
 
@@ -111,7 +122,7 @@ class KeyPage {
   storage::Steps steps_;
   Bytes at_;                      // the row key at which the walk continues after a jump
   std::optional<uint64_t> next_;  // the hash at which the next page begins, once this page is full
-  size_t keys_ = 0, passed_ = 0;
+  size_t keys_ = 0, passed_ = 0, name_bytes_ = 0;
   // These fields describe the key that the walk is visiting.
   Bytes prefix_;
   uint64_t hash_ = 0;

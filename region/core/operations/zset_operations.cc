@@ -17,6 +17,7 @@ namespace {
 namespace zsets = crdt::zsets;
 
 constexpr zsets::PageLimits kRangePage{kRangePageMembers, kRangePageBytes};
+constexpr zsets::PageLimits kWholeRange{kRangePageMembers, kWholeRangeBytes};
 constexpr zsets::PageLimits kTakenAtOnce{kElementsMax, 16U << 20};  // fits a frame with room to spare
 constexpr uint64_t kScanPageMembers = 1000, kWholeScanMax = 128;
 
@@ -181,14 +182,21 @@ Response get_rank(crdt::Replica& data, const Request& request) {
 Response get_range_of_members(crdt::Replica& data, const Request& request) {
   const Result<zsets::Selection> selection = selection_in(request);
   if (!selection) return rejected(selection.error());
-  return response_with_page(zsets::select(data, request.key, *selection, request.value, kRangePage));
+  const bool is_whole = arg::InOnePage::of(request);
+  auto page =
+      zsets::select(data, request.key, *selection, request.value, is_whole ? kWholeRange : kRangePage);
+  if (is_whole && page && !page->next.empty())
+    return rejected(Errc::too_large, "the members have more than " + std::to_string(kWholeRangeBytes >> 20) +
+                                         " MiB together; read fewer at once");
+  return response_with_page(std::move(page));
 }
 
 // As in Redis, a small sorted set comes in one page and in order, whatever page size the request asks for.
 Response get_page_of_scores(crdt::Replica& data, const Request& request) {
   if (request.args.empty())
     if (const auto all = crdt::maps::count(data, request.key, zsets::kTag); all && *all <= kWholeScanMax)
-      return response_with_page(zsets::select(data, request.key, {}, {}, {}));
+      if (auto page = zsets::select(data, request.key, {}, {}, kRangePage); !page || page->next.empty())
+        return response_with_page(std::move(page));
   const int64_t wanted = arg::PageSize::of(request);
   const uint64_t members =
       wanted > 0 ? std::min(static_cast<uint64_t>(wanted), kScanPageMembers) : kScanPageMembers;
@@ -274,7 +282,12 @@ Result<crdt::Mutation> pop_scored_members(crdt::Replica& data, const Request& re
   const zsets::Selection selection{{.descending = end == "max"}, 0, static_cast<uint64_t>(count)};
   Result<zsets::Page> page = zsets::select(data, request.key, selection, {}, kTakenAtOnce);
   if (!page) return page.error();
-  if (!page->next.empty()) return too_many_to_remove(kTakenAtOnce);
+  size_t bytes = 0;
+  for (const zsets::Member& member : page->members) bytes += member.name.size();
+  // A page's last member may exceed the page's limit, but the reply must fit a frame, or the members are
+  // lost.
+  if (!page->next.empty() || bytes > kTakenAtOnce.bytes + kShortElementBytesMax)
+    return too_many_to_remove(kTakenAtOnce);
   Result<crdt::Mutation> mutation = remove_listed(data, request, page->members, dot, stamp);
   if (mutation) mutation->values = with_scores(std::move(page->members));
   return mutation;

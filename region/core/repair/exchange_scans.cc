@@ -289,8 +289,10 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   out.entered = partition.epochs.entered();
   out.lost_epoch = partition.request_ids.lost_epoch();
   out.ids_forgotten_ms = partition.request_ids.forgotten_ms();
+  size_t weight = 0;
   for (const auto& [key, dots] : partition.backlog.journalled.all()) {
-    if (out.journalled.size() == kJournalledMax) break;
+    weight += key_weight(key);
+    if (weight > kJournalledMax) break;
     out.journalled.emplace_back(key, dots);
   }
   return true;

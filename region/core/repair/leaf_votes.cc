@@ -28,6 +28,7 @@ template <typename Rows>
 std::optional<LeafRank> rank_of_leaf(const Rows& rows) {
   LeafRank rank;
   for (const auto& [key, bytes] : rows) {
+    if (crdt::prefix_named_at(key)) continue;
     const auto parts = crdt::parse_row_key(key);
     if (!parts) return std::nullopt;
     const auto row = crdt::decode_row(parts->name, bytes);

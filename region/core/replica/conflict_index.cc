@@ -48,6 +48,21 @@ std::optional<ConflictIndex::Entry> parse(BytesView name) {
   entry.key = Key(KeyView(name.substr(kBeforeKey), static_cast<uint8_t>(name[kBeforeHash + 8]) >> 4));
   return entry;
 }
+
+Bytes indexed_form(uint64_t hash, KeyView key) {
+  if (!is_long(key)) return Bytes(key.bytes());
+  return crdt::fingerprint_of(hash, key).append(crdt::kLongKeyMark - crdt::kFingerprintBytes, '\0');
+}
+
+// Reverses indexed_form().
+std::optional<Key> find_indexed_key(const crdt::Replica& data, uint64_t hash, Key&& indexed) {
+  if (!is_long(indexed)) return std::move(indexed);
+  const KeyView fingerprint(BytesView(indexed.bytes()).substr(0, crdt::kFingerprintBytes),
+                            indexed.database());
+  return crdt::find_key(data.rows(), crdt::long_key_prefix({data.partition(), hash}, fingerprint));
+}
+
+uint64_t hash_in_entry(BytesView name) { return read_big_endian(name.substr(kBeforeHash, 8)); }
 }  // namespace
 
 Bytes ConflictIndex::begin() const {
@@ -61,7 +76,7 @@ Bytes ConflictIndex::name_of(const KeyPlace& at, KeyView key, const crdt::RowNam
   append_big_endian(out, at.hash);
   out.push_back(static_cast<char>(static_cast<uint8_t>(place.tag) | key.database() << 4));
   out.append(place.id.data(), place.id.size());
-  out.append(key.bytes());
+  out.append(indexed_form(at.hash, key));
   return out;
 }
 
@@ -169,7 +184,7 @@ void ConflictIndex::restore(uint32_t start) {
     noted_ = static_cast<uint32_t>(read_big_endian(BytesView(value).substr(0, sizeof(uint64_t))));
   if (noted_ != start) read_again(~crdt::Leaves());
   store_.walk_meta(begin() + '\0', begin() + Bytes(kBeforeKey, '\xff'), [this](BytesView name, BytesView) {
-    listed_.add(read_big_endian(name.substr(kBeforeHash, 8)));
+    listed_.add(hash_in_entry(name));
     if (tag_of(name) != crdt::RowTag::journal) ++open_;
     return true;
   });
@@ -215,6 +230,10 @@ size_t ConflictIndex::drop_outdated(size_t entries_max, storage::Batch& batch) {
   for (const Entry& entry : some.entries)
     if (!crdt::in_conflict(data_, entry.key, entry.place))
       set(placement_.place(entry.key), entry.key, entry.place, false, batch);
+  for (Bytes& name : some.orphans) {
+    if (tag_of(name) != crdt::RowTag::journal) --open_;
+    batch.meta.push_back({std::move(name), std::nullopt});
+  }
   cursor_ = std::move(some.next);
   if (cursor_.empty()) step_ = Step::none;
   return some.entries.size();
@@ -224,14 +243,23 @@ ConflictIndex::Page ConflictIndex::page(BytesView from, size_t entries_max) cons
   Page out;
   Bytes first = begin() + Bytes(from);
   if (from.empty()) first.push_back('\0');  // This skips the entry that describes the whole index.
+  if (const auto at = parse(first))
+    first = first.substr(0, kBeforeKey) + indexed_form(hash_in_entry(first), at->key);
+  size_t weight = 0;
   store_.walk_meta(first, begin() + Bytes(kBeforeKey, '\xff'), [&](BytesView name, BytesView) {
     auto entry = parse(name);
     if (!entry) return true;
-    if (out.entries.size() == entries_max) {
-      out.next = name.substr(kBeforeHash);
+    std::optional<Key> key = find_indexed_key(data_, hash_in_entry(name), std::move(entry->key));
+    if (!key) {
+      out.orphans.emplace_back(name);
+      return true;
+    }
+    if (weight >= entries_max) {
+      out.next = Bytes(name.substr(kBeforeHash, kBeforeKey - kBeforeHash)) + key->bytes();
       return false;
     }
-    out.entries.push_back(std::move(*entry));
+    weight += key_weight(*key);
+    out.entries.push_back({std::move(*key), entry->place});
     return true;
   });
   return out;
@@ -241,8 +269,9 @@ std::vector<crdt::RowName> ConflictIndex::places_of(KeyView key) const {
   std::vector<crdt::RowName> out;
   Bytes first = begin();
   append_big_endian(first, placement_.place(key).hash);
+  const Key indexed(indexed_form(hash_in_entry(first), key), key.database());
   store_.walk_meta(first, first + Bytes(kBeforeKey, '\xff'), [&](BytesView name, BytesView) {
-    if (const auto entry = parse(name); entry && entry->key == key) out.push_back(entry->place);
+    if (const auto entry = parse(name); entry && entry->key == indexed) out.push_back(entry->place);
     return true;
   });
   return out;

@@ -15,6 +15,9 @@
 // database has the upper 4 bits. Tag and id name the *place*: the key's value, an item or the journal. The
 // value is empty, or the count of reads (16 bytes) and an encoded context. The key 'c' partition holds the
 // incarnation number of the process that last kept the index complete, and a version.
+//
+// A long key is stored as its fingerprint, padded to a size that no short key has. Cursors have the whole
+// key, so that Access::hide() can judge them.
 
 #include <bitset>
 #include <optional>
@@ -65,7 +68,8 @@ class ConflictIndex {
   };
   struct Page {
     std::vector<Entry> entries;
-    Bytes next;  // where the next page begins, or empty after the last page
+    Bytes next;                  // where the next page begins, or empty after the last page
+    std::vector<Bytes> orphans;  // the meta keys of entries whose long keys are gone
   };
   // Returns the entries from the cursor `from` on. An empty cursor starts at the first entry.
   Page page(BytesView from, size_t entries_max) const;

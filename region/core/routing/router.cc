@@ -10,6 +10,7 @@
 #include "region/core/operations/reads.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
+#include "region/core/state/value_share.h"
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_own_keys.h"
@@ -36,6 +37,15 @@ const char* awaits_agreement(const NodeState& node, const Request& request) {
   if (request.key.database() != 0) return "databases other than 0 can be used";
   if (request.op == Op::script) return "scripts may set TTLs, and can write";
   return request.expiry.gives_deadline() ? "keys can have TTLs" : nullptr;
+}
+
+// A new cluster whose nodes all run agrees on its format within this time after a node has joined.
+constexpr Duration kFirstAgreementWithin = Duration::seconds(2);
+
+bool may_have_long_name(const Request& request) {
+  return is_long(request.key) || std::ranges::any_of(request.args, [](const Bytes& arg) {
+           return arg.size() > kShortElementBytesMax;
+         });
 }
 
 constexpr bool has_usable_form(const OpInfo& row) {
@@ -200,6 +210,14 @@ Placed Router::place(Job& job) {
     return Placed::yes;
   }
   if (!job.request.forwarded && awaits_protection(node_)) return Placed::nobody;
+  if (!node_.compatibility.has_agreed_on(Feature::long_names) && may_have_long_name(job.request)) {
+    if (!node_.compatibility.has_agreed() && node_.now.monotonic < agreement_due_) return Placed::nobody;
+    if (const Status known = check_key_format(node_, job.request.key.size()); !known) {
+      const Errc code = node_.compatibility.has_agreed() ? known.error().code : Errc::unavailable;
+      reject(node_, work_, job.to, code, known.error().message);
+      return Placed::yes;
+    }
+  }
   if (Coordinator* coordinator = coordinators_.wake(job.partition)) return place_here(job, *coordinator);
   partitions_.wake(job.partition);  // The next tick decides whether this node starts an election.
   if (job.to.weak && (!job.request.forwarded || job.to.nobody_else))
@@ -512,6 +530,8 @@ void Router::retry_parked() {
 }
 
 void Router::tick() {
+  if (!node_.own.joining)
+    agreement_due_ = std::min(agreement_due_, node_.now.monotonic + kFirstAgreementWithin);
   unsure_.expire();
   replica_reads_.tick();
   key_order_.expire();

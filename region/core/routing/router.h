@@ -116,6 +116,8 @@ class Router {
   std::map<NodeNumber, SeenTokens> seen_;                // by forwarding node
   bool reads_wait_ = false;                              // Reads wait until large replies have been sent.
   size_t items_retried_ = 0;                             // arguments retried since retry_parked() began
+  // Until then, requests with long names wait for the cluster's first agreement on a format.
+  Instant agreement_due_ = Instant::never();
   uint64_t turns_ = 0;
   uint64_t next_token_;  // Starts at random, so that replies to an earlier process match no request.
   ReplicaReads replica_reads_;

@@ -25,16 +25,19 @@ void Waiters::begin(const ReplyTo& to, const Request& request) {
   if (!wait) return;
   if (const auto earlier = waiters_.find(wait->connection); earlier != waiters_.end())
     end(earlier, WaitEnd::abandoned);
-  if (keys_ + request.args.size() > kKeysMax)
-    return reject(node_, work_, to, Errc::busy,
-                  "the blocked clients of this node would wait for more than " + std::to_string(kKeysMax) +
-                      " keys together; wait for fewer keys, or use another node");
+  size_t weight = 0;
+  for (const Bytes& key : request.args) weight += key_weight(key);
+  if (keys_ + weight > kKeysMax)
+    return reject(
+        node_, work_, to, Errc::busy,
+        "the blocked clients of this node would wait for more than " + std::to_string(kKeysMax) +
+            " keys together, where long keys count several times; wait for fewer keys, or use another node");
   const int64_t timeout_ms = arg::TimeoutMs::of(request);
   const bool is_timed = timeout_ms > 0 && timeout_ms < kWaitMsMax;
   Waiter& waiter = waiters_[wait->connection];
   waiter = {to, *wait, {}, is_timed ? node_.now.monotonic + Duration::millis(timeout_ms) : Instant::never()};
   for (const Bytes& key : request.args) waiter.keys.emplace(KeyView(key, request.key.database()));
-  keys_ += waiter.keys.size();
+  for (const Key& key : waiter.keys) keys_ += key_weight(key);
   timeouts_.emplace(waiter.until, wait->connection);
   tell_replicas(waiter, ItemWait::Step::waits);
 }
@@ -52,7 +55,7 @@ void Waiters::end(All::iterator at, WaitEnd how, BytesView key) {
   const Waiter& waiter = at->second;
   tell_replicas(waiter, ItemWait::Step::ended);
   respond(node_, work_, waiter.to, {.value = Bytes(key), .number = static_cast<int64_t>(how)});
-  keys_ -= waiter.keys.size();
+  for (const Key& awaited : waiter.keys) keys_ -= key_weight(awaited);
   timeouts_.erase({waiter.until, at->first});
   waiters_.erase(at);
 }

@@ -19,7 +19,7 @@ namespace atolldb::region {
 class Waiters {
  public:
   static constexpr Duration kRepeatEvery = Duration::seconds(1);
-  static constexpr size_t kKeysMax = 100'000;  // of all waits together
+  static constexpr size_t kKeysMax = 100'000;  // of all waits together, counted by key_weight()
 
   Waiters(const NodeState& node, Work& work, HeldPartitions& partitions)
       : node_(node), work_(work), wake_ups_(node, work, partitions) {}

@@ -60,7 +60,7 @@ std::vector<DeadlineIndex::Due> DeadlineIndex::due(PartitionId partition, uint64
     Bytes prefix(name.substr(1, kPartitionBytes));
     prefix.append(name.substr(kBeforeName));
     const Bytes row = crdt::row_key(prefix, crdt::header_row());
-    if (const auto parts = crdt::parse_row_key(row)) out.push_back({Bytes(name), prefix, Key(parts->key)});
+    if (crdt::parse_row_key(row)) out.push_back({Bytes(name), prefix});
     return true;
   };
   store_.walk_meta(begin, begin_of(partition, UINT64_MAX), visit);

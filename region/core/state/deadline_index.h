@@ -33,7 +33,6 @@ class DeadlineIndex {
   struct Due {
     Bytes name;  // of the entry
     Bytes prefix;
-    Key key;
   };
   // The first entries up to that time, at most so many. Without any, first_of() is exact afterwards.
   std::vector<Due> due(PartitionId partition, uint64_t up_to_ms, size_t entries_max);

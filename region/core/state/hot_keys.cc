@@ -4,6 +4,7 @@
 #include <span>
 #include <tuple>
 
+#include "crdt/base/printable.h"
 #include "region/request/request_own_keys.h"
 
 namespace atolldb::region {
@@ -47,6 +48,11 @@ void HotKeys::sample(const Request& request) {
 // The high bits of the hash choose the partition, so the low bits spread the keys of one hot partition. The
 // hash ignores the database.
 HotKeys::Entry& HotKeys::admit(Second& second, KeyView key, uint64_t hash) {
+  Bytes abridged;
+  if (key.size() > kShownBytesMax) {
+    abridged = Bytes(utf8_beginning(key.bytes(), kShownBytesMax)) + "..." + hex_word(hash);
+    key = {abridged, key.database()};
+  }
   const std::span<Entry> set(&second.entries[(hash + key.database()) % kSets * kWays], kWays);
   Entry* lightest = set.data();
   for (Entry& entry : set) {

@@ -15,7 +15,19 @@ size_t writing_regions(const NodeState& node) {
                                             &topology::RegionState::step);
   return node.present.size() + static_cast<size_t>(levelling);
 }
+
+// While older nodes run, all nodes answer with the code that the older nodes use.
+Status check_name_format(const NodeState& node, const char* what, size_t bytes, size_t short_bytes_max) {
+  if (bytes <= short_bytes_max || node.compatibility.has_agreed_on(Feature::long_names)) return ok();
+  return {node.compatibility.has_agreed() ? Errc::too_large : Errc::version,
+          std::string(what) + " has " + std::to_string(bytes) + " bytes; names of more than " +
+              std::to_string(short_bytes_max) + node.why_not_agreed(" bytes can be used")};
+}
 }  // namespace
+
+Status check_key_format(const NodeState& node, size_t key_bytes) {
+  return check_name_format(node, "the key", key_bytes, kShortKeyBytesMax);
+}
 
 size_t value_share(const NodeState& node) {
   return std::min(crdt::kSiblingsBytesMax, crdt::kRowValuesBytesMax / writing_regions(node));
@@ -23,7 +35,14 @@ size_t value_share(const NodeState& node) {
 
 Status check_value_share(const NodeState& node, const crdt::Replica& data, const crdt::Delta& delta) {
   const size_t share = value_share(node);
-  if (share == crdt::kSiblingsBytesMax) return ok();  // The data types already enforce this limit.
+  size_t longest = 0;
+  for (const crdt::Part& part : delta.parts)
+    if (crdt::is_item(part.name.tag)) longest = std::max(longest, part.subject.size());
+  for (const BytesView member : delta.more_elements) longest = std::max(longest, member.size());
+  // The data types already enforce this limit for short names.
+  if (share == crdt::kSiblingsBytesMax && longest <= kShortElementBytesMax) return ok();
+  if (Status known = check_name_format(node, "a member or field", longest, kShortElementBytesMax); !known)
+    return known;
   const size_t held = crdt::largest_register(data, delta);
   if (held <= share) return ok();
   const std::string bytes = std::to_string(held), limit = std::to_string(share),

@@ -15,4 +15,8 @@ size_t value_share(const NodeState& node);
 // Refuses and logs an update of this region that exceeds the share. Errc::too_large.
 Status check_value_share(const NodeState& node, const crdt::Replica& data, const crdt::Delta& delta);
 
+// Fails for a long key until the cluster has agreed on Feature::long_names. check_value_share() does the same
+// for long members and field names.
+Status check_key_format(const NodeState& node, size_t key_bytes);
+
 }  // namespace atolldb::region

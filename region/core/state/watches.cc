@@ -7,6 +7,7 @@ uint64_t Watches::begin(KeyView key, Instant now) {
   if (at == by_key_.end()) {
     const auto added = by_age_.emplace(by_age_.end());
     added->key = Key(key);
+    weight_ += key_weight(key);
     at = by_key_.emplace(added->key, added).first;
   }
   Watched& watched = *at->second;
@@ -48,14 +49,15 @@ void Watches::invalidate(KeyView key, Instant now) {
 }
 
 void Watches::drop(Place place) {
+  weight_ -= key_weight(place->key);
   by_key_.erase(place->key);
   by_age_.erase(place);
 }
 
-// One entry for each call keeps up with begin(), and no call takes long.
+// One outdated entry for each call keeps up with begin(), and no call takes long.
 void Watches::drop_oldest(Instant now) {
-  if (by_age_.size() > kKeysMax || (!by_age_.empty() && now - by_age_.front().watched_at > kKeptFor))
-    drop(by_age_.begin());
+  while (weight_ > kKeysMax) drop(by_age_.begin());
+  if (!by_age_.empty() && now - by_age_.front().watched_at > kKeptFor) drop(by_age_.begin());
 }
 
 }  // namespace atolldb::region

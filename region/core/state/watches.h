@@ -20,7 +20,7 @@ namespace atolldb::region {
 
 class Watches {
  public:
-  static constexpr size_t kKeysMax = 100'000;
+  static constexpr size_t kKeysMax = 100'000;                    // counted by key_weight()
   static constexpr Duration kKeptFor = Duration::seconds(3600);  // since the key's latest WATCH
   static constexpr Duration kClaimedFor = Duration::seconds(5);
 
@@ -53,6 +53,7 @@ class Watches {
 
   std::list<Watched> by_age_;                                     // the latest WATCH is last
   std::unordered_map<KeyView, Place, KeyHash, KeyEqual> by_key_;  // views of the keys in the list
+  size_t weight_ = 0;
   uint64_t last_version_ = 0;
 };
 

@@ -98,7 +98,9 @@ Answer list(const Exchange& exchange) {
   }
   json out{{"conflicts", json::array()}, {"cursor", nullptr}, {"complete", true}};
   Response last;
-  for (int pages = 0; pages < kPagesMax; ++pages) {
+  constexpr size_t kReadBytesEnough = 8U << 20;
+  size_t read_bytes = 0;
+  for (int pages = 0; pages < kPagesMax && read_bytes < kReadBytesEnough; ++pages) {
     Request request = exchange.request(Op::conflicts);
     if (!place.empty()) request.args = {place};
     const Response page = exchange.door.ask(std::move(request));
@@ -107,6 +109,7 @@ Answer list(const Exchange& exchange) {
     for (const Bytes& value : page.values) {
       const auto entry = region::decode_conflict(value);
       if (!entry) return failure(500, "corrupt", entry.error().message);
+      read_bytes += value.size();
       if (wanted->takes(*entry)) out["conflicts"].push_back(object_of(*entry, exchange.door));
     }
     last.stale = last.stale || page.stale;

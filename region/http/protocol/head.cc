@@ -19,8 +19,6 @@ namespace {
 namespace beast = boost::beast;
 using Fields = beast::http::fields;
 
-constexpr size_t kTargetBytesMax = 8192;
-
 // Headers that say one thing. Two of a name are two opinions, and the next reader may share the other one.
 constexpr const char* kSingle[] = {"Host",
                                    "Origin",

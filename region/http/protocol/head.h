@@ -11,6 +11,9 @@
 
 namespace atolldb::http {
 
+// A target holds the longest key with every byte escaped, and a cursor that contains a key or member.
+inline constexpr size_t kTargetBytesMax = 320U << 10;
+
 struct Head {
   Call call;                       // without its body
   std::optional<uint64_t> length;  // of the body; nothing: chunks, or no body

@@ -39,10 +39,11 @@ void RequestReader::skip_empty_lines() {
 
 void RequestReader::read_head() {
   const size_t size = head_size(input_);
-  if ((size > 0 ? size : input_.size()) > head_bytes_max_)
-    return refuse(
-        failure(431, "too_large",
-                "the head of the request has more than " + std::to_string(head_bytes_max_) + " bytes"));
+  const size_t first_line = std::min({input_.find('\n'), input_.size(), kTargetBytesMax});
+  if ((size > 0 ? size : input_.size()) > first_line + head_bytes_max_)
+    return refuse(failure(431, "too_large",
+                          "the head of the request has more than " + std::to_string(head_bytes_max_) +
+                              " bytes, beside a target of at most " + std::to_string(kTargetBytesMax)));
   if (size == 0) return;
   if (auto refused = parse_head(BytesView(input_).substr(0, size), head_)) return refuse(std::move(*refused));
   input_.erase(0, size);

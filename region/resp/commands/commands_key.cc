@@ -51,16 +51,18 @@ Routine scan(Conversation& c, const Node& node) {
   if (!options) co_return;
   const auto wanted = std::min<size_t>(options->count, kScanShownMax);
   std::vector<Bytes> shown;
+  size_t weight = 0;  // of the keys that were examined
   KeyWalk walk(options->cursor & kKeyCursorMax, node.partitions, true);
   do {
     std::vector<Response> pages = co_await c.ask_all(walk.ask(wanted - shown.size()));
     if (c.any_failed(pages)) co_return;
     std::vector<Bytes> keys = walk.take(std::move(pages));
+    for (size_t i = 0; i < keys.size(); i += 2) weight += key_weight(keys[i]);
     for (size_t i = 0; i + 1 < keys.size(); i += 2)
       if (options->takes(keys[i]) && (!options->type || *options->type == redis_type(keys[i + 1])))
         shown.push_back(std::move(keys[i]));
   } while (walk.cursor() != 0 && shown.size() < wanted && walk.found() < std::max(wanted, kScanLooksMin) &&
-           walk.asked() < kScanPartitionsMax);
+           walk.asked() < kScanPartitionsMax && weight < kScanShownMax);
   c.reply.array(2);
   c.reply.bulk(std::to_string(walk.cursor()));
   c.reply.strings(shown);
@@ -98,12 +100,13 @@ Routine randomkey(Conversation& c, const Node& node) {
   const uint64_t begin = c.random.next() >> 16;
   std::vector<Bytes> names;
   KeyWalk walk(begin, node.partitions, false);
-  for (bool round = false; names.size() < kPickedAmong;) {
+  size_t weight = 0;
+  for (bool round = false; names.size() < kPickedAmong && weight < kScanShownMax;) {
     std::vector<Response> pages = co_await c.ask_all(walk.ask(kPickedAmong - names.size()));
     if (c.any_failed(pages)) co_return;
     std::vector<Bytes> keys = walk.take(std::move(pages));
     for (size_t i = 0; i + 1 < keys.size() && names.size() < kPickedAmong; i += 2)
-      names.push_back(std::move(keys[i]));
+      weight += key_weight(names.emplace_back(std::move(keys[i])));
     if (round && (walk.cursor() == 0 || walk.cursor() > begin)) break;
     if (walk.cursor() != 0) continue;
     walk = KeyWalk(0, node.partitions, true);

@@ -176,7 +176,7 @@ void spop(Call& call) {
            });
 }
 
-constexpr int64_t kFewLarge = 200;     // This many members of any size fit a response.
+constexpr int64_t kFewLarge = 200;     // This many members of 64 KiB fit a response.
 constexpr int64_t kDrawnAmong = 1000;  // This is the minimum sample size if members may repeat.
 
 Routine srandmember(Conversation& c, const Node&) {
@@ -198,8 +198,9 @@ Routine srandmember(Conversation& c, const Node&) {
   const int64_t among = *count < 0 ? std::max(wanted, kDrawnAmong) : wanted;
   c.asks_again = *count < 0;
   Response found = co_await c.ask(random_members(Op::sample, c.words[1], among, c.random));
-  if (*count < 0 && found.code == Errc::too_large)  // A smaller sample suffices, since members may repeat.
-    found = co_await c.ask(random_members(Op::sample, c.words[1], kFewLarge, c.random));
+  // A smaller sample suffices, since members may repeat.
+  for (int64_t few = kFewLarge; few > 0 && *count < 0 && found.code == Errc::too_large; few /= 5)
+    found = co_await c.ask(random_members(Op::sample, c.words[1], few, c.random));
   if (c.failed(found)) co_return;
   if (*count >= 0 || found.values.empty()) co_return c.reply.strings(found.values);
   std::vector<BytesView> shown(static_cast<size_t>(wanted));  // With a negative count, members may repeat.

@@ -239,8 +239,10 @@ Routine zrandmember(Conversation& c, const Node&) {
   c.asks_again = repeats;
   const int64_t among = repeats ? std::clamp(-*count, kAmongMin, kAmongMax) : std::abs(*count);
   Response found = co_await c.ask(random_members(Op::zsample, c.words[1], among, c.random));
-  if (repeats && found.outcome != region::Outcome::done && found.code == Errc::too_large)
-    found = co_await c.ask(random_members(Op::zsample, c.words[1], kAmongLarge, c.random));
+  for (int64_t few = kAmongLarge;
+       few > 0 && repeats && found.outcome != region::Outcome::done && found.code == Errc::too_large;
+       few /= 5)
+    found = co_await c.ask(random_members(Op::zsample, c.words[1], few, c.random));
   if (c.failed(found)) co_return;
   if (c.words.size() == 2)
     render_first(c.reply, std::move(found), 0);

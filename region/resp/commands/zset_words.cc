@@ -14,8 +14,8 @@ namespace atolldb::resp {
 
 namespace {
 
-// This many members of any size fit a page.
-constexpr int64_t kShortRange = region::kRangePageBytes / kElementBytesMax - 1;
+// This many members fit a page, or else are long members, for which arg::InOnePage enlarges the page.
+constexpr int64_t kShortRange = region::kRangePageBytes / kShortElementBytesMax - 1;
 
 // Returns nothing unless the whole argument is a number. `convert` is strtod or a similar function.
 template <typename Number>
@@ -123,6 +123,7 @@ std::optional<RangeQuery> parse_range_query(const Words<Bytes>& words, RangeForm
     query.request.args.insert(query.request.args.end(), {std::to_string(offset), std::to_string(count)});
   region::arg::Descending::set(query.request, form.descending);
   query.is_short = by_rank ? are_close(words[1], words[2]) : count >= 0 && count <= kShortRange;
+  region::arg::InOnePage::set(query.request, query.is_short);
   return query;
 }
 

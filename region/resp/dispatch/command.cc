@@ -72,7 +72,7 @@ std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView
 }
 
 std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
-                                     uint8_t database) {
+                                     uint8_t database, const Node* node) {
   if ((command.flags & Command::kScript) != 0) return script_fault(command, words);
   if (command.first_key == 0 || command.last_key == command.first_key) return std::nullopt;
   if ((command.flags & Command::kSameKey) != 0 && words[1] != words[2])
@@ -86,6 +86,9 @@ std::optional<std::string> unfit_key(const Command& command, const std::vector<B
     if (key.size() > kKeyBytesMax)
       return std::string(kTooLarge) + "a key has " + std::to_string(key.size()) + " bytes; at most " +
              std::to_string(kKeyBytesMax) + " are allowed";
+    if (is_long(key) && node != nullptr)
+      if (const std::optional<Error> refusal = node->refusal_of_long_key(key.size()))
+        return kTooLarge + refusal->message;
     if (region::is_own(KeyView(key, database))) return std::string("NOPERM ") + region::kWhyOwn;
   }
   return std::nullopt;

@@ -100,7 +100,7 @@ std::string wrong_arity(BytesView name);
 // Returns an error if a multi-key command names a key that is too long or reserved for the cluster. The
 // command then runs for none of its keys. For a script, this returns the result of script_fault().
 std::optional<std::string> unfit_key(const Command& command, const std::vector<BytesView>& words,
-                                     uint8_t database);
+                                     uint8_t database, const Node* node = nullptr);
 // Returns the keys that a command names. Key positions beyond its last argument are ignored.
 std::vector<BytesView> keys_of(const Command& command, std::span<const BytesView> words);
 // Returns the error for an EVAL or similar command that no node can run, such as a script on several keys.

@@ -64,8 +64,10 @@ Routine list(Conversation& c, const Node& node) {
   if (!wanted) co_return;
   std::vector<ConflictEntry> found;
   Bytes place = wanted->place;
+  constexpr size_t kListedBytesEnough = 8U << 20;
   size_t kept = 0;
-  for (int pages = 0; pages < kPagesMax && found.size() < wanted->count; ++pages) {
+  for (int pages = 0; pages < kPagesMax && found.size() < wanted->count && kept < kListedBytesEnough;
+       ++pages) {
     Request request = request_of(Op::conflicts, {});
     if (!place.empty()) request.args = {place};
     Response page = co_await c.ask(std::move(request));
@@ -74,11 +76,11 @@ Routine list(Conversation& c, const Node& node) {
       auto entry = region::decode_conflict(value);
       if (!entry || !matches(wanted->pattern, entry->key.bytes())) continue;
       kept += value.size();
+      c.keep(value.size(), 1);
       found.push_back(std::move(*entry));
     }
     place = std::move(page.value);
     if (place.empty()) break;
-    c.keep(kept, found.size());
   }
   c.reply.array(2);
   c.reply.bulk(place.empty() ? Bytes("0") : Bytes(base64(place)));

@@ -34,8 +34,8 @@ Bytes key_place(uint64_t cursor);
 uint64_t key_cursor(BytesView place);
 // A cursor over members or fields is the upper 52 bits of the last row id, plus 1. Every client can represent
 // it: JavaScript's integers are exact below 2^53, and PHP's are signed. A `place` is the position after which
-// `smembers` and `hgetall` continue. A page that reaches its byte limit can end between two ids that share
-// these bits, and the second id is then skipped. Other pages never end there (crdt::may_end_page()).
+// `smembers` and `hgetall` continue. No page ends between two ids that share these bits
+// (crdt::may_end_page()).
 Bytes item_place(uint64_t cursor);
 uint64_t item_cursor(BytesView place);
 

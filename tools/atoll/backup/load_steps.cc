@@ -37,7 +37,7 @@ Result<bool> may_write_prefix(const Cluster& cluster, const Bytes& prefix) {
   const Bytes key = (prefix +
                      "\xff\x01"
                      "atoll")
-                        .substr(0, kKeyBytesMax);
+                        .substr(0, is_long(prefix) ? kKeyBytesMax : kShortKeyBytesMax);
   const region::Response response = cluster.client().call(write_probe(cluster, key));
   if (Status judged = check_judged(cluster, response); !judged) return judged.error();
   return !is_forbidden(response);
@@ -51,6 +51,20 @@ Status check_ordered_types(const Cluster& cluster, const Key& key) {
                              .deadline_ms = std::min(cluster.retry_limit_ms(), kTypeProbeMsMax)});
   if (check_judged(cluster, response)) return ok();
   return {response.code, "cannot write the sorted set or list " + key_text(key) + ": " + response.message};
+}
+
+// Long members come with the same format as long keys, so the probe's key is padded if it is short.
+Status check_long_names(const Cluster& cluster, const Key& key) {
+  Bytes padded = key.bytes();
+  padded.resize(std::max(key.size(), kShortKeyBytesMax + 1));
+  region::Request probe = write_probe(cluster, Key(std::move(padded), key.database()));
+  probe.deadline_ms = std::min(probe.deadline_ms, kTypeProbeMsMax);
+  const region::Response response = cluster.client().call(std::move(probe));
+  if (response.outcome == region::Outcome::done || response.code != Errc::too_large)
+    return check_judged(cluster, response);
+  return {response.code, "cannot write " + key_text(key) +
+                             ": keys of more than 480 bytes, and members or field names of more than 64 KiB, "
+                             "can be used once every node of all regions runs a version that supports them"};
 }
 
 void print_tally(const Tally& tally) {
@@ -88,6 +102,11 @@ bool Survey::add(const Line& line) {
     ++(piece.state == crdt::Piece::State::hidden ? hidden : lost);
     return false;
   }
+  const auto has_long_name = [](const crdt::PieceItem& item) {
+    return item.name.size() > kShortElementBytesMax;
+  };
+  if (!long_name_key && (is_long(piece.key) || std::ranges::any_of(piece.items, has_long_name)))
+    long_name_key = piece.key;
   if (!is_first) return false;
   if (!ordered_key && piece.kind >= crdt::Piece::Kind::zset) ordered_key = piece.key;
   if (keys() == 1) common_prefix = piece.key.bytes();
@@ -105,6 +124,8 @@ Status check_right_to_delete(const Cluster& cluster, const Bytes& prefix, const 
 }
 
 Status check_write_rights(const Cluster& cluster, const Survey& survey, const Source& source) {
+  if (survey.long_name_key)
+    if (Status stored = check_long_names(cluster, *survey.long_name_key); !stored) return stored;
   const auto may = may_write_prefix(cluster, survey.common_prefix);
   if (!may) return may.error();
   if (survey.ordered_key)
@@ -119,7 +140,7 @@ Status check_write_rights(const Cluster& cluster, const Survey& survey, const So
                                    ": authenticate with another --key, or select fewer keys with --prefix"};
     };
     calls.start(write_probe(cluster, line.piece.key), cluster.region().id, judge);
-    return calls.run_until_at_most(kProbesInFlightMax);
+    return calls.run_until_at_most(kProbesInFlightMax / key_weight(line.piece.key));
   });
   return walked ? calls.run_until_at_most(0) : walked;
 }

@@ -29,8 +29,9 @@ class Survey {
   uint64_t keys() const { return counter_.keys(); }
 
   uint64_t expired = 0;
-  uint64_t hidden = 0, lost = 0;   // The lines that cannot be written back.
-  std::optional<Key> ordered_key;  // The first sorted set or list.
+  uint64_t hidden = 0, lost = 0;     // The lines that cannot be written back.
+  std::optional<Key> ordered_key;    // The first sorted set or list.
+  std::optional<Key> long_name_key;  // The first key that is long, or has a long member or field name.
   Bytes common_prefix;
   Witnesses witnesses;
 

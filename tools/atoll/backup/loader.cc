@@ -85,6 +85,7 @@ Status Loader::put(crdt::Piece&& piece) {
   job->put = {std::move(piece), options_.replaces ? PutBackMode::replace : adding_mode(*job),
               options_.time_ms};
   job->rows = job->put.piece.items.size();
+  job->bytes = job->put.piece.key.size();
   for (crdt::PieceItem& item : job->put.piece.items) {
     if (!options_.trusts_contexts) item.context.clear();
     repair_stamps(item.values, options_.time_ms, stamp_ms_max_);

@@ -133,6 +133,7 @@ void ReadBack::expect(const crdt::Piece& piece, Duty duty) {
   if (!next_) {
     next_ = std::make_shared<Check>(Check{piece.key, duty, piece.kind, piece.until_ms});
     next_->note_expiry(piece.until_ms);
+    next_->bytes = piece.key.size();
   }
   for (const crdt::PieceItem& item : piece.items) {
     next_->items.emplace_back(item);

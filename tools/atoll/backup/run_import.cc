@@ -26,7 +26,8 @@ Result<std::pair<size_t, uint64_t>> check_file(const File& file, const Selection
     }
     if (line.is_shown() && selection.has(line.piece.key))
       for (const crdt::PieceItem& item : line.piece.items)
-        largest = std::max(largest, {value_bytes(item), line.number});
+        largest =
+            std::max(largest, {value_bytes(item) + crdt::counted_name_bytes(item.name.size()), line.number});
     return ok();
   });
   if (!walked) return walked.error();

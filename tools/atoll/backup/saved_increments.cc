@@ -71,7 +71,8 @@ void SavedIncrements::add(const crdt::Piece& piece) {
     const PartitionId id = cluster_.topology().placement.place(piece.key).partition;
     Partition& partition = partitions_[id];
     const Key& unused = unused_keys_[raw(id)];
-    if (partition.saved.empty()) partition.key = unused.bytes().size() <= kKeyBytesMax ? unused : piece.key;
+    if (partition.saved.empty())
+      partition.key = unused.bytes().size() <= kShortKeyBytesMax ? unused : piece.key;
     for (const crdt::NamedContext::Named& total : totals->dots)
       partition.saved.insert(total.dot.actor, 1, total.dot.counter);
   }

@@ -139,7 +139,7 @@ int tell(const std::string& command, const Globals& globals, BytesView key, cons
     std::cout << text << "\n";
     note_stale(reply);
   }
-  return reply.done() ? 0 : report(command, printable(key), reply.outcome, reply.code, reply.message);
+  return reply.done() ? 0 : report(command, printable_name(key), reply.outcome, reply.code, reply.message);
 }
 
 // Prints the reply to an increment that has no new value.

@@ -122,7 +122,7 @@ int run_del(Caller& client, const Globals& globals, const KeyArgs& args) {
     if (globals.json)
       status = std::max(status, tell("del", globals, key, reply, {{"deleted", reply.value}}, ""));
     else if (!reply.done())
-      status = std::max(status, report("del", printable(key), reply.outcome, reply.code, reply.message));
+      status = std::max(status, report("del", printable_name(key), reply.outcome, reply.code, reply.message));
   }
   if (!globals.json) std::cout << deleted << "\n";
   return status;

@@ -120,7 +120,7 @@ std::optional<std::string> drop_repeats(crdt::Piece& piece) {
   const auto twice = std::ranges::adjacent_find(items, {}, &crdt::PieceItem::name);
   if (twice != items.end() && piece.kind != crdt::Piece::Kind::set)
     return (piece.kind == crdt::Piece::Kind::map ? "found the field \"" : "found the member \"") +
-           printable(twice->name) + "\" twice, expected it once";
+           printable_name(twice->name) + "\" twice, expected it once";
   items.erase(std::unique(twice, items.end()), items.end());
   return std::nullopt;
 }

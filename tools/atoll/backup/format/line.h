@@ -12,10 +12,11 @@
 #include "crdt/base/printable.h"
 #include "crdt/base/result.h"
 #include "crdt/deltas/piece.h"
+#include "crdt/rows/row_key.h"
 
 namespace atolldb::tools::backup {
 
-// The largest piece has 17 MiB, and JSON escapes at most double its size.
+// The largest piece has less than 32 MiB, and JSON escapes at most double its size.
 inline constexpr size_t kLineBytesMax = 64u << 20;
 
 struct Line {
@@ -64,6 +65,8 @@ struct Place {
     if (a.hash != b.hash) return a.hash <=> b.hash;
     if (a.key.database() != b.key.database()) return a.key.database() <=> b.key.database();
     if (a.key.size() != b.key.size()) return a.key.size() <=> b.key.size();
+    if (is_long(a.key) && a.key != b.key)
+      return crdt::fingerprint_of(a.hash, a.key) <=> crdt::fingerprint_of(b.hash, b.key);
     return a.key.bytes() <=> b.key.bytes();
   }
 };
@@ -94,7 +97,7 @@ struct Selection {
 
 // Names a key in a message.
 inline std::string key_text(KeyView key) {
-  return "\"" + printable(key.bytes()) + "\"" +
+  return "\"" + printable_name(key.bytes()) + "\"" +
          (key.database() == 0 ? "" : " in database " + std::to_string(key.database()));
 }
 

@@ -375,8 +375,9 @@ class LineBuilder {
 
   bool fits(const crdt::PieceItem& one) {
     if (!fits("a member or field name", one.name.size(), kElementBytesMax)) return false;
-    return std::ranges::all_of(one.values, [this](const crdt::PieceValue& each) {
-      return fits("a value", each.value.size(), crdt::kValueBytesMax);
+    return std::ranges::all_of(one.values, [&](const crdt::PieceValue& each) {
+      return fits("a value", each.value.size(),
+                  crdt::kValueBytesMax - crdt::counted_name_bytes(one.name.size()));
     });
   }
   bool fits(const char* what, size_t bytes, size_t bytes_max) {

@@ -10,7 +10,7 @@
 namespace atolldb::tools::backup {
 
 // The beginning of a backup's line that is long enough for parse_head().
-inline constexpr size_t kHeadBytesMax = 4096;
+inline constexpr size_t kHeadBytesMax = 2 * kKeyBytesMax + 4096;
 
 // `text` is one JSON object, which may span several lines of a file; `number` is the first of those lines.
 // Errc::invalid: the message says what was found and what was expected, and names neither file nor line.

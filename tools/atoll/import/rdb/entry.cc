@@ -24,7 +24,7 @@ std::optional<Key> Entry::key() const {
 }
 
 std::string Entry::text() const {
-  const BytesView shown = name.size() > kKeyBytesMax ? utf8_beginning(name, kShownKeyBytesMax) : name;
+  const BytesView shown = is_long(name) ? utf8_beginning(name, kShownKeyBytesMax) : name;
   return "\"" + printable(shown) + (shown.size() < name.size() ? "\"..." : "\"") +
          (database == 0 ? "" : " in database " + std::to_string(database));
 }

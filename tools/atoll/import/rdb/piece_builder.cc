@@ -4,6 +4,7 @@
 
 #include "crdt/base/printable.h"
 #include "crdt/base/score.h"
+#include "crdt/encoding/sizes.h"
 
 namespace atolldb::tools::migration {
 namespace {
@@ -46,7 +47,8 @@ void PieceBuilder::add_named(crdt::Piece::Kind kind, Bytes&& name, std::optional
 
 void PieceBuilder::add(crdt::Piece::Kind kind, Bytes&& name, std::optional<Bytes>&& value) {
   const size_t value_bytes = value ? value->size() : 0, bytes = name.size() + value_bytes;
-  if (value_bytes > limits_.value_bytes_max) reject_size(Obstacle::large_value, value_bytes);
+  const size_t counted = value_bytes + crdt::counted_name_bytes(name.size());
+  if (counted > limits_.value_bytes_max) reject_size(Obstacle::large_value, counted);
   if (unfit_ || !visit_) return;
   if (piece_.items.size() == crdt::kPieceItemsMax || bytes_ + bytes > kPieceBytes) release(true);
   piece_.kind = kind;

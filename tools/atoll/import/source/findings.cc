@@ -28,7 +28,7 @@ std::string heading_of(Obstacle obstacle) {
     case Obstacle::reserved_key:
       return "keys with the reserved prefix \"" + std::string(region::kOwnKeys) + "\"";
     case Obstacle::long_name:
-      return "members or field names of more than " + std::to_string(kElementBytesMax >> 10) + " KiB";
+      return "members or field names of more than " + std::to_string(kElementBytesMax >> 20) + " MiB";
     case Obstacle::large_value:
       return "values of more than " + std::to_string(crdt::kValueBytesMax >> 20) +
              " MiB, or less in a cluster of more than seven regions";

@@ -137,8 +137,10 @@ Status RedisSource::scan(const NamesVisitor& visit) {
 Status RedisSource::scan_database(Server& server, uint64_t database, const NamesVisitor& visit) const {
   const Bytes pattern = pattern_of(selection().prefix);
   Bytes cursor = "0";
+  size_t name_bytes = kShortKeyBytesMax;  // This estimate follows the average of the previous page.
   do {
-    const uint64_t count = std::min<uint64_t>(kPipelineKeysMax, server.limits().batch_bytes() / kKeyBytesMax);
+    const uint64_t count =
+        std::clamp<uint64_t>(server.limits().batch_bytes() / name_bytes, 1, kPipelineKeysMax);
     auto replies = server.ask([&](Connection& connection) {
       connection.queue({"SELECT", std::to_string(database)});
       connection.queue({"SCAN", cursor, "MATCH", pattern, "COUNT", std::to_string(count)});
@@ -149,7 +151,9 @@ Status RedisSource::scan_database(Server& server, uint64_t database, const Names
     cursor = page[0].text;
     std::vector<Bytes> names;
     names.reserve(page[1].items.size());
-    for (Reply& key : page[1].items) names.push_back(std::move(key.text));
+    size_t bytes = 0;
+    for (Reply& key : page[1].items) bytes += names.emplace_back(std::move(key.text)).size();
+    if (!names.empty()) name_bytes = std::max(kShortKeyBytesMax, bytes / names.size());
     if (Status visited = visit(database, names); !visited) return visited;
   } while (cursor != "0");
   return ok();
