@@ -91,7 +91,7 @@ class OneRegion(SharedClusterTest):
             self.assertIn("would be rounded away", add("1e200").args[0])
             self.assertEqual(add("-1e25"), b"0.5")
 
-    def test_a_member_of_the_largest_size_is_ordered_and_a_larger_one_is_refused(self):
+    def test_large_members_are_ordered_and_an_oversized_one_is_refused(self):
         members = [b"x" * 65535 + bytes([n]) for n in range(12)]
         for member in reversed(members):
             self.client.call("ZADD", "z", 0, member)
