@@ -1,15 +1,20 @@
-// A node handles one event after the other. Where its walks pass more entries for one of them than some steps
-// may have, all requests wait behind what is large or gone. Scenarios whose stores are small have small
-// steps, too (WorldOptions::walked_max).
+// A node handles one event at a time. If it passes many entries of its store for one event, all requests wait
+// behind a large or deleted key. Scenarios with small stores use small steps (WorldOptions::walked_max), so
+// that a walk which ignores its steps stands out.
+
+#include <algorithm>
 
 #include "tests/sim/checkers/checker.h"
 
 namespace atolldb::sim {
 
 Verdict check_turns(const Evidence& e) {
-  constexpr uint64_t kStepsMax =
-      32;  // a tick takes a step of several kinds of work, a frame has several messages
-  const uint64_t passed_max = kStepsMax * e.walked_max;
+  // A tick takes one step of several kinds of work, and a frame has several messages.
+  constexpr uint64_t kStepsMax = 32;
+  // An event may also merge hundreds of waiting updates, each of which passes a few entries. The size of such
+  // a batch does not shrink with the steps.
+  constexpr uint64_t kPassedByBatch = 1024;
+  const uint64_t passed_max = std::max(kStepsMax * e.walked_max, kPassedByBatch);
   Verdict verdict{"turns"};
   verdict.judged = e.longest_turn.passed > 0 ? 1 : 0;
   if (e.longest_turn.passed > passed_max)
