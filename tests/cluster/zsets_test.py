@@ -81,15 +81,12 @@ class OneRegion(SharedClusterTest):
         self.assertEqual(len(set(self.client.call("ZRANDMEMBER", "z", 200))), 200)
         self.assertEqual(set(self.client.call("ZRANDMEMBER", "z", -20000)), set(members))
 
-    def test_an_increment_that_would_be_rounded_away_is_refused(self):
+    def test_increments_of_very_different_sizes_are_rounded(self):
         for command in (["ZINCRBY", "z", "{}", "m"], ["INCRBYFLOAT", "f", "{}"], ["HINCRBYFLOAT", "h", "m", "{}"]):
             def add(amount):
                 return self.client.call(*(word.format(amount) for word in command))
-            for amount in ("1e25", "0.5"):
-                add(amount)
-            self.assertIn("would be rounded away", add("1e-20").args[0])
-            self.assertIn("would be rounded away", add("1e200").args[0])
-            self.assertEqual(add("-1e25"), b"0.5")
+            add("0.3333333333333333")
+            self.assertEqual([float(add(amount)) for amount in ("1e25", "1e-20", "1e200")], [1e25, 1e25, 1e200])
 
     def test_a_member_of_the_largest_size_is_ordered_and_a_larger_one_is_refused(self):
         members = [b"x" * 65535 + bytes([n]) for n in range(12)]

@@ -70,14 +70,19 @@ TEST_CASE("decimal increments: in any order and by any actors, one sum (G3, G4)"
   } while (std::ranges::next_permutation(amounts).found);
 }
 
-TEST_CASE("decimal increments: a long sum is rounded, unless that takes an increment away", "[crdt]") {
+TEST_CASE("decimal increments: a long sum is rounded, unless Redis would be more precise", "[crdt]") {
   Site site(1);
   add_decimal(site, "1e20");
   CHECK(add_decimal(site, "0.1234567890123456789").value == "100000000000000000000.123456789012");
-  CHECK(try_decimal(site, "1.234567890123e-9").error().code == Errc::overflow);
-  CHECK(try_decimal(site, "1e60").error().code == Errc::overflow);
+  CHECK(add_decimal(site, "1e-40").value == "100000000000000000000.123456789012");
   site.set("k", site.get("k"));
   CHECK(add_decimal(site, "1e-30").value == "100000000000000000000.123456789012000000000000000001");
+  site.del("k");
+  add_decimal(site, "0.3333333333333333");
+  CHECK(add_decimal(site, "1e25").value == "10000000000000000000000000.3333333");
+  site.set("k", "-1e25");
+  add_decimal(site, "1e25");
+  CHECK(try_decimal(site, "1e-20").error().code == Errc::overflow);
 }
 
 TEST_CASE("decimal increments: behind text and then overwritten, restored once (G4)", "[crdt]") {

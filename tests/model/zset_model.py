@@ -20,15 +20,15 @@ MUTATIONS = {
     "index_while_clearing": "a read uses the index while a clear in steps runs",
     "rounds_away": "a total with too few digits takes every increment",
 }
-DIGITS, DIGITS_KEPT = 5, 2  # The product has 33 and 9.
+DIGITS, DIGITS_KEPT, DIGITS_OF_REDIS = 5, 2, 3  # The product has 33, 9 and 20.
 MEMBERS = "abc"
 
 # `seen` is the version vector. `baselines` maps members to {actor: (counter, sum)}, and `total` is (started, sum).
 Update = namedtuple("Update", "dot kind member number stamp seen baselines total")
 
 
-def add_to_total(total, amount, mutation):
-    """Rule 18. Returns None if the increment is refused."""
+def add_to_total(total, amount, shown, mutation):
+    """Rule 18. Returns None if the increment is refused. `shown` is the score before the increment."""
     if mutation == "binary_totals":
         return Decimal(float(total) + float(amount))
     exact = total + amount
@@ -38,6 +38,8 @@ def add_to_total(total, amount, mutation):
     def is_kept(term):
         is_whole = term.normalize().as_tuple().exponent >= last_digit
         return term == 0 or is_whole or term.adjusted() + 1 - last_digit >= DIGITS_KEPT
+    if shown + amount != 0 and (shown + amount).adjusted() + 1 - last_digit >= DIGITS_OF_REDIS:
+        return rounded
     return rounded if rounded == exact or (is_kept(total) and is_kept(amount)) or mutation == "rounds_away" else None
 
 
@@ -72,7 +74,8 @@ class Replica:
         total, row = None, self.rows[member]
         if kind == "increment":
             _, started, before = row.totals.get(self.actor, (0, self.counter + 1, Decimal(0)))
-            total, baselines = (started, add_to_total(before, number, self.mutation)), {member: dict(row.baselines)}
+            total = (started, add_to_total(before, number, row.score() or 0, self.mutation))
+            baselines = {member: dict(row.baselines)}
         else:
             baselines = {name: self.rows[name].observed() for name in (MEMBERS if kind == "clear" else member)}
         self.counter += 1
@@ -161,14 +164,16 @@ def run_history(dice, mutation):
 
 
 def run_total(dice, mutation):
-    """An increment that is accepted changes neither itself nor the earlier sum by more than a twentieth."""
+    """The error of an accepted increment is at most a twentieth of each term, or a 200th of the new score."""
     total = Decimal(0)
     for _ in range(10):
         amount = Decimal(dice.randint(-999, 999)).scaleb(dice.randint(-4, 4))
-        after = add_to_total(total, amount, mutation)
+        shown = dice.choice([total, 0])  # A score or a baseline may cancel the total.
+        after = add_to_total(total, amount, shown, mutation)
         if after is None:
             continue
-        if any(20 * abs(after - total - amount) > abs(term) > 0 for term in (total, amount)):
+        error = abs(after - total - amount)
+        if 200 * error > abs(shown + amount) and any(20 * error > abs(term) > 0 for term in (total, amount)):
             return f"{total} and {amount} give {after}"
         total = after
     return None

@@ -33,15 +33,19 @@ Error no_number(bool is_decimal, bool in_field) {
           is_decimal ? "value is not a valid float" : "value is not an integer or out of range"};
 }
 
-// Rounds a sum with too many digits. Fails if rounding cuts an operand to fewer than kDigitsKept digits.
-Result<Int128> add_to_decimal_sum(Int128 before, const Decimal& amount) {
-  constexpr int kDigitsKept = 9;
+// Rounds a sum with too many digits. Fails if rounding cuts an operand to fewer than kDigitsKept digits, and
+// leaves the new value less precise than in Redis. `shown` is the register's value before the increment.
+Result<Int128> add_to_decimal_sum(Int128 before, const Decimal& amount, const Decimal& shown) {
+  constexpr int kDigitsKept = 9, kDigitsOfRedis = 20;
   const Decimal earlier = unpack_sum(before), exact = earlier + amount;
   const int last_digit = exact.magnitude() - static_cast<int>(kDecimalSumDigits);
   const auto is_kept = [&](const Decimal& term) {
     return term.is_zero() || term.exponent() >= last_digit || term.magnitude() - last_digit >= kDigitsKept;
   };
-  if (exact.exponent() < last_digit && !(is_kept(earlier) && is_kept(amount)))
+  const auto is_precise = [&](const Decimal& value) {
+    return !value.is_zero() && value.magnitude() - last_digit >= kDigitsOfRedis;
+  };
+  if (exact.exponent() < last_digit && !(is_kept(earlier) && is_kept(amount)) && !is_precise(shown + amount))
     return {
         Errc::overflow,
         "the increment and the sum of the earlier increments differ too much in size, so one of them would "
@@ -60,7 +64,8 @@ Result<Incremented> increment_decimal(const Register& shown, Live&& total, const
     if (!integer) return no_number(false, in_field);
     if (!fits_64_bits(Int128{*integer} + amount.whole)) return overflow();
   }
-  const Result<Int128> sum = add_to_decimal_sum(total.sum, amount.decimal.value_or(Decimal(amount.whole)));
+  const Result<Int128> sum =
+      add_to_decimal_sum(total.sum, amount.decimal.value_or(Decimal(amount.whole)), before);
   if (!sum) return sum.error();
   const Decimal after = before + (unpack_sum(*sum) - unpack_sum(total.sum));
   if (after.magnitude() > Decimal::kMagnitudeMax)
