@@ -24,7 +24,7 @@ Draft::Draft(const Replica& replica, KeyView key, const Dot& dot, DotSharing sha
 void Draft::begin() {
   ensure(!replica_.is_half_merged(key_), "a draft begins on a whole key");
   rows_.clear();
-  list_ = {};
+  erased_ = idle_ = {};
   seen_.clear();
   after_.clear();
   writes_ = 0;
@@ -32,7 +32,7 @@ void Draft::begin() {
   data_ = std::make_unique<Replica>(replica_.partition_, replica_.placement_, rows, 0);
   data_->copy_for_key(replica_, stored_.prefix());
   data_->ahead_ = replica_.ahead_;
-  data_->counts_.lay_over(replica_);
+  data_->counts_.lay_over(replica_, stored_.prefix());
   data_->sort_indexes_.lay_over(replica_.sort_indexes_);
 }
 
@@ -49,8 +49,8 @@ bool Draft::get(BytesView row_key, Bytes& row) {
   const auto at = rows_.find(row_key);
   bool found = false;
   if (at == rows_.end()) {
-    found = !list_.hides(row_key) && replica_.rows_.get(row_key, row);
-  } else if (const auto& value = at->second.value) {
+    found = replica_.rows_.get(row_key, row);
+  } else if (const auto& value = at->second.value; value && !value->empty()) {
     row = *value;
     found = true;
   }
@@ -60,64 +60,59 @@ bool Draft::get(BytesView row_key, Bytes& row) {
 
 void Draft::put(BytesView row_key, Bytes&& row, bool) {
   count(row_key, row, true);
+  erased_.fill(row_key);
+  idle_.fill(row_key);
   rows_[Bytes(row_key)].value = std::move(row);
 }
 
 void Draft::erase(BytesView row_key) {
   count(row_key, {}, true);
-  rows_[Bytes(row_key)].value.reset();
-  constexpr size_t kNarrowedEvery = 32;
-  if (is_index_node(row_key) || name_in(row_key).tag != RowTag::item) return;
-  if (++erased_items_ % kNarrowedEvery == 0) narrow_list();
+  rows_[Bytes(row_key)].value.emplace();
 }
 
-// Shrinks `list_` to the remaining list items, so that a pop need not skip the rows of all earlier pops.
-void Draft::narrow_list() {
-  const Bytes begin = tag_begin(stored_.prefix(), RowTag::item),
-              end = tag_end(stored_.prefix(), RowTag::item);
-  Bytes first = end, last = begin;
-  const auto keep_in = [](Bytes& kept) {
-    return [&kept](BytesView key, BytesView) {
-      kept = key;
-      return false;
-    };
-  };
-  walk_changed(rows_, begin, end, keep_in(first), [&](const Visitor& stored) {
-    list_.walk<false>(begin, end, stored, std::bind_front(&Rows::walk, &replica_.rows_));
-  });
-  walk_changed_back(rows_, begin, end, keep_in(last), [&](const Visitor& stored) {
-    list_.walk<true>(begin, end, stored, std::bind_front(&Rows::walk_back, &replica_.rows_));
-  });
-  last.push_back('\0');
-  rows_.erase(rows_.lower_bound(begin), rows_.lower_bound(first));
-  rows_.erase(rows_.lower_bound(last), rows_.lower_bound(end));
-  list_.narrow(begin, first, last, end);
+// Returns whether the item has no live dot that has survived the key's clears.
+bool Draft::is_idle(BytesView row_key, BytesView row) const {
+  if (!holds_live(row)) return true;
+  if (data_->sweeps().empty()) return false;
+  const RowName name = name_in(row_key);
+  Row item = decode_stored(name, row);
+  return data_->sweeps().strip(stored_.prefix(), name, item) && item.live.empty();
 }
 
-template <bool kBack, typename WalkStored>
+template <bool kBack, bool kLive, typename WalkStored>
 void Draft::walk_over(BytesView from, BytesView to, const Visitor& visit, const WalkStored& walk_stored) {
-  const auto metered = [&](BytesView key, BytesView row) {
-    return count(key, row, false) && visit(key, row);
+  using Step = RowGaps::Step;
+  const auto step = [&](BytesView key, BytesView row) {
+    if (row.empty()) return Step::skip;
+    if (!count(key, row, false)) return Step::stop;
+    if (kLive && is_idle(key, row)) return Step::skip;
+    return visit(key, row) ? Step::go_on : Step::stop;
   };
-  const auto in_window = [&](const Visitor& stored) { list_.walk<kBack>(from, to, stored, walk_stored); };
-  kBack ? walk_changed_back(rows_, from, to, metered, in_window)
-        : walk_changed(rows_, from, to, metered, in_window);
+  const auto walk_rows = [&](BytesView low, BytesView high, const auto& each) {
+    const auto beneath = [&](const Visitor& stored) { walk_stored(low, high, stored); };
+    kBack ? walk_changed_back(rows_, low, high, each, beneath)
+          : walk_changed(rows_, low, high, each, beneath);
+  };
+  if (rows_.size() < RowGaps::kRowsMin)
+    walk_rows(from, to, [&](BytesView key, BytesView row) { return step(key, row) != Step::stop; });
+  else
+    (kLive ? idle_ : erased_).walk(from, to, kBack, std::cref(step), std::cref(walk_rows));
 }
 
 void Draft::walk(BytesView from, BytesView to, const std::function<bool(BytesView, BytesView)>& visit) {
-  walk_over<false>(from, to, visit, std::bind_front(&Rows::walk, &replica_.rows_));
+  walk_over<false, false>(from, to, visit, std::bind_front(&Rows::walk, &replica_.rows_));
 }
 
 void Draft::walk_back(BytesView from, BytesView to, const Visitor& visit) {
-  walk_over<true>(from, to, visit, std::bind_front(&Rows::walk_back, &replica_.rows_));
+  walk_over<true, false>(from, to, visit, std::bind_front(&Rows::walk_back, &replica_.rows_));
 }
 
 void Draft::walk_live(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) {
-  walk_over<false>(from, to, visit, std::bind_front(&Rows::walk_live, &replica_.rows_, prefix));
+  walk_over<false, true>(from, to, visit, std::bind_front(&Rows::walk_live, &replica_.rows_, prefix));
 }
 
 void Draft::walk_live_back(BytesView prefix, BytesView from, BytesView to, const Visitor& visit) {
-  walk_over<true>(from, to, visit, std::bind_front(&Rows::walk_live_back, &replica_.rows_, prefix));
+  walk_over<true, true>(from, to, visit, std::bind_front(&Rows::walk_live_back, &replica_.rows_, prefix));
 }
 
 // Adds the item rows that the draft has changed, because the replica's index does not know of them.

@@ -15,7 +15,7 @@
 #include "crdt/replica/data_type.h"
 #include "crdt/replica/replica.h"
 #include "crdt/rows/changed_rows.h"
-#include "crdt/rows/row_window.h"
+#include "crdt/rows/row_gaps.h"
 
 namespace atolldb::crdt {
 
@@ -60,9 +60,9 @@ class Draft final : private Rows {
   std::optional<SinceClear> since_clear(BytesView prefix, const Actor& actor) override;
 
   bool count(BytesView row_key, BytesView row, bool written) const;
-  template <bool kBack, typename WalkStored>
+  bool is_idle(BytesView row_key, BytesView row) const;
+  template <bool kBack, bool kLive, typename WalkStored>
   void walk_over(BytesView from, BytesView to, const Visitor& visit, const WalkStored& walk_stored);
-  void narrow_list();
   void begin();
   bool is_own(const Dot& dot) const { return dot.actor == dot_.actor && dot.counter >= dot_.counter; }
   std::optional<Baseline> before_own_adds(const Part& seen) const;
@@ -75,9 +75,9 @@ class Draft final : private Rows {
   const Dot dot_;
   const DotSharing sharing_;
   const Meter meter_;
-  ChangedRows rows_;
-  RowWindow list_;  // The draft has erased the stored list items outside this window.
-  size_t erased_items_ = 0;
+  ChangedRows rows_;  // An erased row has an empty value, so that walks can count it.
+  RowGaps erased_;    // ranges without rows
+  RowGaps idle_;      // ranges without live items
   std::unique_ptr<Replica> data_;
   std::map<RowName, Part> seen_;  // for each row, the dots and baselines that the writes had seen
   std::vector<Part> prepared_;    // the parts that prepare_update() has built and taken out of `seen_`

@@ -33,6 +33,21 @@ Row stored_item(const Sweep* sweep, BytesView row_key, BytesView bytes) {
   return without_cleared(sweep, parts->name.tag, decode_stored(parts->name, bytes));
 }
 
+// Visits at least those item rows from the key `from` on that have a live dot which no clear has excluded.
+void walk_uncleared(const Replica& replica, BytesView collection, BytesView from,
+                    const Rows::Visitor& visit) {
+  const BytesView prefix = prefix_of(collection);
+  const Sweep* sweep = replica.sweeps().find(prefix);
+  if (sweep == nullptr || !sweep->live)
+    return replica.rows().walk_live(prefix, from, tag_end(prefix, tag_of(collection)), visit);
+  Bytes bytes;
+  for (const RowName& name : *sweep->live) {
+    const Bytes key = row_key(prefix, name);
+    if (key < from || name.tag != tag_of(collection)) continue;
+    if (replica.rows().get(key, bytes) && !visit(key, bytes)) return;
+  }
+}
+
 bool is_collection_of(PartitionId partition, BytesView collection) {
   const Bytes first_row = Bytes(collection) + Bytes(sizeof(RowId), '\0');
   const std::optional<RowKeyParts> parts = parse_row_key(first_row);
@@ -127,6 +142,38 @@ std::shared_ptr<NewLife> ItemCounts::drafted_life(BytesView collection) {
   return lives_.find(collection);
 }
 
+std::shared_ptr<NewLife> ItemCounts::uncleared(const Replica& replica, BytesView prefix, RowTag tag) {
+  const Bytes collection = tag_begin(prefix, tag);
+  if (std::shared_ptr<NewLife> index = uncleared_.find(collection)) return index;
+  const Sweep* sweep = replica.sweeps().find(prefix);
+  // The replica beneath a draft gets an index, too, so that the next draft can copy that index.
+  const Sweep* beneath = base_ != nullptr ? base_->sweeps().find(prefix) : nullptr;
+  if (beneath != nullptr && beneath->cleared == sweep->cleared)
+    base_->counts().uncleared(*base_, prefix, tag);
+  uncleared_.put(collection, std::make_shared<NewLife>(tag, 0, ItemWrites(), std::nullopt));
+  const auto visit = [&](BytesView key, BytesView bytes) {
+    const Row row = stored_item(sweep, key, bytes);
+    return row.live.empty() || uncleared_.note_row(collection, name_in(key).id, row);
+  };
+  walk_uncleared(replica, collection, collection, std::cref(visit));
+  return uncleared_.find(collection);
+}
+
+void ItemCounts::drop_uncleared(BytesView prefix) {
+  for (const Collection& one : kCollections) uncleared_.drop(tag_begin(prefix, one.tag));
+}
+
+void ItemCounts::lay_over(const Replica& base, BytesView prefix) {
+  base_ = &base;
+  const NewLives& indexes = base.counts().uncleared_;
+  if (indexes.empty()) return;
+  for (const Collection& one : kCollections) {
+    const Bytes collection = tag_begin(prefix, one.tag);
+    if (auto index = indexes.find(collection))
+      uncleared_.put(collection, std::make_shared<NewLife>(std::move(index)));
+  }
+}
+
 bool ItemCounts::have_expired(const Replica& replica, BytesView prefix, RowTag tag) {
   const Bytes collection = tag_begin(prefix, tag);
   const auto stored =
@@ -208,16 +255,7 @@ size_t ItemCounts::advance(const Replica& replica, BytesView collection, Count& 
     if (stopped) count.cursor = key;
     return !stopped;
   };
-  if (sweep != nullptr && sweep->live) {
-    Bytes bytes;
-    for (const RowName& name : *sweep->live) {
-      const Bytes key = row_key(prefix, name);
-      if (key < from || name.tag != tag_of(collection)) continue;
-      if (replica.rows().get(key, bytes) && !visit(key, bytes)) break;
-    }
-  } else {
-    replica.rows().walk_live(prefix, from, tag_end(prefix, tag_of(collection)), std::cref(visit));
-  }
+  walk_uncleared(replica, collection, from, std::cref(visit));
   if (stopped) return work;
   count.stage = Stage::complete;
   count.cursor.clear();
@@ -233,6 +271,10 @@ void ItemCounts::note_change(const Replica& replica, const Change& change) {
     drafted_life(collection);
   }
   if (!lives_.empty()) lives_.note_row(collection, name_in(change.row_key).id, change.row);
+  if (!uncleared_.empty() && uncleared_.find(collection) != nullptr)
+    uncleared_.note_row(
+        collection, name_in(change.row_key).id,
+        without_cleared(replica.sweeps().find(prefix_of(collection)), tag_of(collection), change.row));
   auto at = counts_.find(collection);
   if (at == counts_.end()) {
     if (base_ == nullptr) {
@@ -262,12 +304,14 @@ void ItemCounts::note_change(const Replica& replica, const Change& change) {
 }
 
 void ItemCounts::note_clear(BytesView prefix) {
+  drop_uncleared(prefix);
   for (const Collection& one : kCollections)
     if (const Bytes collection = tag_begin(prefix, one.tag); base_ != nullptr || counts_.contains(collection))
       restart(collection);
 }
 
 void ItemCounts::restart_leaf(const Replica& replica, uint32_t leaf) {
+  uncleared_ = {};
   for (auto at = counts_.lower_bound(replica.digests().begin_of(leaf));
        at != counts_.end() && replica.digests().leaf_at(at->first) == leaf; ++at)
     restart(at->first);

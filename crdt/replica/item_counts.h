@@ -40,6 +40,8 @@ class ItemCounts {
   // index is built on demand, which takes a walk over the rows if such writes exist already. A draft
   // indexes small collections, too, because a script pays for each row that it reads.
   std::shared_ptr<NewLife> new_life(const Replica& replica, BytesView prefix, RowTag tag);
+  // Returns an index of the items that the key's background clear leaves. The first call walks the rows.
+  std::shared_ptr<NewLife> uncleared(const Replica& replica, BytesView prefix, RowTag tag);
   // Whether it is certain that all items have expired, and that none of them needs a journal record.
   bool have_expired(const Replica& replica, BytesView prefix, RowTag tag);
 
@@ -60,11 +62,13 @@ class ItemCounts {
   }
   // A clear in steps has excluded items of the key.
   void note_clear(BytesView prefix);
+  // Frees the indexes that uncleared() has built for the key.
+  void drop_uncleared(BytesView prefix);
   // Rows of the leaf were found missing, or were replaced.
   void restart_leaf(const Replica& replica, uint32_t leaf);
 
   // Makes these the counts of a draft, whose rows lie over those of `base`.
-  void lay_over(const Replica& base) { base_ = &base; }
+  void lay_over(const Replica& base, BytesView prefix);
 
   // -- counting in the background
   bool has_work() const { return !unfinished_.empty() || survey_from_.has_value(); }
@@ -115,6 +119,7 @@ class ItemCounts {
   int64_t counted_from_ = kCountedFrom;
   std::optional<Bytes> survey_from_;  // the rows from this key on have not been surveyed
   NewLives lives_;                    // only of collections that have a count, except in a draft
+  NewLives uncleared_;                // only of keys with a background clear
   const Replica* base_ = nullptr;
   ItemWrites drafted_;  // the writes of a draft
 };

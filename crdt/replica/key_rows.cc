@@ -47,9 +47,14 @@ void KeyRows::walk_range(RowTag tag, BytesView after, const Rows::Visitor& visit
     return key < begin || !rows.get(key, bytes) || visit_counting(key, bytes);
   };
   if (sweep != nullptr && sweep->live) {
-    const auto goes_on = [&](const RowName& item) { return item.tag != tag || visit_listed(item.id); };
-    static_cast<void>(kBack ? std::all_of(sweep->live->rbegin(), sweep->live->rend(), goes_on)
-                            : std::all_of(sweep->live->begin(), sweep->live->end(), goes_on));
+    RowName first{tag, {}}, last{tag, {}};
+    after.copy(first.id.data(), first.id.size());
+    last.id.fill('\xff');
+    const auto low = sweep->live->lower_bound(first), high = sweep->live->upper_bound(last);
+    const auto goes_on = [&](const RowName& item) { return visit_listed(item.id); };
+    static_cast<void>(
+        kBack ? std::all_of(std::make_reverse_iterator(high), std::make_reverse_iterator(low), goes_on)
+              : std::all_of(low, high, goes_on));
     return;
   }
   if (const uint64_t ended_ms = dated ? lifetimes().items_ended_at() : 0; ended_ms != 0) {
@@ -93,9 +98,13 @@ uint64_t KeyRows::count_items(RowTag tag) const {
 std::optional<KeyRows::SortIndex> KeyRows::sort_index(RowTag tag) const {
   SortTree tree = SortIndexes::tree_of(replica_.rows(), prefix_, tag);
   if (canary(Canary::index_shows_removed)) return SortIndex{tree, tree.size().value_or(0)};
-  if (replica_.sweeps().find(prefix_) != nullptr) return std::nullopt;
   const std::optional<uint64_t> count = replica_.counts().count(replica_, prefix_, tag);
   if (!count) return std::nullopt;
+  if (replica_.sweeps().find(prefix_) != nullptr) {
+    const std::shared_ptr<NewLife> left = replica_.counts().uncleared(replica_, prefix_, tag);
+    if (left->size() != *count) return std::nullopt;
+    return SortIndex{left->order(), *count, left};
+  }
   if (replica_.dated() && lifetimes().items_ended_at() != 0) {
     const std::shared_ptr<NewLife> life = replica_.counts().new_life(replica_, prefix_, tag);
     if (life != nullptr && life->lists_all(lifetimes())) return SortIndex{life->order(), *count, life};

@@ -46,8 +46,8 @@ class KeyRows {
     uint64_t size = 0;
     std::shared_ptr<const void> owner = {};  // keeps the tree's nodes alive if they exist only in memory
   };
-  // Returns the index of a sorted collection, or nothing if the index is broken or includes invisible items
-  // (expired individually, or awaiting a background clear). Callers must not change the tree.
+  // Returns the index of a sorted collection, or nothing if the index is broken or includes items that
+  // have expired individually. Callers must not change the tree.
   std::optional<SortIndex> sort_index(RowTag tag) const;
   // Makes the next write of the key rebuild the index.
   void note_broken_index() const;

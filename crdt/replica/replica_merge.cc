@@ -325,6 +325,7 @@ void Replica::store(const At& at, HeldRow& held) {
   if (is_sorted_item(held.name.tag)) sort_indexes_.note_change(rows_, held.row_key, row, held.present);
   digests_.account_idle(at.leaf, held.row_key, held.old_baselines, old_baselines(row));
   note_item(rows_, at.prefix, held.name, held.present, row);
+  if (!sweeps_.empty() && is_item(held.name.tag)) sweeps_.note_item(at.prefix, held.name, !row.live.empty());
   if (row.empty()) {
     if (held.changed && !canary(Canary::digest_left))
       account(at.leaf, held.row_key, held.digest, std::nullopt);
@@ -341,8 +342,6 @@ void Replica::store(const At& at, HeldRow& held) {
   }
   if (const uint64_t old = old_baselines(row); old != 0 && old != held.old_baselines)
     rows_.note_old_baselines(held.row_key, old);
-  if (!sweeps_.empty() && !row.live.empty() && is_item(held.name.tag))
-    sweeps_.note_live(at.prefix, held.name);
   rows_.put(held.row_key, std::move(bytes), !held.present);
 }
 

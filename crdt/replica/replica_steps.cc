@@ -75,7 +75,10 @@ void Replica::sweep(size_t rows_max) {
   }
   for (HeldRow& held : cleared) store(at, held);
   sweeps_.advance(std::move(last));
-  if (looked_at < rows_max || canary(Canary::sweep_ends_early)) sweeps_.end_pass();
+  if (looked_at < rows_max || canary(Canary::sweep_ends_early)) {
+    counts_.drop_uncleared(prefix);
+    sweeps_.end_pass();
+  }
 }
 
 size_t Replica::count_on(size_t rows_max, const std::function<bool()>& met_damage) {

@@ -46,6 +46,7 @@ bool NewLife::is_new(const Live& l) const {
 
 // Returns the row as it counts once everything but the new values has expired.
 Row NewLife::without_earlier_lives(Row row) const {
+  if (from_ms_ == 0) return row;
   for (const Live& l : row.live) {
     if (l.is_total() && !is_new(l))
       join_baseline(row.baselines, l.dot.actor, {l.dot.counter, l.sum});

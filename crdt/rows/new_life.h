@@ -24,7 +24,7 @@ namespace atolldb::crdt {
 class NewLife final : private Rows {
  public:
   // With an incomplete summary, the index stays empty and is of no use to readers.
-  // If `seen` is given, the values outside it are survivors.
+  // If `seen` is given, the values outside it are survivors. If `from_ms` is 0, all values are new.
   NewLife(RowTag tag, uint64_t from_ms, ItemWrites earlier, std::optional<DotSet> seen);
   // Makes a copy-on-write copy for a draft. `base` must not change while the copy is in use.
   explicit NewLife(std::shared_ptr<NewLife> base);

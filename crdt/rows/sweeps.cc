@@ -48,10 +48,13 @@ void Sweeps::forget_live(Sweep& sweep) {
   sweep.live.reset();
 }
 
-void Sweeps::note_live(BytesView prefix, const RowName& name) {
+void Sweeps::note_item(BytesView prefix, const RowName& name, bool is_live) {
   const auto it = sweeps_.find(prefix);
   if (it == sweeps_.end() || !it->second.live) return;
-  live_names_ += it->second.live->insert(name).second ? 1 : 0;
+  if (is_live)
+    live_names_ += it->second.live->insert(name).second ? 1 : 0;
+  else
+    live_names_ -= it->second.live->erase(name);
   if (live_names_ > kLiveNamesMax) forget_live(it->second);
 }
 

@@ -50,8 +50,8 @@ class Sweeps {
 
   // Records a clear that has seen the dots `seen`. `takes_all` means that the replica holds no other dots.
   void begin(const Bytes& prefix, const DotSet& seen, bool takes_all);
-  // Records that an item row with a live dot was stored.
-  void note_live(BytesView prefix, const RowName& name);
+  // Records that an item row was stored or erased.
+  void note_item(BytesView prefix, const RowName& name, bool is_live);
   // advance() and end_pass() record the progress of the first sweep. Only that sweep runs.
   void advance(Bytes&& cursor) { sweeps_.begin()->second.cursor = std::move(cursor); }
   void end_pass();
