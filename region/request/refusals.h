@@ -32,6 +32,19 @@ inline bool is_refused_for_large_replies(const Response& response) {
          response.message.find("too many large") != std::string::npos;
 }
 
+inline constexpr const char* kOnceAllSupport =
+    " once every node of all regions runs a version that supports them";
+inline constexpr const char* kRefusesClients = "this node refuses clients, because ";
+
+// Returns whether the request has failed because nodes are down, slow or stopping. Two refusals with the same
+// code do not count, because they last until an operator acts on their messages.
+inline bool is_outage(const Response& response) {
+  return response.outcome != Outcome::done &&
+         (response.code == Errc::unavailable || response.code == Errc::timeout) &&
+         response.message.find(kOnceAllSupport) == std::string::npos &&
+         !response.message.starts_with(kRefusesClients);
+}
+
 // Returns whether the node does not know the operation. A node with a users file says so with kUnknownRight.
 inline bool is_unknown_operation(const Response& response) {
   return response.outcome == Outcome::rejected &&

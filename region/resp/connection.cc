@@ -102,6 +102,7 @@ void Connection::note_reply(size_t bytes) {
 void Connection::receive(BytesView bytes, std::vector<Asked>& asked) {
   if (closing()) return;
   if (input_.size() == read_) {  // Nothing is buffered, so commands are parsed in place without a copy.
+    if (!has_work() && !session_.queued && output_.empty() && unwritten_ == 0) hang_up_.note_new_pipeline();
     bytes.remove_prefix(begin_commands(bytes, asked));
     input_.assign(bytes);
     read_ = 0;
@@ -260,6 +261,7 @@ void Connection::begin_command(const Command* command, const std::vector<BytesVi
   session_.is_default |=
       !node_.access->is_open() && session_.who == region::Who{} && !is_for_anybody(*command, words);
   if (session_.queued && (command->flags & Command::kAtOnce) == 0) return queue(*command, words);
+  hang_up_.note_command(*command, words, session_);
   run_command(*command, words, session_.who, asked);
 }
 
@@ -466,6 +468,7 @@ void Connection::answer(uint32_t number, uint32_t part, region::Response&& respo
   Slot& slot = slots_[index];
   if (!slot.conversation && postpones(number, response)) return go_on(asked);
   heard(slot, response);
+  if (hang_up_.is_safe()) hang_up_if_due(slot, response);
   node_.statistics->go_on(slot.command);
   const bool direct = index == 0 && !execution_;
   const size_t before = output_.size();
@@ -480,6 +483,8 @@ void Connection::answer(uint32_t number, uint32_t part, region::Response&& respo
     if (barrier_ == slot.conversation.get()) barrier_ = nullptr;
     session_.closing |= slot.conversation->blocking.gave_up;
     slot.reply = std::move(slot.conversation->output);
+    const bool is_stopped = slot.conversation->blocking.gave_up && hang_up_.is_safe() && !ended_;
+    if ((has_hung_up_ || is_stopped) && !execution_ && &slot == &slots_.back()) slot.reply = {};
     slot.of_script = slot.conversation->is_scripts_reply;
     slot.conversation.reset();
     slot.reply_bytes = slot.reply.size();
@@ -489,7 +494,8 @@ void Connection::answer(uint32_t number, uint32_t part, region::Response&& respo
       response = region::rejected(Errc::busy, "this node's buffer for unread replies is full");
     slot.held.shrink_to(0);
     Writer reply = writer(direct ? output_ : slot.reply, slot.protocol);
-    render_outcome(reply, std::move(response), slot.render, slot.option);
+    if (!has_hung_up_ || &slot != &slots_.back())
+      render_outcome(reply, std::move(response), slot.render, slot.option);
     slot.reply_bytes = slot.reply.size();
     note_reply(direct ? output_.size() - before : slot.reply_bytes);
   }

@@ -21,6 +21,7 @@
 #include "crdt/base/prng.h"
 #include "region/resp/dispatch/command.h"
 #include "region/resp/dispatch/session.h"
+#include "region/resp/hang_up.h"
 #include "region/resp/protocol/output.h"
 #include "region/resp/protocol/parser.h"
 #include "region/resp/protocol/postponed_reads.h"
@@ -182,6 +183,7 @@ class Connection {
   bool postpones(uint32_t number, const region::Response& response);
   void repeat_read(std::vector<Asked>& asked);
   void heard(Slot& slot, const region::Response& response);
+  void hang_up_if_due(const Slot& slot, const region::Response& response);
   void refuse(BytesView text);
   void reply_error(BytesView text);
   Writer writer(Output& output, Protocol protocol) { return Writer(output, protocol, *node_.statistics); }
@@ -206,6 +208,8 @@ class Connection {
   std::unique_ptr<LoneCommand> lone_;     // Its attempts are executions, and begin when no slot is left.
   Bytes last_error_;                      // from end(); it follows the execution's reply
   PostponedReads postponed_;
+  HangUp hang_up_;
+  bool has_hung_up_ = false;  // The rest of the latest command's reply is dropped.
   Output output_;
   size_t output_bytes_ = 0, ahead_bytes_ = 0, unwritten_ = 0;
   size_t items_in_work_ = 0;

@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "region/request/refusals.h"
 #include "region/resp/connection.h"
 #include "region/resp/execution.h"
 #include "region/resp/lone_command.h"
@@ -18,6 +19,7 @@ void Connection::run_transaction(std::vector<Asked>& asked) {
     }
     Output reply;
     if (!is_unread() && execution_->write_next(reply)) {
+      if (has_hung_up_) continue;
       output_bytes_ += reply.size();
       output_.append(std::move(reply));
     } else if (execution_->is_written()) {
@@ -47,14 +49,14 @@ void Connection::begin_step(std::vector<Asked>& asked) {
 
 void Connection::end_execution() {
   const std::unique_ptr<Execution> ended = std::move(execution_);
-  if (lone_ && ended->has_failed_without_effect()) {
+  if (lone_ && !has_hung_up_ && ended->has_failed_without_effect()) {
     if (lone_->retries_after(ended->error())) return;
     node_.statistics->go_on(lone_->command().number);
     writer(output_, session_.protocol).error(ended->error());
     output_bytes_ = output_.size();
   }
   lone_.reset();
-  if (!last_error_.empty()) reply_error(std::exchange(last_error_, {}));
+  if (!last_error_.empty() && !has_hung_up_) reply_error(std::exchange(last_error_, {}));
 }
 
 // Tries to run the command as a transaction of its own. Returns false if it has to run as its ordinary
@@ -83,6 +85,14 @@ bool Connection::try_restart(Slot& slot) {
   const Command& command = all_commands()[slot.command];
   const std::vector<BytesView> words(conversation.words.begin(), conversation.words.end());
   return restarts_as_transaction(command, words) && try_make_lone(command, words, conversation.output);
+}
+
+// Requires: the latest command may end with a closed connection. Earlier commands still get their replies.
+void Connection::hang_up_if_due(const Slot& slot, const region::Response& response) {
+  const bool is_latest = execution_ || (!lone_ && &slot == &slots_.back());
+  if (!is_latest || ended_ || !region::is_outage(response)) return;
+  has_hung_up_ = true;
+  stop();
 }
 
 // Renews the locks of a running SMOVE or transaction. The renewals use the pipeline slot number of a command

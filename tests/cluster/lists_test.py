@@ -148,7 +148,7 @@ class Failures(ClusterTest):
                 waiter.send("BZPOPMIN", "z", 0)
                 await_blocked(client, 1)
                 os.kill(cluster.processes()["eu-1"]["pid"], signal.SIGTERM)
-                self.assertRegex(waiter.read().args[0], "^UNAVAILABLE nothing was popped")
+                self.assertTrue(waiter.at_end())
 
     @long_only
     def test_each_job_goes_to_one_worker_while_coordinators_die(self):

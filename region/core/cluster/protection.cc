@@ -1,5 +1,7 @@
 #include "region/core/cluster/protection.h"
 
+#include "region/request/refusals.h"
+
 namespace atolldb::region {
 namespace {
 
@@ -83,7 +85,7 @@ void Protection::judge(const std::vector<NodeNumber>& peers) {
 
 std::string Protection::why_refusing() const {
   if (!refuses_clients()) return {};
-  std::string why = "this node refuses clients, because ";
+  std::string why = kRefusesClients;
   if (!has_users_file_ && (own_.missing & kOfUsersFile) != 0)
     why +=
         "it has no users file and its cluster requires users: name the file under [access] in the node's "

@@ -23,6 +23,7 @@
 #include "region/core/state/old_baselines.h"
 #include "region/core/state/store_rows.h"
 #include "region/core/state/work.h"
+#include "region/request/refusals.h"
 #include "region/request/request_script.h"
 #include "storage/interface/store.h"
 #include "topology/revision.h"
@@ -183,7 +184,7 @@ struct NodeState {
   // Builds the error text for a feature that not every node supports yet. `what` begins the sentence.
   std::string why_not_agreed(const char* what) const {
     const std::vector<NodeNumber>& awaited = compatibility.awaited;
-    return std::string(what) + " once every node of all regions runs a version that supports them" +
+    return std::string(what) + kOnceAllSupport +
            (awaited.empty() ? "" : ": start " + name_of(awaited.front()));
   }
   // Returns the nodes to ask for a partition of this region.

@@ -86,9 +86,9 @@ void RespServer::accept() {
 RespPeer* RespServer::welcome(int fd, const std::string& from, std::unique_ptr<TlsStream> stream) {
   if (draining_ || !make_room()) {
     ++counted_.refused_connections;
-    const BytesView why =
-        draining_ ? "-UNAVAILABLE this node is stopping\r\n" : "-ERR max number of clients reached\r\n";
-    if (stream) stream->write(why);
+    // A stopping node sends no error, because libraries would take it for the reply to their first command.
+    const BytesView why = draining_ ? "" : "-ERR max number of clients reached\r\n";
+    if (stream && !why.empty()) stream->write(why);
     const BytesView told = stream ? BytesView(stream->output()) : why;
     static_cast<void>(::send(fd, told.data(), told.size(), MSG_DONTWAIT | MSG_NOSIGNAL));
     let_answers_arrive({fd}, Duration{});
