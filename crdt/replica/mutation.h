@@ -20,6 +20,9 @@ struct Mutation {
   std::vector<Bytes> values;
   // The expiry time that the written value brings along, if it has one of its own.
   std::optional<uint64_t> until_ms;
+  // Says whether Redis counts the write as a change of the key, where that does not follow from the delta.
+  // For example, SADD of an existing member has a delta only to win against a concurrent SREM.
+  std::optional<bool> is_change = {};
 
   // The delta of a mutator that always returns one.
   Delta& update() {

@@ -98,6 +98,8 @@ inline constexpr uint32_t kTransaction = 1U << 11;
 // The write depends on the order of the key's items. It carries the verdict that the key was unchanged, and
 // shares one update with the writes of this kind beside it in the key's queue.
 inline constexpr uint32_t kBatched = 1U << 20;
+// The write removes no item of its list or sorted set, so it need not wait for the pops of woken clients.
+inline constexpr uint32_t kAddsItems = 1U << 29;
 // The request is routed by the cursor in args[0], which begins with a key's hash, instead of by its key.
 inline constexpr uint32_t kByCursor = 1U << 12;
 // A request without a key is routed by its cursor, and any user may send it.

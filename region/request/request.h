@@ -110,6 +110,7 @@ struct Request {
   Seen seen;    // The decoded token. The client port sets this after verifying the token; clients cannot.
   bool by_user = false;  // The request arrived at the Redis or HTTP port. Clients cannot set this either.
   // The transaction already holds locks, so this request does not wait for any (request_transaction.h).
+  // On a pop, the flag says that its blocked client has been woken.
   bool passes_holds = false;
   // The request is part of a command that reads and then writes, or of a transaction. It goes to the
   // coordinator whatever its R and W are. This member is not encoded.

@@ -29,6 +29,9 @@ struct Wait {
   }
 };
 
+// Request::value of a pop whose command waits if the pop finds nothing. Older nodes ignore the value.
+inline constexpr BytesView kPopMayBlock = "b";
+
 // This is Response::number of `await_items`, and the argument of `end_wait`.
 enum class WaitEnd : uint8_t { woken = 0, timed_out = 1, unblocked = 2, abandoned = 3 };
 using WaitEndArg = arg::Choice<WaitEnd::abandoned, Op::end_wait>;

@@ -145,6 +145,14 @@ endforeach
 test('cluster queue programs', python, args: [files('queue_programs_test.py')], env: {'ATOLL': atoll_exe.full_path()},
   depends: [atoll_exe, atolld_exe], suite: 'long', timeout: 900)
 
+foreach name : ['LostQuorum', 'Failovers']
+  test('cluster outages ' + name, python, args: [files('outages_test.py'), name], env: {'ATOLL': atoll_exe.full_path()},
+    depends: [atoll_exe, atolld_exe], suite: 'long', is_parallel: false, timeout: 900)
+endforeach
+
+test('cluster watch', python, args: [files('watch_test.py')], env: {'ATOLL': atoll_exe.full_path()},
+  depends: [atoll_exe, atolld_exe], suite: 'cluster', timeout: 300)
+
 library_ordered = executable('library_ordered', 'library_ordered.cc', dependencies: [client_dep, unoptimized_dep])
 # The class Upgrade builds the last release, as the upgrade test does.
 foreach name, suite : {'Doors': 'cluster', 'Crossed': 'long', 'Upgrade': 'long'}

@@ -156,6 +156,41 @@ TEST_CASE("blocking pops: a transaction or script pushes, the client is woken", 
   CHECK(world.prompt_reply(waiter) == bulks({"q", "a"}));
 }
 
+TEST_CASE("blocking pops: a removal follows the push at once, the waiting client is served first",
+          "[region]") {
+  QueueWorld world;
+  const NodeNumber at = GENERATE(false, true) ? world.other : world.coordinator;
+  RedisClient& client = world.connect(world.other);
+  for (const Words& removal : Commands{{"DEL", "q"},
+                                       {"LPOP", "q"},
+                                       {"LTRIM", "q", "1", "0"},
+                                       {"EXPIRE", "q", "0"},
+                                       {"EVAL", "redis.call('del', KEYS[1])", "1", "q"}}) {
+    CAPTURE(removal);
+    RedisClient& first = world.block(at, {"BLPOP", "q", "0"});
+    RedisClient& second = world.block(at, {"BLPOP", "q", "0"});
+    for (const Words& words : Commands{{"RPUSH", "q", "a"}, {"RPUSH", "q", "b"}, removal}) client.send(words);
+    world.prompt_reply(client);
+    CHECK(world.prompt_reply(first) == bulks({"q", "a"}));
+    CHECK(world.prompt_reply(second) == bulks({"q", "b"}));
+  }
+  RedisClient& waiter = world.block(at, {"BZPOPMIN", "q", "0"});
+  client.send({"ZADD", "q", "1", "a"});
+  client.send({"ZREM", "q", "a"});
+  CHECK(world.prompt_reply(client) == ":1\r\n:0\r\n");
+  CHECK(world.prompt_reply(waiter) == bulks({"q", "a", "1"}));
+}
+
+TEST_CASE("blocking pops: the woken client never pops, a removal goes on after a moment", "[region]") {
+  QueueWorld world;
+  world.block(world.other, {"BLPOP", "q", "0"});
+  RedisClient& client = world.connect(world.coordinator);
+  client.send({"RPUSH", "q", "a"});
+  client.send({"DEL", "q"});
+  REQUIRE(world.run_until([&] { return client.pump(); }, kPromptly + kPromptly));
+  CHECK(client.take_reply() == ":1\r\n:1\r\n");
+}
+
 TEST_CASE("blocking pops: they are part of a transaction, nothing waits", "[region]") {
   QueueWorld world;
   RedisClient& client = world.connect(world.other);

@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "crdt/base/canary.h"
+#include "crdt/base/score.h"
 #include "crdt/replica/journal.h"
 #include "crdt/replica/replica.h"
 #include "crdt/types/maps/field.h"
@@ -42,6 +43,12 @@ Result<std::vector<NamedField>> named_fields(const std::vector<FieldValue>& valu
     named.push_back({field_row(field, tag), field, value});
   }
   return in_row_order(std::move(named));
+}
+
+bool has_score(const Row& row, BytesView score) {
+  if (row.live.empty()) return false;
+  const Result<Bytes> shown = register_of(row).value();
+  return shown && parse_score(*shown) == parse_score(score);
 }
 
 }  // namespace
@@ -122,9 +129,11 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
   Delta delta = key.begin_delta(dot);
   delta.contexts.push_back(key.clock());
   int64_t added = 0;
+  bool is_change = !is_sorted_item(tag) || named->size() != values.size();
   for (const NamedField& item : *named) {
     const Row row = key.get(item.name).value_or(Row{});
     if (row.live.empty()) ++added;
+    is_change = is_change || !has_score(row, item.value);
     Part part = remove_field(key, item.name, row, true, dot, delta.parts);
     if (canary(Canary::field_keeps_totals)) part.baselines.clear();
     part.live.push_back(sibling(dot, hlc, item.value));
@@ -133,7 +142,7 @@ Result<Mutation> set(Replica& replica, KeyView name, const std::vector<FieldValu
   }
   sort_parts(delta.parts);
   replica.remember(std::move(key));
-  return Mutation{std::move(delta), added, {}};
+  return Mutation{.delta = std::move(delta), .count = added, .is_change = is_change};
 }
 
 Result<Mutation> replace(Replica& replica, KeyView name, const std::vector<FieldValue>& values,

@@ -84,6 +84,7 @@ Result<Mutation> add(Replica& replica, KeyView name, const Scored& amount, const
   if (!out) return out;
   if (!conditions.allow(before, score_in(out->value))) return Mutation{};
   out->found = true;
+  out->is_change = before != score_in(out->value);
   return out;
 }
 

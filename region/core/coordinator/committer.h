@@ -16,7 +16,7 @@ struct Update {
   Entry entry;  // The log and the other replicas get this encoding.
   // This is the same update in decoded form: a general delta, or the input of the fast path of SET or INCR.
   std::variant<const crdt::Delta*, PlainSet*, crdt::counters::PlainAdd*> effect;
-  // This is false for the removal of expired values, which no client can see and which must not fail a WATCH.
+  // This is false for an update that no client can see, such as the removal of expired values.
   bool ends_watches = true;
   SetHints hints = {};
 };

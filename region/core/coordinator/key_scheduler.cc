@@ -200,7 +200,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot());
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.op);
-  finish(finished, std::move(update));
+  finish(finished, std::move(update), batch.draft().has_changes());
   if (ran_scripts) term_.work.scripts.spend_until(term_.node.host.interpreter->time_used());
   yields ? waits_.pause(key) : waits_.end_turn(key);
 }
@@ -273,7 +273,9 @@ Result<Batch::Ran> KeyScheduler::run_request(Batch& batch, const Request& reques
     work.scripts.spend(ScriptBudget::kStep * static_cast<int64_t>(steps));
   }
   // A later transaction that watches the key must fail, although this write is not committed yet.
-  if (ran && ran->wrote && is_transaction(request.op)) work.watches.note_change(request.key, term_.now());
+  if (ran && ran->progress == Batch::Progress::ended && !is_uncommitted(request) &&
+      batch.draft().has_changes())
+    work.watches.note_change(request.key, term_.now());
   return ran;
 }
 
@@ -287,6 +289,7 @@ bool KeyScheduler::may_follow(const Request& last, const KeyWaits::Waiter& next,
   if (batch.is_full() || !term_.node.store.has_room() || std::ranges::any_of(request.seen, is_later) ||
       term_.work.out.refused_forwards().overtakes(next.to))
     return false;
+  if (batch.draft().has_writes() && waits_.must_wake_between(last, request)) return false;
   if (is_batched(last.op)) return is_batched(request.op);
   if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
   if (runs_script(last.op)) return runs_script(request.op) && term_.work.scripts.has_time(term_.now());
@@ -326,7 +329,7 @@ void KeyScheduler::keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& o
 
 // Hands a batch's update to the Committer, and answers its requests. A request that has only read waits for
 // the update, too, because it may have seen the writes of the other requests.
-void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update) {
+void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, bool has_changes) {
   const auto refuse_all = [&](const Error& error) {
     for (const Finished& one : all) waits_.refuse(one.waiter, error);
   };
@@ -349,7 +352,7 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     if (answer.write = wrote; !wrote) answer.copies = 0;
   }
   if (!update) return;
-  if (const Status committed = writes_.commit_draft(*update, *encoded, answers); !committed)
+  if (const Status committed = writes_.commit_draft(*update, *encoded, answers, has_changes); !committed)
     refuse_all(committed.error());
 }
 

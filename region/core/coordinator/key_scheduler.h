@@ -55,7 +55,7 @@ class KeyScheduler {
   bool may_follow(const Request& last, const KeyWaits::Waiter& next, Batch& batch) const;
   void pause(const Key& key, KeyBatch& open);
   void keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open);
-  void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update);
+  void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, bool has_changes = true);
   void read_snapshot(const Key& key);
 
   Term& term_;

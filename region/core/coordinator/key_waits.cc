@@ -7,6 +7,7 @@
 #include "region/core/operations/conditions.h"
 #include "region/core/state/cut_off.h"
 #include "region/core/state/patience.h"
+#include "region/request/request_list.h"
 
 namespace atolldb::region {
 
@@ -41,6 +42,14 @@ bool passes_hold(const auto& holds, const Request& request) {
 }
 
 bool asks_for_member(const Request& request) { return takes_hold(step_of(request)); }
+
+bool is_woken_pop(const Request& request) { return request.passes_holds && is_batched(request.op); }
+
+// The workers of a queue may take each other's items. If their pops waited, so would the pushes behind them.
+bool may_take_from_woken(const Request& request) {
+  if (arg::Count::belongs_to(request.op) && request.value == kPopMayBlock) return false;
+  return !is_read(request.op) && !request.passes_holds && !has_trait(request.op, op_table::kAddsItems);
+}
 }  // namespace
 
 // The request needs a full default timeout after its wait, plus the time in which replicas may be merging. A
@@ -61,6 +70,27 @@ bool KeyWaits::goes_first(const Waiter& waiter) const {
   return waiter.batch || passes_hold(holds_, waiter.request) || members_.is_holder(waiter.request);
 }
 
+bool KeyWaits::stays_ahead_of_woken(const Waiter& waiter) const {
+  return goes_first(waiter) || is_woken_pop(waiter.request);
+}
+
+// The pops of older nodes are not marked, and would wait for their own reservations.
+bool KeyWaits::waits_for_woken(const Request& request) const {
+  if (!work_.awaited.may_reserve_any() || !may_take_from_woken(request)) return false;
+  const Key& key = request.key;
+  const bool as_list = work_.awaited.is_reserved(key, false, node_.now.monotonic);
+  const bool as_sorted_set = work_.awaited.is_reserved(key, true, node_.now.monotonic);
+  if ((!as_list && !as_sorted_set) || !node_.compatibility.allows(Feature::woken_pops) ||
+      is_in_transaction(key) || partition_.data().is_half_merged(key))
+    return false;
+  const crdt::Type type = partition_.data().type(key);
+  return (as_list && type == crdt::Type::list) || (as_sorted_set && type == crdt::Type::zset);
+}
+
+bool KeyWaits::must_wake_between(const Request& last, const Request& next) const {
+  return work_.awaited.has_waits(next.key) && !removes(last) && may_take_from_woken(next);
+}
+
 bool KeyWaits::try_open() {
   if (verdicts_.all_were_held()) return true;
   if (!verdicts_.all_held()) return false;
@@ -79,9 +109,12 @@ bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline,
   if (free && !paused && !runs_on_draft(request.op)) return false;
   if (!admit(request, to)) return true;
   Queue& queue = waiting_[request.key];
-  const auto place = passes_hold(holds_, request) || members_.is_holder(request)
-                         ? std::ranges::find_if_not(queue, std::bind_front(&KeyWaits::goes_first, this))
-                         : queue.end();
+  const auto place =
+      passes_hold(holds_, request) || members_.is_holder(request)
+          ? std::ranges::find_if_not(queue, std::bind_front(&KeyWaits::goes_first, this))
+      : is_woken_pop(request)
+          ? std::ranges::find_if_not(queue, std::bind_front(&KeyWaits::stays_ahead_of_woken, this))
+          : queue.end();
   queue.insert(place, {request, to, deadline});
   if (held_back) held_back_.insert(request.key);
   if (paused)
@@ -156,6 +189,7 @@ bool KeyWaits::is_behind_others(const Request& request, bool stale) const {
   if (stale && step_of(request) == MoveStep::none) return is_in_transaction(request.key);
   const auto at = waiting_.find(request.key);
   if (at == waiting_.end()) return false;
+  if (is_woken_pop(request)) return stays_ahead_of_woken(at->second.front());
   // A transaction's writes stay buffered until it ends, so a read can be ordered before the transaction.
   const bool only_reads = reads_key(request.op) && !asks_for_member(request);
   const auto lets_pass = [&](const Waiter& waiter) {
@@ -300,6 +334,7 @@ KeyWaits::Waiter KeyWaits::take_first(const Key& key) {
   const auto at = waiting_.find(key);
   Waiter first = std::move(at->second.front());
   at->second.pop_front();
+  if (is_woken_pop(first.request)) work_.awaited.end_reservation(key);
   if (is_yielding(first.request))
     std::stable_partition(at->second.begin(), at->second.end(), [this](const Waiter& waiter) {
       return !is_yielding(waiter.request) || passes_hold(holds_, waiter.request);
@@ -386,6 +421,9 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
   const bool may_extend = !waiting_.empty() && quorum_.reaches() && !is_cut_off(node_, partition_.id);
   for (auto at = waiting_.begin(); at != waiting_.end();) {
     const Waiter& first = at->second.front();
+    // No request of the key arrives when a woken client declines, or lets its reservation expire.
+    if (held_back_.contains(at->first) && may_take_from_woken(first.request) && !is_held_back(first.request))
+      released_.push_back(at->first);
     const bool awaits_large_update =
         partition_.awaits_merge(first.request) ||
         (merge_pause > Duration{} && partition_.conditional.waits_for(at->first));

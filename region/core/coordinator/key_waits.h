@@ -11,10 +11,12 @@
 //   waits until this region's updates of the key are committed. A paused transaction stays at the head.
 // - It writes a key that a transaction has locked (request_transaction.h), or a set member that an SMOVE has
 //   locked (member_holds.h). Such a lock is called a hold. It may end at any time, and its holder then fails.
+// - It may remove items for which blocked clients are being woken (rule 43).
 // - It is a read that has waited before, and many large replies are in flight.
 //
 // The requests of a key keep their order, with these exceptions:
 // - The holder of a lock goes ahead of the requests that wait for the lock.
+// - The pop of a woken client goes ahead of the requests that have not begun.
 // - An SMOVE that waits for its lock is passed by the requests that need no draft.
 // - A single command that runs as a transaction yields, as no later request of its connection is waiting.
 //   After each such command, the key's other requests and other regions' updates go ahead of the next one.
@@ -123,6 +125,8 @@ class KeyWaits {
   // -- While KeyScheduler runs the requests of a key
   // Returns the key's first request if it need not wait any longer, or nullptr.
   Waiter* next_ready(const Key& key);
+  // Returns whether `next` could remove items that `last` may have added for blocked clients.
+  bool must_wake_between(const Request& last, const Request& next) const;
   // Requires: next_ready() has returned the request.
   Waiter take_first(const Key& key);
   // Schedules the key's first request to continue in a later iteration of the event loop.
@@ -144,11 +148,13 @@ class KeyWaits {
   bool try_open();
   bool is_held_back(const Request& request) const {
     return waits_for_hold(request) || lacks_replicas(request) || partition_.awaits_merge(request) ||
-           waits_for_inherited(request) || yields_to_arrival(request);
+           waits_for_inherited(request) || yields_to_arrival(request) || waits_for_woken(request);
   }
   bool goes_first(const Waiter& waiter) const;
   bool waits_for_inherited(const Request& request) const;
   bool yields_to_arrival(const Request& request) const;
+  bool waits_for_woken(const Request& request) const;
+  bool stays_ahead_of_woken(const Waiter& waiter) const;
   bool waits_for_hold(const Request& request) const;
   bool lacks_replicas(const Request& request) const;
   bool is_behind_others(const Request& request, bool stale) const;

@@ -210,7 +210,8 @@ bool WritePath::write_delta(Write& write) {
   if (entry.verdict = verdict_of(request); entry.verdict != Verdict::none)
     entry.epoch = entry.judged = term_.epoch;
   const Merged merged =
-      commit(write, {request.key, write.dot, entry, &delta}, response_of(request, *mutation));
+      commit(write, {request.key, write.dot, entry, &delta, ends_watches(request, *mutation)},
+             response_of(request, *mutation));
   if (merged == Merged::damaged) return refuse({Errc::unavailable, kBeingRepaired});
   ensure(merged == Merged::merged || merged == Merged::no_room, "a new delta merges");
   return merged == Merged::merged;
@@ -262,14 +263,14 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
 
 // -- Updates of batches, and removals of expired values
 
-Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded,
-                               std::span<PendingAnswer> answers) {
+Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, std::span<PendingAnswer> answers,
+                               bool has_changes) {
   Entry entry{term_.next_stamp(), {}, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
   if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))
     entry = {entry.stamp, {}, encoded};
   const auto earlier = term_.partition.commits.uncommitted_of(delta.key);
   for (PendingAnswer& answer : answers) answers_.await_key(answer, earlier);
-  const Merged merged = committer_.commit({delta.key, delta.dot(), entry, &delta}, answers);
+  const Merged merged = committer_.commit({delta.key, delta.dot(), entry, &delta, has_changes}, answers);
   if (merged == Merged::damaged) return {Errc::unavailable, kBeingRepaired};
   if (merged == Merged::no_room) return {Errc::full, why_no_room()};
   ensure(merged == Merged::merged, "a new delta merges");

@@ -26,7 +26,8 @@ class WritePath {
   PendingAnswer answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                           Response&& response) const;
   // Submits a batch's update as a conditional write. After an error, the caller has to answer the requests.
-  Status commit_draft(const crdt::Delta& delta, BytesView encoded, std::span<PendingAnswer> answers);
+  Status commit_draft(const crdt::Delta& delta, BytesView encoded, std::span<PendingAnswer> answers,
+                      bool has_changes);
   const char* why_no_room() const;
 
  private:

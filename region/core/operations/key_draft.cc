@@ -71,6 +71,7 @@ Result<crdt::Mutation> KeyDraft::prepare(const Request& write) {
 }
 
 void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
+  layers_.back()->has_changes |= ends_watches(write, mutation);
   if (!mutation.delta) return;
   crdt::Replica& shown = data();
   if (shown.dated() || write.expiry.gives_deadline()) give_deadline(shown, write, setting_.stamp, mutation);
@@ -121,6 +122,7 @@ void KeyDraft::roll_back() { pop(); }
 // before. If the layer beneath has no writes, the top layer simply replaces it.
 void KeyDraft::release() {
   std::unique_ptr<Layer> top = pop();
+  top->has_changes = layers_.back()->has_changes = top->has_changes || has_changes();
   if (top->has_writes && !has_writes())
     layers_.back() = std::move(top);
   else

@@ -56,6 +56,8 @@ class KeyDraft {
   void roll_back();
   // Returns whether anything was written since the latest open savepoint, or at all if there is none.
   bool has_writes() const { return layers_.back()->has_writes; }
+  // Returns whether any write so far makes the transactions fail that watch the key.
+  bool has_changes() const { return layers_.back()->has_changes; }
   // Returns whether reads of siblings, or SETs with a context, were combined with other writes in a way that
   // one update cannot express.
   bool needs_several_updates() const { return layers_.back()->siblings == Siblings::impossible; }
@@ -79,6 +81,7 @@ class KeyDraft {
     std::vector<Request> writes;      // for release() to repeat; kept only if a layer beneath has writes
     Siblings siblings = Siblings::unwritten;
     bool has_writes = false;
+    bool has_changes = false;
   };
 
   Layer* written_beneath() const;

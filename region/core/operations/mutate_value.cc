@@ -81,6 +81,11 @@ bool needs_ordered_types(const crdt::Delta& delta) {
   });
 }
 
+bool ends_watches(const Request& request, const crdt::Mutation& mutation) {
+  const bool may_write_more = info_of(request.op).site != OpSite::value || request.expiry.gives_deadline();
+  return mutation.is_change && !may_write_more ? *mutation.is_change : mutation.delta.has_value();
+}
+
 Response response_of(const Request& request, crdt::Mutation& mutation) {
   Response response;
   response.number = mutation.count;

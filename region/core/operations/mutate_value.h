@@ -25,5 +25,7 @@ Result<Decimal> decimal_amount(const Request& request);
 
 // Returns whether only nodes that have Feature::ordered_types can merge the update.
 bool needs_ordered_types(const crdt::Delta& delta);
+// Returns whether the write makes the transactions fail that watch its key.
+bool ends_watches(const Request& request, const crdt::Mutation& mutation);
 
 }  // namespace atolldb::region

@@ -151,7 +151,9 @@ Response sample_members(crdt::Replica& data, const Request& request) {
 
 Result<crdt::Mutation> add_members(crdt::Replica& data, const Request& request, const Dot& dot,
                                    crdt::Hlc stamp) {
-  return crdt::sets::add(data, request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+  auto added = crdt::sets::add(data, request.key, {request.args.begin(), request.args.end()}, dot, stamp);
+  if (added) added->is_change = added->count > 0;
+  return added;
 }
 
 Result<crdt::Mutation> remove_members(crdt::Replica& data, const Request& request, const Dot& dot,

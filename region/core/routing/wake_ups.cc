@@ -13,6 +13,7 @@ bool WakeUps::coordinates(PartitionId id) const {
 
 void WakeUps::on(NodeNumber from, const ItemWait& wait) {
   const AwaitedKeys::Place place{wait.since_us, from, wait.connection, wait.for_sorted_set};
+  if (wait.step == ItemWait::Step::declined) work_.awaited.end_reservation(wait.key);
   if (wait.step == ItemWait::Step::ended)
     work_.awaited.remove(wait.key, place);
   else if (wait.step == ItemWait::Step::declined)
@@ -35,10 +36,12 @@ void WakeUps::run(const std::function<void(NodeNumber to, const ItemWait& ready)
     const uint64_t items = state.count_items(is_sorted_set ? crdt::RowTag::scored : crdt::RowTag::item);
     for (const AwaitedKeys::Place& place : work_.awaited.take_first(*key, is_sorted_set, items)) {
       const Peer* peer = node_.peers.find(place.node);
-      if (place.node == node_.self || (peer != nullptr && peer->up))
+      if (place.node == node_.self || (peer != nullptr && peer->up)) {
+        work_.awaited.reserve(*key, node_.now.monotonic);
         send(place.node, {ItemWait::Step::ready, *key, place.connection, place.since_us, is_sorted_set});
-      else
+      } else {
         work_.awaited.note_change(*key);  // The waiter's node is down, so the next waiter is woken.
+      }
     }
   }
 }

@@ -1,7 +1,7 @@
 #pragma once
 // The coordinator's half of blocking pops (docs/internals/replication.md, rule 43). Whenever an awaited key
 // may have changed, as many waits are woken as the key has items. A wake-up promises nothing: the client then
-// sends an ordinary pop. Owned by Waiters.
+// sends a pop, for which KeyWaits keeps the items for a moment. Owned by Waiters.
 
 #include <functional>
 

@@ -1,5 +1,7 @@
 #include "region/core/state/awaited_keys.h"
 
+#include <algorithm>
+
 namespace atolldb::region {
 
 void AwaitedKeys::add(const Key& key, const Place& place, Instant until) {
@@ -22,7 +24,24 @@ std::vector<AwaitedKeys::Place> AwaitedKeys::take_first(const Key& key, bool for
   return taken;
 }
 
+void AwaitedKeys::reserve(const Key& key, Instant now) {
+  Reservation& reservation = reserved_[key];
+  reservation = {now < reservation.until ? reservation.clients + 1 : 1, now + kReservedFor};
+}
+
+void AwaitedKeys::end_reservation(const Key& key) {
+  if (const auto at = reserved_.find(key); at != reserved_.end() && --at->second.clients == 0)
+    reserved_.erase(at);
+}
+
+bool AwaitedKeys::is_reserved(const Key& key, bool for_sorted_set, Instant now) const {
+  if (const auto at = reserved_.find(key); at != reserved_.end() && now < at->second.until) return true;
+  const auto is_of_kind = [&](const auto& wait) { return wait.first.for_sorted_set == for_sorted_set; };
+  return changed_.contains(key) && has_waits(key) && std::ranges::any_of(lines_.at(key), is_of_kind);
+}
+
 void AwaitedKeys::expire(Instant now) {
+  std::erase_if(reserved_, [now](const auto& one) { return one.second.until <= now; });
   for (auto line = lines_.begin(); line != lines_.end();) {
     std::erase_if(line->second, [now](const auto& wait) { return wait.second <= now; });
     line = line->second.empty() ? lines_.erase(line) : std::next(line);

@@ -19,6 +19,9 @@ namespace atolldb::region {
 
 class AwaitedKeys {
  public:
+  // A key's items are kept for its woken clients at most this long.
+  static constexpr Duration kReservedFor = Duration::millis(250);
+
   struct Place {
     uint64_t since_us = 0;
     NodeNumber node{};
@@ -43,7 +46,21 @@ class AwaitedKeys {
   bool any_changed() const { return !changed_.empty(); }
   std::optional<Key> take_changed();
 
+  bool has_waits(const Key& key) const { return !lines_.empty() && lines_.contains(key); }
+  // A client has been woken. Its reservation ends when it pops or declines.
+  void reserve(const Key& key, Instant now);
+  void end_reservation(const Key& key);
+  // Returns whether the key's items, if it has any of this kind, go to clients that are or will be woken.
+  bool is_reserved(const Key& key, bool for_sorted_set, Instant now) const;
+  bool may_reserve_any() const { return !reserved_.empty() || any_changed(); }
+
  private:
+  struct Reservation {
+    size_t clients = 0;
+    Instant until;
+  };
+
+  std::map<Key, Reservation> reserved_;
   std::map<Key, std::map<Place, Instant>, KeyLess> lines_;  // No key has an empty queue.
   std::set<Key> changed_;
 };

@@ -192,7 +192,9 @@ Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command)
   if (command.fault != nullptr) co_return c.reply.error(command.fault);
   for (size_t i = command.first_key; i < command.first_key + command.keys; ++i) {
     if (gives_up(c)) co_return;
-    Response popped = co_await c.ask(pop_of_key(command, c.words[i]));
+    Request pop = pop_of_key(command, c.words[i]);
+    if (c.blocking.connection != 0) pop.value = region::kPopMayBlock;
+    Response popped = co_await c.ask(std::move(pop));
     if (answers_pop(c, command, c.words[i], std::move(popped))) co_return;
   }
   if (c.blocking.connection == 0)
@@ -207,7 +209,9 @@ Routine pop_or_wait(Conversation& c, const Node& node, const PopCommand command)
     if (how == WaitEnd::unblocked) co_return c.reply.error("UNBLOCKED client unblocked via CLIENT UNBLOCK");
     if (how != WaitEnd::woken) break;
     // Only this key is tried, since the items of the other keys are meant for other clients.
-    Response popped = co_await c.ask(pop_of_key(command, ended.value));
+    Request pop = pop_of_key(command, ended.value);
+    pop.passes_holds = true;  // The requests that could take the item wait for this pop.
+    Response popped = co_await c.ask(std::move(pop));
     const bool has_other_type =
         popped.outcome == region::Outcome::rejected && popped.code == Errc::wrong_type;
     if (!has_other_type && answers_pop(c, command, ended.value, std::move(popped))) co_return;
