@@ -33,6 +33,7 @@ enum class Feature : uint8_t {
   whole_totals = 8,
   open_drafts = 8,  // A coordinator keeps a transaction's draft between its requests (rule 24).
   long_names = 9,   // Keys may exceed 480 bytes, and members and field names 64 KiB.
+  woken_pops = 9,   // A blocked client marks the pop that follows its wake-up (rule 43).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
