@@ -228,6 +228,7 @@ namespace atolldb {
   X(plain_set_on_another_clock, "a follower writes a finished row whatever it had seen itself")             \
   X(script_on_unsettled_rows, "a script runs on updates that a takeover may lose")                          \
   X(script_without_verdict, "a script that comes to light late takes effect")                               \
+  X(cancelled_script_writes, "a script that has to start again keeps its earlier writes")                   \
   X(failed_script_writes, "what a script wrote before its error takes effect")                              \
   X(watch_misses_plain_set, "a plain SET does not count as a change of a watched key")                      \
   X(watch_misses_arrivals, "an update of another region does not count as a change of a watched key")       \

@@ -229,6 +229,11 @@ bool Draft::prepare_update(size_t rows) {
     prepared_.push_back(part_for(seen_.begin()->second));
     seen_.erase(seen_.begin());
   }
+  return discard(rows);
+}
+
+bool Draft::discard(size_t rows) {
+  for (; rows > 0 && !seen_.empty(); --rows) seen_.erase(seen_.begin());
   for (; rows > 0 && !rows_.empty(); --rows) rows_.erase(rows_.begin());
   return seen_.empty() && rows_.empty();
 }

@@ -46,6 +46,8 @@ class Draft final : private Rows {
   // Does the work of update() in advance for up to `rows` rows, and frees their memory. Returns whether all
   // rows are done. Afterwards the draft cannot be read or written, and update() may be called only once.
   bool prepare_update(size_t rows);
+  // Frees up to `rows` rows of a draft that is being discarded. Returns whether all rows are freed.
+  bool discard(size_t rows);
   // How many rows the update would change.
   size_t rows_changed() const { return prepared_.size() + seen_.size(); }
 

@@ -460,8 +460,7 @@ Refusal start(const DaemonOptions& options, Signals& signals, EventLog& log, Dae
   begin_inquiry(options, daemon);  // The peers reply while the store opens, which is slow.
   if (auto refusal = open_store(options, daemon)) return refusal;
   if (auto refusal = ask_others(options, daemon)) return refusal;
-  daemon.interpreter =
-      std::make_shared<script::LuaInterpreter>(daemon.settings.script_steps_max, thread_time);
+  daemon.interpreter = std::make_shared<script::LuaInterpreter>(daemon.settings.script_steps_max);
   if (auto refusal = open_ports(options, signals, log, daemon)) return refusal;
   if (auto refusal = start_engine(options, log, daemon)) return refusal;
   warn_of_loopback(daemon.settings.listen, daemon.topology, *daemon.self, log);

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdint>
 #include <memory>
+#include <optional>
 
 #include "crdt/base/time.h"
 #include "region/request/request.h"
@@ -12,7 +13,8 @@
 
 namespace atolldb::region {
 
-inline constexpr uint64_t kScriptStepsDefault = 100'000;
+// This suffices for 100,000 commands on a large sorted set, which take about 3,000 steps each.
+inline constexpr uint64_t kScriptStepsDefault = 500'000'000;
 inline constexpr size_t kScriptBytesMax = 64u << 10;  // the limit for a script's source
 inline constexpr const char* kNoInterpreter = "this node runs no scripts";
 
@@ -20,8 +22,9 @@ inline constexpr const char* kNoInterpreter = "this node runs no scripts";
 // the same way on every machine, however busy. tests/script/script_bench.cc measures the weights.
 class ScriptBudget {
  public:
-  static constexpr Duration kStep = Duration::nanos(3);  // about one instruction of Lua
-  static constexpr size_t kBytesInStep = 8;              // bytes allocated, copied or compared per step
+  static constexpr size_t kBytesInStep = 8;  // A step is one instruction of Lua, or copying this many bytes.
+  static constexpr size_t kMemoryBytesMax = 256U << 20;
+  static constexpr uint64_t kUninterruptedStepsMax = 8'000'000;
 
   // The first copies of the arguments are free at any size, because a plain command would copy them too.
   ScriptBudget(uint64_t steps_max, size_t argument_bytes)
@@ -35,18 +38,41 @@ class ScriptBudget {
   bool spend_bytes(size_t bytes) {
     const size_t free = std::min(bytes, free_bytes_);
     free_bytes_ -= free;
+    free_steps_ += free / kBytesInStep;
     return spend((bytes - free) / kBytesInStep);
+  }
+  // Pays in advance for work during which the script cannot pause. Too much of it exhausts the budget.
+  bool spend_uninterrupted(uint64_t steps) {
+    return spend(steps > kUninterruptedStepsMax ? UINT64_MAX : steps);
+  }
+  // Exhausts the budget unless the script may use this much further memory for a moment.
+  bool require_memory(size_t bytes) {
+    if (is_spent()) return false;
+    lacks_memory_ = bytes > kMemoryBytesMax - memory_bytes_;
+    if (lacks_memory_) spend_all();
+    return !lacks_memory_;
+  }
+  // Works like require_memory(), for memory that counts until the script ends.
+  bool take_memory(size_t bytes) {
+    if (!require_memory(bytes)) return false;
+    memory_bytes_ += bytes;
+    return true;
   }
   void spend_all() { steps_ = std::max(steps_, steps_max_ + 1); }
   bool is_spent() const { return steps_ > steps_max_; }
   uint64_t steps() const { return std::min(steps_, steps_max_); }
   uint64_t steps_max() const { return steps_max_; }
+  // Returns the steps including the free ones, which take time, too.
+  uint64_t work() const { return steps_ + free_steps_; }
+  size_t memory_bytes() const { return memory_bytes_; }
+  bool lacks_memory() const { return lacks_memory_; }
 
  private:
   static constexpr size_t kCopiesOfArguments = 16;
 
-  uint64_t steps_max_, steps_ = 0;
-  size_t free_bytes_;
+  uint64_t steps_max_, steps_ = 0, free_steps_ = 0;
+  size_t free_bytes_, memory_bytes_ = 0;
+  bool lacks_memory_ = false;
 };
 
 // The one key of a script. Requests are carried out at once, and see what earlier ones have written.
@@ -68,17 +94,23 @@ class Interpreter {
     Bytes reply;  // in the Redis protocol
     bool compiled = false;
     bool failed = false;  // An error has ended the script, so its writes must be discarded.
-    uint64_t steps = 0;   // This includes compilation, so it may exceed steps_max().
+  };
+  // One run of a script. Its outcome does not depend on where it pauses, and it never pauses inside
+  // ScriptKey::perform(). Destroying a paused run ends the script without any further use of its key.
+  class Running {
+   public:
+    virtual ~Running() = default;
+    // Runs the script, and subtracts its work from `steps_left`. Returns nothing if the script has paused
+    // because no steps are left. Requires: the script has not ended.
+    virtual std::optional<Ran> resume(uint64_t& steps_left) = 0;
+    virtual size_t memory_bytes() const = 0;
   };
 
   virtual ~Interpreter() = default;
-  // Runs a script. No state carries over from one run to the next.
-  virtual Ran run(const Request& script, const Context& context) = 0;
+  // Prepares a run of a copy of `script`. Runs share no state, and do not outlive the interpreter.
+  virtual std::unique_ptr<Running> begin_script(const Request& script, const Context& context) = 0;
   // Reads the commands of one transaction. The result does not outlive the interpreter.
   virtual std::unique_ptr<TransactionCommands> begin_transaction(uint64_t seed) = 0;
-  virtual uint64_t steps_max() const = 0;
-  // The processor time that this thread has used; always zero where there is no clock.
-  virtual Duration time_used() const = 0;
 };
 
 // Builds the response for a script's client. Response::found says whether the source compiled.

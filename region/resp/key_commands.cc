@@ -17,8 +17,8 @@ Error malformed_transaction(const std::string& found) {
   return {Errc::invalid,
           "found " + found + " in a transaction, expected commands on its key; nothing was done"};
 }
+}  // namespace
 
-// Has the effect and the errors of one `spop` request, but works in batches so the coordinator can pause.
 Routine pop_in_portions(Conversation& c, const Node&) {
   const auto count = std::min<int64_t>(parse_number(c.words[2]).value_or(0), region::kElementsMax + 1);
   Response drawn = co_await c.ask(random_members(Op::sample, c.words[1], count, c.random));
@@ -39,7 +39,6 @@ Routine pop_in_portions(Conversation& c, const Node&) {
   c.reply.set(members.size());
   for (Bytes& member : members) c.reply.bulk(std::move(member));
 }
-}  // namespace
 
 bool pops_in_portions(const std::vector<BytesView>& words) {
   return words.size() == 3 && equals(words.front(), "spop") &&

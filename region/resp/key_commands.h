@@ -18,6 +18,8 @@ std::optional<BytesView> sole_key_of(const Command& command, std::span<const Byt
 bool repeats_its_key(const Command& command, std::span<const BytesView> words);
 // Returns whether the command is an SPOP of so many members that a transaction removes them in batches.
 bool pops_in_portions(const std::vector<BytesView>& words);
+// Has the effect and the errors of one `spop` request, but works in batches so the coordinator can pause.
+Routine pop_in_portions(Conversation& c, const Node& node);
 
 class KeyCommands final : public region::TransactionCommands {
  public:

@@ -5,9 +5,11 @@
 #include "crdt/base/ensure.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/channels.h"
+#include "region/resp/dispatch/portions.h"
 #include "region/resp/dispatch/render.h"
 #include "region/resp/dispatch/subcommands.h"
 #include "region/resp/key_commands.h"
+#include "region/script/meter.h"
 
 namespace atolldb::script {
 
@@ -39,9 +41,9 @@ uint64_t own_steps(const Command& command, const std::vector<BytesView>& words) 
   return kCommandSteps + kAnsweredValueSteps * repetitions(command, words);
 }
 
-// Returns how often the command may traverse its responses: once per pattern character, or per repetition.
+// Returns how often the command may traverse its responses: once, and once per pattern character.
 size_t passes_of(const Command& command, const std::vector<BytesView>& words) {
-  if (!is_named(command, {"sscan", "hscan", "zscan"})) return 1 + repetitions(command, words);
+  if (!is_named(command, {"sscan", "hscan", "zscan"})) return 1;
   size_t letters = 1;
   for (size_t i = 3; i < words.size(); ++i) letters += words[i].size();
   return letters;
@@ -97,10 +99,12 @@ Bytes Commands::call(Run& run, const std::vector<BytesView>& words) {
     return std::move(out).joined();
   }
   const Command& command = *resp::find_command(words.front());
-  if (!run.budget.spend(own_steps(command, words))) return {};
+  command_bytes_ = 0;
+  for (const BytesView word : words) command_bytes_ += word.size();
+  if (!run.budget.spend(own_steps(command, words)) || !run.budget.require_memory(command_bytes_)) return {};
   if ((command.flags & Command::kPublishes) != 0)
     publish(run, command, words, out);
-  else if (command.run != nullptr)
+  else if (command.run != nullptr && !resp::comes_in_portions(words) && !resp::pops_in_portions(words))
     run_handler(run, command, words, out);
   else
     run_routine(run, command, words, out);
@@ -134,31 +138,41 @@ void Commands::run_handler(Run& run, const Command& command, const std::vector<B
   resp::Call call{resp::Words<BytesView>(words), session_, node_, run.random, writer(out, run.protocol)};
   command.run(call);
   if (call.request)
-    resp::render_outcome(call.reply, perform(run, *call.request, 0), call.render, call.option);
+    resp::render_outcome(call.reply, perform(run, *call.request, 0, 0), call.render, call.option);
 }
 
 void Commands::run_routine(Run& run, const Command& command, const std::vector<BytesView>& words,
                            resp::Output& out) {
   resp::Conversation conversation({words.begin(), words.end()}, run.protocol, run.random, *node_.statistics,
                                   resp::Hold(*node_.room));
-  const size_t passes = passes_of(command, words);
-  conversation.run(command.routine(conversation, node_));
+  const size_t passes = passes_of(command, words), copies = repetitions(command, words);
+  conversation.is_in_group = true;
+  const auto of_large_write = resp::pops_in_portions(words) ? resp::pop_in_portions : resp::in_portions;
+  conversation.run((command.routine != nullptr ? command.routine : of_large_write)(conversation, node_));
   while (!conversation.done())
     for (resp::Conversation::Asked& asked : conversation.take_asked())
-      conversation.answer(asked.number, perform(run, asked.request, passes));
+      conversation.answer(asked.number, perform(run, asked.request, passes, copies));
   out = std::move(conversation.output);
 }
 
-region::Response Commands::perform(Run& run, region::Request& request, size_t passes) const {
+// The script may pause before each request. The command traverses the response `passes` times, and puts up to
+// `copies` further copies of a value into its reply.
+region::Response Commands::perform(Run& run, region::Request& request, size_t passes, size_t copies) {
   request.key.move_to(session_.database);
   ensure(run.context.key != nullptr && KeyView(request.key) == KeyView(run.script.key) &&
              (!run.read_only || region::reads_key(request.op)),
          "a script's command asks only for what its words have named");
   region::Response response;
-  if (run.budget.spend(kCommandSteps)) response = run.context.key->perform(request, run.budget);
+  if (charge(kCommandSteps)) response = run.context.key->perform(request, run.budget);
   run.budget.spend(kAnsweredValueSteps * response.values.size());
-  for (const Bytes& value : response.values) run.budget.spend_bytes(passes * value.size());
-  if (!run.budget.is_spent()) return response;
+  size_t bytes = 0, largest = 0;
+  for (const Bytes& value : response.values) {
+    bytes += value.size();
+    largest = std::max(largest, value.size());
+  }
+  run.budget.spend_uninterrupted((passes * bytes + copies * largest) / region::ScriptBudget::kBytesInStep);
+  run.budget.require_memory(command_bytes_ += bytes + response.value.size());
+  if (charge(0)) return response;
   return region::rejected(Errc::invalid, {});  // The refusal ends the command.
 }
 

@@ -18,6 +18,7 @@ class Commands {
   Commands& operator=(const Commands&) = delete;
 
   void set_audience(pubsub::Audience audience) { node_.audience = std::move(audience); }
+  const pubsub::Audience& audience() const { return node_.audience; }
   void begin(const Run& run);
   // Returns the reply or error in the run's protocol. The result is meaningless once the budget is spent.
   Bytes call(Run& run, const std::vector<BytesView>& words);
@@ -38,11 +39,12 @@ class Commands {
                    resp::Output& out);
   void run_routine(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
                    resp::Output& out);
-  region::Response perform(Run& run, region::Request& request, size_t passes) const;
+  region::Response perform(Run& run, region::Request& request, size_t passes, size_t copies);
 
   resp::Node node_;
   resp::Session session_;
   uint64_t now_ms_ = 0;
+  size_t command_bytes_ = 0;  // the size of the present command's arguments and responses
 };
 
 }  // namespace atolldb::script

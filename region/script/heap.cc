@@ -30,7 +30,7 @@ void* Heap::allocate(void* block, size_t old_size, size_t size) {
 void* Heap::take(size_t size) {
   if (Meter* meter = current_meter) {
     if (size > bytes_left_) meter->budget.spend_all();
-    if (!charge(kBlockSteps) || !charge_bytes(size)) return nullptr;
+    if (!charge(kBlockSteps) || !charge_bytes(size) || !meter->budget.take_memory(size)) return nullptr;
     charge_rehash(*meter, size);
     if (meter->budget.is_spent()) return nullptr;
   }

@@ -5,6 +5,7 @@
 #include "region/request/arguments.h"
 #include "region/resp/protocol/script_digest.h"
 #include "region/script/commands.h"
+#include "region/script/fiber.h"
 #include "region/script/libraries.h"
 #include "region/script/replies.h"
 #include "region/script/sandbox.h"
@@ -15,12 +16,12 @@ namespace atolldb::script {
 struct Outcome {
   region::Interpreter::Ran ran;
   std::optional<Bytes> error;
-  bool read_only = false;
 };
 
 namespace {
 
 constexpr uint64_t kRunSteps = 1'000;
+constexpr size_t kIdleMachinesMax = 3;
 constexpr size_t kErrorBytesMax = 4096, kOptionShown = 64;
 
 // Takes the next word off the text.
@@ -112,6 +113,18 @@ Bytes too_costly(uint64_t steps_max) {
          "raise steps_max under [scripts] in the settings of the nodes";
 }
 
+Bytes too_much_memory() {
+  return resp::kTooLarge +
+         ("the script has used up its " + std::to_string(region::ScriptBudget::kMemoryBytesMax >> 20)) +
+         " MiB for strings, tables and writes, and nothing was done: let it do less";
+}
+
+size_t argument_bytes_of(const region::Request& script) {
+  size_t bytes = 0;
+  for (const Bytes& argument : script.args) bytes += argument.size();
+  return bytes;
+}
+
 Bytes too_complex(uint64_t steps_max) {
   return resp::kTooLarge + ("compiling the script takes more than " + std::to_string(steps_max)) +
          " steps, and nothing was done: shorten its chains of and, or and elseif, or nest fewer functions";
@@ -119,69 +132,138 @@ Bytes too_complex(uint64_t steps_max) {
 
 }  // namespace
 
-LuaInterpreter::LuaInterpreter(uint64_t steps_max, Clock clock)
-    : steps_max_(steps_max),
-      clock_(clock),
-      sandbox_(std::make_unique<Sandbox>()),
-      commands_(std::make_unique<Commands>()) {}
+// A machine runs one script at a time. It has its own cache, because a compiled script is an image of the
+// machine's heap, and is valid only at that address.
+struct LuaInterpreter::Machine {
+  Sandbox sandbox;
+  CompiledScripts cache;
+  Commands commands;
+  Fiber fiber;
+};
+
+class LuaInterpreter::Execution final : public Running {
+ public:
+  Execution(LuaInterpreter& owner, region::Request script, const Context& context)
+      : owner_(owner),
+        machine_(owner.take_machine()),
+        script_(std::move(script)),
+        context_(context),
+        run_{script_,
+             context_,
+             machine_->commands,
+             {owner.steps_max_, argument_bytes_of(script_)},
+             Prng(context.seed)} {}
+
+  // A paused script continues without a budget, so that it fails at once and unwinds its stack.
+  ~Execution() override {
+    run_.budget.spend_all();
+    if (!machine_->fiber.has_returned()) machine_->fiber.resume();
+    if (owner_.idle_.size() < kIdleMachinesMax) owner_.idle_.push_back(std::move(machine_));
+  }
+
+  std::optional<Ran> resume(uint64_t& steps_left) override {
+    Fiber& fiber = machine_->fiber;
+    if (fiber.has_returned()) prepare(steps_left);
+    if (fiber.has_returned()) return take_result();
+    const uint64_t before = run_.budget.work();
+    slice_ = {&fiber, before + std::min(steps_left, UINT64_MAX - before)};
+    fiber.resume();
+    steps_left -= std::min(steps_left, run_.budget.work() - before);
+    return fiber.has_returned() ? std::optional(take_result()) : std::nullopt;
+  }
+
+  size_t memory_bytes() const override { return run_.budget.memory_bytes() + run_.message_bytes; }
+
+ private:
+  // Compiles the script, and hands it to the fiber if it is to run.
+  void prepare(uint64_t& steps_left) {
+    run_.read_only = script_.op == region::Op::script_read || region::arg::ReadOnly::of(script_);
+    BytesView source = script_.value;
+    outcome_.error = read_shebang(source, run_.read_only);
+    const CompiledScript* code = outcome_.error ? nullptr : compile_or_find(source, steps_left);
+    outcome_.ran.compiled = code != nullptr;
+    if (code != nullptr && !region::arg::OnlyCompile::of(script_))
+      machine_->fiber.set_function([this, code] { execute(*code); });
+  }
+
+  // Returns nullptr if the source does not compile. The compiler does not pause, and has its own budget.
+  const CompiledScript* compile_or_find(BytesView source, uint64_t& steps_left) {
+    if (const CompiledScript* cached = machine_->cache.find(source)) return cached;
+    region::ScriptBudget budget(
+        std::clamp(owner_.steps_max_, kCompileSteps, region::ScriptBudget::kUninterruptedStepsMax), 0);
+    std::variant<CompiledScript, Bytes> result = machine_->sandbox.compile(source, budget);
+    steps_left -= std::min(steps_left, budget.steps());
+    if (auto* code = std::get_if<CompiledScript>(&result))
+      return &machine_->cache.add(source, std::move(*code));
+    outcome_.error = budget.is_spent() ? too_complex(budget.steps_max())
+                                       : "ERR Error compiling script (new function): " +
+                                             std::get<Bytes>(result).substr(0, kErrorBytesMax);
+    return nullptr;
+  }
+
+  void execute(const CompiledScript& code) {
+    run_.budget.spend(kRunSteps);
+    run_.commands.begin(run_);
+    const bool ended =
+        machine_->sandbox.call(code, run_, slice_, argument_bytes_of(script_), run_protected, &outcome_);
+    if (run_.budget.is_spent())
+      outcome_.error = run_.budget.lacks_memory() ? too_much_memory() : too_costly(owner_.steps_max_);
+    else if (!ended)
+      outcome_.error = resp::kTooLarge +
+                       ("the script's reply is larger than " + std::to_string(kReplyBytesMax >> 20)) +
+                       " MiB, or than the memory that is left, and nothing was done: let it return less";
+    if (!outcome_.error) pubsub::put_messages_before(outcome_.ran.reply, std::move(run_.messages));
+  }
+
+  Ran take_result() {
+    if (const std::optional<Bytes>& error = outcome_.error) {
+      resp::Output out;
+      run_.commands.writer(out, resp::Protocol::resp2).error(*error);
+      outcome_.ran.reply = std::move(out).joined();
+      outcome_.ran.failed = true;
+    }
+    return std::move(outcome_.ran);
+  }
+
+  LuaInterpreter& owner_;
+  std::unique_ptr<Machine> machine_;
+  const region::Request script_;
+  const Context context_;
+  Run run_;
+  Slice slice_;
+  Outcome outcome_;
+};
+
+LuaInterpreter::LuaInterpreter(uint64_t steps_max)
+    : steps_max_(steps_max), commands_(std::make_unique<Commands>()) {
+  idle_.push_back(take_machine());
+}
 
 LuaInterpreter::~LuaInterpreter() = default;
 
 void LuaInterpreter::set_audience(pubsub::Audience audience) { commands_->set_audience(std::move(audience)); }
 
-size_t LuaInterpreter::state_bytes() const { return sandbox_->state_bytes() + cache_.bytes(); }
+size_t LuaInterpreter::state_bytes() const {
+  size_t bytes = 0;
+  for (const auto& machine : idle_) bytes += machine->sandbox.state_bytes() + machine->cache.bytes();
+  return bytes;
+}
+
+std::unique_ptr<LuaInterpreter::Machine> LuaInterpreter::take_machine() {
+  if (idle_.empty())
+    idle_.emplace_back(std::make_unique<Machine>())->commands.set_audience(std::cref(commands_->audience()));
+  std::unique_ptr<Machine> machine = std::move(idle_.back());
+  idle_.pop_back();
+  return machine;
+}
+
+std::unique_ptr<region::Interpreter::Running> LuaInterpreter::begin_script(const region::Request& script,
+                                                                           const Context& context) {
+  return std::make_unique<Execution>(*this, script, context);
+}
 
 std::unique_ptr<region::TransactionCommands> LuaInterpreter::begin_transaction(uint64_t seed) {
   return commands_->begin_transaction(seed);
-}
-
-// Returns nullptr if the source does not compile. The steps of the compiler are reported, so that the node
-// paces scripts by them, but they are not taken from the budget of the run.
-const CompiledScript* LuaInterpreter::compiled(BytesView source, Outcome& outcome) {
-  if (const CompiledScript* cached = cache_.find(source)) return cached;
-  region::ScriptBudget budget(std::max(kCompileSteps, steps_max_), 0);
-  std::variant<CompiledScript, Bytes> result = sandbox_->compile(source, budget);
-  outcome.ran.steps += budget.steps();
-  if (auto* code = std::get_if<CompiledScript>(&result)) return &cache_.add(source, std::move(*code));
-  outcome.error = budget.is_spent() ? too_complex(budget.steps_max())
-                                    : "ERR Error compiling script (new function): " +
-                                          std::get<Bytes>(result).substr(0, kErrorBytesMax);
-  return nullptr;
-}
-
-void LuaInterpreter::execute(const CompiledScript& code, const region::Request& script,
-                             const Context& context, Outcome& outcome) {
-  size_t argument_bytes = 0;
-  for (const Bytes& argument : script.args) argument_bytes += argument.size();
-  Run run{script, context, *commands_, {steps_max_, argument_bytes}, Prng(context.seed), outcome.read_only};
-  run.budget.spend(kRunSteps);
-  commands_->begin(run);
-  const bool ended = sandbox_->call(code, run, argument_bytes, run_protected, &outcome);
-  outcome.ran.steps += run.budget.steps();
-  if (run.budget.is_spent())
-    outcome.error = too_costly(steps_max_);
-  else if (!ended)
-    outcome.error = resp::kTooLarge +
-                    ("the script's reply is larger than " + std::to_string(kReplyBytesMax >> 20)) +
-                    " MiB, or than the memory that is left, and nothing was done: let it return less";
-  if (!outcome.error) pubsub::put_messages_before(outcome.ran.reply, std::move(run.messages));
-}
-
-region::Interpreter::Ran LuaInterpreter::run(const region::Request& script, const Context& context) {
-  Outcome outcome;
-  outcome.read_only = script.op == region::Op::script_read || region::arg::ReadOnly::of(script);
-  BytesView source = script.value;
-  outcome.error = read_shebang(source, outcome.read_only);
-  const CompiledScript* code = outcome.error ? nullptr : compiled(source, outcome);
-  outcome.ran.compiled = code != nullptr;
-  if (code != nullptr && !region::arg::OnlyCompile::of(script)) execute(*code, script, context, outcome);
-  if (outcome.error) {
-    resp::Output out;
-    commands_->writer(out, resp::Protocol::resp2).error(*outcome.error);
-    outcome.ran.reply = std::move(out).joined();
-  }
-  outcome.ran.failed = outcome.error.has_value();
-  return std::move(outcome.ran);
 }
 
 }  // namespace atolldb::script

@@ -56,8 +56,15 @@ uint64_t of_format(lua_State* lua) {
   return steps;
 }
 
+// A loop of Lua's own that allocates nothing cannot pause, so its length is limited.
+uint64_t uninterrupted(uint64_t steps) {
+  return steps > region::ScriptBudget::kUninterruptedStepsMax ? INT64_MAX : steps;
+}
+
 uint64_t of_rep(lua_State* lua) {
-  return as_steps(position(lua, 2, 0) * static_cast<double>(text_argument(lua, 1).size() + 1) / 2);
+  const size_t size = text_argument(lua, 1).size();
+  const uint64_t steps = as_steps(position(lua, 2, 0) * static_cast<double>(size + 1) / 2);
+  return size == 0 ? uninterrupted(steps) : steps;
 }
 
 uint64_t of_range(lua_State* lua, int first) {
@@ -68,7 +75,7 @@ uint64_t of_unpack(lua_State* lua) { return of_range(lua, 2); }
 uint64_t of_concat(lua_State* lua) {
   const size_t between = lua_type(lua, 2) == LUA_TSTRING ? lua_objlen(lua, 2) : 0;
   const uint64_t moves = of_range(lua, 3);
-  spend(lua, 2 * moves);
+  spend(lua, 2 * uninterrupted(moves));
   uint64_t steps = 0;
   const auto first = static_cast<int64_t>(position(lua, 3, 1));
   for (uint64_t i = 0; i < moves / kMoveSteps && lua_istable(lua, 1); ++i) {
@@ -80,7 +87,8 @@ uint64_t of_concat(lua_State* lua) {
 }
 
 uint64_t of_moves_behind(lua_State* lua) {
-  return as_steps((length_of_table(lua) - position(lua, 2, length_of_table(lua))) * kMoveSteps);
+  return uninterrupted(
+      as_steps((length_of_table(lua) - position(lua, 2, length_of_table(lua))) * kMoveSteps));
 }
 uint64_t of_insert(lua_State* lua) { return lua_gettop(lua) < 3 ? 0 : of_moves_behind(lua); }
 uint64_t of_each_item(lua_State* lua) { return as_steps(length_of_table(lua) * kCompareSteps); }

@@ -8,6 +8,7 @@
 #include <cmath>
 #include <cstdlib>
 #include <new>
+#include <utility>
 
 #include "region/script/libraries.h"
 
@@ -106,6 +107,7 @@ class JsonWriter {
       out += "null";
     else
       refuse(Bytes("Cannot serialise ") + lua_typename(lua_, type) + ": type not supported");
+    take_memory(lua_, out.size() - std::exchange(counted_, out.size()));
     lua_pop(lua_, 1);
   }
 
@@ -201,6 +203,7 @@ class JsonWriter {
   lua_State* const lua_;
   const JsonSettings& settings_;
   int depth_ = 0;
+  size_t counted_ = 0;  // This much of `out` has been counted as memory.
 };
 
 class JsonReader {

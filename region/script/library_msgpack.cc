@@ -23,7 +23,7 @@ class MsgpackWriter {
       const BytesView text = text_at(lua_, -1);
       spend_bytes(lua_, text.size());
       packer_.pack_str(static_cast<uint32_t>(text.size()));
-      out += text;
+      write(text.data(), text.size());
     } else if (type == LUA_TNUMBER) {
       number(lua_tonumber(lua_, -1));
     } else if (type == LUA_TBOOLEAN) {
@@ -35,7 +35,11 @@ class MsgpackWriter {
     }
     lua_pop(lua_, 1);
   }
-  void write(const char* bytes, size_t size) { out.append(bytes, size); }  // for the packer
+  // The packer calls this, too.
+  void write(const char* bytes, size_t size) {
+    take_memory(lua_, size);
+    out.append(bytes, size);
+  }
 
   Bytes out;
 

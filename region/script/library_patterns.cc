@@ -91,6 +91,7 @@ int each_match(lua_State* lua) {
 
 void append_paid(lua_State* lua, Bytes& out, BytesView more) {
   spend_bytes(lua, more.size());
+  take_memory(lua, more.size());
   out += more;
 }
 
@@ -98,6 +99,7 @@ void append_paid(lua_State* lua, Bytes& out, BytesView more) {
 void append_expanded(lua_State* lua, const Pattern& pattern, BytesView whole, Bytes& out) {
   const BytesView text = text_at(lua, 3);
   spend(lua, text.size());
+  take_memory(lua, text.size());
   for (size_t i = 0; i < text.size(); ++i) {
     const bool escaped = text[i] == '%' && i + 1 < text.size();
     const char letter = text[escaped ? ++i : i];

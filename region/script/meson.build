@@ -5,6 +5,7 @@ metered_lua = custom_target('metered_lua.o',
 lua_headers_dep = lua_dep.partial_dependency(compile_args: true, includes: true)
 script_lib = static_library('script',
   'commands.cc',
+  'fiber.cc',
   'heap.cc',
   'interpreter.cc',
   'libraries.cc',

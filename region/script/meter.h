@@ -11,6 +11,7 @@
 // - A charge depends only on the script, its input and its data.
 // - A spent budget raises no error here, because Lua does not expect one from all of these functions. Work on
 //   long strings is skipped from then on, and the next allocation, library call or hook ends the script.
+// - The script may pause inside any charge, and its budget may be spent when it continues.
 
 #include <cstddef>
 #include <cstdint>
@@ -31,9 +32,19 @@ struct CodePrices {
   uint64_t instruction = 1, call = 0;
 };
 
+class Fiber;
+
+// The part of a run up to its next pause.
+struct Slice {
+  Fiber* fiber = nullptr;
+  uint64_t end = UINT64_MAX;  // The script pauses when ScriptBudget::work() has reached this value.
+};
+inline constexpr Slice kWithoutPause;
+
 struct Meter {
   region::ScriptBudget& budget;
   CodePrices prices = {};
+  const Slice& slice = kWithoutPause;
   uint64_t nesting = 0;                    // calls on the C++ stack that an error would have to unwind
   uint64_t longest_chain = 0;              // of the colliding keys that were seen in any table
   const layout::Table* written = nullptr;  // the table that is taking a key, and may be rehashed for it
@@ -42,10 +53,17 @@ struct Meter {
 // The meter of the script that this thread runs, or nullptr. Functions such as strcoll() are given no state.
 inline constinit thread_local Meter* current_meter = nullptr;
 
+void pause_script(Meter& meter);
+
 // Both return false if the budget is spent. Outside a run, everything is free.
-inline bool charge(uint64_t steps) { return current_meter == nullptr || current_meter->budget.spend(steps); }
+inline bool charge(uint64_t steps) {
+  Meter* meter = current_meter;
+  if (meter == nullptr) return true;
+  if (meter->budget.spend(steps) && meter->budget.work() >= meter->slice.end) pause_script(*meter);
+  return !meter->budget.is_spent();
+}
 inline bool charge_bytes(size_t bytes) {
-  return current_meter == nullptr || current_meter->budget.spend_bytes(bytes);
+  return current_meter == nullptr || (current_meter->budget.spend_bytes(bytes) && charge(0));
 }
 
 // Charges for the rehash that a new block of this size begins, if it begins one.

@@ -61,10 +61,11 @@ bool is_in_array(const Table& table, const Value& key) {
          static_cast<int>(key.as.number) == key.as.number;
 }
 
-void charge_chain(Meter& meter, uint64_t keys) {
-  if (keys <= kFreeKeys) return;
+// Returns the price of walking the chain.
+uint64_t note_chain(Meter& meter, uint64_t keys) {
+  if (keys <= kFreeKeys) return 0;
   meter.longest_chain = std::max(meter.longest_chain, keys);
-  meter.budget.spend(keys - kFreeKeys);
+  return keys - kFreeKeys;
 }
 
 void charge_lookup(const Table& table, const Value& key) {
@@ -73,8 +74,7 @@ void charge_lookup(const Table& table, const Value& key) {
   for (const Node* node = table.nodes + first_node(key, table.node_count()); node != nullptr;
        node = node->next)
     ++keys;
-  current_meter->budget.spend(kHashSteps);
-  charge_chain(*current_meter, keys);
+  charge(kHashSteps + note_chain(*current_meter, keys));
 }
 
 // A missing key leads on to the metatable, and one instruction may pass through a hundred of them.
@@ -140,8 +140,10 @@ void charge_rehash(Meter& meter, size_t block_bytes) {
   meter.budget.spend(slot_count(table) / kSlotsInStep);
   if (nodes <= kUnmeteredNodes) return;
   std::vector<uint32_t> chains(nodes);
+  uint64_t steps = 0;
   for (const Node& node : std::span(table.nodes, table.node_count()))
-    if (node.value.type != LUA_TNIL) charge_chain(meter, ++chains[first_node(node.key, nodes)]);
+    if (node.value.type != LUA_TNIL) steps += note_chain(meter, ++chains[first_node(node.key, nodes)]);
+  meter.budget.spend_uninterrupted(steps);
 }
 
 void set_read_only(lua_State* lua, int index, bool read_only) {

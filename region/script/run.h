@@ -30,9 +30,10 @@ struct Run {
 // Requires: a script runs in this state.
 Run& run_of(lua_State* lua);
 
-// Both end the script where its budget is spent. No pcall() catches that.
+// These end the script where its budget is spent. No pcall() catches that.
 void spend(lua_State* lua, uint64_t steps);
 void spend_bytes(lua_State* lua, size_t bytes);
+void take_memory(lua_State* lua, size_t bytes);  // for buffers outside the heap of Lua
 
 // Raises an error that begins with the line of the script. `depth` is the number of levels by which the
 // caller has recursed; a pcall() that catches the error pays for unwinding them.

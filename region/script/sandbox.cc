@@ -1,8 +1,10 @@
 #include "region/script/sandbox.h"
 
 #include <algorithm>
+#include <exception>
 
 #include "crdt/base/ensure.h"
+#include "region/script/fiber.h"
 #include "region/script/libraries.h"
 
 namespace atolldb::script {
@@ -50,6 +52,18 @@ void spend(lua_State* lua, uint64_t steps) {
 
 void spend_bytes(lua_State* lua, size_t bytes) {
   if (!charge_bytes(bytes)) stop(lua);
+}
+
+void take_memory(lua_State* lua, size_t bytes) {
+  if (!current_meter->budget.take_memory(bytes)) stop(lua);
+}
+
+// All fibers share the thread's list of caught exceptions, so a script does not pause while it handles one.
+void pause_script(Meter& meter) {
+  if (std::current_exception()) return;
+  current_meter = nullptr;
+  meter.slice.fiber->suspend();
+  current_meter = &meter;
 }
 
 void fail(lua_State* lua, BytesView why, int depth) {
@@ -117,13 +131,13 @@ std::variant<CompiledScript, Bytes> Sandbox::compile(BytesView source, region::S
   return CompiledScript{heap_.image(), meter.prices};
 }
 
-bool Sandbox::call(const CompiledScript& script, Run& run, size_t argument_bytes, lua_CFunction body,
-                   void* context) {
+bool Sandbox::call(const CompiledScript& script, Run& run, const Slice& slice, size_t argument_bytes,
+                   lua_CFunction body, void* context) {
   heap_.restore(script.image);
   heap_.begin_run(run.budget.steps_max() * region::ScriptBudget::kBytesInStep +
                   kHeapCopiesOfArguments * argument_bytes);
   run_ = &run;
-  Meter meter{run.budget, script.prices};
+  Meter meter{run.budget, script.prices, slice};
   const bool ended_well = call_metered(meter, body, context);
   run_ = nullptr;
   heap_.end_run();

@@ -23,7 +23,8 @@ class Sandbox {
   std::variant<CompiledScript, Bytes> compile(BytesView source, region::ScriptBudget& budget);
   // Calls `body` in a fresh state that holds the script, with `context` as its argument. Returns false if an
   // error has ended the call.
-  bool call(const CompiledScript& script, Run& run, size_t argument_bytes, lua_CFunction body, void* context);
+  bool call(const CompiledScript& script, Run& run, const Slice& slice, size_t argument_bytes,
+            lua_CFunction body, void* context);
 
   // Requires: call() is under way.
   Run& run() const { return *run_; }

@@ -244,6 +244,7 @@ const std::vector<Hunt>& hunts() {
       {Canary::lost_draft_commits, "move: lost draft", 1, 3},
       {Canary::held_member_is_free, "move: rival", 1, 3},
       {Canary::move_removes_later_addition, "move: return", 1, 3},  // hazard 128
+      {Canary::cancelled_script_writes, "commit: paused scripts", 1, 3},
       {Canary::failed_script_writes, "scripts", 1, 20},
       {Canary::script_sum_in_value, "scripts", 1, 100},
       {Canary::batch_without_verdict, "late_pushes", 1, 200},

@@ -49,7 +49,7 @@ def calls_of(library, key):
     append, pfcount = ["append", key, "x"], ["pfcount", "visitors"]
     return [
         (library.script, "1$"),
-        (with_text(library.script, "while true do end"), "raised .*TOOLARGE"),
+        (with_text(library.script, "return string.rep('x', 2^30)"), "raised .*TOOLARGE"),
         (pfcount, "raised .*NOTOFFERED"),
         (["rename", "old", "new"], "raised .*NOTOFFERED"),
         (["set", "large", LARGE], "raised .*TOOLARGE"),

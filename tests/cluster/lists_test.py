@@ -33,11 +33,6 @@ def await_blocked(client, count):
 class TwoRegions(SharedClusterTest):
     regions, nodes = "eu,us", 1
 
-    @classmethod
-    def prepare(cls):
-        if LONG_RUN:  # The random scripts then remove more items at once than the default budget allows.
-            cls.cluster.add_settings("[scripts]\nsteps_max = 10_000_000\n")
-
     def setUp(self):
         super().setUp()
         self.eu, self.us = self.connect("eu-1"), self.connect("us-1")

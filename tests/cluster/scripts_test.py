@@ -6,7 +6,7 @@ import hashlib
 import http.client
 import json
 
-from cluster import WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
+from cluster import LONG_RUN, WAIT_SECONDS_MAX, SharedClusterTest, main, wait_until
 from redis_server import RedisServer
 from resp_client import Client, Error
 from session_test import HTTP_PORTS
@@ -43,6 +43,10 @@ ALIKE = [
     "return redis.sha1hex(ARGV[1])",
 ]
 TICKET = "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n"
+SLIDING_WINDOW = """redis.call('zremrangebyscore', KEYS[1], '-inf', ARGV[1] - 60000)
+if redis.call('zcard', KEYS[1]) >= 1000 then return 0 end
+redis.call('zadd', KEYS[1], ARGV[1], ARGV[1])
+return redis.call('pexpire', KEYS[1], 600000)"""
 
 
 def digest(text):
@@ -103,6 +107,45 @@ class ScriptsTest(SharedClusterTest):
         self.assert_error(node.call("EVAL", "return 1", 2, "a", "b"), "^NOTOFFERED .* 2 keys.* one hash")
         self.assert_error(node.call("EXEC"), "^EXECABORT")
         self.assertIsNone(node.call("GET", "aborted"))
+
+    def test_a_sliding_window_admits_requests_after_a_burst(self):
+        node = self.client("eu-1")
+        times = [*range(1, 301), 59_000, *range(61_000, 61_020)]
+        node.raw(b"".join(node.encode("EVAL", SLIDING_WINDOW, 1, "sliding", ms) for ms in times))
+        self.assertEqual([node.read() for _ in times], [1] * len(times))
+        self.assertEqual(node.call("ZCARD", "sliding"), 21)
+        node.call("ZADD", "sliding", *(word for ms in range(200) for word in (ms, ms)))
+        self.assertEqual(node.call("EVAL", SLIDING_WINDOW, 1, "sliding", 200_000), 1)
+        self.assertEqual(node.call("ZCARD", "sliding"), 1)
+
+    def test_a_moving_window_counts_a_thousand_entries(self):
+        node = self.client("eu-1")
+        node.call("LPUSH", "moving", *(1.7e9 + i / 7 for i in range(1000)))
+        count = ("local n = 0 for _, time in ipairs(redis.call('lrange', KEYS[1], 0, 999)) do "
+                 "if tonumber(time) >= tonumber(ARGV[1]) then n = n + 1 end end return n")
+        self.assertEqual(node.call("EVAL", count, 1, "moving", 1.7e9), 1000)
+
+    def test_a_script_adds_and_removes_many_members(self):
+        node, size = self.client("eu-2"), 100_000 if LONG_RUN else 5_000
+        for add, remove, count in (("'zadd', k, i, i", "'zremrangebyscore', k, 3, '+inf'", "ZCARD"),
+                                   ("'rpush', k, i", "'ltrim', k, 2000, 2001", "LLEN")):
+            fill = "local k = KEYS[1] for i = 1, ARGV[1] + 2 do redis.call({}) end".format(add)
+            self.assertIsNone(node.call("EVAL", fill, 1, count, size))
+            self.assertEqual(node.call(count, count), size + 2)
+            self.assertIsNone(node.call("EVAL", "local k = KEYS[1] redis.call({})".format(remove), 1, count))
+            self.assertEqual(node.call(count, count), 2)
+        self.assertEqual(node.call("LRANGE", "LLEN", 0, -1), [b"2001", b"2002"])
+
+    def test_long_scripts_in_a_transaction_keep_or_drop_their_own_writes(self):
+        node, count = self.client("eu-3"), "for i = 1, 5000 do redis.call('hincrby', KEYS[1], i % 2000, 1) end"
+        node.call("MULTI")
+        node.call("HSET", "long", 1, 10)
+        node.call("EVAL", count + " error('mine')", 1, "long")
+        node.call("EVAL", count, 1, "long")
+        node.call("HINCRBY", "long", 1, 100)
+        added, failed, *rest = node.call("EXEC")
+        self.assert_error(failed, "mine")
+        self.assertEqual([added, *rest, node.call("HLEN", "long")], [1, None, 113, 2000])
 
     def test_a_scripts_own_error_stops_no_transaction_whatever_it_says(self):
         node = self.client("eu-2")

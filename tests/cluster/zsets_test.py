@@ -30,11 +30,6 @@ def without_negative_zero(reply):
 class OneRegion(SharedClusterTest):
     nodes = 1
 
-    @classmethod
-    def prepare(cls):
-        if LONG_RUN:  # The random scripts then remove more members at once than the default budget allows.
-            cls.cluster.add_settings("[scripts]\nsteps_max = 10_000_000\n")
-
     def setUp(self):
         super().setUp()
         self.client = self.enterContext(Client(self.cluster.port("eu-1")))

@@ -54,9 +54,18 @@ constexpr std::pair<char, const char*> kForms[] = {
     {'f', "function() return s end"},
     {'u', "unpack({s, s, s, s, s, s, s, s})"}};
 
+constexpr uint64_t kSteps = 100'000, kStepsOfSlice = 30'000;
+
 script::LuaInterpreter& interpreter() {
-  static script::LuaInterpreter one;
+  static script::LuaInterpreter one(kSteps);
   return one;
+}
+
+Bytes reply_to(script::LuaInterpreter& lua, const region::Request& script) {
+  for (const auto running = lua.begin_script(script, {});;) {
+    uint64_t steps_left = kStepsOfSlice;
+    if (auto ran = running->resume(steps_left)) return std::move(ran->reply);
+  }
 }
 
 region::Request script_of(BytesView source) {
@@ -68,7 +77,7 @@ region::Request script_of(BytesView source) {
 
 double seconds_of(const region::Request& script) {
   const std::clock_t before = std::clock();
-  const Bytes reply = interpreter().run(script, {}).reply;
+  const Bytes reply = reply_to(interpreter(), script);
   check(reply.ends_with("\r\n"), "a script has no whole reply");
   return static_cast<double>(std::clock() - before) / CLOCKS_PER_SEC;
 }
@@ -86,7 +95,8 @@ long peak_kib() {
 }
 
 std::vector<Bytes> all_operations() {
-  const Bytes reply = script::LuaInterpreter(1'000'000).run(script_of(kListFunctions), {}).reply;
+  script::LuaInterpreter lua;
+  const Bytes reply = reply_to(lua, script_of(kListFunctions));
   check(reply.starts_with('+'), "the functions cannot be listed");
   fuzz::Input names(reinterpret_cast<const uint8_t*>(reply.data()) + 1, reply.size() - 3);
   std::vector<Bytes> out(std::begin(kOperators), std::end(kOperators));
@@ -128,7 +138,7 @@ region::Request script_from(fuzz::Input& input) {
 double budgets_of(const region::Request& script) {
   size_t bytes = 0;
   for (const Bytes& argument : script.args) bytes += argument.size();
-  return 1 + static_cast<double>(bytes) / region::kScriptStepsDefault;
+  return 1 + static_cast<double>(bytes) / kSteps;
 }
 
 }  // namespace

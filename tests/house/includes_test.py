@@ -78,6 +78,8 @@ PURE_LAYERS = ("crdt/base", "crdt", "region/request", "region/core", "wan/core",
 IMPURE = re.compile(r"^(thread|mutex|shared_mutex|condition_variable|future|semaphore|barrier|latch|chrono|ctime|"
                     r"random|iostream|fstream|filesystem|csignal|time\.h|unistd\.h|fcntl\.h|poll\.h|pthread\.h|"
                     r"sys/.*|netinet/.*|arpa/.*)$")
+# The stack of a script needs a guard page.
+MAPS_STACKS = ("region/script/fiber.cc", "sys/mman.h")
 # What the standard library calls its headers: no folder, no suffix.
 STANDARD = re.compile(r"^[a-z_0-9]+$")
 
@@ -132,7 +134,7 @@ def library_header(path, layer, included):
     """What is wrong with an include of a library, or None."""
     if layer == "crdt/base" and not STANDARD.match(included):
         return "found <{}> in crdt/base, expected the standard library only".format(included)
-    if layer in PURE_LAYERS and IMPURE.match(included):
+    if layer in PURE_LAYERS and IMPURE.match(included) and (path, included) != MAPS_STACKS:
         return "found <{}> in {}, expected protocol logic without threads, files, clocks or dice".format(included, layer)
     if layer == "tests":
         return None

@@ -89,7 +89,7 @@ TEST_CASE("lists: writes search a long list in vain, their batch is full early",
   search.op = Op::lrem;
   search.key = Key("q");
   search.value = "missing";
-  script::LuaInterpreter interpreter(region::kScriptStepsDefault, nullptr);
+  script::LuaInterpreter interpreter;
   region::Batch batch(site.replica, search.key, {site.dot(), site.hlc()}, interpreter);
   size_t searches = 0;
   for (uint64_t steps = 0; !batch.is_full(); ++searches) REQUIRE(batch.run(search, 0, steps).has_value());

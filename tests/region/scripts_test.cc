@@ -16,6 +16,11 @@ namespace {
 constexpr const char* kNextTicket =
     "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n";
 constexpr const char* kEndless = "while true do end";
+// With kShortTurns, this script pauses for about 100 ms between its read and its write.
+constexpr const char* kSlowTicket =
+    "local n = (redis.call('get', KEYS[1]) or 0) + 1 for i = 1, 6e5 do end redis.call('set', KEYS[1], n) "
+    "return n";
+constexpr region::ClearSteps kShortTurns{.at_once_max = 10};
 
 Request script_on(Bytes key, Bytes text, Op op = Op::script) {
   Request request;
@@ -30,7 +35,8 @@ Request plain_on(Op op, Bytes key, Bytes value = {}) {
 }
 
 struct ScriptWorld : testing::World {
-  explicit ScriptWorld(uint32_t regions = 1) : World({.regions = regions, .partitions = 1}) {
+  explicit ScriptWorld(uint32_t regions = 1, region::ClearSteps clears = {})
+      : World({.regions = regions, .partitions = 1, .clears = clears}) {
     start_all();
     REQUIRE(run_until([this] { return serving(); }));
     run_for(Duration::seconds(2));  // the nodes agree on forms
@@ -83,83 +89,81 @@ TEST_CASE("scripts: many wait for one key, they share round trips and each gets 
   CHECK(world.now() - before < Duration::millis(10) * 50);
 }
 
-TEST_CASE("scripts: a flood gets a quarter of the time, and other keys do not wait for it", "[region]") {
+TEST_CASE("scripts: endless ones run, other keys and short scripts do not wait for them", "[region]") {
   ScriptWorld world;
   const Op op = GENERATE(Op::script, Op::script_alone);
-  const Instant before = world.now();
-  std::vector<uint64_t> flood(4'000);
-  for (uint64_t& one : flood)
-    one = world.send(world.coordinator, script_on("hot", "for i = 1, 15000 do end return 1", op));
+  std::vector<uint64_t> flood(region::ScriptTurns::kPausedMax + 2);
+  for (size_t i = 0; i < flood.size(); ++i)
+    flood[i] =
+        world.send(world.coordinator,
+                   script_on(std::to_string(i), Bytes("redis.pcall('set', KEYS[1], 1) ") + kEndless, op));
   CHECK(world.get(world.coordinator, "first").value == "v");
   CHECK(world.call(world.coordinator, script_on("k", kNextTicket)).value == ":1\r\n");
-  CHECK(world.now() - before < Duration::millis(30));
-  for (const Response& answer : world.answers(flood)) REQUIRE(answer.value == ":1\r\n");
-  const Duration all = region::ScriptBudget::kStep * 15'000 * 4'000;
-  CHECK(world.now() - before > all * 4);
-  CHECK(world.now() - before < all * 6);
-}
-
-TEST_CASE("scripts: the costliest come for many keys, they rest and a short one passes them", "[region]") {
-  ScriptWorld world;
-  world.call(world.coordinator, script_on("0", kEndless));
-  const Instant before = world.now();
-  std::vector<uint64_t> flood;
-  flood.reserve(100);
-  for (int i = 0; i < 100; ++i)
-    flood.push_back(world.send(world.coordinator, script_on(std::to_string(i), kEndless)));
-  CHECK(world.call(world.coordinator, script_on("k", kNextTicket)).value == ":1\r\n");
-  CHECK(world.now() - before < Duration::millis(30));
+  CHECK(world.call(world.coordinator, script_on("", "return 1", Op::script_alone)).value == ":1\r\n");
+  for (const uint64_t one : flood) CHECK_FALSE(world.response(one));
   for (const Response& answer : world.answers(flood)) REQUIRE(answer.value.starts_with("-TOOLARGE"));
-  CHECK(world.now() - before > region::ScriptTurns::kRestMax * 99);
-  CHECK(world.now() - before < region::ScriptTurns::kRestMax * 120);
+  CHECK_FALSE(world.get(world.coordinator, "0").found);
 }
 
-TEST_CASE("scripts: long ones write many fields, they rest longer for each follower", "[region]") {
-  const auto time_of_flood = [](const std::string& field) {
-    ScriptWorld world;
-    const std::string source = "for i = 1, 50 do redis.call('HSET', KEYS[1], " + field + ", i) end return 1";
-    const Instant before = world.now();
-    std::vector<uint64_t> flood(50);
-    for (uint64_t& one : flood) one = world.send(world.coordinator, script_on("map", source));
-    for (const Response& answer : world.answers(flood)) REQUIRE(answer.value == ":1\r\n");
-    return world.now() - before;
+TEST_CASE("scripts: many have paused, only the first ones continue and only one grows", "[region]") {
+  using region::ScriptTurns;
+  ScriptTurns turns;
+  std::list<ScriptTurns::Place> line;
+  for (size_t i = 0; i <= ScriptTurns::kPausedMax; ++i)
+    CHECK(line.emplace_back(turns).may_run(ScriptTurns::kSmallBytesMax + 1) == (i == 0));
+  CHECK_FALSE(line.back().may_run(0));
+  line.back().wait({});
+  CHECK(turns.due({}) == Instant::never());
+  line.pop_front();
+  CHECK(line.back().may_run(0));
+  CHECK(turns.due({}) == Instant{});
+}
+
+TEST_CASE("scripts: something happens during a pause, the script stays atomic", "[region]") {
+  ScriptWorld world(2, kShortTurns);
+  const bool expires = GENERATE(false, true);
+  world.call(world.other,
+             script_on("k", Bytes("redis.call('set', KEYS[1], 10, 'px', ") + (expires ? "60)" : "1e6)")));
+  const uint64_t slow = world.send(world.other, script_on("k", kSlowTicket));
+  world.run_for(Duration::millis(10));
+  REQUIRE_FALSE(world.response(slow));
+  const int ticket = expires ? 1 : 11;
+  const auto check_ticket = [&] {
+    CHECK(world.answers({slow})[0].value == ":" + std::to_string(ticket) + "\r\n");
   };
-  CHECK(time_of_flood("i") > time_of_flood("'same'") * 2);
-}
-
-TEST_CASE("scripts: long ones with ever new texts flood a node, a known long one has its turn", "[region]") {
-  ScriptWorld world;
-  world.call(world.coordinator, script_on("k", kEndless));
-  for (int i = 0; i < 500; ++i)
-    world.send(world.coordinator, script_on("hot", kEndless + (" --" + std::to_string(i))));
-  const Instant before = world.now();
-  CHECK(world.call(world.coordinator, script_on("k", kEndless)).value.starts_with("-TOOLARGE"));
-  CHECK(world.now() - before < Duration::millis(30));
-}
-
-TEST_CASE("scripts: a large source is new, it waits as a long script until it has run short", "[region]") {
-  constexpr uint64_t kSteps = region::kScriptStepsDefault;
-  const Request large = script_on("k", Bytes(40'000, ' '));
-  const Instant now;
-  region::ScriptTurns turns;
-  turns.note_length(script_on("k", kEndless), 10 * kSteps, kSteps, now);
-  turns.add({}, large);
-  CHECK(turns.due(now) == now + region::ScriptTurns::kRestMax);
-  turns.note_length(large, 1'000, kSteps, now);
-  turns.add({}, large);
-  CHECK(turns.due(now) == now);
+  SECTION("other keys are written, and a write of its key waits") {
+    CHECK(world.set(world.other, "first", "w").outcome == Outcome::done);
+    CHECK(world.add(world.other, "k", 100).number == ticket + 100);
+    check_ticket();
+  }
+  SECTION("another region increments its key") {
+    if (expires) return;
+    world.add(world.node(1, 0), "k", 100);
+    check_ticket();
+    REQUIRE(world.run_until([&] { return world.converged(); }));
+    CHECK(world.get(world.other, "k").value == "111");
+  }
+  SECTION("its coordinator dies or is deposed") {
+    if (expires) return;
+    const bool dies = GENERATE(false, true);
+    dies ? world.kill(world.coordinator) : world.pause(world.coordinator);
+    world.run_for(Duration::seconds(4));
+    dies ? world.start(world.coordinator) : world.resume(world.coordinator);
+    const bool is_done = world.answers({slow})[0].outcome == Outcome::done;
+    world.run_for(Duration::seconds(4));
+    CHECK(world.call(world.other, script_on("k", kSlowTicket)).value == (is_done ? ":12\r\n" : ":11\r\n"));
+  }
 }
 
 TEST_CASE("scripts: more come than can wait, the rest is told so and plain requests are served", "[region]") {
-  ScriptWorld world;
+  ScriptWorld world(1, {.at_once_max = 2});
   const Op op = GENERATE(Op::script, Op::script_alone);
   std::vector<uint64_t> flood(region::ScriptTurns::kWaitingMax + 500);
   for (uint64_t& one : flood) one = world.send(world.coordinator, script_on("hot", kEndless, op));
   CHECK(world.set(world.coordinator, "first", "w").outcome == Outcome::done);
-  world.run_for(Duration::seconds(6));
+  world.run_for(Duration::seconds(op == Op::script ? 6 : 61));
   std::map<std::string, size_t> told;
   for (const Response& answer : world.answers(flood)) ++told[answer.message];
-  CHECK(told.size() == 3);
   CHECK(told[region::kTooManyScripts] > 400);
   CHECK(told[region::kNoTurn] > 10'000);
   CHECK(world.call(world.coordinator, script_on("hot", kNextTicket)).value == ":1\r\n");

@@ -11,8 +11,8 @@
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/reads.h"
 #include "region/core/operations/replies.h"
-#include "region/core/operations/script_run.h"
 #include "tests/crdt/site.h"
+#include "tests/script/rig.h"
 
 using namespace atolldb;
 using crdt::Site;
@@ -50,15 +50,20 @@ Bytes told(const Response& response) {
 
 // Stands for a script that gives these commands.
 struct Giving final : region::Interpreter {
+  struct Ended final : Running {
+    explicit Ended(bool fails) : failed(fails) {}
+    std::optional<Ran> resume(uint64_t&) override { return Ran{"", true, failed}; }
+    size_t memory_bytes() const override { return 0; }
+    bool failed;
+  };
+
   explicit Giving(Writes commands) : writes(std::move(commands)) {}
-  Ran run(const Request&, const Context& context) override {
+  std::unique_ptr<Running> begin_script(const Request&, const Context& context) override {
     region::ScriptBudget budget(UINT32_MAX, 0);
     for (const Request& write : writes) answers.push_back(told(context.key->perform(write, budget)));
-    return {"", true, fails, 0};
+    return std::make_unique<Ended>(fails);
   }
   std::unique_ptr<region::TransactionCommands> begin_transaction(uint64_t) override { return nullptr; }
-  uint64_t steps_max() const override { return UINT32_MAX; }
-  Duration time_used() const override { return {}; }
 
   Writes writes;
   std::vector<Bytes> answers;
@@ -105,7 +110,7 @@ struct Writer : Site {
     region::KeyDraft draft(replica, "k", {{actor, counter + 1}, crdt::Hlc::from_wall(kNowMs), sharing});
     Giving script(writes);
     uint64_t steps = 0;
-    region::run_script(draft, script, {}, 0, steps);
+    testing::run_script(draft, script, {}, 0, steps);
     REQUIRE(everything() == before);
     if (const auto update = draft.take_update({actor, counter + 1})) {
       ++counter;
@@ -369,9 +374,9 @@ TEST_CASE("draft: a script fails between two others, it leaves no trace", "[scri
       third({on_key(Op::hadd, {"f"}, 1)});
   second.fails = true;
   uint64_t steps = 0;
-  CHECK(region::run_script(draft, first, {}, 0, steps).number == 1);
-  CHECK(region::run_script(draft, second, {}, 0, steps).number == 0);
-  CHECK(region::run_script(draft, third, {}, 0, steps).number == 1);
+  CHECK(testing::run_script(draft, first, {}, 0, steps).number == 1);
+  CHECK(testing::run_script(draft, second, {}, 0, steps).number == 0);
+  CHECK(testing::run_script(draft, third, {}, 0, steps).number == 1);
   eu.merge(draft.take_update(dot).value());
   CHECK(eu.fields("k").at("f") == "7");
 }

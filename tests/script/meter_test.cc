@@ -5,6 +5,7 @@
 #include <cstdio>
 
 #include "crdt/base/prng.h"
+#include "region/script/compiled_scripts.h"
 #include "tests/script/rig.h"
 
 using namespace atolldb;
@@ -116,9 +117,9 @@ TEST_CASE("compiling: a script of up to 64 KiB runs, and is compiled once", "[sc
   ScriptRig rig;
   const Bytes script = script_of_helpers(GENERATE(26'000, 40'000, 65'000), "type(f99)");
   CHECK(rig.text(script) == "function");
-  CHECK(rig.steps > region::kScriptStepsDefault);
+  CHECK(rig.steps > testing::kFewSteps);
   CHECK(rig.text(script) == "function");
-  CHECK(rig.steps < region::kScriptStepsDefault / 5);
+  CHECK(rig.steps < testing::kFewSteps / 5);
 }
 
 TEST_CASE("compiling: a script is cached or not, the same steps are left to its run", "[script]") {

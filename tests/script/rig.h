@@ -7,10 +7,23 @@
 
 namespace atolldb::testing {
 
+// With this budget, an endless script ends soon.
+inline constexpr uint64_t kFewSteps = 100'000;
+
+// Runs a script to its end in slices of `slice` steps, and adds its work to `steps`.
+inline region::Response run_script(region::KeyDraft& draft, region::Interpreter& interpreter,
+                                   const region::Request& script, uint64_t seed, uint64_t& steps,
+                                   uint64_t slice = UINT64_MAX) {
+  for (region::ScriptRun run(draft, interpreter, script, seed);;) {
+    uint64_t steps_left = slice;
+    std::optional<region::Response> response = run.resume(steps_left);
+    steps += slice - steps_left;
+    if (response) return std::move(*response);
+  }
+}
+
 struct ScriptRig {
-  explicit ScriptRig(uint64_t steps_max = region::kScriptStepsDefault,
-                     script::LuaInterpreter::Clock clock = nullptr)
-      : interpreter(steps_max, clock) {}
+  explicit ScriptRig(uint64_t steps_max = kFewSteps) : interpreter(steps_max) {}
 
   // The reply to a script on the key "k".
   Bytes run(BytesView text, std::vector<Bytes> arguments = {}, region::Op op = region::Op::script) {
@@ -23,7 +36,7 @@ struct ScriptRig {
     const Dot dot{site.actor, site.counter + 1};
     region::KeyDraft draft(site.replica, "k", {dot, crdt::Hlc::from_wall(now_ms)});
     steps = 0;
-    const region::Response response = region::run_script(draft, interpreter, script, ++seed, steps);
+    const region::Response response = run_script(draft, interpreter, script, ++seed, steps, slice);
     if (const auto update = draft.take_update(dot)) site.counter += site.replica.apply(*update) ? 1 : 0;
     return response.value;
   }
@@ -37,7 +50,7 @@ struct ScriptRig {
 
   script::LuaInterpreter interpreter;
   crdt::Site site{1};
-  uint64_t now_ms = 1'000'000, seed = 0, steps = 0;
+  uint64_t now_ms = 1'000'000, seed = 0, steps = 0, slice = UINT64_MAX;
 };
 
 }  // namespace atolldb::testing

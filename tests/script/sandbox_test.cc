@@ -17,16 +17,49 @@ TEST_CASE("sandbox: a script would never end, it is told so and has written noth
   const char* script =
       GENERATE(from_range(std::begin(testing::kEndlessScripts), std::end(testing::kEndlessScripts)));
   INFO(script);
+  rig.slice = GENERATE(uint64_t{1'000}, UINT64_MAX);
   CHECK_THAT(rig.run(script), StartsWith("-TOOLARGE the script has used up its 100000 steps"));
   CHECK(rig.site.rows.rows.empty());
   CHECK(rig.run("return 1") == ":1\r\n");
 }
 
-TEST_CASE("sandbox: the clock jumps by a second at every look, a script within its steps ends well",
-          "[script]") {
-  static Duration used;
-  ScriptRig rig(region::kScriptStepsDefault, [] { return used = used + Duration::seconds(1); });
-  CHECK(rig.run("for i = 1, 50000 do end return #cjson.encode(cjson.decode('[1, 2]'))") == ":5\r\n");
+TEST_CASE("sandbox: two scripts pause where Lua cannot yield, each goes on with its own state", "[script]") {
+  const Bytes call = GENERATE("pcall(f)", "xpcall(error, f)", "table.sort({1, 2}, f)",
+                              "string.gsub('a', 'a', f)", "local _ = setmetatable({}, {__index = f}).x",
+                              "for _ in f do end", "pcall(function() f() error() end)");
+  INFO(call);
+  script::LuaInterpreter interpreter;
+  const auto begin = [&](const Bytes& step) {
+    return interpreter.begin_script({.op = region::Op::script_alone,
+                                     .value = "local n = 0 string.step = tonumber(ARGV[1]) local function "
+                                              "f() for i = 1, 1e4 do n = n + string.step end end " +
+                                              call + " return n",
+                                     .args = {step}},
+                                    {});
+  };
+  const auto resume = [](region::Interpreter::Running& running, uint64_t steps) {
+    return running.resume(steps).value_or(region::Interpreter::Ran{"paused"}).reply;
+  };
+  const auto first = begin("1"), second = begin("2");
+  for (int i = 0; i < 5; ++i) {
+    CHECK(resume(*first, 5'000) == "paused");
+    CHECK(resume(*second, 5'000) == "paused");
+    CHECK(resume(*begin("3"), 9'000) == "paused");  // This run is abandoned.
+  }
+  CHECK(resume(*first, UINT64_MAX) == ":10000\r\n");
+  CHECK(resume(*second, UINT64_MAX) == ":20000\r\n");
+}
+
+TEST_CASE("sandbox: a script wants gigabytes or a long loop that cannot pause, it fails early", "[script]") {
+  ScriptRig rig(region::kScriptStepsDefault);
+  const Bytes script =
+      GENERATE("table.concat(t, '', -2e7, 0)", "table.insert({}, -1e8, 1)", "string.rep('', 9e8)",
+               "redis.call('rpush', KEYS[1], unpack(t))", "for i = 1, 300 do t[i] = s .. i end",
+               "redis.call('sadd', KEYS[1], s:sub(1, 9e3)) redis.call('srandmember', KEYS[1], -1e5)");
+  INFO(script);
+  CHECK_THAT(
+      rig.run("local s, t = ARGV[1], {} for i = 1, 300 do t[i] = s end " + script, {Bytes(1U << 20, 'x')}),
+      StartsWith("-TOOLARGE the script has used up its"));
 }
 
 TEST_CASE("sandbox: more steps are set, a longer script ends well", "[script]") {

@@ -1,4 +1,4 @@
-// How long the costliest scripts hold a node's loop, by a loop of plain instructions in the same run. The
+// How long the costliest scripts take for their steps, by a loop of plain instructions in the same run. The
 // weights of steps are right where the ratios are near 1.
 
 #include <algorithm>
@@ -9,6 +9,7 @@
 #include "region/script/interpreter.h"
 #include "tests/crdt/map_rows.h"
 #include "tests/script/costly.h"
+#include "tests/script/rig.h"
 
 namespace {
 
@@ -27,7 +28,7 @@ double time_of(script::LuaInterpreter& interpreter, const char* text) {
     const Duration before = region::thread_time();
     region::KeyDraft draft(replica, "k", {{{NodeNumber{1}, 1, 1}, 1}, {}});
     uint64_t steps = 0;
-    region::run_script(draft, interpreter, script, 1, steps);
+    testing::run_script(draft, interpreter, script, 1, steps);
     time = region::thread_time() - before;
   }
   std::ranges::sort(times);
@@ -38,7 +39,7 @@ double time_of(script::LuaInterpreter& interpreter, const char* text) {
 }  // namespace
 
 int main() {
-  script::LuaInterpreter interpreter(region::kScriptStepsDefault, region::thread_time);
+  script::LuaInterpreter interpreter(testing::kFewSteps);
   const double plain = time_of(interpreter, testing::kEndlessScripts[0]);
   const auto report = [&](const char* text) {
     const double time = time_of(interpreter, text);

@@ -3,6 +3,7 @@
 #include <map>
 
 #include "crdt/deltas/delta.h"
+#include "region/core/state/script_turns.h"
 #include "region/request/request_backup.h"
 #include "tests/sim/replica_stage.h"
 
@@ -53,6 +54,31 @@ void program_waits(uint64_t seed, region::Op op) {
   expect(!has_run, "a script or transaction runs on a write that a failover may lose");
   s.converge();
   expect(s.get(s.x, "key") == "UNCOMMITTED", "a script or transaction does not run after the commit");
+}
+
+// More scripts pause than a node keeps in memory, and further scripts follow on each key. Half of the scripts
+// run inside transactions.
+void scripts_pause(uint64_t seed) {
+  const Bytes script = "redis.call('INCR',KEYS[1]) for i=1,ARGV[1] do end";
+  constexpr size_t kKeys = 2 * region::ScriptTurns::kPausedMax;
+  WorldOptions options = ReplicaStage::options(seed);
+  options.clears.at_once_max = 10;
+  ReplicaStage s(options);
+  std::vector<ReplicaStage::Answer> answers;
+  for (const Bytes rounds : {"50000", "1", "50000"})
+    for (size_t i = 0; i < kKeys; ++i) {
+      const Bytes key = std::to_string(i);
+      region::Request request = s.request(region::Op::script, key, script);
+      request.args = {rounds};
+      if (i % 2 == 0)
+        request = s.request(region::Op::transaction, key,
+                            "EVAL \"" + script + "\" 1 " + key + " " + rounds + "\r\n");
+      answers.push_back(s.start(s.x, std::move(request), {}));
+    }
+  expect(s.wait([&] { return std::ranges::all_of(answers, ReplicaStage::is_done); }),
+         "a paused script does not end");
+  for (size_t i = 0; i < kKeys; ++i)
+    expect(s.get(s.x, std::to_string(i)) == "3", "a paused script does not take effect exactly once");
 }
 
 // An increment of the second region has reached only x.
@@ -246,6 +272,7 @@ const std::map<std::string, CommitRun, std::less<>>& all_commit_runs() {
       {"commit: read", read_waits},
       {"commit: script", [](uint64_t seed) { program_waits(seed, region::Op::script); }},
       {"commit: transaction", [](uint64_t seed) { program_waits(seed, region::Op::transaction); }},
+      {"commit: paused scripts", scripts_pause},
       {"commit: sum", sum_waits},
       {"commit: safe moment", acknowledged_write_is_not_shipped},
       {"commit: deposed coordinator", deposed_coordinator_lacks_updates},

@@ -109,7 +109,7 @@ World::World(const WorldOptions& options)
       topology_(make_topology(options)),
       region_of_(regions_of(topology_, options.clones)),
       prng_(options.seed),
-      interpreter_(std::make_shared<script::LuaInterpreter>()),
+      interpreter_(std::make_shared<script::LuaInterpreter>(region::kScriptStepsDefault / 100)),
       facts_(topology_, options.keep_facts ? region_of_ : std::vector<uint32_t>(), probes_),
       network_(with_distances(options), region_of_, queue_, options.seed ^ 0x6e657477,
                [this](uint32_t from, uint32_t to, bool up) { link_news(from, to, up); }),

@@ -24,15 +24,8 @@ constexpr uint64_t kShortTurnsInTurn = 10;
 constexpr size_t kRowsOfLargeDraftByRow = 130, kReplyBytesOfLargeDraft = 64U << 20;
 // This limits the total size of the requests whose writes a node's unfinished transactions are buffering.
 constexpr size_t kOpenDraftBytesMax = 256U << 20;
-// A transaction's provisional dots lie this far ahead, to avoid the dots that other keys get while it pauses.
+// A draft's provisional dots lie this far ahead, to avoid the dots that other keys get while it pauses.
 constexpr uint64_t kProvisionalAhead = uint64_t{1} << 32;
-// Every replica merges and logs the rows that a script writes. A long script that writes more rows than this
-// delays the clients of all replicas, so the pause after it grows by kRestsForFollower for each follower.
-constexpr size_t kFewRows = 16;
-// This factor was measured with the workload "fields" of tests/bench/scripts.py.
-constexpr uint32_t kRestsForFollower = 3;
-// A turn that runs no script is charged this time, so that the key's next turn comes a millisecond later.
-constexpr Duration kTurnWithoutScript = Duration::micros(250);
 
 constexpr const char* kHoldHasEnded =
     "the transaction has lost its hold on the key: its earlier commands on the key have taken effect, and "
@@ -85,6 +78,8 @@ struct KeyBatch {
   std::optional<uint64_t> expires_ms;
   // Counts the earlier requests whose commands have run in this batch. If there are any, it cannot restart.
   uint32_t parts = 0;
+  // The present request has a place in the line of long scripts once it has paused inside a script.
+  std::unique_ptr<ScriptTurns::Place> place;
 
  private:
   size_t& node_bytes_;
@@ -128,7 +123,8 @@ void KeyScheduler::take_turn(const ScriptTurns::Turn& turn) {
   if (!term_.active) return;
   if (turn.reads_snapshot) return read_snapshot(turn.key);
   const KeyWaits::Waiter* first = waits_.next_ready(turn.key);
-  if (first != nullptr && !runs_script(first->request.op)) term_.work.scripts.spend(kTurnWithoutScript);
+  // Batched writes count no steps.
+  if (first != nullptr && is_batched(first->request.op)) term_.work.scripts.spend(ScriptTurns::kStepsAtOnce);
   run_batch(turn.key, true);
   run_ready();
 }
@@ -148,10 +144,8 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     return waits_.end_turn(key);
   // The batch waits if replicas or a checkpoint must catch up. On a full disk it runs, since it may delete.
   const storage::Store& store = term_.node.store;
-  if (!term_.may_enter() || (!store.has_room() && !store.disk_full(storage::Room::plenty))) {
-    if (runs_script(first->request.op)) term_.work.scripts.spend(kTurnWithoutScript);
+  if (!term_.may_enter() || (!store.has_room() && !store.disk_full(storage::Room::plenty)))
     return waits_.pause(key);
-  }
   const auto fail = [&](const Error& error) {
     waits_.refuse(waits_.take_first(key), error);
     waits_.end_turn(key);
@@ -166,18 +160,24 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
     term_.replies.send(waits_.take_first(key).to, Response{});
     return waits_.end_turn(key);
   }
+  if (wait_in_line(key, *open)) return;
   if (!first->request.value.empty() && !try_grow(open)) return pause(key, *open);
   const bool may_leave_queue = snapshot_reads_.takes(first->request);
-  uint64_t steps_left = steps_of_turn(term_.node, may_leave_queue || open == paused);
+  uint64_t steps_left = runs_script(first->request.op)
+                            ? ScriptTurns::steps_of_turn(term_.node.clears.at_once_max, open != paused)
+                            : steps_of_turn(term_.node, may_leave_queue || open == paused);
   auto ran = run_request(batch, first->request, steps_left);
   if (!ran) return fail(ran.error());
   if (!term_.work.kept_replies.has_room_for(first->request, batch.reply_bytes()))
     return fail({Errc::busy, kNoRoomToKeepReplies});
   if (ran->progress == Batch::Progress::paused) {
+    line_up(*open);
+    first->has_long_script |= open->place != nullptr;
     if (!may_leave_queue) return pause(key, *open);
     snapshot_reads_.add(waits_.take_first(key));
     return waits_.end_turn(key);
   }
+  open->place.reset();
   std::vector<Finished> finished;
   finished.push_back({waits_.take_first(key), std::move(ran->response), ran->wrote});
   if (is_uncommitted(finished.front().waiter.request)) {
@@ -195,13 +195,11 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   }
   const Request& last = finished.back().waiter.request;
   if (has_flag(last, TransactionFlag::goes_on)) waits_.begin_hold(last, nullptr);
-  const bool ran_scripts = runs_script(last.op);
   term_.partition.data().note_passed(batch.draft().passed());
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot());
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.op);
   finish(finished, std::move(update));
-  if (ran_scripts) term_.work.scripts.spend_until(term_.node.host.interpreter->time_used());
   yields ? waits_.pause(key) : waits_.end_turn(key);
 }
 
@@ -242,7 +240,7 @@ Status KeyScheduler::begin_or_resume(KeyWaits::Waiter& first) {
   }
   term_.partition.data().set_time(stamp.wall_ms());
   KeyDraft::Setting setting{term_.next_dot(), stamp, term_.node.compatibility.dot_sharing()};
-  if (is_transaction(request.op)) setting.first_dot.counter += kProvisionalAhead;
+  if (!is_batched(request.op)) setting.first_dot.counter += kProvisionalAhead;
   if (is_batched(request.op)) setting.direct = &term_.partition.data();
   first.batch = std::make_shared<KeyBatch>(term_, request, setting);
   return ok();
@@ -254,24 +252,38 @@ bool KeyScheduler::try_grow(const std::shared_ptr<KeyBatch>& open) {
   if (open->batch.draft().rows_changed() <= rows_max && open->batch.reply_bytes() <= kReplyBytesOfLargeDraft)
     return true;
   if (term_.work.large_draft.expired()) term_.work.large_draft = open;
-  const std::shared_ptr<const KeyBatch> growing = term_.work.large_draft.lock();
-  return growing == open || (!open->name.empty() && growing->name == open->name);
+  return is_growing(*open);
 }
 
-// Runs one request in the batch, and charges its scripts to the node's time budget for scripts.
+bool KeyScheduler::is_growing(const KeyBatch& open) const {
+  const std::shared_ptr<const KeyBatch> growing = term_.work.large_draft.lock();
+  return growing && (growing.get() == &open || (!open.name.empty() && growing->name == open.name));
+}
+
+// Gives a script a place when it first pauses. If too many scripts are ahead, the script is cancelled, so
+// that it needs no memory while it waits. Its key stays reserved.
+void KeyScheduler::line_up(KeyBatch& open) {
+  if (open.place || open.batch.paused_script() == nullptr) return;
+  open.place = std::make_unique<ScriptTurns::Place>(term_.work.scripts);
+  if (!open.place->may_run(0)) open.batch.cancel_script();
+}
+
+// Returns true if the key's turn has been put off until earlier scripts have ended. The node's one large
+// batch never waits here, because those scripts may be waiting for it in try_grow().
+bool KeyScheduler::wait_in_line(const Key& key, KeyBatch& open) {
+  const ScriptRun* script = open.batch.paused_script();
+  if (!open.place || open.place->may_run(script != nullptr ? script->memory_bytes() : 0) || is_growing(open))
+    return false;
+  open.place->wait({term_.partition.id, key});
+  return true;
+}
+
+// Runs one request in the batch, and reports its work to ScriptTurns.
 Result<Batch::Ran> KeyScheduler::run_request(Batch& batch, const Request& request, uint64_t& steps_left) {
   Work& work = term_.work;
+  const uint64_t steps = steps_left;
   auto ran = batch.run(request, seed_of(request, work.prng), steps_left);
-  const uint64_t steps = batch.take_script_steps();
-  if (runs_script(request.op)) {
-    const Interpreter& interpreter = *term_.node.host.interpreter;
-    const bool writes_many = batch.draft().rows_changed() > kFewRows;
-    work.scripts.spend_until(interpreter.time_used(), steps);
-    work.scripts.note_length(request, steps, interpreter.steps_max(), term_.now(),
-                             writes_many ? 1 + kRestsForFollower * (term_.quorum.members().n() - 1) : 1);
-  } else if (is_transaction(request.op)) {
-    work.scripts.spend(ScriptBudget::kStep * static_cast<int64_t>(steps));
-  }
+  work.scripts.spend(steps - steps_left);
   // A later transaction that watches the key must fail, although this write is not committed yet.
   if (ran && ran->wrote && is_transaction(request.op)) work.watches.note_change(request.key, term_.now());
   return ran;
@@ -289,7 +301,7 @@ bool KeyScheduler::may_follow(const Request& last, const KeyWaits::Waiter& next,
     return false;
   if (is_batched(last.op)) return is_batched(request.op);
   if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
-  if (runs_script(last.op)) return runs_script(request.op) && term_.work.scripts.has_time(term_.now());
+  if (runs_script(last.op)) return runs_script(request.op);
   return is_transaction(request.op) && !request.passes_holds && !is_uncommitted(request) &&
          !term_.work.kept_replies.is_full() &&
          (watch_token_of(request).empty() || watch_holds(term_, request));
@@ -356,8 +368,8 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
 void KeyScheduler::read_snapshot(const Key& key) {
   std::optional<SnapshotReads::Ended> ended = snapshot_reads_.run(
       key, term_.next_stamp(), steps_of_turn(term_.node, true), !waits_.blocks_reads(key));
-  // Spending this much time keeps further scripts and large reads out of this iteration of the event loop.
-  term_.work.scripts.spend(ScriptTurns::kAtOnce);
+  // Spending this much keeps further paused requests out of this iteration of the event loop.
+  term_.work.scripts.spend(ScriptTurns::kStepsAtOnce);
   if (!ended) return;
   if (ended->response.outcome != Outcome::done)
     return term_.replies.send(ended->waiter.to, std::move(ended->response));

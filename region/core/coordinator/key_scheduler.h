@@ -50,6 +50,9 @@ class KeyScheduler {
   void run_due();
   void run_batch(const Key& key, bool has_turn);
   Status begin_or_resume(KeyWaits::Waiter& first);
+  bool is_growing(const KeyBatch& open) const;
+  void line_up(KeyBatch& open);
+  bool wait_in_line(const Key& key, KeyBatch& open);
   bool try_grow(const std::shared_ptr<KeyBatch>& open);
   Result<Batch::Ran> run_request(Batch& batch, const Request& request, uint64_t& steps_left);
   bool may_follow(const Request& last, const KeyWaits::Waiter& next, Batch& batch) const;

@@ -187,7 +187,7 @@ bool KeyWaits::waits_for_inherited(const Request& request) const {
 }
 
 bool KeyWaits::yields_to_arrival(const Request& request) const {
-  return !arrivals_.empty() && is_yielding(request) && !request.passes_holds &&
+  return !arrivals_.empty() && (is_yielding(request) || runs_script(request.op)) && !request.passes_holds &&
          arrivals_.contains(request.key) && !is_in_transaction(request.key);
 }
 
@@ -264,7 +264,7 @@ bool KeyWaits::has_own_uncommitted(KeyView key) const {
 void KeyWaits::ask_for_turn(const Request& first) {
   if (!in_turn_.insert(first.key).second) return;
   if (runs_script(first.op))
-    work_.scripts.add({partition_.id, first.key}, first);
+    work_.scripts.add_new({partition_.id, first.key});
   else
     due_.push_back(first.key);
 }
@@ -276,7 +276,7 @@ std::optional<Key> KeyWaits::take_due() {
   return key;
 }
 
-void KeyWaits::pause(const Key& key) { work_.scripts.add({partition_.id, key}, Request{}); }
+void KeyWaits::pause(const Key& key) { work_.scripts.add_paused({partition_.id, key}); }
 
 bool KeyWaits::is_in_transaction(const Key& key) const {
   const auto at = waiting_.find(key);
@@ -398,7 +398,7 @@ void KeyWaits::expire(Errc code, const char* why, Instant due) {
     };
     const bool first_lacks_quorum = lacks_quorum(at->second.front().request);
     const auto gone = std::erase_if(at->second, [&](Waiter& waiter) {
-      if (makes_progress && !waiter.batch && !lacks_quorum(waiter.request))
+      if (makes_progress && (!waiter.batch || waiter.has_long_script) && !lacks_quorum(waiter.request))
         extend_deadline(node_, work_, waiter);
       // A command that runs as its own transaction has a long timeout to wait for its key, not for replicas.
       if (is_yielding(waiter.request) && !reads_key(waiter.request.op) &&

@@ -8,7 +8,7 @@
 //   all keys also waits until the writes that the election has upheld are applied.
 // - It writes, and too few replicas are up.
 // - It is a batched write, script or transaction, and so runs on a private copy of its key (a draft). It also
-//   waits until this region's updates of the key are committed. A paused transaction stays at the head.
+//   waits until this region's updates of the key are committed. A paused request stays at the head.
 // - It writes a key that a transaction has locked (request_transaction.h), or a set member that an SMOVE has
 //   locked (member_holds.h). Such a lock is called a hold. It may end at any time, and its holder then fails.
 // - It is a read that has waited before, and many large replies are in flight.
@@ -46,6 +46,7 @@ class KeyWaits {
     ReplyTo to;
     Instant deadline;
     std::shared_ptr<KeyBatch> batch = nullptr;  // This is set once the request has begun.
+    bool has_long_script = false;  // The request's timeout does not allow for a script that pauses.
   };
   using Execute = std::function<void(const Request& request, const ReplyTo& to, Instant deadline)>;
 
@@ -82,7 +83,7 @@ class KeyWaits {
 
   // Answers that the request was not carried out.
   void refuse(const Waiter& waiter, const Error& why) const;
-  // Returns whether a transaction on the key is running or paused. No other update may change the key then.
+  // Returns whether a script or transaction has begun on the key. No other update may change the key then.
   bool is_in_transaction(const Key& key) const;
   // Locks the key until the transaction's next request. If this request is committed by itself instead of
   // staying buffered in `open`, the lock also blocks reads. Requires: the key is not locked.

@@ -92,7 +92,7 @@ void SnapshotReads::expire(Errc code, const char* why, Instant due) {
 }
 
 void SnapshotReads::ask_for_turn(const Key& key) {
-  work_.scripts.add({.partition = partition_.id, .key = key, .reads_snapshot = true}, Request{});
+  work_.scripts.add_paused({.partition = partition_.id, .key = key, .reads_snapshot = true});
 }
 
 void SnapshotReads::drop_draft(const Key& key, Reads& reads) {

@@ -11,7 +11,6 @@
 #include "region/core/operations/mutate_expiry.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
-#include "region/core/operations/script_run.h"
 
 namespace atolldb::region {
 
@@ -47,12 +46,9 @@ bool Batch::is_full() const { return ended_ >= kBatchedRequestsMax || weight_ >=
 
 Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& steps_left) {
   if (is_transaction(request.op)) return run_transaction(request, seed, steps_left);
+  if (runs_script(request.op)) return run_script(request, seed, steps_left);
   ++ended_;
-  if (is_batched(request.op)) return run_write(request);
-  weight_ += kWeightOfProgram;
-  Response response = run_script(draft_, interpreter_, request, seed, script_steps_);
-  const bool wrote = response.number != 0;
-  return Ran{Progress::ended, std::move(response), wrote};
+  return run_write(request);
 }
 
 Batch::Ran Batch::run_write(const Request& write) {
@@ -71,16 +67,49 @@ Batch::Ran Batch::run_write(const Request& write) {
   return {Progress::ended, response_of(write, *mutation), wrote};
 }
 
+// -- Scripts
+
+Batch::Ran Batch::run_script(const Request& script, uint64_t seed, uint64_t& steps_left) {
+  const bool is_first = ended_ == 0;
+  std::optional<Response> response = std::exchange(script_response_, std::nullopt);
+  if (!response) response = resume_script(script, seed, steps_left);
+  if (!response) {
+    if (!is_first) cancel_script();
+    return {is_first ? Progress::paused : Progress::deferred};
+  }
+  if (is_first && prepare_update(steps_left) == Progress::paused) {
+    script_response_ = std::move(response);
+    return {Progress::paused};
+  }
+  ++ended_;
+  weight_ += kWeightOfProgram;
+  const bool wrote = response->number != 0;
+  return {Progress::ended, std::move(*response), wrote};
+}
+
+// Begins the script, unless it has paused. Returns nothing if the script pauses.
+std::optional<Response> Batch::resume_script(const Request& script, uint64_t seed, uint64_t& steps_left) {
+  if (!script_) script_ = std::make_unique<ScriptRun>(draft_, interpreter_, script, seed);
+  std::optional<Response> response = script_->resume(steps_left);
+  if (response) script_.reset();
+  return response;
+}
+
+void Batch::cancel_script() {
+  if (script_) std::exchange(script_, nullptr)->cancel();
+}
+
 // -- Transactions
 
 Result<Batch::Ran> Batch::run_transaction(const Request& transaction, uint64_t seed, uint64_t& steps_left) {
   const bool is_first = ended_ == 0;
   if (!std::exchange(is_under_way_, true)) commands_ = interpreter_.begin_transaction(seed_ = seed);
-  draft_.set_meter(this);
+  if (!script_) draft_.set_meter(this);  // A paused script keeps its own meter.
   if (!is_first) draft_.savepoint();
   Result<Progress> progress = run_commands(transaction, steps_left);
   const bool has_ended = progress && *progress == Progress::ended, wrote = draft_.has_writes();
   if (!is_first) {
+    cancel_script();
     has_ended ? draft_.release() : draft_.roll_back();
     steps_left -= std::min(steps_left, std::exchange(steps_, 0));
     if (!has_ended) return Ran{Progress::deferred};
@@ -104,7 +133,8 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
     if (*next == nullptr) return Progress::ended;
     if (steps_left == 0) return Progress::paused;
     const size_t bytes_before = reply_bytes();
-    if (const Status performed = perform(**next); !performed) return performed.error();
+    if (const Status performed = perform(**next, steps_left); !performed) return performed.error();
+    if (script_) return Progress::paused;
     if (draft_.needs_several_updates()) return {Errc::refused, kNeedsSeveralUpdates};
     if (draft_.rows_changed() > LargeUpdates::kRowsMax)
       return {Errc::too_large, "the transaction changes more than " + std::to_string(LargeUpdates::kRowsMax) +
@@ -115,12 +145,11 @@ Result<Batch::Progress> Batch::run_commands(const Request& transaction, uint64_t
   }
 }
 
-// Answers one request of a command, or stores the next portion of a large STORE command's result.
-Status Batch::perform(const Request& request) {
+// Answers one request of a command, or does the next portion of a script or of a large STORE command.
+Status Batch::perform(const Request& request, uint64_t& steps_left) {
   if (runs_script(request.op)) {
-    const uint64_t before = script_steps_;
-    commands_->answer(run_script(draft_, interpreter_, request, ++seed_, script_steps_));
-    steps_ += script_steps_ - before;
+    if (!script_) ++seed_;
+    if (auto response = resume_script(request, seed_, steps_left)) commands_->answer(std::move(*response));
     return ok();
   }
   const size_t each = request.op == Op::zreplace ? 2 : 1, size = request.args.size();
@@ -147,7 +176,7 @@ Status Batch::perform(const Request& request) {
   return ok();
 }
 
-// Builds a large update in portions. Finishing uses up `steps_left`, so no further transaction joins it.
+// Builds a large update in portions. Finishing uses up `steps_left`, so no further request joins it.
 Batch::Progress Batch::prepare_update(uint64_t& steps_left) {
   if (draft_.rows_changed() <= kRowsOfPortion) return Progress::ended;
   for (; steps_left > 0; steps_left -= std::min(steps_left, kRowsOfPortion * kStepsOfRowWritten))

@@ -8,12 +8,13 @@
 // Invariants:
 // - A request that fails or is deferred leaves no trace in the draft, unless it is the batch's first request.
 //   After an error of the first request, the batch must be dropped.
-// - Only the first request can pause, and only if it is a transaction.
+// - Only the first request can pause, and only if it is a script or transaction.
 
 #include <memory>
+#include <optional>
 
 #include "region/core/operations/key_draft.h"
-#include "region/request/request_script.h"
+#include "region/core/operations/script_run.h"
 
 namespace atolldb::region {
 
@@ -34,7 +35,7 @@ class Batch final : KeyDraft::Meter {
   Batch(const crdt::Replica& stored, KeyView key, const KeyDraft::Setting& setting, Interpreter& interpreter)
       : draft_(stored, key, setting), interpreter_(interpreter) {}
 
-  // Runs or resumes a request. A transaction subtracts its work, in ScriptBudget's steps, from `steps_left`.
+  // Runs or resumes a request. A script or transaction subtracts its work from `steps_left`.
   // If a transaction is sent in parts and stays open, the next request must be its next part.
   Result<Ran> run(const Request& request, uint64_t seed, uint64_t& steps_left);
   bool is_full() const;
@@ -42,14 +43,19 @@ class Batch final : KeyDraft::Meter {
   KeyDraft& draft() { return draft_; }
   // Returns the size of the replies of the running transaction, or else of the latest transaction.
   size_t reply_bytes() const { return commands_ ? commands_->reply_bytes() : 0; }
-  // Returns the steps that scripts have taken since the last call.
-  uint64_t take_script_steps() { return std::exchange(script_steps_, 0); }
+  // Returns the script in which the request has paused, or nullptr.
+  const ScriptRun* paused_script() const { return script_.get(); }
+  // Undoes the script, if any, in which the request has just paused for the first time. The next call of
+  // run() starts that script again.
+  void cancel_script();
 
  private:
   Ran run_write(const Request& write);
+  Ran run_script(const Request& script, uint64_t seed, uint64_t& steps_left);
+  std::optional<Response> resume_script(const Request& script, uint64_t seed, uint64_t& steps_left);
   Result<Ran> run_transaction(const Request& transaction, uint64_t seed, uint64_t& steps_left);
   Result<Progress> run_commands(const Request& transaction, uint64_t& steps_left);
-  Status perform(const Request& request);
+  Status perform(const Request& request, uint64_t& steps_left);
   Progress prepare_update(uint64_t& steps_left);
   bool count(BytesView row, bool written) override;
 
@@ -57,7 +63,8 @@ class Batch final : KeyDraft::Meter {
   Interpreter& interpreter_;
   size_t ended_ = 0;   // the number of requests that have ended
   size_t weight_ = 0;  // the work of those requests, measured in written rows
-  uint64_t script_steps_ = 0;
+  std::unique_ptr<ScriptRun> script_;
+  std::optional<Response> script_response_;  // The response waits here while a large update is being built.
 
   // The remaining fields describe the present transaction.
   std::unique_ptr<TransactionCommands> commands_;

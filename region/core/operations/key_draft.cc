@@ -81,7 +81,7 @@ void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
   else
     rows().apply(delta);
   layers_.back()->has_writes = true;
-  if (written_beneath() != nullptr) layers_.back()->writes.push_back(write);
+  if (records_writes()) layers_.back()->writes.push_back(write);
   note_siblings(write);
 }
 
@@ -116,6 +116,12 @@ std::unique_ptr<KeyDraft::Layer> KeyDraft::pop() {
 }
 
 void KeyDraft::roll_back() { pop(); }
+
+bool KeyDraft::prepare_roll_back(size_t rows_max) {
+  Layer& top = *layers_.back();
+  for (; rows_max > 0 && !top.writes.empty(); --rows_max) top.writes.pop_front();
+  return top.writes.empty() && (!top.rows || top.rows->discard(rows_max));
+}
 
 // Keeps the top layer's writes by repeating them on the layer beneath, where they find the same rows as
 // before. If the layer beneath has no writes, the top layer simply replaces it.

@@ -7,6 +7,7 @@
 // - All requests see the same time, which is that of the draft's timestamp.
 // - After roll_back(), the draft is as it was at the matching savepoint().
 
+#include <list>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -54,6 +55,12 @@ class KeyDraft {
   void savepoint();
   void release();
   void roll_back();
+  // These three let the caller end a large savepoint in steps. If earlier writes precede the savepoint, the
+  // draft records the savepoint's writes. Instead of release(), the caller may then take those writes, roll
+  // back, and perform them again. prepare_roll_back() frees `rows_max` rows, and returns true at the end.
+  bool records_writes() const { return written_beneath() != nullptr; }
+  std::list<Request> take_writes() { return std::exchange(layers_.back()->writes, {}); }
+  bool prepare_roll_back(size_t rows_max);
   // Returns whether anything was written since the latest open savepoint, or at all if there is none.
   bool has_writes() const { return layers_.back()->has_writes; }
   // Returns whether reads of siblings, or SETs with a context, were combined with other writes in a way that
@@ -76,7 +83,7 @@ class KeyDraft {
   // own crdt::Draft on top of the layers beneath, and a rollback drops the layer.
   struct Layer {
     std::optional<crdt::Draft> rows;  // created on first use
-    std::vector<Request> writes;      // for release() to repeat; kept only if a layer beneath has writes
+    std::list<Request> writes;        // for release() to repeat; kept only if a layer beneath has writes
     Siblings siblings = Siblings::unwritten;
     bool has_writes = false;
   };

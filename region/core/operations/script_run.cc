@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "crdt/base/canary.h"
+#include "region/core/cluster/large_updates.h"
 #include "region/core/operations/mutate_value.h"
 #include "region/core/operations/replies.h"
 #include "region/request/arguments.h"
@@ -17,6 +18,8 @@ constexpr uint64_t kRequestSteps = 400;
 constexpr uint64_t kRowReadSteps = 60, kRowWrittenSteps = 400;
 constexpr size_t kCopiesOfWritten = 6, kReadFaster = 4;
 constexpr size_t kFirstRequests = 6;
+constexpr uint64_t kRowFreedSteps = 100;
+}  // namespace
 
 class MeteredKey final : public ScriptKey, KeyDraft::Meter {
  public:
@@ -30,6 +33,13 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
 
   Response perform(const Request& request, ScriptBudget& budget) override {
     budget_ = &budget;
+    Response response = perform_metered(request, budget);
+    budget_ = nullptr;
+    return response;
+  }
+
+ private:
+  Response perform_metered(const Request& request, ScriptBudget& budget) {
     ++requests_;
     changes_ttl_ = has_trait(request.op, op_table::kChangesTtl);
     budget.spend(kRequestSteps);
@@ -41,11 +51,13 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
       return {};
     auto mutation = draft_.prepare(request);
     if (!mutation) return rejected(mutation.error());
+    const size_t rows_before = draft_.rows_changed();
     if (!budget.is_spent()) draft_.apply(request, *mutation);
+    if (draft_.rows_changed() > rows_before || draft_.records_writes()) budget.take_memory(bytes_of(request));
+    if (draft_.rows_changed() > LargeUpdates::kRowsMax) budget.spend_all();
     return response_of(request, *mutation);
   }
 
- private:
   // Charges the script for a row. Its first requests get discounts, so they can do what plain commands can:
   // - The rows of removed and expired items are free. Such rows stay for as long as a region is away, and a
   //   rate limiter must not stop working then.
@@ -65,26 +77,63 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
 
   KeyDraft& draft_;
   KeyDraft::Meter* const previous_;
-  ScriptBudget* budget_ = nullptr;  // nullptr until the script's first request
+  ScriptBudget* budget_ = nullptr;  // nullptr between requests
   size_t requests_ = 0;
   bool changes_ttl_ = false;  // whether the current request changes the key's TTL
   bool was_absent_ = false;   // whether the key was absent at the start; false in a partition without TTLs
 };
-}  // namespace
 
-Response run_script(KeyDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed,
-                    uint64_t& steps) {
-  draft.savepoint();
-  Interpreter::Ran ran = [&] {
-    MeteredKey key(draft);
-    return interpreter.run(script, {&key, draft.stamp().wall_ms(), seed});
-  }();
-  steps += ran.steps;
-  const bool writes = draft.has_writes() && (!ran.failed || canary(Canary::failed_script_writes));
-  writes ? draft.release() : draft.roll_back();
-  Response response = response_to(std::move(ran));
-  response.number = writes ? 1 : 0;
-  return response;
+ScriptRun::ScriptRun(KeyDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed)
+    : draft_(draft),
+      key_([&draft] {
+        draft.savepoint();
+        return std::make_unique<MeteredKey>(draft);
+      }()),
+      running_(interpreter.begin_script(script, {key_.get(), draft.stamp().wall_ms(), seed})) {}
+
+ScriptRun::~ScriptRun() = default;
+
+std::optional<Response> ScriptRun::resume(uint64_t& steps_left) {
+  if (running_)
+    if (std::optional<Interpreter::Ran> ran = running_->resume(steps_left)) end_script(std::move(*ran));
+  if (!running_ && end_savepoint(steps_left)) return std::move(response_);
+  has_paused_ = true;
+  return std::nullopt;
+}
+
+void ScriptRun::cancel() {
+  ensure(running_ != nullptr, "a script's first pause lies inside its code");
+  running_.reset();
+  canary(Canary::cancelled_script_writes) ? draft_.release() : draft_.roll_back();
+}
+
+// A script that has paused may have written much. Unless its savepoint can be released without any work,
+// end_savepoint() therefore ends it in steps.
+void ScriptRun::end_script(Interpreter::Ran&& ran) {
+  running_.reset();
+  const bool writes = draft_.has_writes() && (!ran.failed || canary(Canary::failed_script_writes));
+  response_ = response_to(std::move(ran));
+  response_.number = writes ? 1 : 0;
+  has_savepoint_ = has_paused_ && draft_.has_writes() && (!writes || draft_.records_writes());
+  if (!has_savepoint_)
+    writes ? draft_.release() : draft_.roll_back();
+  else if (writes)
+    repeated_ = draft_.take_writes();
+}
+
+// Returns false if `steps_left` has not sufficed.
+bool ScriptRun::end_savepoint(uint64_t& steps_left) {
+  if (has_savepoint_) {
+    if (!draft_.prepare_roll_back(std::exchange(steps_left, 0) / kRowFreedSteps)) return false;
+    draft_.roll_back();
+    has_savepoint_ = false;
+  }
+  for (; steps_left > 0 && !repeated_.empty(); repeated_.pop_front()) {
+    ScriptBudget unlimited(INT64_MAX, 0);
+    key_->perform(repeated_.front(), unlimited);
+    steps_left -= std::min(steps_left, unlimited.steps());
+  }
+  return repeated_.empty();
 }
 
 }  // namespace atolldb::region

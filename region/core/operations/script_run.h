@@ -1,14 +1,45 @@
 #pragma once
 // Runs one script on a private copy of its key, and charges the script's budget for the rows that it touches.
+//
+// Invariants:
+// - Nothing else uses the draft until the run has ended.
+// - A script that fails or is cancelled leaves no trace in the draft.
+// - A run that is destroyed before its end does not read the stored key any more. Its draft must be dropped.
+
+#include <list>
+#include <memory>
+#include <optional>
 
 #include "region/core/operations/key_draft.h"
 #include "region/request/request_script.h"
 
 namespace atolldb::region {
 
-// A script that fails leaves no trace in the draft. Response::number is 1 if the script has written. The
-// script's steps are added to `steps`.
-Response run_script(KeyDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed,
-                    uint64_t& steps);
+class MeteredKey;
+
+class ScriptRun {
+ public:
+  // `draft` and `interpreter` outlive the run.
+  ScriptRun(KeyDraft& draft, Interpreter& interpreter, const Request& script, uint64_t seed);
+  ~ScriptRun();
+
+  // Runs the script, and subtracts its work from `steps_left`. Returns nothing if the run has paused.
+  // Response::number is 1 if the script has written.
+  std::optional<Response> resume(uint64_t& steps_left);
+  // Ends the run, and undoes its writes. Requires: the run has paused exactly once.
+  void cancel();
+  size_t memory_bytes() const { return running_ ? running_->memory_bytes() : 0; }
+
+ private:
+  void end_script(Interpreter::Ran&& ran);
+  bool end_savepoint(uint64_t& steps_left);
+
+  KeyDraft& draft_;
+  const std::unique_ptr<MeteredKey> key_;
+  std::unique_ptr<Interpreter::Running> running_;  // This is nullptr once the script's code has ended.
+  Response response_;
+  bool has_paused_ = false, has_savepoint_ = true;
+  std::list<Request> repeated_;  // These writes have yet to be performed beneath the savepoint.
+};
 
 }  // namespace atolldb::region

@@ -4,6 +4,8 @@
 
 #include <deque>
 #include <functional>
+#include <map>
+#include <memory>
 #include <utility>
 
 #include "region/core/coordinator/coordinator.h"
@@ -22,13 +24,25 @@ class ScriptRunner {
   bool run();
 
  private:
-  void run_alone();
-  Job take_alone();
+  struct Paused {
+    Paused(Job&& begun, ScriptTurns& turns) : job(std::move(begun)), place(turns) {}
+
+    Job job;
+    ScriptTurns::Place place;
+    std::unique_ptr<Interpreter::Running> running;  // This is nullptr if the script has to start again.
+  };
+
+  void take_turn(const ScriptTurns::Turn& turn);
+  void begin_alone();
+  void resume_alone(uint64_t number);
+  bool advance(const Job& job, std::unique_ptr<Interpreter::Running>& running);
 
   const NodeState& node_;
   Work& work_;
   const std::function<Coordinator*(PartitionId)> wake_coordinator_;
   std::deque<Job> alone_;  // together they have one place among the turns
+  std::map<uint64_t, Paused> paused_;
+  uint64_t last_paused_ = 0;
 };
 
 }  // namespace atolldb::region

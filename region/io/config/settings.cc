@@ -86,10 +86,10 @@ Settings::Tls read_tls(const Section& section) {
   return tls;
 }
 
-// The limit has a maximum, because the longest script must end before peers take this node for dead.
+// The limit has a maximum, because the longest script should end before its request times out.
 uint64_t read_scripts(const Section& section) {
   section.allow({"steps_max"});
-  return section.number("steps_max", {10'000, 100'000'000}).value_or(kScriptStepsDefault);
+  return section.number("steps_max", {10'000, 4'000'000'000}).value_or(kScriptStepsDefault);
 }
 
 uint64_t read_healing(const Section& section) {

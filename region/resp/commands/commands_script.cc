@@ -124,7 +124,7 @@ Routine forget_scripts(Conversation& c) {
   if (!c.failed(done)) c.reply.ok();
 }
 
-// SCRIPT KILL never finds a running script, because a script ends before the node reads another command.
+// SCRIPT KILL stops nothing, because no script blocks the node, and every script ends with its budget.
 Routine kill_or_help(Conversation& c) {
   if (equals(c.words[1], "kill"))
     c.reply.error("NOTBUSY No scripts in execution right now.");

@@ -1,0 +1,40 @@
+#pragma once
+// A second call stack of the present thread. A script runs on a fiber, because Lua 5.1 cannot yield inside
+// pcall(), metamethods or the callbacks of library functions. Only the owner switches to a fiber, so the
+// order of execution stays deterministic.
+
+#include <ucontext.h>
+
+#include <cstddef>
+#include <functional>
+
+namespace atolldb::script {
+
+class Fiber {
+ public:
+  Fiber();
+  // Requires: the last function has returned.
+  ~Fiber();
+  Fiber(const Fiber&) = delete;
+  Fiber& operator=(const Fiber&) = delete;
+
+  // Sets the function that resume() begins. It must not throw. Requires: the last function has returned.
+  void set_function(std::function<void()> function);
+  // Runs the function until it calls suspend() or returns.
+  void resume();
+  // Requires: the caller runs on this fiber, and outside any `catch` block.
+  void suspend();
+  bool has_returned() const { return !function_; }
+
+ private:
+  static void enter() noexcept;
+
+  void* const memory_;
+  ucontext_t own_{}, caller_{};
+  std::function<void()> function_;
+  // AddressSanitizer has to be told the bounds of the stack to which the fiber switches.
+  const void* caller_stack_ = nullptr;
+  size_t caller_stack_bytes_ = 0;
+};
+
+}  // namespace atolldb::script
