@@ -1,8 +1,10 @@
 #include "region/script/commands.h"
 
 #include <algorithm>
+#include <iterator>
 
 #include "crdt/base/ensure.h"
+#include "region/request/arguments.h"
 #include "region/request/refusals.h"
 #include "region/resp/dispatch/channels.h"
 #include "region/resp/dispatch/portions.h"
@@ -19,6 +21,7 @@ using resp::Command;
 
 constexpr uint64_t kCommandSteps = 120, kRefusedSteps = 500, kAnsweredValueSteps = 20, kPublishSteps = 100;
 constexpr size_t kWordShown = 128;
+constexpr int64_t kRemovedAtOnce = resp::kElementsAtOnceOnDraft;
 
 // ATOLL.* commands are excluded because they refer to updates by id, and buffered writes have no ids yet. The
 // commands that store sets are excluded because they use several keys.
@@ -138,7 +141,7 @@ void Commands::run_handler(Run& run, const Command& command, const std::vector<B
   resp::Call call{resp::Words<BytesView>(words), session_, node_, run.random, writer(out, run.protocol)};
   command.run(call);
   if (call.request)
-    resp::render_outcome(call.reply, perform(run, *call.request, 0, 0), call.render, call.option);
+    resp::render_outcome(call.reply, perform_in_portions(run, *call.request), call.render, call.option);
 }
 
 void Commands::run_routine(Run& run, const Command& command, const std::vector<BytesView>& words,
@@ -153,6 +156,51 @@ void Commands::run_routine(Run& run, const Command& command, const std::vector<B
     for (resp::Conversation::Asked& asked : conversation.take_asked())
       conversation.answer(asked.number, perform(run, asked.request, passes, copies));
   out = std::move(conversation.output);
+}
+
+// Splits a request that may remove many members without naming them, so that the script can pause in between.
+region::Response Commands::perform_in_portions(Run& run, region::Request& request) {
+  using region::Op;
+  if (request.op == Op::ltrim) return trim(run, request);
+  const bool pops = request.op == Op::lpop || request.op == Op::rpop || request.op == Op::zpop;
+  return pops && region::arg::Count::of(request) > kRemovedAtOnce ? pop_many(run, request)
+                                                                  : perform(run, request);
+}
+
+// If a later portion fails, the script ends, because it must not continue after half a command.
+region::Response Commands::pop_many(Run& run, region::Request& pop) {
+  int64_t left = region::arg::Count::of(pop);
+  const auto pop_next = [&] {
+    region::arg::Count::set(pop, std::min(left, kRemovedAtOnce));
+    left -= kRemovedAtOnce;
+    return perform(run, pop);
+  };
+  region::Response all = pop_next();
+  for (bool has_more = !all.values.empty(); has_more && left > 0;) {
+    region::Response next = pop_next();
+    if (next.outcome != region::Outcome::done) run.budget.spend_all();
+    has_more = !next.values.empty();
+    std::ranges::move(next.values, std::back_inserter(all.values));
+  }
+  return all;
+}
+
+region::Response Commands::trim(Run& run, region::Request& ltrim) {
+  const auto first = resp::parse_number(ltrim.args[0]), last = resp::parse_number(ltrim.args[1]);
+  region::Request count{.op = region::Op::llen, .key = ltrim.key};
+  const int64_t length = perform(run, count).number;
+  if (!first || !last || length <= kRemovedAtOnce) return perform(run, ltrim);
+  int64_t before = std::clamp<int64_t>(*first < 0 ? length + *first : *first, 0, length);
+  int64_t behind = length - 1 - std::clamp<int64_t>(*last < 0 ? length + *last : *last, -1, length - 1);
+  if (before + behind >= length) return perform(run, ltrim);
+  do {
+    const int64_t left = std::min(before, kRemovedAtOnce), right = std::min(behind, kRemovedAtOnce);
+    ltrim.args = {std::to_string(left), std::to_string(-1 - right)};
+    if (perform(run, ltrim).outcome != region::Outcome::done) run.budget.spend_all();
+    before -= left;
+    behind -= right;
+  } while (before + behind > 0 && !run.budget.is_spent());
+  return {};
 }
 
 // The script may pause before each request. The command traverses the response `passes` times, and puts up to

@@ -39,7 +39,10 @@ class Commands {
                    resp::Output& out);
   void run_routine(Run& run, const resp::Command& command, const std::vector<BytesView>& words,
                    resp::Output& out);
-  region::Response perform(Run& run, region::Request& request, size_t passes, size_t copies);
+  region::Response perform_in_portions(Run& run, region::Request& request);
+  region::Response pop_many(Run& run, region::Request& pop);
+  region::Response trim(Run& run, region::Request& ltrim);
+  region::Response perform(Run& run, region::Request& request, size_t passes = 0, size_t copies = 0);
 
   resp::Node node_;
   resp::Session session_;

@@ -1,7 +1,7 @@
 #pragma once
 // How Lua 5.1.5 lays out the objects whose size decides what an operation costs. Lua's public headers hide
 // them, and 5.1.5 is the final release of its series. Structures that end with "and more" are declared only
-// as far as the meter reads them. Nothing is written through these declarations, except Table::marks.
+// as far as the meter reads them. Only Table::marks and the place of a new string are written through them.
 
 #include <cstdint>
 
@@ -12,9 +12,12 @@ namespace atolldb::script::layout {
 static_assert(BytesView(LUA_RELEASE) == "Lua 5.1.5");
 
 struct String {
-  const String* next;  // in its bucket of the table of all strings
+  String* next;  // in its bucket of the table of all strings
   uint8_t type, marks, keyword;
-  uint32_t hash;  // and more
+  uint32_t hash;
+  size_t size;
+
+  const char* text() const { return reinterpret_cast<const char*>(this + 1); }
 };
 
 union Payload {
@@ -49,9 +52,11 @@ struct Table {
 
 // All strings are interned in one hash table.
 struct Strings {
-  const String* const* buckets;
+  String** buckets;
   uint32_t count;
   int bucket_count;
+
+  String*& bucket(uint32_t hash) const { return buckets[hash & static_cast<uint32_t>(bucket_count - 1)]; }
 };
 
 struct State {

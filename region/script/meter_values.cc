@@ -6,13 +6,16 @@
 #include <cstdarg>
 #include <cstdlib>
 #include <cstring>
+#include <functional>
+#include <utility>
 
 #include "region/script/layout.h"
 #include "region/script/meter.h"
 
 namespace atolldb::script {
 
-extern "C" const layout::String* plain_luaS_newlstr(lua_State* lua, const char* text, size_t size);
+extern "C" int metered_memcmp(const char* left, const char* right, size_t size);
+extern "C" layout::String* plain_luaS_newlstr(lua_State* lua, const char* text, size_t size);
 
 namespace {
 
@@ -20,11 +23,31 @@ namespace {
 // a block costs as much as copying a quarter of it.
 constexpr size_t kComparedAtOnce = 256, kComparedBlockBytes = kComparedAtOnce / 4;
 constexpr uint64_t kComparisonSteps = 3;
-// Lua hashes at most 32 bytes of a string, so any number of strings may share a bucket.
+constexpr size_t kHashedByLuaMax = 31;
+// A script can choose any number of strings that share a bucket.
 constexpr size_t kFreeStrings = 4, kPassedStringBytes = 32;
 constexpr uint64_t kIntegerSteps = 4, kFractionSteps = 25, kPowerSteps = 6;
 constexpr size_t kDigitsInStep = 2;
 constexpr int kShownDigits = 14;  // as in LUA_NUMBER_FMT
+
+// Lua's hash skips most bytes of a long string, so similar values, such as JSON documents, would share a
+// bucket. A long string is therefore moved to the bucket of a hash over all its bytes, and is looked up
+// there.
+const layout::String* intern_long(lua_State* lua, BytesView text) {
+  const layout::Strings& all = *layout::state_of(lua).strings;
+  const auto hash = static_cast<uint32_t>(std::hash<BytesView>{}(text));
+  for (const layout::String* known = all.bucket(hash); known != nullptr; known = known->next)
+    if (known->hash == hash && known->size == text.size() &&
+        metered_memcmp(known->text(), text.data(), text.size()) == 0)
+      return known;
+  layout::String* made = plain_luaS_newlstr(lua, text.data(), text.size());
+  layout::String** link = &all.bucket(made->hash);
+  while (*link != made) link = &(*link)->next;
+  *link = made->next;
+  made->hash = hash;
+  made->next = std::exchange(all.bucket(hash), made);
+  return made;
+}
 
 }  // namespace
 
@@ -53,11 +76,11 @@ int metered_memcmp(const char* left, const char* right, size_t size) {
 }
 
 const layout::String* metered_luaS_newlstr(lua_State* lua, const char* text, size_t size) {
-  const layout::String* string = plain_luaS_newlstr(lua, text, size);
+  const layout::String* string =
+      size > kHashedByLuaMax ? intern_long(lua, {text, size}) : plain_luaS_newlstr(lua, text, size);
   const layout::Strings& all = *layout::state_of(lua).strings;
   size_t in_bucket = 0;
-  for (const layout::String* other = all.buckets[string->hash & static_cast<uint32_t>(all.bucket_count - 1)];
-       other != nullptr; other = other->next)
+  for (const layout::String* other = all.bucket(string->hash); other != nullptr; other = other->next)
     ++in_bucket;
   if (in_bucket > kFreeStrings) charge_bytes((in_bucket - kFreeStrings) * kPassedStringBytes);
   return string;

@@ -41,6 +41,10 @@ ALIKE = [
     "return {bit.tohex(-1, -4), bit.rol(0x80000001, 33), bit.arshift(-8, 1), bit.rshift(-8, 1), bit.bswap(1), "
     "bit.bnot(2^32 + 5), bit.bxor(1, 2, 7)}",
     "return redis.sha1hex(ARGV[1])",
+    "local c, k = redis.call, KEYS[1] for i = 1, 1500 do c('rpush', k, i) end return {c('ltrim', k, -9999, 9999), "
+    "c('ltrim', k, -1200, -270), c('lpop', k, 257), c('rpop', k, 9999), c('lpop', k, 300)}",
+    "local c, k = redis.call, KEYS[1] for i = 1, 900 do c('zadd', k, i, i) end "
+    "return {redis.pcall('ltrim', k, 0, 1), c('zpopmax', k, 512), c('zpopmin', k, 9999)}",
 ]
 TICKET = "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n"
 SLIDING_WINDOW = """redis.call('zremrangebyscore', KEYS[1], '-inf', ARGV[1] - 60000)

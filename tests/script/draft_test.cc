@@ -373,6 +373,7 @@ TEST_CASE("draft: a script fails between two others, it leaves no trace", "[scri
   Giving first({on_key(Op::hset, {"f", "6"})}), second({on_key(Op::del), on_key(Op::hadd, {"f"}, 100)}),
       third({on_key(Op::hadd, {"f"}, 1)});
   second.fails = true;
+  if (GENERATE(false, true)) draft.expect_releases();
   uint64_t steps = 0;
   CHECK(testing::run_script(draft, first, {}, 0, steps).number == 1);
   CHECK(testing::run_script(draft, second, {}, 0, steps).number == 0);

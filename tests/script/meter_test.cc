@@ -46,7 +46,6 @@ TEST_CASE("meter: the same instructions work on more data, the script runs out o
       {"local a = ('0'):rep(n) for i = 1, 500 do string.sub('abc', a) end", "9", "999"},
       {"for i = 1, 5e3 do local _ = n .. '' end", "7", "0.7"},
       {"for i = 1, 1e3 do math.fmod(n, 3) end", "7", "1e300"},
-      {"local s = ('x'):rep(n) for i = 1000, 1400 do local _ = i .. s end", "20", "150"},
       {"local t = {} for i = 1, 600 do t[2^52 + 2^20 + i * (2^32 + n)] = 1 end", "1", "-1"},
       {"local t = {} for i = 1, 513 do t[2^52 + i * n] = 1 end", "1021", "1023"},
       {"local t = {} for i = 1, 99 do t[2^52 + 2^20 + i * (2^32 + n)] = 1 end local k = 2^52 + 2^20 "
@@ -111,6 +110,13 @@ TEST_CASE("meter: numbers and strings are converted and ordered as by the C libr
     REQUIRE(rig.text("return tostring(ARGV[1] < ARGV[2])", {left, right}) ==
             (left < right ? "true" : "false"));
   }
+}
+
+TEST_CASE("meter: long strings differ in a few bytes, they stay cheap and equal ones are the same key",
+          "[script]") {
+  CHECK(ScriptRig().run("local s, t, n = ('x'):rep(150), {}, 0 for i = 1000, 1499 do t[i .. s] = i end "
+                        "for i = 1000, 1499 do if t[i .. s] == i then n = n + 1 end end return n") ==
+        ":500\r\n");
 }
 
 TEST_CASE("compiling: a script of up to 64 KiB runs, and is compiled once", "[script]") {

@@ -72,6 +72,7 @@ Batch::Ran Batch::run_write(const Request& write) {
 Batch::Ran Batch::run_script(const Request& script, uint64_t seed, uint64_t& steps_left) {
   const bool is_first = ended_ == 0;
   std::optional<Response> response = std::exchange(script_response_, std::nullopt);
+  if (is_first && !response && !script_) draft_.expect_releases();
   if (!response) response = resume_script(script, seed, steps_left);
   if (!response) {
     if (!is_first) cancel_script();

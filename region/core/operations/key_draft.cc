@@ -11,6 +11,9 @@
 namespace atolldb::region {
 
 namespace {
+// A rollback repeats at most this much of earlier writes, which takes a few milliseconds.
+constexpr size_t kSharedBytesMax = 512U << 10;
+
 // Returns whether the update sets or deletes the whole key. EXPIRE deletes the key if the time has passed.
 bool replaces_key(const Request& request, const crdt::Delta& delta) {
   if (!has_trait(request.op, op_table::kChangesTtl)) return has_trait(request.op, op_table::kReplacesKey);
@@ -81,7 +84,8 @@ void KeyDraft::apply(const Request& write, crdt::Mutation& mutation) {
   else
     rows().apply(delta);
   layers_.back()->has_writes = true;
-  if (records_writes()) layers_.back()->writes.push_back(write);
+  shares_rows_ = shares_rows_ && (shared_bytes_ += bytes_of(write)) <= kSharedBytesMax;
+  if (shares_rows_ || records_writes()) layers_.back()->writes.push_back(write);
   note_siblings(write);
 }
 
@@ -105,6 +109,11 @@ void KeyDraft::savepoint() {
   if (only_write_) rows();
   const Siblings siblings = layers_.back()->siblings;
   layers_.emplace_back(std::make_unique<Layer>())->siblings = siblings;
+  if (!shares_rows_ || !layers_[0]->has_writes) return;
+  // A crdt::Draft cannot move, so the two layers change places.
+  std::swap(layers_[0], layers_[1]);
+  std::swap(layers_[0]->writes, layers_[1]->writes);
+  std::swap(layers_[0]->has_writes, layers_[1]->has_writes);
 }
 
 std::unique_ptr<KeyDraft::Layer> KeyDraft::pop() {
@@ -115,7 +124,13 @@ std::unique_ptr<KeyDraft::Layer> KeyDraft::pop() {
   return top;
 }
 
-void KeyDraft::roll_back() { pop(); }
+void KeyDraft::roll_back() {
+  pop();
+  if (!has_lent_rows()) return;
+  shares_rows_ = false;
+  const std::unique_ptr<Layer> earlier = std::exchange(layers_.back(), std::make_unique<Layer>());
+  for (const Request& write : earlier->writes) perform(write);
+}
 
 bool KeyDraft::prepare_roll_back(size_t rows_max) {
   Layer& top = *layers_.back();
@@ -124,13 +139,16 @@ bool KeyDraft::prepare_roll_back(size_t rows_max) {
 }
 
 // Keeps the top layer's writes by repeating them on the layer beneath, where they find the same rows as
-// before. If the layer beneath has no writes, the top layer simply replaces it.
+// before. If the layer beneath has no rows of its own, the top layer simply replaces it.
 void KeyDraft::release() {
   std::unique_ptr<Layer> top = pop();
-  if (top->has_writes && !has_writes())
+  if (has_lent_rows() || (top->has_writes && !has_writes())) {
+    top->writes.splice(top->writes.begin(), layers_.back()->writes);
+    top->has_writes = true;
     layers_.back() = std::move(top);
-  else
+  } else {
     for (const Request& write : top->writes) perform(write);
+  }
 }
 
 size_t KeyDraft::rows_changed() const {

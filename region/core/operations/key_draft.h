@@ -55,6 +55,9 @@ class KeyDraft {
   void savepoint();
   void release();
   void roll_back();
+  // Makes release() cheap, and the first roll_back() costly, while the draft is small. Requires: nothing has
+  // been written, and savepoints will not nest.
+  void expect_releases() { shares_rows_ = true; }
   // These three let the caller end a large savepoint in steps. If earlier writes precede the savepoint, the
   // draft records the savepoint's writes. Instead of release(), the caller may then take those writes, roll
   // back, and perform them again. prepare_roll_back() frees `rows_max` rows, and returns true at the end.
@@ -80,15 +83,18 @@ class KeyDraft {
   // Tracks whether the writes so far still allow reading siblings, or a SET with a context (note_siblings()).
   enum class Siblings : uint8_t { unwritten, written, left_standing, impossible };
   // A layer holds the writes between two savepoints. A crdt::Draft cannot undo writes, so each layer has its
-  // own crdt::Draft on top of the layers beneath, and a rollback drops the layer.
+  // own crdt::Draft on top of the layers beneath, and a rollback drops the layer. After expect_releases(), a
+  // new layer takes over the rows beneath instead, and a rollback builds those rows again from the earlier
+  // writes.
   struct Layer {
     std::optional<crdt::Draft> rows;  // created on first use
-    std::list<Request> writes;        // for release() to repeat; kept only if a layer beneath has writes
+    std::list<Request> writes;        // kept only if release() or roll_back() may have to repeat them
     Siblings siblings = Siblings::unwritten;
     bool has_writes = false;
   };
 
   Layer* written_beneath() const;
+  bool has_lent_rows() const { return has_writes() && !layers_.back()->rows; }
   crdt::Draft& rows();
   void note_siblings(const Request& write);
   std::unique_ptr<Layer> pop();
@@ -101,6 +107,8 @@ class KeyDraft {
   // The delta of a first write that used Setting::direct. It moves into a layer when another request follows.
   std::optional<crdt::Delta> only_write_;
   uint64_t passed_ = 0;  // the value of passed() for the layers that have been popped
+  bool shares_rows_ = false;
+  size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`
 };
 
 }  // namespace atolldb::region

@@ -111,12 +111,13 @@ void ScriptRun::cancel() {
 // end_savepoint() therefore ends it in steps.
 void ScriptRun::end_script(Interpreter::Ran&& ran) {
   running_.reset();
-  const bool writes = draft_.has_writes() && (!ran.failed || canary(Canary::failed_script_writes));
+  const bool keeps = !ran.failed || canary(Canary::failed_script_writes);
+  const bool writes = keeps && draft_.has_writes();
   response_ = response_to(std::move(ran));
   response_.number = writes ? 1 : 0;
   has_savepoint_ = has_paused_ && draft_.has_writes() && (!writes || draft_.records_writes());
   if (!has_savepoint_)
-    writes ? draft_.release() : draft_.roll_back();
+    keeps ? draft_.release() : draft_.roll_back();
   else if (writes)
     repeated_ = draft_.take_writes();
 }
