@@ -197,6 +197,10 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   if (has_flag(last, TransactionFlag::goes_on)) waits_.begin_hold(last, nullptr);
   term_.partition.data().note_passed(batch.draft().passed());
   std::optional<crdt::Delta> update = batch.draft().take_update(term_.next_dot());
+  if (update && has_flag(finished.front().waiter.request, TransactionFlag::continues)) {
+    forget_committed_parts();
+    later_parts_[key] = update->dot();
+  }
   // With no commit to wait for, the next batch would run at once, so a full batch yields the event loop.
   const bool yields = !update && batch.is_full() && is_batched(last.op);
   finish(finished, std::move(update));
@@ -365,9 +369,16 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     refuse_all(committed.error());
 }
 
+void KeyScheduler::forget_committed_parts() {
+  std::erase_if(later_parts_,
+                [this](const auto& part) { return !term_.partition.conditional.waits(part.second); });
+}
+
 void KeyScheduler::read_snapshot(const Key& key) {
-  std::optional<SnapshotReads::Ended> ended = snapshot_reads_.run(
-      key, term_.next_stamp(), steps_of_turn(term_.node, true), !waits_.blocks_reads(key));
+  forget_committed_parts();
+  const bool may_begin = !waits_.blocks_reads(key) && !later_parts_.contains(key);
+  std::optional<SnapshotReads::Ended> ended =
+      snapshot_reads_.run(key, term_.next_stamp(), steps_of_turn(term_.node, true), may_begin);
   // Spending this much keeps further paused requests out of this iteration of the event loop.
   term_.work.scripts.spend(ScriptTurns::kStepsAtOnce);
   if (!ended) return;

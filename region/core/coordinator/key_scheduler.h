@@ -11,6 +11,7 @@
 // - Scripts, paused transactions and large reads run only in the time slices (turns) that ScriptTurns gives
 //   them. Other batches run as soon as their key is free.
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -59,6 +60,7 @@ class KeyScheduler {
   void pause(const Key& key, KeyBatch& open);
   void keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open);
   void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update);
+  void forget_committed_parts();
   void read_snapshot(const Key& key);
 
   Term& term_;
@@ -67,6 +69,9 @@ class KeyScheduler {
   const KeyWaits::Execute execute_;
   KeyWaits waits_;
   SnapshotReads snapshot_reads_;
+  // The last part of a split transaction unlocks its key, but reaches the rows only when it is committed. No
+  // snapshot of the key may begin until then, so the dots of such parts are kept here.
+  std::map<Key, Dot> later_parts_;
 };
 
 }  // namespace atolldb::region
