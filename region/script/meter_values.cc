@@ -31,8 +31,7 @@ constexpr size_t kDigitsInStep = 2;
 constexpr int kShownDigits = 14;  // as in LUA_NUMBER_FMT
 
 // Lua's hash skips most bytes of a long string, so similar values, such as JSON documents, would share a
-// bucket. A long string is therefore moved to the bucket of a hash over all its bytes, and is looked up
-// there.
+// bucket. A long string is therefore moved to the bucket of a hash over all its bytes.
 const layout::String* intern_long(lua_State* lua, BytesView text) {
   const layout::Strings& all = *layout::state_of(lua).strings;
   const auto hash = static_cast<uint32_t>(std::hash<BytesView>{}(text));

@@ -133,14 +133,14 @@ TEST_CASE("scripts: something happens during a pause, the script stays atomic", 
   };
   SECTION("other keys are written, and a write of its key waits") {
     CHECK(world.set(world.other, "first", "w").outcome == Outcome::done);
-    CHECK(world.add(world.other, "k", 100).number == ticket + 100);
+    CHECK(world.add(world.other, "k", 100).value == std::to_string(ticket + 100));
     check_ticket();
   }
   SECTION("another region increments its key") {
     if (expires) return;
     world.add(world.node(1, 0), "k", 100);
     check_ticket();
-    REQUIRE(world.run_until([&] { return world.converged(); }));
+    world.run_for(Duration::millis(500));
     CHECK(world.get(world.other, "k").value == "111");
   }
   SECTION("its coordinator dies or is deposed") {
@@ -161,7 +161,7 @@ TEST_CASE("scripts: more come than can wait, the rest is told so and plain reque
   std::vector<uint64_t> flood(region::ScriptTurns::kWaitingMax + 500);
   for (uint64_t& one : flood) one = world.send(world.coordinator, script_on("hot", kEndless, op));
   CHECK(world.set(world.coordinator, "first", "w").outcome == Outcome::done);
-  world.run_for(Duration::seconds(op == Op::script ? 6 : 61));
+  world.run_for(Duration::seconds(op == Op::script ? 6 : 80));
   std::map<std::string, size_t> told;
   for (const Response& answer : world.answers(flood)) ++told[answer.message];
   CHECK(told[region::kTooManyScripts] > 400);

@@ -49,7 +49,7 @@ bool IncomingUpdates::enter(const Entry& entry) {
   if (!delta) return true;
   // A sync's updates do not wait for transactions, whose buffered writes are dropped when the sync has ended.
   if (!partition.staging.is_merging() && waits_.defers_arrival(delta->key)) {
-    has_deferred_ = !waits_.is_in_transaction(delta->key);
+    has_deferred_ = !waits_.is_in_transaction(delta->key) || waits_.is_in_script(delta->key);
     return false;
   }
   has_deferred_ = partition.data().is_half_merged(delta->key);

@@ -85,6 +85,9 @@ class KeyWaits {
   void refuse(const Waiter& waiter, const Error& why) const;
   // Returns whether a script or transaction has begun on the key. No other update may change the key then.
   bool is_in_transaction(const Key& key) const;
+  bool is_in_script(const Key& key) const {
+    return is_in_transaction(key) && waiting_.at(key).front().has_long_script;
+  }
   // Locks the key until the transaction's next request. If this request is committed by itself instead of
   // staying buffered in `open`, the lock also blocks reads. Requires: the key is not locked.
   void begin_hold(const Request& transaction, std::shared_ptr<KeyBatch> open);

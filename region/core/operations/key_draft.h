@@ -84,8 +84,7 @@ class KeyDraft {
   enum class Siblings : uint8_t { unwritten, written, left_standing, impossible };
   // A layer holds the writes between two savepoints. A crdt::Draft cannot undo writes, so each layer has its
   // own crdt::Draft on top of the layers beneath, and a rollback drops the layer. After expect_releases(), a
-  // new layer takes over the rows beneath instead, and a rollback builds those rows again from the earlier
-  // writes.
+  // new layer takes over the rows beneath instead, and a rollback repeats the earlier writes.
   struct Layer {
     std::optional<crdt::Draft> rows;  // created on first use
     std::list<Request> writes;        // kept only if release() or roll_back() may have to repeat them
