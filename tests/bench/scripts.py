@@ -84,7 +84,8 @@ def measure_waits(port, nodes):
     print_head("nodes", "script", "seconds", "median GET, ms", "slowest GET, ms")
     for name, script in LONG.items():
         reply, waits = waits_beside(port, script)
-        print_row(nodes, name, *(round(figure, 1) for figure in (sum(waits) / 1000, statistics.median(waits), max(waits))))
+        figures = sum(waits) / 1000, statistics.median(waits), max(waits)
+        print_row(nodes, name, *(round(figure, 1) for figure in figures))
         is_endless = name.startswith("endless")
         if not (str(reply).startswith("TOOLARGE") if is_endless else reply is None):
             yield "{}: found the reply {!r}".format(name, reply)
