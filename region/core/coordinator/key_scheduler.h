@@ -11,6 +11,7 @@
 // - Scripts, paused transactions and large reads run only in the time slices (turns) that ScriptTurns gives
 //   them. Other batches run as soon as their key is free.
 
+#include <map>
 #include <memory>
 #include <optional>
 #include <vector>
@@ -50,12 +51,16 @@ class KeyScheduler {
   void run_due();
   void run_batch(const Key& key, bool has_turn);
   Status begin_or_resume(KeyWaits::Waiter& first);
+  bool is_growing(const KeyBatch& open) const;
+  void line_up(KeyBatch& open);
+  bool wait_in_line(const Key& key, KeyBatch& open);
   bool try_grow(const std::shared_ptr<KeyBatch>& open);
   Result<Batch::Ran> run_request(Batch& batch, const Request& request, uint64_t& steps_left);
   bool may_follow(const Request& last, const KeyWaits::Waiter& next, Batch& batch) const;
   void pause(const Key& key, KeyBatch& open);
   void keep_open(Finished&& part, const std::shared_ptr<KeyBatch>& open);
   void finish(std::span<Finished> all, std::optional<crdt::Delta>&& update, bool has_changes = true);
+  void forget_committed_parts();
   void read_snapshot(const Key& key);
 
   Term& term_;
@@ -64,6 +69,9 @@ class KeyScheduler {
   const KeyWaits::Execute execute_;
   KeyWaits waits_;
   SnapshotReads snapshot_reads_;
+  // The last part of a split transaction unlocks its key, but reaches the rows only when it is committed. No
+  // snapshot of the key may begin until then, so the dots of such parts are kept here.
+  std::map<Key, Dot> later_parts_;
 };
 
 }  // namespace atolldb::region

@@ -7,6 +7,7 @@
 // - All requests see the same time, which is that of the draft's timestamp.
 // - After roll_back(), the draft is as it was at the matching savepoint().
 
+#include <list>
 #include <memory>
 #include <optional>
 #include <utility>
@@ -54,6 +55,15 @@ class KeyDraft {
   void savepoint();
   void release();
   void roll_back();
+  // Makes release() cheap, and the first roll_back() costly, while the draft is small. Requires: nothing has
+  // been written, and savepoints will not nest.
+  void expect_releases() { shares_rows_ = true; }
+  // These three let the caller end a large savepoint in steps. If earlier writes precede the savepoint, the
+  // draft records the savepoint's writes. Instead of release(), the caller may then take those writes, roll
+  // back, and perform them again. prepare_roll_back() frees `rows_max` rows, and returns true at the end.
+  bool records_writes() const { return written_beneath() != nullptr; }
+  std::list<Request> take_writes() { return std::exchange(layers_.back()->writes, {}); }
+  bool prepare_roll_back(size_t rows_max);
   // Returns whether anything was written since the latest open savepoint, or at all if there is none.
   bool has_writes() const { return layers_.back()->has_writes; }
   // Returns whether any write so far makes the transactions fail that watch the key.
@@ -75,16 +85,18 @@ class KeyDraft {
   // Tracks whether the writes so far still allow reading siblings, or a SET with a context (note_siblings()).
   enum class Siblings : uint8_t { unwritten, written, left_standing, impossible };
   // A layer holds the writes between two savepoints. A crdt::Draft cannot undo writes, so each layer has its
-  // own crdt::Draft on top of the layers beneath, and a rollback drops the layer.
+  // own crdt::Draft on top of the layers beneath, and a rollback drops the layer. After expect_releases(), a
+  // new layer takes over the rows beneath instead, and a rollback repeats the earlier writes.
   struct Layer {
     std::optional<crdt::Draft> rows;  // created on first use
-    std::vector<Request> writes;      // for release() to repeat; kept only if a layer beneath has writes
+    std::list<Request> writes;        // kept only if release() or roll_back() may have to repeat them
     Siblings siblings = Siblings::unwritten;
     bool has_writes = false;
     bool has_changes = false;
   };
 
   Layer* written_beneath() const;
+  bool has_lent_rows() const { return has_writes() && !layers_.back()->rows; }
   crdt::Draft& rows();
   void note_siblings(const Request& write);
   std::unique_ptr<Layer> pop();
@@ -97,6 +109,8 @@ class KeyDraft {
   // The delta of a first write that used Setting::direct. It moves into a layer when another request follows.
   std::optional<crdt::Delta> only_write_;
   uint64_t passed_ = 0;  // the value of passed() for the layers that have been popped
+  bool shares_rows_ = false;
+  size_t shared_bytes_ = 0;  // the size of the writes that have been kept because of `shares_rows_`
 };
 
 }  // namespace atolldb::region
