@@ -29,6 +29,7 @@ test('model sorted sets', python, args: [files('zset_model.py')], suite: specifi
 test('model lists', python, args: [files('list_model.py')], suite: specifications, timeout: 120)
 test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
+test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)
 test('model moves', python, args: [files('move_model.py')], suite: specifications, timeout: 120)
 test('model pub/sub', python, args: [files('pubsub_model.py')], suite: specifications, timeout: 120)
 test('model protection', python, args: [files('protection_model.py')], suite: specifications, timeout: 120)
