@@ -67,6 +67,7 @@ Core::Core(const CoreConfig& config, const topology::Topology& topology)
 
 void Core::adopt(const topology::Topology& topology) {
   routes_.adopt(topology);
+  guards_.resize(topology.regions.size());
   hedges_.grow(topology.regions.size());
   absences_.grow(topology.regions.size());
   for (const topology::Region& region : topology.regions) {
@@ -115,6 +116,7 @@ void Core::release(uint32_t index) {
   slot.request = {};
   slot.last_error.clear();
   slot.behind.reset();
+  slot.inquiry.reset();
   free_.push_back(index);
 }
 
@@ -224,8 +226,7 @@ void Core::end_round(Instant now, uint32_t index) {
 }
 
 bool Core::next_region(Slot& slot) {
-  const bool bound = slot.target.node || slot.target.region ||
-                     (slot.maybe_happened && region::takes_request_id(slot.request.op));
+  const bool bound = slot.target.node || slot.target.region || (slot.maybe_happened && slot.request.id);
   return !bound && config_.any_region && to_next_rank(slot);
 }
 
@@ -342,6 +343,7 @@ void Core::handle_link_up(Instant now, LinkId id) {
   Link& link = links_[id.index];
   link.state = LinkState::up;
   link.failures = 0;
+  link.guarding_asked_at = Instant{INT64_MIN / 2};
   link.patience = patience_for(now - link.opened_at);  // the handshake takes two round trips or more
   link.watched = false;
   if (link.silent) {  // The new connection does not prove that the node responds.
@@ -385,13 +387,14 @@ Bytes Core::take_frame(Instant now, LinkId id) {
   for (; taken < link.queue.size(); ++taken) {
     Slot& slot = slots_[link.queue[taken]];
     if (slot.state != State::queued || slot.link != id.index) continue;  // answered or moved meanwhile
+    if (outgoing_.size() == region::kClientFrameMessagesMax || ask_what_is_guarded(now, link, slot)) break;
     bytes += region::encoded_bytes_max(slot.request);
     items += slot.request.args.size();
     const bool full = bytes > kFrameFillBytes || items > region::kClientFrameItemsMax ||
                       outgoing_.size() == region::kClientFrameMessagesMax;
     if (full && !outgoing_.empty()) break;
     begin_attempt(now, link.queue[taken]);
-    outgoing_.push_back(&slot.request);
+    outgoing_.push_back(slot.inquiry ? slot.inquiry.get() : &slot.request);
   }
   link.queue.erase(link.queue.begin(), link.queue.begin() + static_cast<std::ptrdiff_t>(taken));
   if (outgoing_.empty()) return {};
@@ -416,7 +419,7 @@ void Core::begin_attempt(Instant now, uint32_t index) {
   const bool may_wait = !request.token.empty() && region::reads_key(request.op);
   request.deadline_ms =
       node_deadline_ms((may_wait ? std::min(slot.attempt_due, slot.deadline) : slot.deadline) - now);
-  if (!region::takes_request_id(request.op)) return;
+  if (guard_attempt(now, slot) || !region::takes_request_id(request.op)) return;
   if (request.id && slot.maybe_happened) {
     ++request.attempt;
     return;

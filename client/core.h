@@ -11,7 +11,11 @@
 // - Reads of a session that a region is behind of: each attempt waits at the node and ends in time to be
 //   told so, and the next one waits on. At the deadline the caller hears what was told last, by whichever
 //   attempt, so that no answer has to arrive at the last moment.
-// - Increments, after a lost link, a timeout or `unknown`: by request id, in the same region, so that they
+// - Guarded writes, after a lost link, a silent node or `unknown`: an inquiry in the same region finds their
+//   replies, or cancels them so that they can be sent again (request_receipt.h). A region says in its reply
+//   to a ping which writes it guards.
+// - Other increments, after a lost link, a timeout or `unknown`: by request id, in the same region, so that
+// they
 //   count exactly once. An id names the epoch of its partition as the client knew it; a coordinator of
 //   another epoch rejects a first attempt with `behind` and its own epoch, and a new id is made under that.
 // - Other writes, after a lost link, a timeout or `unknown`: only with `retry_unknown_writes`, because a
@@ -40,6 +44,7 @@
 #include "crdt/base/prng.h"
 #include "crdt/base/time.h"
 #include "region/request/request.h"
+#include "region/request/request_receipt.h"
 #include "topology/topology.h"
 
 namespace atolldb::client {
@@ -57,6 +62,7 @@ struct CoreConfig {
   Duration backoff_max = Duration::millis(200);
   Duration silence = Duration::millis(150);  // then a node is asked for a sign of life
   bool hedge_reads = true;
+  bool guards_writes = false;
   uint32_t in_flight_max = 65'536;    // at most kSlotsMax
   uint32_t connections_per_node = 1;  // lanes; a request keeps to one
   uint64_t seed = 0;                  // of nonces and jitter; from the system's entropy
@@ -147,6 +153,7 @@ class Core {
     Errc last_code = Errc::unavailable;
     std::string last_error;
     std::unique_ptr<region::Response> behind;  // the last answer that said so of a region
+    std::unique_ptr<region::Request> inquiry;  // This is sent in place of a guarded write whose fate is open.
   };
   struct Link {
     LinkState state = LinkState::closed;
@@ -158,13 +165,20 @@ class Core {
     bool watched = false;
     bool silent = false;      // it gave none; ask others first until it does
     bool wants_sign = false;  // the next frame asks for one
-    Instant opened_at;        // when it began to connect
+    Instant guarding_asked_at{INT64_MIN / 2};
+    Instant opened_at;  // when it began to connect
     Instant heard_at{INT64_MIN / 2};
     Instant moved_at{INT64_MIN / 2};       // when a part of a large frame was last seen to cross
     Instant sign_asked_at{INT64_MIN / 2};  // since it was heard last, if later than that
     Instant watch_due;
     Duration patience;            // silence that is no news: by the round trips that were seen
     std::vector<uint32_t> queue;  // slots in order
+  };
+  // What the nodes of a region have said about guarded writes.
+  struct Guards {
+    std::optional<region::Guarding> guarding;
+    uint64_t stamp_ms = 0;  // the region's time at `heard_at`
+    Instant heard_at;
   };
   struct Timer {
     Instant due;
@@ -204,6 +218,12 @@ class Core {
   void handle_rejected(Instant now, uint32_t index, LinkId link, region::Response&& response);
   bool go_elsewhere(Instant now, uint32_t index);
   void handle_unknown(Instant now, uint32_t index, region::Response&& response);
+  // ---- core_receipts.cc: guarded writes
+  bool may_guard(const Slot& slot, region::Guarding guarding) const;
+  bool ask_what_is_guarded(Instant now, Link& link, const Slot& slot);
+  void learn_guarding(Instant now, LinkId link, const region::Response& response);
+  bool guard_attempt(Instant now, Slot& slot);
+  void end_inquiry(Instant now, uint32_t index, region::Response&& response);
   // ---- core_links.cc: signs of life, hedges, regions that are away
   Duration patience_for(Duration round_trips) const;
   void hear(Instant now, uint32_t index, const region::Response& response);
@@ -225,12 +245,13 @@ class Core {
   void handle_refused_frame(Instant now, LinkId link, const region::Response& response);
   void handle_lost(Instant now, uint32_t index, const std::string& why, Errc code = Errc::unavailable);
   void handle_timeout(Instant now, uint32_t index);
+  bool repeats_blindly(const Slot& slot) const;
   bool may_repeat(const Slot& slot) const;
   bool may_wait_on(const Slot& slot) const;
   bool may_yet_answer(const Slot& slot) const;
   void leave_open(Slot& slot);
 
-  static constexpr uint64_t kSignCorrelation = UINT64_MAX;
+  static constexpr uint64_t kSignCorrelation = UINT64_MAX, kGuardingCorrelation = UINT64_MAX - 1;
 
   CoreConfig config_;
   const topology::Topology* topology_;
@@ -239,7 +260,9 @@ class Core {
   Prng dice_;
   Hedges hedges_;
   Absences absences_;
-  region::Request sign_;                   // what asks for a sign of life
+  region::Request sign_;  // what asks for a sign of life
+  region::Request ask_guarding_{.correlation = kGuardingCorrelation};
+  std::vector<Guards> guards_;             // by region
   size_t questions_ = 0;                   // slots of our own
   Instant now_;                            // of the last input
   Instant watch_next_ = Instant::never();  // not after the first watch_due of all links

@@ -82,7 +82,8 @@ void Core::handle_response(Instant now, LinkId link, Response&& response) {
   now_ = now;
   links_[link.index].avoid_until = Instant{INT64_MIN};
   hear(now, link.index, response);
-  if (response.correlation == kSignCorrelation) return;
+  learn_guarding(now, link, response);
+  if (response.correlation == kSignCorrelation || response.correlation == kGuardingCorrelation) return;
   if (response.correlation == 0) return handle_refused_frame(now, link, response);
   const auto index = static_cast<uint32_t>(response.correlation & (kSlotsMax - 1));
   const uint64_t sequence = response.correlation >> kSlotBits;
@@ -95,10 +96,12 @@ void Core::handle_response(Instant now, LinkId link, Response&& response) {
     doubts_topology_ = true;
   if (response.behind) renumber_behind(*topology_, response);
   const bool last = sequence == slot.sequence;
+  if (slot.inquiry && sequence > slot.first_sequence && region::ends_inquiry(response))
+    return end_inquiry(now, index, std::move(response));
   if (response.outcome == Outcome::done) {
     // Only the last attempt's response completes a retried plain write. Otherwise, an attempt that is still
     // in flight could overwrite the caller's next write.
-    if (!last && !region::is_read(slot.request.op) && !region::takes_request_id(slot.request.op)) return;
+    if (!last && !region::is_read(slot.request.op) && !slot.request.id) return;
     measure(now, slot);
     return complete(index, std::move(response));
   }
@@ -141,8 +144,7 @@ void Core::handle_rejected(Instant now, uint32_t index, LinkId link, Response&& 
       if (response.behind && go_elsewhere(now, index)) return;
       if (response.behind && may_wait_on(slot)) return wait(now, index);
       if (response.behind) break;  // The session asked to be notified that the region is behind.
-      if (region::takes_request_id(slot.request.op) && !slot.maybe_happened &&
-          slot.behinds++ < kBehindsAtOnce)
+      if (slot.request.id && !slot.maybe_happened && slot.behinds++ < kBehindsAtOnce)
         return route(now, index);
       return wait(now, index);
     case Errc::busy:
@@ -199,11 +201,14 @@ void Core::handle_refused_frame(Instant now, LinkId link, const Response& respon
 // ---- silence
 
 // A repeated push would add its items twice, and a repeated pop would drop items that nobody has received.
-bool Core::may_repeat(const Slot& slot) const {
+bool Core::repeats_blindly(const Slot& slot) const {
   const Op op = slot.request.op;
-  if (region::is_read(op) || region::takes_request_id(op)) return true;
   const bool pops = region::has_trait(op, region::op_table::kReadsFirst) && region::removes(slot.request);
-  return config_.retry_unknown_writes && !region::is_batched(op) && !pops;
+  return config_.retry_unknown_writes && !region::is_batched(op) && !pops && !region::takes_request_id(op);
+}
+
+bool Core::may_repeat(const Slot& slot) const {
+  return region::is_read(slot.request.op) || slot.request.id || repeats_blindly(slot);
 }
 
 // Records that the attempt may have taken effect. The exception is an increment whose id has no timestamp:
@@ -235,7 +240,9 @@ void Core::handle_timeout(Instant now, uint32_t index) {
     return arm(index, due);
   }
   links_[slot.link].avoid_until = now + kAvoid;
-  if (slot.state == State::sent && !may_repeat(slot)) return arm(index, slot.deadline);
+  // A guarded write also keeps waiting at a node that shows signs of life, since an inquiry would cancel it.
+  const bool is_guarded = region::has_receipt_id(slot.request) && !slot.inquiry && !links_[slot.link].silent;
+  if (slot.state == State::sent && (is_guarded || !may_repeat(slot))) return arm(index, slot.deadline);
   handle_lost(now, index, describe(node_of(LinkId{slot.link})) + ": no answer in time");
 }
 

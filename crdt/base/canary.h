@@ -37,6 +37,14 @@ namespace atolldb {
   X(sum_before_settled, "an increment tells a sum of which others are not settled")                         \
   X(deposed_is_rejected, "what a deposed coordinator had in work is answered as rejected")                  \
   X(adds_in_any_order, "an add is logged without the add before it")                                        \
+  X(receipt_not_kept, "a replica applies a write and drops its receipt")                                    \
+  X(superseded_receipt_counts, "the receipt of a superseded write says that the write took effect")         \
+  X(guarded_without_verdict, "a plain write with a receipt is merged before its commit")                    \
+  X(inquiry_passes_pending, "an inquiry is answered while a write of its key awaits its verdict")           \
+  X(cancelled_write_runs, "a delayed write runs although an inquiry has cancelled it")                      \
+  X(receipts_not_exchanged, "a sync brings writes without their receipts")                                  \
+  X(forgotten_receipt_cancels, "a write whose receipt was forgotten counts as never made")                  \
+  X(overtaken_request_runs, "a request is repeated after a later write of its connection and key")          \
   X(request_id_not_kept, "an increment is committed without its request id")                                \
   X(request_ids_not_exchanged, "a complete exchange brings no request ids")                                 \
   X(retry_runs_early, "a retry runs before every replica has reported")                                     \
@@ -264,7 +272,7 @@ namespace atolldb {
   X(any_rows_win, "a replica takes different rows from any other, whatever the vote says")                  \
   X(late_by_present_clock, "what came while an exchange was asked for does not count as late")
 
-enum class Canary : uint8_t {
+enum class Canary : uint16_t {
   none,
 #define ATOLL_CANARY_NAME(name, what) name,
   ATOLL_CANARY_LIST(ATOLL_CANARY_NAME)

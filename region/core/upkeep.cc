@@ -16,6 +16,23 @@ constexpr Duration kCountEvery = Duration::millis(4);
 // While a checkpoint runs, deleting large collections may erase only this many rows, so that most of the
 // active memtable stays free for requests.
 constexpr size_t kSweptInCheckpointMax = 4000;
+
+// Cuts the partitions that have more than an equal share of the node's memory for receipts.
+void forget_surplus_receipts(const Partitions& partitions) {
+  size_t bytes = 0;
+  for (const auto& [id, partition] : partitions) bytes += partition->request_ids.receipts.bytes();
+  if (bytes <= Receipts::kNodeBytesMax) return;
+  const size_t share = Receipts::kNodeBytesMax / partitions.size(), surplus = bytes - Receipts::kNodeBytesMax;
+  const auto excess_of = [share](const Receipts& kept) {
+    return kept.bytes() - std::min(kept.bytes(), share);
+  };
+  size_t excess = 1;
+  for (const auto& [id, partition] : partitions) excess += excess_of(partition->request_ids.receipts);
+  for (const auto& [id, partition] : partitions) {
+    Receipts& kept = partition->request_ids.receipts;
+    kept.forget_oldest((excess_of(kept) * surplus + excess - 1) / excess);
+  }
+}
 }  // namespace
 
 void Upkeep::step() {
@@ -114,6 +131,7 @@ void Upkeep::forget_old_ids(storage::Batch& batch) {
 
 // Above a million request ids, the partition with the most drops its oldest ids faster than new ids arrive.
 void Upkeep::forget_surplus_ids() {
+  forget_surplus_receipts(partitions_);
   if (work_.load.ids <= RequestIds::kCountMax || node_.own.joining || !node_.store.has_room()) return;
   const auto most =
       std::max_element(partitions_.begin(), partitions_.end(), [](const auto& a, const auto& b) {

@@ -402,6 +402,7 @@ Refusal start_engine(const DaemonOptions& options, EventLog& log, Daemon& daemon
   node::EngineConfig config{daemon.self->number, entropy(), {}, options.version};
   config.host.awaits_file = options.joins;
   config.host.gives_notice = true;
+  config.host.guards_plain_sets = daemon.settings.guard_plain_sets;
   config.out_after = Duration::seconds(static_cast<int64_t>(daemon.settings.out_after_s));
   config.host.token_key = daemon.tokens->fingerprint();
   config.host.interpreter = daemon.interpreter;

@@ -212,7 +212,13 @@ class Engine::Impl {
   }
 
   // These functions and take_file() handle the operations marked `engine` in region/request/operations.def.
-  static void answer_ping(const region::Request& /*request*/, region::Response& /*response*/) {}
+  // The C++ library cannot tell which writes loose quorums make weak, so it guards none in such a region.
+  void answer_ping(const region::Request& /*request*/, region::Response& response) {
+    const region::NodeState& state = node.state();
+    if (state.revision.has_left(state.self) || region::has_loose_quorums(state.home())) return;
+    response.number = static_cast<int64_t>(region::guarding_of(state));
+    response.stamp_ms = state.peers.clamped_wall(state.now);
+  }
   void answer_status(const region::Request& request, region::Response& response) {
     response.value = status();
     if (!request.args.empty())

@@ -9,6 +9,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_conflict.h"
 #include "region/request/request_own_keys.h"
+#include "region/request/request_revision.h"
 
 namespace atolldb::region {
 
@@ -244,6 +245,27 @@ void Access::hide(Who who, Op op, Response& response) const {
   if (may(who, Need::read, BytesView(response.value).substr(kConflictPlaceBytes))) return;
   response.value.resize(sizeof(uint64_t));
   response.value.push_back('\xff');
+}
+
+// -- The cluster's own keys (request_own_keys.h)
+
+namespace {
+
+// The key names the number of the file that it holds.
+bool is_agreement(const Request& request) {
+  if (request.op != Op::set || request.condition != Condition::absent || request.expiry.gives_deadline())
+    return false;
+  const auto revision = decode_revision(request.value);
+  return revision &&
+         KeyView(request.key).starts_with(Bytes(kOwnKeys) + std::to_string(revision->number) + ":");
+}
+
+}  // namespace
+
+std::string why_own(const Request& request) {
+  if (!is_own(request.key)) return {};
+  if (!request.by_user && (reads_key(request.op) || is_agreement(request))) return {};
+  return kWhyOwn;
 }
 
 }  // namespace atolldb::region

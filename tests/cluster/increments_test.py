@@ -1,43 +1,53 @@
 #!/usr/bin/env python3
-"""Increments of Redis clients, which have no names for them, while the nodes that coordinate their keys are killed: each
-counts as often as its answer says (hazard 7, hazard 8)."""
+"""Increments and queues of Redis clients, while the nodes that coordinate their keys are killed: each request takes
+effect once and gets its true reply (G7, hazard 7, hazard 8)."""
 
-import collections
+from concurrent.futures import ThreadPoolExecutor
 
-from cluster import Cluster, ClusterTest, main, wait_until
-from resp_client import Client, Error
+from cluster import Cluster, ClusterTest, insist, main, wait_until
+from resp_client import Client
 
-KEYS, BEFORE, BEHIND = 50, 3000, 500
+CLIENTS, DEPTH = 12, 20
 
 
 class IncrementsTest(ClusterTest):
     def test_their_coordinators_are_killed(self):
-        with Cluster(regions="eu", nodes=3) as cluster, Client(cluster.base_port + 1, timeout=60) as client:
-            done, unknown, counted = collections.Counter(), collections.Counter(), 0
-            for node in ("eu-2", "eu-3"):
-                sent = ["n{}".format(i % KEYS) for i in range(BEFORE + BEHIND)]
-                client.raw(b"".join(Client.encode("INCR", key) for key in sent[:BEFORE]))
-                cluster.kill(node)
-                client.raw(b"".join(Client.encode("INCR", key) for key in sent[BEFORE:]))
-                cluster.start(node)
-                for key in sent:
-                    answer = client.read()
-                    if not isinstance(answer, Error):
-                        done[key] += 1
-                        continue
-                    word = answer.args[0].split(" ")[0]
-                    self.assertIn(word, ("COUNTED", "UNKNOWN", "UNAVAILABLE", "TIMEOUT", "BUSY"), answer)
-                    done[key] += word == "COUNTED"
-                    counted += word == "COUNTED"
-                    unknown[key] += word == "UNKNOWN"
-                wait_until("all nodes serve", lambda: all(cluster.status(name)["ready"] for name in cluster.names()))
-            print("figures: {} done, {} of them counted without a sum, {} unknown".format(
-                sum(done.values()), counted, sum(unknown.values())))
-            self.assertGreater(sum(done.values()), BEHIND)
-            for key in done:
-                value = int(client.call("GET", key))
-                self.assertGreaterEqual(value, done[key], key)
-                self.assertLessEqual(value, done[key] + unknown[key], key)
+        rounds, running = [0] * CLIENTS, True
+
+        def work(number):
+            counter, queue = "counter{}".format(number), "queue{}".format(number)
+            with Client(cluster.port("eu-1"), timeout=60) as client:
+                while running:
+                    sums = [rounds[number] * DEPTH + i + 1 for i in range(DEPTH)]
+                    client.raw(Client.encode("INCR", counter) * DEPTH)
+                    self.assertEqual([client.read() for _ in sums], sums)
+                    self.assertEqual(client.call("LPUSH", queue, *sums[:3]), 3)
+                    for job in sums[:3]:
+                        self.assertEqual(client.call("BRPOP", queue, 30), [queue.encode(), b"%d" % job])
+                    rounds[number] += 1
+
+        def await_progress():
+            goals = [count + 3 for count in rounds]
+            wait_until("all clients go on", lambda: any(worker.done() for worker in workers) or all(
+                count >= goal for count, goal in zip(rounds, goals)))
+
+        with Cluster(regions="eu", nodes=3) as cluster, ThreadPoolExecutor(CLIENTS) as pool:
+            with Client(cluster.port("eu-1")) as first:
+                insist(first, "LLEN", "nothing")
+            workers = [pool.submit(work, number) for number in range(CLIENTS)]
+            try:
+                for node in ("eu-2", "eu-3"):
+                    wait_until("the node coordinates", lambda: cluster.status(node)["epochs_held"] > 0)
+                    await_progress()
+                    cluster.kill(node)
+                    await_progress()
+                    cluster.start(node)
+                    wait_until("all nodes serve", lambda: all(cluster.status(one)["ready"] for one in cluster.names()))
+                await_progress()
+            finally:
+                running = False
+            for worker in workers:
+                worker.result()
 
 
 if __name__ == "__main__":

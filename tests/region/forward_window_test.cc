@@ -4,21 +4,10 @@
 
 using namespace atolldb;
 using region::ForwardWindow;
-using region::Job;
-using region::Op;
 
 namespace {
 constexpr NodeNumber kThere{2}, kElsewhere{3};
 constexpr Instant kNow{1'000'000'000};
-
-Job job(Op op, uint64_t turn, const Bytes& connection = "client 1 ") {
-  Job out;
-  out.request.op = op;
-  out.request.key = "k";
-  out.to.client = "R" + connection + Bytes(8, 'n');
-  out.to.turn = turn;
-  return out;
-}
 
 // Three requests are in flight, with tokens from 1 to 3.
 struct Three : ForwardWindow {
@@ -33,9 +22,9 @@ TEST_CASE("forward window: requests are in flight, none goes elsewhere before al
   CHECK(window.try_send(kThere, kNow));
   CHECK_FALSE(window.try_send(kElsewhere, kNow));
   CHECK_FALSE(window.try_turn(kNow));
-  CHECK_FALSE(window.note_answered(2).may_go_on);
-  CHECK_FALSE(window.note_answered(1).may_go_on);
-  CHECK(window.note_answered(3).may_go_on);
+  CHECK_FALSE(window.note_answered(2));
+  CHECK_FALSE(window.note_answered(1));
+  CHECK(window.note_answered(3));
   CHECK(window.try_send(kElsewhere, kNow));
 }
 
@@ -45,9 +34,9 @@ TEST_CASE("forward window: one request is returned, the later ones have to come 
   CHECK(window.note_returned(2));
   CHECK(window.refused() == 2);
   CHECK_FALSE(window.try_send(kThere, kNow));
-  CHECK_FALSE(window.note_answered(2).may_go_on);
+  CHECK_FALSE(window.note_answered(2));
   CHECK_FALSE(window.note_returned(3));
-  CHECK(window.note_answered(3).may_go_on);  // the first one is carried out where it is
+  CHECK(window.note_answered(3));  // the first one is carried out where it is
   CHECK(window.try_send(kThere, kNow));
 }
 
@@ -60,7 +49,7 @@ TEST_CASE("forward window: an earlier request is returned later, it counts from 
   window.note_answered(3);
   window.note_answered(1);
   CHECK_FALSE(window.try_send(kThere, kNow));
-  CHECK(window.note_answered(2).may_go_on);
+  CHECK(window.note_answered(2));
 }
 
 TEST_CASE("forward window: the receiver is gone, requests leave again when all are dealt with", "[region]") {
@@ -69,7 +58,7 @@ TEST_CASE("forward window: the receiver is gone, requests leave again when all a
   CHECK_FALSE(window.try_send(kThere, kNow));
   window.note_answered(1);
   window.note_answered(2);
-  CHECK(window.note_answered(3).may_go_on);
+  CHECK(window.note_answered(3));
 }
 
 TEST_CASE("forward window: requests wait for its answers, it is stuck after a while", "[region]") {
@@ -79,37 +68,4 @@ TEST_CASE("forward window: requests wait for its answers, it is stuck after a wh
   window.try_turn(kNow + Duration::millis(900));
   CHECK_FALSE(window.is_stuck(kNow + Duration::millis(999)));
   CHECK(window.is_stuck(kNow + ForwardWindow::kAwaitedMax));
-}
-
-TEST_CASE("forward window: a write sent behind a read was carried out, the returned read is overtaken",
-          "[region]") {
-  Three window;
-  window.note_written(job(Op::set, 5));
-  CHECK(window.is_overtaken(job(Op::get, 4)));
-  CHECK_FALSE(window.is_overtaken(job(Op::get, 6)));
-  CHECK_FALSE(window.is_overtaken(job(Op::set, 4)));
-  Job unordered = job(Op::get, 4);
-  unordered.to.client = "H";
-  CHECK_FALSE(window.is_overtaken(unordered));
-  unordered.request.op = Op::set;
-  unordered.to.turn = 9;
-  window.note_written(unordered);
-  CHECK_FALSE(window.is_overtaken(job(Op::get, 6)));
-}
-
-TEST_CASE("forward window: writes are carried out while others come back, they are named for each connection",
-          "[region]") {
-  Three window;
-  window.note_returned(2);
-  window.note_written(job(Op::set, 7));
-  window.note_written(job(Op::set, 6));
-  window.note_written(job(Op::get, 9));
-  window.note_written(job(Op::set, 8, "client 2 "));
-  CHECK_FALSE(window.is_overtaken(job(Op::get, 4)));
-  CHECK(window.note_answered(1).written.empty());
-  CHECK(window.note_answered(2).written.empty());
-  const auto written = window.note_answered(3).written;
-  REQUIRE(written.size() == 2);
-  CHECK(written.at(connection_key(job(Op::get, 1))) == 7);
-  CHECK(written.at(connection_key(job(Op::get, 1, "client 2 "))) == 8);
 }

@@ -112,22 +112,6 @@ TEST_CASE("parked requests: too many bytes wait, the next one is told to come ag
   CHECK(at.parked.size() == 1);
 }
 
-TEST_CASE("parked requests: some are taken out, those of other nodes and partitions stay", "[region]") {
-  Parked at;
-  at.parked.add(at.job(1));
-  at.parked.add(at.job(2));
-  at.parked.add(at.job(3, 1));
-  at.parked.add(at.job(4, 0, at.second));
-  const auto taken = at.parked.take_if(PartitionId{0}, [](const Job& job) { return job.to.turn != 1; });
-  REQUIRE(taken.size() == 1);
-  CHECK(taken[0].to.turn == 2);
-  const auto all = [](const Job&) { return true; };
-  CHECK(at.parked.take_if(PartitionId{7}, all).empty());
-  CHECK(at.parked.take_if(PartitionId{1}, all).size() == 1);
-  CHECK_FALSE(at.parked.blocked_by(at.job(5, 1)));
-  CHECK(at.retry() == Turns{1, 4});
-}
-
 TEST_CASE("parked requests: one waits for large answers again, its time for that begins anew", "[region]") {
   Parked at;
   const auto retry = [&](Placed why) { at.parked.retry([&](Job&) { return why; }); };

@@ -11,7 +11,8 @@ using region::Op;
 
 namespace {
 bool matches(const Operation& operation, const Update& update) {
-  if (update.region != operation.region || update.op >= 0) return false;
+  if (update.region != operation.region || update.op >= 0 || (update.guarded && !update.holds()))
+    return false;
   switch (operation.op) {
     case Op::restore:
       if (update.kind == UpdateKind::add) return update.brings_back.has_value();

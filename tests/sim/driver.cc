@@ -111,6 +111,7 @@ region::Request Driver::request_of(const Client& client, const Operation& operat
   region::Request request;
   request.key = walks_over_keys(operation.op) ? Key() : key_of(operation.key);
   request.deadline_ms = kDeadlineMs;
+  request.by_user = plan_.guarded;
   if (operation.op == Op::add && !client.routed) {
     request.op = Op::route;
     return request;
@@ -157,7 +158,7 @@ region::Request Driver::request_of(const Client& client, const Operation& operat
                  : operation.op == Op::del ? Op::hdel
                                            : Op::hadd;
   }
-  return request;
+  return region::is_inquiry(request) ? region::inquiry_about(request) : request;
 }
 
 void Driver::send(uint32_t index) {
@@ -204,7 +205,12 @@ void Driver::answered(uint32_t index, const region::Response* response) {
     return answered_watch(index, response);
   if (operation.op != Op::add) return end(index, response);
   if (!client.routed) return answered_route(index, response);
-  answered_add(index, response);
+  const bool has_inquired = client.may_have_happened && plan_.guarded && !operation.is_weak();
+  if (!has_inquired || response == nullptr || !region::ends_inquiry(*response))
+    return answered_add(index, response);
+  if (const auto reply = region::reply_from_inquiry(region::Response(*response))) return end(index, &*reply);
+  client.routed = client.may_have_happened = false;
+  again(index, Duration::millis(1));
 }
 
 void Driver::answered_conflicts(uint32_t index, const region::Response* response) {
@@ -258,6 +264,11 @@ void Driver::name_add(Client& client, const region::Response& told) {
   client.id = {RegionId{static_cast<uint16_t>(operation.region)}, told.epoch, told.stamp_ms,
                uint64_t{operation.id} << 20 | operation.attempts};
   operation.request_id = region::RequestIds::encode(client.id);
+  if (!plan_.guarded || operation.is_weak()) return;
+  client.id = region::make_receipt_id(client.id.region, told.node, told.stamp_ms, client.id.nonce);
+  operation.request_id.clear();
+  region::Receipts::append(operation.request_id, request_of(client, operation), {}, 0);
+  operation.request_id.resize(kReceiptIdBytes);
 }
 
 void Driver::answered_add(uint32_t index, const region::Response* response) {

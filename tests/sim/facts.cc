@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "region/core/repair/exchange_cursor.h"
+#include "region/core/replica/receipts.h"
 #include "tests/sim/field_key.h"
 
 namespace atolldb::sim {
@@ -246,7 +247,9 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
         update.seen_ahead[crdt::string_row()] = part.extra;
     }
   }
-  update.request_id = Bytes(record.request_id);
+  update.guarded = region::Receipts::are_in(record.request_id);
+  update.request_id =
+      Bytes(update.guarded ? record.request_id.substr(0, kReceiptIdBytes) : record.request_id);
   update.entered_with = record.stamp;
   update.issued = now;
   update.epoch = record.epoch;
@@ -263,7 +266,7 @@ uint32_t Facts::note(Instant now, uint32_t machine, const region::DeltaRecord& r
   by_digest_.emplace(digest, index);
   if (record.verdict != region::Verdict::none) {
     update.conditional = true;
-    const Bytes left = crdt::encode(crdt::superseded(*delta));
+    const Bytes left = crdt::encode(region::Receipts::superseded(*delta, record.request_id));
     by_outcome_.emplace(XXH3_64bits_withSeed(left.data(), left.size(), raw(record.partition)), index);
     if (record.verdict == region::Verdict::absent) update.condition = region::Condition::absent;
     if (record.verdict == region::Verdict::present) update.condition = region::Condition::present;

@@ -40,6 +40,7 @@ struct Update {
   region::Condition condition = region::Condition::none;  // of a set, where a verdict tells
   bool conditional = false;                               // it has a verdict
   bool weak_add = false;  // It is an increment with W = 1, which may be handed off in another form (rule 41).
+  bool guarded = false;   // It has receipts, so its request is repeated unless it holds (rule 46).
   bool decided = false;   // its verdict was carried out somewhere
   Bytes value;            // of a set
   crdt::Hlc stamp;        // of a set
@@ -77,6 +78,9 @@ struct Update {
     return false;
   }
 };
+
+// The `request_id` of a guarded update is cut after its first id, which leaves out the reply.
+inline constexpr size_t kReceiptIdBytes = 17;
 
 // A complete exchange that is being received: chunks lie aside until all are there, and are then merged. The
 // clock counts with the last of the rows; the deltas behind them can wait for room.

@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "tests/sim/receipt_runs.h"
 #include "tests/sim/stage.h"
 
 namespace atolldb::sim {
@@ -282,6 +283,11 @@ const std::map<std::string, FailoverRun, std::less<>>& all_failover_runs() {
       {"failover: regular stalls", node_stalls_regularly},
       {"failover: all stall", all_nodes_stall},
       {"failover: cut off", minority_is_cut_off},
+      {"failover: pipelines", pipelines_survive_failovers},
+      {"failover: missed write", missed_write_returns},
+      {"failover: delayed write", write_arrives_after_inquiry},
+      {"failover: kept receipts", receipts_move_and_expire},
+      {"failover: overtaken write", lost_write_is_overtaken},
       {"failover: merge, readers", large_set_is_read},
       {"failover: merge, power", power_fails_within_merge},
       {"failover: merge, sync", replica_syncs_within_merge},

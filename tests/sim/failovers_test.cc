@@ -19,6 +19,19 @@ TEST_CASE("failovers: a region of five nodes, nodes without a replica follow as 
   CHECK(run_failover("failover: cut off", 2).value_or("") == "");
 }
 
+TEST_CASE("failovers: pipelines under random faults, each request gets its true reply once (G7)", "[sim]") {
+  const uint64_t seed = GENERATE(range(uint64_t{2}, uint64_t{31}));
+  INFO("seed " << seed);
+  CHECK(run_failover("failover: pipelines", seed).value_or("") == "");
+}
+
+TEST_CASE("failovers: pipelines under 3,000 seeds, each request gets its true reply once",
+          "[.failover-seeds]") {
+  const uint64_t seed = GENERATE(range(uint64_t{31}, uint64_t{3'001}));
+  INFO("seed " << seed);
+  CHECK(run_failover("failover: pipelines", seed).value_or("") == "");
+}
+
 TEST_CASE("failovers: the scripted runs with other timings, all hold", "[.failover-seeds]") {
   const std::string name = GENERATE(from_range(failover_runs()));
   for (uint64_t seed = 2; seed <= 20; ++seed) {

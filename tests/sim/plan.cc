@@ -489,6 +489,8 @@ Plan make_plan(const Scenario& scenario, uint64_t seed) {
   Prng operations(dice.next()), faults(dice.next());
   plan.clocks_off_s = scenario.clocks_off_s;
   plan.backup = scenario.backup;
+  plan.guarded = scenario.guarded;
+  plan.world.guards_plain_sets = scenario.guarded && seed % 2 == 0;
   plan.lasting_regions = plan.world.regions - plan.world.spare_regions;
   plan.forgets_disks = dice.chance(1, 2) || scenario.fast_folds;
   plan.scripts_in_transactions = dice.chance(1, 2);
@@ -514,7 +516,8 @@ std::string describe(const Plan& plan) {
          (w.clears.merged_at_once_max < 10 ? ", merges in steps" : "") +
          (w.strict_disks ? ", strict disks" : "") + (w.clears.at_once_max < 10 ? ", clears in steps" : "") +
          (w.network.datagrams ? ", datagrams" : "") + (plan.backup ? ", backup" : "") +
-         (w.spares > 0 ? ", spare nodes" : "") + (w.spare_regions > 0 ? ", spare regions" : "") +
+         (plan.guarded ? ", guarded" : "") + (w.spares > 0 ? ", spare nodes" : "") +
+         (w.spare_regions > 0 ? ", spare regions" : "") +
          (w.backlog_sync_bytes < wan::kBacklogSyncBytes ? ", small backlogs sync" : "") +
          (w.out_after > Duration{}
               ? ", out after " + number(static_cast<uint64_t>(w.out_after.as_millis())) + " ms"

@@ -91,6 +91,7 @@ struct Plan {
   bool backup = false;           // see Scenario::backup
   uint32_t lasting_regions = 0;  // With a backup, the first so many regions serve from beginning to end.
   bool forgets_disks = false;  // The operator gives lost disks up at any time, even if they come back later.
+  bool guarded = false;        // Clients guard their increments, and nodes guard the other writes (rule 46).
   bool scripts_in_transactions = false;  // Each script that may write is the only command of a transaction.
   std::vector<PlannedOperation> operations;  // in the order of time
   std::vector<PlannedFault> faults;          // likewise

@@ -80,6 +80,7 @@ struct Scenario {
   uint32_t local_reads_percent = 5;
   uint32_t sessions_percent = 50;  // of the clients: they carry tokens
   uint32_t weak_percent = 0;       // of the clients: they ask for R = 1, W = 1 or a sloppy quorum
+  bool guarded = false;            // The clients' writes get receipts (rule 46).
   bool backup = false;             // the story of backup_story.h runs beside the loads
   // [[load]]; none: each kind, some of them in each run
   std::vector<Load> loads;

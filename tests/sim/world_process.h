@@ -22,6 +22,8 @@ struct World::Process final : EventLog {
     config.backlog_sync_bytes = world.options_.backlog_sync_bytes;
     config.host.folds = world.options_.folds;
     config.host.walked_max = world.options_.walked_max;
+    config.host.guards_plain_sets = world.options_.guards_plain_sets;
+    config.host.batches_guarded_writes = !world.options_.keep_facts;
     config.host.awaits_file = world.machines_[machine].joins;
     config.host.interpreter = world.interpreter_;
     config.host.keep_file = [&kept = world.machines_[machine].kept](const topology::Revision& revision) {

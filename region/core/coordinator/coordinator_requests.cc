@@ -4,6 +4,7 @@
 
 #include "region/core/coordinator/coordinator.h"
 #include "region/core/coordinator/move_steps.h"
+#include "region/core/coordinator/retries.h"
 #include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/conditions.h"
 #include "region/core/operations/reads.h"
@@ -51,6 +52,8 @@ void Coordinator::execute(const Request& request, const ReplyTo& to, Instant dea
                                     " was asked for, but a key has " + std::to_string(n) + " replicas");
   if (has_condition(request) && runs_on_draft(request.op))
     return term_.replies.send(to, rejected(takes_no_condition(request.op)));
+  if (has_receipt_id(request))
+    if (auto refusal = check_receipt_id(term_, request)) return term_.replies.send(to, std::move(*refusal));
   if (!request.seen.empty() && session_waits_.hold(request, to, deadline)) return;
   perform(request, to, deadline);
 }

@@ -6,6 +6,7 @@
 #include "crdt/base/canary.h"
 #include "crdt/encoding/digest.h"
 #include "crdt/replica/expiry.h"
+#include "region/core/coordinator/retries.h"
 #include "region/core/coordinator/watch_tokens.h"
 #include "region/core/operations/reads.h"
 #include "region/request/arguments.h"
@@ -33,6 +34,8 @@ constexpr size_t kFewRows = 16;
 constexpr uint32_t kRestsForFollower = 3;
 // A turn that runs no script is charged this time, so that the key's next turn comes a millisecond later.
 constexpr Duration kTurnWithoutScript = Duration::micros(250);
+// A larger reply ends its batch, because the update has to carry the replies of all its guarded writes.
+constexpr size_t kSharedReceiptBytesMax = 64U << 10;
 
 constexpr const char* kHoldHasEnded =
     "the transaction has lost its hold on the key: its earlier commands on the key have taken effect, and "
@@ -144,7 +147,9 @@ void KeyScheduler::expire(Errc code, const char* why, Instant due) {
 // Runs or resumes the key's first request, lets later requests join its batch, and submits their one update.
 void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   KeyWaits::Waiter* first = waits_.next_ready(key);
-  if (first == nullptr || !runs_on_draft(first->request.op) || (runs_script(first->request.op) && !has_turn))
+  if (first == nullptr ||
+      !(runs_on_draft(first->request.op) || (is_guarded(first->request) && may_join_guarded(*first))) ||
+      (runs_script(first->request.op) && !has_turn))
     return waits_.end_turn(key);
   // The batch waits if replicas or a checkpoint must catch up. On a full disk it runs, since it may delete.
   const storage::Store& store = term_.node.store;
@@ -188,6 +193,7 @@ void KeyScheduler::run_batch(const Key& key, bool has_turn) {
   for (const KeyWaits::Waiter* next = nullptr; !open->expires_ms && steps_left > 0;) {
     const Request& last = finished.back().waiter.request;
     if (has_flag(last, TransactionFlag::goes_on)) break;
+    if (is_guarded(last) && bytes_of_values(finished.back().response) > kSharedReceiptBytesMax) break;
     if (next = waits_.next_ready(key); next == nullptr || !may_follow(last, *next, batch)) break;
     ran = run_request(batch, next->request, steps_left);
     if (!ran || ran->progress != Batch::Progress::ended) break;
@@ -288,6 +294,7 @@ bool KeyScheduler::may_follow(const Request& last, const KeyWaits::Waiter& next,
       term_.work.out.refused_forwards().overtakes(next.to))
     return false;
   if (is_batched(last.op)) return is_batched(request.op);
+  if (!runs_on_draft(last.op)) return may_join_guarded(next);
   if (term_.node.compatibility.dot_sharing() != crdt::DotSharing::within_rows) return false;
   if (runs_script(last.op)) return runs_script(request.op) && term_.work.scripts.has_time(term_.now());
   return is_transaction(request.op) && !request.passes_holds && !is_uncommitted(request) &&
@@ -331,13 +338,23 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     for (const Finished& one : all) waits_.refuse(one.waiter, error);
   };
   if (term_.is_damaged()) return refuse_all({Errc::unavailable, kBeingRepaired});
+  // Writes that cancel each other out still need their receipts, because each has seen the earlier ones.
+  const auto needs_receipt = [](const Finished& one) { return one.wrote && is_guarded(one.waiter.request); };
+  if (!update && all.size() > 1 && std::ranges::any_of(all, needs_receipt)) {
+    update = crdt::Delta{.key = all.front().waiter.request.key, .contexts = {term_.partition.data().clock()}};
+    update->dots.insert(term_.next_dot());
+  }
+  const auto is_late = [this](const Finished& one) { return may_be_cancelled(term_, one.waiter.request); };
+  if (update && std::ranges::any_of(all, is_late)) return refuse_all({Errc::busy, kIdMayBeCancelled});
   const Result<Bytes> encoded = update ? writes_.encode(*update) : Result<Bytes>(Bytes());
   if (!encoded) return refuse_all(encoded.error());
   std::vector<PendingAnswer> answers;
+  Bytes receipts;
   answers.reserve(update ? all.size() : 0);
   for (auto& [waiter, response, wrote] : all) {
     const Request& request = waiter.request;
     if (!wrote) reads_.mark_if_behind(request, response);
+    if (update && is_guarded(request)) Receipts::append(receipts, request, response, encoded->size());
     if (is_transaction(request.op))
       term_.work.kept_replies.keep_rest(request, response, term_.work.prng, term_.now());
     if (!update) {
@@ -349,7 +366,7 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     if (answer.write = wrote; !wrote) answer.copies = 0;
   }
   if (!update) return;
-  if (const Status committed = writes_.commit_draft(*update, *encoded, answers); !committed)
+  if (const Status committed = writes_.commit_draft(*update, *encoded, receipts, answers); !committed)
     refuse_all(committed.error());
 }
 

@@ -57,6 +57,18 @@ void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter
   if (waiter.to.token != 0) work.out.send(waiter.to.via, ForwardReply{waiter.to.token, {}});
 }
 
+bool may_join_guarded(const KeyWaits::Waiter& waiter) {
+  using namespace op_table;
+  constexpr size_t kJoiningBytesMax = 32U << 10;
+  const Request& request = waiter.request;
+  if (info_of(request.op).site != OpSite::value || request.op == Op::set_context ||
+      has_trait(request.op, kBatched | kNeedsUnchanged | kShowsSiblings | kRemovesIfEmpty) ||
+      step_of(request) != MoveStep::none || request.passes_holds || waiter.to.weak ||
+      bytes_of(request) > kJoiningBytesMax)
+    return false;
+  return reads_key(request.op) ? request.r == 0 : is_guarded(request) || !request.id;
+}
+
 bool KeyWaits::goes_first(const Waiter& waiter) const {
   return waiter.batch || passes_hold(holds_, waiter.request) || members_.is_holder(waiter.request);
 }
@@ -71,7 +83,8 @@ bool KeyWaits::try_open() {
 
 bool KeyWaits::hold(const Request& request, const ReplyTo& to, Instant deadline, bool stale) {
   const bool behind = !partition_.conditional.pending().empty() &&
-                      partition_.conditional.waits_for(request.key) && !canary(Canary::verdict_overtaken);
+                      partition_.conditional.waits_for(request.key) && !canary(Canary::verdict_overtaken) &&
+                      !(canary(Canary::inquiry_passes_pending) && is_inquiry(request));
   const bool queued = !waiting_.empty() && is_behind_others(request, stale);
   const bool held_back = is_held_back(request);
   const bool free = !behind && !queued && !held_back && try_open();
@@ -241,7 +254,8 @@ bool KeyWaits::lacks_replicas(const Request& request) const {
   if (reads_key(request.op)) return false;
   const bool is_faulty = runs_script(request.op) ? canary(Canary::script_on_unsettled_rows)
                                                  : canary(Canary::transaction_on_unsettled_rows);
-  if (runs_on_draft(request.op) && !is_faulty && has_own_uncommitted(request.key)) return true;
+  if ((runs_on_draft(request.op) || is_guarded(request)) && !is_faulty && has_own_uncommitted(request.key))
+    return true;
   if (is_conditional(request) &&
       !partition_.commits.committed().covers(partition_.backlog.journalled_of(request.key)))
     return true;
@@ -337,7 +351,10 @@ void KeyWaits::run(const Execute& execute) {
     if (node.empty()) continue;
     Queue& queue = node.mapped();
     while (!queue.empty() && !partition_.conditional.waits_for(key) && !is_held_back(queue.front().request)) {
-      if (runs_on_draft(queue.front().request.op)) {
+      const bool shares = queue.size() > 1 && is_guarded(queue[0].request) && may_join_guarded(queue[0]) &&
+                          may_join_guarded(queue[1]) && node_.host.batches_guarded_writes &&
+                          node_.host.interpreter != nullptr;
+      if (shares || runs_on_draft(queue.front().request.op)) {
         ask_for_turn(queue.front().request);
         break;
       }

@@ -178,6 +178,10 @@ class KeyWaits {
   std::map<Key, Instant> arrivals_;
 };
 
+// Returns whether a request that needs no draft may run on one, to share the update of a guarded write. A
+// busy key would otherwise take only one guarded write per round trip (rule 46).
+bool may_join_guarded(const KeyWaits::Waiter& waiter);
+
 // Extends the timeout of a Redis request that waits for a busy key, up to kPatienceMaxMs (patience.h).
 void extend_deadline(const NodeState& node, Work& work, KeyWaits::Waiter& waiter);
 

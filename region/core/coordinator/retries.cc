@@ -102,4 +102,54 @@ IdDecision decide_by_id(const Term& term, const Request& request, BytesView enco
   return {};
 }
 
+// -- Guarded writes and inquiries
+
+uint64_t time_for_receipts(const Term& term) {
+  const uint64_t now_ms = term.next_stamp().wall_ms();
+  return std::max(now_ms, term.replies.present_ms());
+}
+
+// Forgetting an id from the future would make the ids of the present count as forgotten, too.
+std::optional<Response> check_receipt_id(const Term& term, const Request& request) {
+  constexpr uint64_t kWriteAheadMaxMs = 2'000;
+  const RequestId id = request.id.value_or(RequestId());
+  if (is_inquiry(request) ? request.op != Op::srem || !request.args.empty()
+                          : !should_guard(request, Guarding::all))
+    return rejected(Errc::invalid, "this operation takes no such request id");
+  if (const RegionId origin = term.node.region_of(id.epoch.node);
+      origin != term.node.region && origin != topology::kNoRegion)
+    return rejected(Errc::invalid, "the request id was made in another region");
+  if (id.made_ms > time_for_receipts(term) + (is_inquiry(request) ? kIdAheadMaxMs : kWriteAheadMaxMs))
+    return rejected(Errc::behind, "the request id is ahead of the partition's time; make a new request id");
+  if (may_be_cancelled(term, request)) return rejected(Errc::behind, kIdMayBeCancelled);
+  return std::nullopt;
+}
+
+bool may_be_cancelled(const Term& term, const Request& request) {
+  if (!request.id || !is_guarded(request) || canary(Canary::cancelled_write_runs)) return false;
+  const RequestIds& ids = term.partition.request_ids;
+  return request.id->made_ms <= std::max(ids.forgotten_ms(), ids.receipts.forgotten().cancelled_ms) ||
+         ids.receipts.is_cancelled(request);
+}
+
+// An earlier cancellation proves nothing, because it may have arrived late, after the write had committed.
+IdDecision decide_inquiry(const Term& term, const Request& inquiry, Response& response) {
+  const RequestIds& ids = term.partition.request_ids;
+  if (const auto receipt = ids.receipts.find(inquiry)) {
+    if (!term.partition.data().clock().contains(receipt->dot))
+      return refuse_id(Outcome::unknown, Errc::unavailable, "this replica is still fetching the write");
+    if (receipt->reply.empty())
+      return refuse_id(
+          Outcome::unknown, Errc::too_large,
+          "the write has taken effect, but its reply was lost in a failover and was too large to be kept");
+    response = {.found = true, .value = Bytes(receipt->reply)};
+    return {.counted = receipt->dot};
+  }
+  const uint64_t forgotten_ms = std::max(ids.forgotten_ms(), ids.receipts.forgotten().any_ms);
+  if (inquiry.id && inquiry.id->made_ms <= forgotten_ms && !canary(Canary::forgotten_receipt_cancels))
+    return refuse_id(Outcome::unknown, Errc::behind,
+                     "the write is older than the replies that its replicas have kept; it may have happened");
+  return {};
+}
+
 }  // namespace atolldb::region

@@ -86,6 +86,27 @@ bool WritePath::answer_by_id(const Request& request, const ReplyTo& to, Instant 
   return true;
 }
 
+// The commit of a cancellation also proves that this epoch has entered, so every write that the election has
+// missed is superseded for good (rule 12).
+void WritePath::answer_inquiry(const Request& inquiry, const ReplyTo& to, Instant deadline) {
+  PendingAnswer answer = answer_to(inquiry, to, deadline, {});
+  IdDecision decision = decide_inquiry(term_, inquiry, answer.response);
+  if (decision.refusal) return term_.replies.send(to, std::move(*decision.refusal));
+  if (decision.counted) {
+    answer.own = answer.dot = *decision.counted;
+    answers_.await_key(answer, term_.partition.commits.uncommitted_of(inquiry.key));
+    return answers_.add(std::move(answer));
+  }
+  const Dot dot = term_.next_dot();
+  crdt::Delta nothing{.key = inquiry.key};
+  nothing.dots.insert(dot);
+  const Bytes bytes = crdt::encode(nothing), cancellation = Receipts::cancellation_of(inquiry);
+  const Entry entry{term_.next_stamp(), cancellation, bytes, term_.epoch, Verdict::superseded, kFinal};
+  if (!term_.may_enter() ||
+      committer_.commit({inquiry.key, dot, entry, &nothing, false}, {&answer, 1}) != Merged::merged)
+    term_.replies.reject(to, Errc::busy, "this node cannot log the end of a request now; try again soon");
+}
+
 // Room may have run out since the router's check. If the memtables are full, the request goes back to the
 // router and waits there. If the disk is full, the client gets an error.
 void WritePath::refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline) {
@@ -102,8 +123,10 @@ const char* WritePath::why_no_room() const {
 
 void WritePath::write(const Request& request, const ReplyTo& from, Instant deadline) {
   const NodeState& node = term_.node;
-  const Bytes request_id = request.id ? RequestIds::encode(*request.id) : Bytes();
-  if (request.id && answer_by_id(request, from, deadline, request_id)) return;
+  if (is_inquiry(request)) return answer_inquiry(request, from, deadline);
+  if (may_be_cancelled(term_, request)) return term_.replies.reject(from, Errc::busy, kIdMayBeCancelled);
+  const Bytes request_id = request.id && !is_guarded(request) ? RequestIds::encode(*request.id) : Bytes();
+  if (!request_id.empty() && answer_by_id(request, from, deadline, request_id)) return;
   if (!(removes(request) ? node.store.has_reserve() : node.store.has_room()))
     return refuse_for_room(request, from, deadline);
   // No earlier attempt was counted, so any refusal from here on can say that the write has had no effect.
@@ -196,21 +219,26 @@ bool WritePath::write_delta(Write& write) {
   if (delta.rows() > kPartsMax)
     return refuse({Errc::too_large, "the update changes " + std::to_string(delta.rows()) +
                                         " rows, which is too much at once: send it in smaller parts"});
+  // An election recognizes rivals by their contexts (rule 12), which an increment would otherwise lack.
+  if (is_guarded(request) && delta.contexts.empty()) delta.contexts.push_back(partition.data().clock());
   const auto bytes = encode(delta);
   if (!bytes) return refuse(bytes.error());
   if (write.acked == Acked::by_stand_ins && !weak_.may_hint(delta))
     return refuse({Errc::busy, kFollowsUncommitted});
-  if (!partition.secure_space(bytes->size())) return refuse({Errc::full, kNoSpaceForWrite});
+  Response response = response_of(request, *mutation);
+  Bytes receipt;
+  if (is_guarded(request)) Receipts::append(receipt, request, response, bytes->size());
+  if (!partition.secure_space(bytes->size() + receipt.size())) return refuse({Errc::full, kNoSpaceForWrite});
 
-  Entry entry{write.stamp, write.request_id, *bytes, write.is_lone ? kLoneEpoch : Epoch{}};
+  Entry entry{write.stamp, receipt.empty() ? write.request_id : BytesView(receipt), *bytes,
+              write.is_lone ? kLoneEpoch : Epoch{}};
   const bool is_weak_increment = write.acked == Acked::by_own_log && takes_request_id(request.op);
   const auto increment = is_weak_increment ? LateIncrement::of(delta) : std::nullopt;
   const Bytes sum_before = increment ? increment->sum_before_at(partition.data()) : Bytes();
   entry.sum_before = sum_before;
   if (entry.verdict = verdict_of(request); entry.verdict != Verdict::none)
     entry.epoch = entry.judged = term_.epoch;
-  const Merged merged =
-      commit(write, {request.key, write.dot, entry, &delta}, response_of(request, *mutation));
+  const Merged merged = commit(write, {request.key, write.dot, entry, &delta}, std::move(response));
   if (merged == Merged::damaged) return refuse({Errc::unavailable, kBeingRepaired});
   ensure(merged == Merged::merged || merged == Merged::no_room, "a new delta merges");
   return merged == Merged::merged;
@@ -262,9 +290,9 @@ Result<Bytes> WritePath::encode(crdt::Delta& delta) {
 
 // -- Updates of batches, and removals of expired values
 
-Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded,
+Status WritePath::commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
                                std::span<PendingAnswer> answers) {
-  Entry entry{term_.next_stamp(), {}, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
+  Entry entry{term_.next_stamp(), receipts, encoded, term_.epoch, Verdict::unchanged, term_.epoch};
   if (canary(Canary::script_without_verdict) || canary(Canary::batch_without_verdict))
     entry = {entry.stamp, {}, encoded};
   const auto earlier = term_.partition.commits.uncommitted_of(delta.key);

@@ -26,7 +26,8 @@ class WritePath {
   PendingAnswer answer_to(const Request& request, const ReplyTo& to, Instant deadline,
                           Response&& response) const;
   // Submits a batch's update as a conditional write. After an error, the caller has to answer the requests.
-  Status commit_draft(const crdt::Delta& delta, BytesView encoded, std::span<PendingAnswer> answers);
+  Status commit_draft(const crdt::Delta& delta, BytesView encoded, BytesView receipts,
+                      std::span<PendingAnswer> answers);
   const char* why_no_room() const;
 
  private:
@@ -45,6 +46,7 @@ class WritePath {
   };
 
   bool answer_by_id(const Request& request, const ReplyTo& to, Instant deadline, BytesView request_id);
+  void answer_inquiry(const Request& inquiry, const ReplyTo& to, Instant deadline);
   void refuse_for_room(const Request& request, const ReplyTo& to, Instant deadline);
   bool try_plain_set(Write& write);
   bool try_plain_add(Write& write);

@@ -32,11 +32,12 @@ enum class Feature : uint8_t {
   // When a counter's old running totals are merged, those of its first incarnation stay separate (rule 40).
   whole_totals = 8,
   open_drafts = 8,  // A coordinator keeps a transaction's draft between its requests (rule 24).
+  receipts = 9,     // Updates carry the replies to their requests (rule 46).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
-inline constexpr uint32_t kForms = 8;  // This is the newest format that this program reads.
+inline constexpr uint32_t kForms = 9;  // This is the newest format that this program reads.
 // Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that

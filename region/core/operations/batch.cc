@@ -48,11 +48,17 @@ bool Batch::is_full() const { return ended_ >= kBatchedRequestsMax || weight_ >=
 Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& steps_left) {
   if (is_transaction(request.op)) return run_transaction(request, seed, steps_left);
   ++ended_;
-  if (is_batched(request.op)) return run_write(request);
+  if (!runs_script(request.op)) return reads_key(request.op) ? run_read(request) : run_write(request);
   weight_ += kWeightOfProgram;
   Response response = run_script(draft_, interpreter_, request, seed, script_steps_);
   const bool wrote = response.number != 0;
   return Ran{Progress::ended, std::move(response), wrote};
+}
+
+Batch::Ran Batch::run_read(const Request& read) {
+  Response response = draft_.perform(read);
+  weight_ += response.values.size() + bytes_of_values(response) / kBytesOfBatchedRow;
+  return {Progress::ended, std::move(response)};
 }
 
 Batch::Ran Batch::run_write(const Request& write) {

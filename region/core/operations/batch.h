@@ -46,6 +46,7 @@ class Batch final : KeyDraft::Meter {
   uint64_t take_script_steps() { return std::exchange(script_steps_, 0); }
 
  private:
+  Ran run_read(const Request& read);
   Ran run_write(const Request& write);
   Result<Ran> run_transaction(const Request& transaction, uint64_t seed, uint64_t& steps_left);
   Result<Progress> run_commands(const Request& transaction, uint64_t& steps_left);

@@ -29,7 +29,8 @@ Verdict verdict_of(const Request& request) {
     case Condition::none:
       break;
   }
-  const bool needs_unchanged = has_trait(request.op, op_table::kNeedsUnchanged) || puts_back_sum(request);
+  const bool needs_unchanged = has_trait(request.op, op_table::kNeedsUnchanged) || puts_back_sum(request) ||
+                               (is_guarded(request) && !canary(Canary::guarded_without_verdict));
   return needs_unchanged ? Verdict::unchanged : Verdict::none;
 }
 

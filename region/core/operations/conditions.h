@@ -5,6 +5,7 @@
 
 #include "region/core/formats/verdict.h"
 #include "region/request/request.h"
+#include "region/request/request_receipt.h"
 
 namespace atolldb::region {
 
@@ -14,8 +15,9 @@ constexpr bool has_condition(const Request& request) {
 }
 
 // A put-back counts as conditional, because only its decoded piece tells whether it carries a verdict.
-constexpr bool is_conditional(const Request& request) {
-  return has_condition(request) || has_trait(request.op, op_table::kReadsFirst) || request.op == Op::put_back;
+inline bool is_conditional(const Request& request) {
+  return has_condition(request) || has_trait(request.op, op_table::kReadsFirst) ||
+         request.op == Op::put_back || has_receipt_id(request);
 }
 
 // `present`: the key or field that the condition speaks of exists.

@@ -67,6 +67,7 @@ void Replicator::pump(Follower& follower, Newest* newest) {
   for (const auto& sendable : read) {
     append.entries.push_back(sendable.entry(term_.epoch));
     bytes += sendable.record.delta.size();
+    if (sendable.record.verdict != Verdict::none) bytes += sendable.record.request_id.size();
     if (bytes < term_.node.clears.append_bytes_max) continue;
     term_.work.out.send(follower.node, append);
     append.entries.clear();

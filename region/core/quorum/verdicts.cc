@@ -182,7 +182,7 @@ void Verdicts::send_again(Follower& follower) const {
     if (pending.judged != epoch_ || partition_.backlog.dots().contains(dot)) continue;
     if (follower.judged.contains(dot) || follower.stream.acked().contains(dot)) continue;
     append.entries.push_back(pending.entry());
-    bytes += pending.delta.size();
+    bytes += pending.bytes();
   }
   if (append.entries.empty()) return;
   follower.pending_pause = std::min(std::max(follower.pending_pause * 2, kSendEvery), kSendPauseMax);

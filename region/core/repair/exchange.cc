@@ -330,6 +330,8 @@ bool Exchanges::may_stage(const Partition& partition) const {
 void Exchanges::keep_aside(Partition& partition, const PullChunkRecord& record, BytesView bytes,
                            storage::Batch& batch) {
   partition.request_ids.adopt(record.request_ids, batch);
+  for (const auto& [id, page] : record.request_ids)
+    if (id.empty()) partition.request_ids.receipts.adopt(page, partition.data().clock());
   if (is(kRows, record.cursor) || is(kEntries, record.cursor))
     partition.staging.add(bytes, record.last, batch);
   partition.request_ids.note_forgotten(record.ids_forgotten_ms);

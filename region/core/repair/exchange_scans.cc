@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "crdt/base/big_endian.h"
 #include "crdt/base/canary.h"
 #include "crdt/base/ensure.h"
 #include "crdt/causality/restrict.h"
@@ -14,6 +15,7 @@ namespace atolldb::region {
 
 namespace {
 constexpr uint64_t kScanNumbers = uint64_t{1} << 40;  // the range of scan numbers of one partition
+constexpr char kReceiptsCursor = '\xff';              // No request id begins with this byte.
 constexpr Duration kBehindMax = Duration::seconds(10);
 // A future replica gets its data in small bursts, because the sender also serves clients. A burst has as many
 // bytes as the rate limit allows in this time.
@@ -296,16 +298,25 @@ bool Exchanges::fill(Partition& partition, Serving& serving, uint64_t scan, Chun
   return true;
 }
 
-// Fills `out` with a page of request ids. Request ids never leave their region.
+// Fills `out` with a page of request ids, or with the pages of receipts that follow them. Neither ever leaves
+// its region.
 void Exchanges::fill_ids(Partition& partition, bool local, Chunk& out, Held& held) {
   const BytesView cursor = out.cursor.empty() ? BytesView() : out.cursor.substr(1);
   auto& ids = held.ids;
-  if (local && partition.request_ids.count() > 0 && !canary(Canary::request_ids_not_exchanged))
+  const bool is_in_receipts = cursor.starts_with(kReceiptsCursor);
+  if (local && !is_in_receipts && partition.request_ids.count() > 0 &&
+      !canary(Canary::request_ids_not_exchanged))
     partition.request_ids.walk(cursor, [&](BytesView id, BytesView entry) {
       ids.emplace_back(id, entry);
       return ids.size() < kIdsPerChunk;
     });
   held.next = ids.size() < kIdsPerChunk ? Bytes(1, kRows) : kIds + ids.back().first;
+  if (local && ids.size() < kIdsPerChunk) {
+    uint64_t next = is_in_receipts ? read_big_endian(cursor.substr(1, sizeof(uint64_t))) : 0;
+    if (Bytes page = partition.request_ids.receipts.page_for_sync(next); !page.empty())
+      ids.emplace_back(Bytes(), std::move(page));
+    if (next != 0) append_big_endian(held.next = {kIds, kReceiptsCursor}, next);
+  }
   for (const auto& [id, entry] : ids) out.request_ids.emplace_back(id, entry);
 }
 
@@ -360,8 +371,8 @@ uint64_t Exchanges::add_staged(const Partition& partition, uint64_t number, bool
 bool Exchanges::add_pending(const Partition& partition, Chunk& out) {
   size_t bytes = 0;
   for (const auto& [dot, pending] : partition.conditional.pending()) {
-    if (bytes > 0 && bytes + pending.delta.size() > kPendingBytesMax) return false;
-    bytes += pending.delta.size();
+    if (bytes > 0 && bytes + pending.bytes() > kPendingBytesMax) return false;
+    bytes += pending.bytes();
     out.entries.push_back(pending.entry());
   }
   return true;

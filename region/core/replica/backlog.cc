@@ -5,6 +5,7 @@
 
 #include "crdt/base/canary.h"
 #include "crdt/causality/restrict.h"
+#include "region/core/replica/receipts.h"
 
 namespace atolldb::region {
 
@@ -48,7 +49,7 @@ std::optional<Backlog::Sendable> Backlog::with_verdict(Sendable&& out, storage::
   if (out.record.verdict == Verdict::superseded) {
     const auto delta = crdt::decode_update(out.record.delta);
     if (!delta) return std::nullopt;
-    out.outcome = std::make_unique<Bytes>(crdt::encode(crdt::superseded(*delta)));
+    out.outcome = std::make_unique<Bytes>(crdt::encode(Receipts::superseded(*delta, out.record.request_id)));
     out.record.delta = *out.outcome;
   }
   return std::move(out);

@@ -31,8 +31,8 @@ void ConditionalWrites::add(const Dot& dot, Pending&& pending) {
   if (at == pending_.end())
     ++of_key_[pending.key];
   else
-    pending_bytes_ -= at->second.delta.size();
-  pending_bytes_ += pending.delta.size();
+    pending_bytes_ -= at->second.bytes();
+  pending_bytes_ += pending.bytes();
   pending_.insert_or_assign(dot, std::move(pending));
 }
 
@@ -40,7 +40,7 @@ void ConditionalWrites::remove(Place place) {
   ensure(place != end(), "only a write that waits can be removed");
   const auto of_key = of_key_.find(place->second.key);
   if (--of_key->second == 0) of_key_.erase(of_key);
-  pending_bytes_ -= place->second.delta.size();
+  pending_bytes_ -= place->second.bytes();
   pending_.erase(place);
 }
 

@@ -21,7 +21,7 @@ class ConditionalWrites {
  public:
   struct Pending {
     Key key;
-    Entry entry() const { return {stamp, {}, delta, epoch, verdict, judged}; }
+    Entry entry() const { return {stamp, receipts, delta, epoch, verdict, judged}; }
     crdt::Hlc stamp;
     Bytes delta;
     Epoch epoch;
@@ -30,6 +30,8 @@ class ConditionalWrites {
     storage::LogPosition at;  // the position of the write's newest record
     // The write may have been logged before an update that must be merged first (rule 13).
     bool logged_early = true;
+    Bytes receipts = {};  // the replies of the update's guarded writes (rule 46)
+    size_t bytes() const { return delta.size() + receipts.size(); }
   };
   using AllPending = std::map<Dot, Pending>;
   using Place = AllPending::const_iterator;
@@ -47,7 +49,7 @@ class ConditionalWrites {
   }
   bool waits(const Dot& dot) const { return find(dot) != end(); }
   bool waits_for(KeyView key) const { return !pending_.empty() && of_key_.contains(key); }
-  // Returns the total size of the pending deltas.
+  // Returns the total size of the pending deltas and their receipts.
   size_t pending_bytes() const { return pending_bytes_; }
   // Returns the pending writes in `among` that the coordinator of `epoch` has decided.
   crdt::DotSet judged_by(const Epoch& epoch, const crdt::DotSet& among) const;

@@ -70,7 +70,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   raise_stamp(entry.stamp);
   if (!waits) {
     if (is_held) conditional.remove(held);
-    apply(delta, entry.stamp, entry.request_id, fresh, batch, entry.delta);
+    apply(delta, entry.stamp, Receipts::kept_of(entry.request_id, record.verdict), fresh, batch, entry.delta);
     if (held_.damaged.contains(id)) return Merged::damaged;  // The partition will be reset; store nothing.
   }
   const storage::LogPosition at = journal_.commit(std::move(batch));
@@ -82,7 +82,7 @@ Merged Partition::merge(const Epoch& epoch, const Entry& entry, const crdt::Delt
   };
   if (waits)
     keep(delta.dot(), {delta.key, record.stamp, Bytes(record.delta), record.epoch, record.verdict,
-                       record.judged, at, any_predecessor(delta, is_unlogged)});
+                       record.judged, at, any_predecessor(delta, is_unlogged), Bytes(record.request_id)});
   else
     entered_deltas.note(at);
   return Merged::merged;
@@ -218,7 +218,7 @@ bool Partition::log_outcome(const ConditionalWrites::Pending& pending, const crd
   outcome.epoch = epoch_of_outcome(pending.epoch, pending.judged);
   outcome.judged = kFinal;
   if (pending.verdict != Verdict::superseded) return merge(promised(), outcome, delta) == Merged::merged;
-  const crdt::Delta superseded = crdt::superseded(delta);
+  const crdt::Delta superseded = Receipts::superseded(delta, pending.receipts);
   const Bytes bytes = crdt::encode(superseded);
   outcome.delta = bytes;
   return merge(promised(), outcome, superseded) == Merged::merged;
@@ -232,7 +232,8 @@ bool Partition::take_effect(ConditionalWrites::Place at, const crdt::Delta& delt
   work_.large_updates.note(node_.now.monotonic, delta.rows());
   enter_epoch(epoch_of_outcome(at->second.epoch, at->second.judged));
   std::optional<crdt::Delta> instead;
-  if (superseded) instead = crdt::superseded(delta);
+  if (superseded) instead = Receipts::superseded(delta, at->second.receipts);
+  request_ids.remember(Receipts::kept_of(at->second.receipts, at->second.verdict), at->first, batch);
   merge_rows(instead ? *instead : delta, instead ? BytesView() : encoded, false, batch);
   backlog.note_journalled(instead ? *instead : delta);
   held_.rows.drain(batch);

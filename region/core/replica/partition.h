@@ -215,7 +215,10 @@ class Partition {
   void tell_time() { data_.set_time(std::max(stamp_.wall_ms(), node_.peers.clamped_wall(node_.now))); }
   // Returns the time for new request ids, which is later than all forgotten ids. After a loss of disks, that
   // time is a minute ahead of the wall clock, so it must not be used to expire keys.
-  uint64_t present_ms() const { return std::max(stamp_.wall_ms(), request_ids.forgotten_ms() + 1); }
+  uint64_t present_ms() const {
+    return std::max(
+        {stamp_.wall_ms(), request_ids.forgotten_ms() + 1, request_ids.receipts.forgotten().any_ms + 1});
+  }
 
   // -- Weak writes (partition_weak.cc)
 

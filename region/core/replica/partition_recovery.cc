@@ -20,10 +20,12 @@ struct PendingImage {
   Verdict verdict = Verdict::none;
   Epoch judged;
   uint64_t at = 0;
+  Bytes receipts;
 };
 template <typename Io>
 void fields(Io& io, PendingImage& p) {
   io(p.dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at);
+  io.behind(!p.receipts.empty(), p.receipts);
 }
 
 struct State {
@@ -46,12 +48,13 @@ struct State {
   UpdateAges::Groups ages;
   // The item counts of large collections. An older version that changes rows writes the state without them.
   Bytes counts;
+  Bytes receipts;  // a page of Receipts
 };
 template <typename Io>
 void fields(Io& io, State& s) {
   io(s.committed, s.confirmed, s.promised, s.stamp, s.lost_epoch, s.ids_forgotten_ms, s.ids, s.exchanging,
      s.sync.clock, s.sync.staged, s.sync.merged, s.sync.complete, s.data);
-  const bool counted = !s.counts.empty(), aged = counted || !s.ages.empty();
+  const bool counted = !s.receipts.empty() || !s.counts.empty(), aged = counted || !s.ages.empty();
   const bool applied = aged || !s.applied_by_quorum.empty(), differs = applied || !s.equal.empty();
   const bool idle = differs || !s.idle_sums.empty(), learns = idle || s.learns_in > 0,
              journalled = learns || !s.journalled.empty();
@@ -64,10 +67,13 @@ void fields(Io& io, State& s) {
   io.behind(applied, s.applied_by_quorum);
   io.behind(aged, s.ages);
   io.behind(counted, s.counts);
+  io.behind(!s.receipts.empty(), s.receipts);
 }
 
 storage::Outbox::Entry image_of(const Dot& dot, const DeltaRecord& record, storage::LogPosition at) {
-  return {dot, at, static_cast<uint32_t>(record.delta.size()), record.verdict != Verdict::none, 0};
+  const size_t receipt_bytes = Receipts::are_in(record.request_id) ? record.request_id.size() : 0;
+  return {dot, at, static_cast<uint32_t>(record.delta.size() + receipt_bytes),
+          record.verdict != Verdict::none, 0};
 }
 
 // Returns whether this replica has the update, and another replica or region may lack it.
@@ -87,12 +93,12 @@ Status Partition::replay(const DeltaRecord& record, storage::LogPosition at) {
   if (canary(Canary::dot_forgotten) && delta->dot().counter % 8 == 0) return ok();
   const Dot dot = delta->dot();
   if (is_pending(record.verdict, record.judged)) {
-    keep(dot,
-         {delta->key, record.stamp, Bytes(record.delta), record.epoch, record.verdict, record.judged, at});
+    keep(dot, {delta->key, record.stamp, Bytes(record.delta), record.epoch, record.verdict, record.judged, at,
+               true, Bytes(record.request_id)});
   } else {
     if (const auto held = conditional.find(dot); held != conditional.end()) conditional.remove(held);
     storage::Batch batch;
-    apply(*delta, record.stamp, record.request_id, fresh, batch);
+    apply(*delta, record.stamp, Receipts::kept_of(record.request_id, record.verdict), fresh, batch);
     const auto committed = journal_.store.commit(std::move(batch));
     if (!committed) return committed.error();
   }
@@ -186,6 +192,7 @@ Bytes Partition::encode_state() const {
   state.lost_epoch = request_ids.lost_epoch();
   state.ids_forgotten_ms = request_ids.forgotten_ms();
   state.ids = request_ids.count();
+  state.receipts = request_ids.receipts.page_for_checkpoint();
   state.exchanging = staging.any();
   state.sync = staging.image();
   state.data = data_.encode_state();
@@ -196,7 +203,8 @@ Bytes Partition::encode_state() const {
   if (!held_.damaged.contains(id)) state.counts = data_.counts().encode();
   if (!staging.difference().had.empty()) state.equal = crdt::to_bytes(staging.difference().equal);
   for (const auto& [dot, p] : conditional.pending())
-    state.pending.push_back({dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at.value});
+    state.pending.push_back(
+        {dot, p.key, p.stamp, p.delta, p.epoch, p.verdict, p.judged, p.at.value, p.receipts});
   for (const auto& [key, dots] : backlog.journalled.all()) {
     if (backlog.dots().covers(dots)) continue;  // The backlog covers nearly every key.
     if (crdt::DotSet rest = minus(minus(dots, backlog.dots()), backlog.confirmed()); !rest.empty())
@@ -227,11 +235,20 @@ Status Partition::restore(BytesView bytes, uint32_t start) {
   stamp_ = logged_stamp_ = state.stamp;
   request_ids.restore(state.ids_forgotten_ms, state.ids);
   request_ids.note_regained(state.lost_epoch, state.ids_forgotten_ms);
+  request_ids.receipts.adopt(state.receipts, {});
   state.sync.difference.equal = crdt::leaves_of(state.equal);
   if (state.exchanging) staging.restore(std::move(state.sync));
   data_.go_on_by(staging.difference());
   for (PendingImage& p : state.pending)
-    keep(p.dot, {std::move(p.key), p.stamp, std::move(p.delta), p.epoch, p.verdict, p.judged, {p.at}});
+    keep(p.dot, {std::move(p.key),
+                 p.stamp,
+                 std::move(p.delta),
+                 p.epoch,
+                 p.verdict,
+                 p.judged,
+                 {p.at},
+                 true,
+                 std::move(p.receipts)});
   for (const auto& [key, dots] : state.journalled) backlog.journalled.join(key, dots);
   learns_in_ = state.learns_in;
   backlog.ages.restore(std::move(state.ages));

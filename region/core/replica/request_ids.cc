@@ -65,7 +65,9 @@ void RequestIds::restore(uint64_t forgotten_ms, uint64_t count) {
 }
 
 void RequestIds::remember(BytesView id, const Dot& dot, storage::Batch& batch) {
-  if (id.empty() || made_ms(id) <= forgotten_ms_ || canary(Canary::request_id_not_kept)) return;
+  if (id.empty()) return;
+  if (Receipts::are_in(id)) return receipts.add(id, dot);
+  if (made_ms(id) <= forgotten_ms_ || canary(Canary::request_id_not_kept)) return;
   if (!adopted_ || !find(id)) add_to_count(1);
   put(id, dot, batch);
 }
@@ -74,7 +76,7 @@ void RequestIds::adopt(const std::vector<std::pair<BytesView, BytesView>>& entri
   has_changed = true;
   adopted_ = adopted_ || !entries.empty();
   for (const auto& [id, value] : entries) {
-    if (made_ms(id) <= forgotten_ms_) continue;
+    if (id.empty() || made_ms(id) <= forgotten_ms_) continue;
     const auto entry = decode_entry(value);
     if (!entry || find(id)) continue;
     put(id, entry->dot, batch);
@@ -91,6 +93,7 @@ std::optional<Dot> RequestIds::find(BytesView id) const {
 }
 
 uint64_t RequestIds::forget_old(Instant now, crdt::Hlc highest, size_t count_max, storage::Batch& batch) {
+  receipts.pass_second();
   if (now - noted_ >= kKept) {
     due_ms_ = std::max(due_ms_, mark_ms_);
     mark_ms_ = highest.wall_ms();

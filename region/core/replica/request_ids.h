@@ -2,7 +2,7 @@
 // The request ids that make a retried increment count only once (rule 14). Every replica of the region stores
 // an id together with its increment, and keeps the id for 10 to 20 minutes, up to a million ids per node. The
 // store has one meta entry for each id, ordered by the ids' timestamps, and the oldest ids are forgotten
-// first. Owned by Partition.
+// first. The ids of guarded writes are kept with their replies, in `receipts`. Owned by Partition.
 
 #include <algorithm>
 #include <functional>
@@ -13,6 +13,7 @@
 #include "crdt/base/ids.h"
 #include "crdt/base/time.h"
 #include "crdt/causality/hlc.h"
+#include "region/core/replica/receipts.h"
 #include "region/request/request.h"
 #include "storage/interface/store.h"
 
@@ -69,6 +70,7 @@ class RequestIds {
   using Visitor = std::function<bool(BytesView id, BytesView entry)>;
   void walk(BytesView cursor, const Visitor& visit) const;
 
+  Receipts receipts;
   bool has_changed = false;  // The next checkpoint has something new to save.
 
  private:

@@ -35,32 +35,18 @@ void ForwardWindow::give_up() {
   to_come_back_ = in_flight_.size();
 }
 
-void ForwardWindow::note_written(const Job& job) {
-  if (is_read(job.request.op) || !is_ordered(job)) return;
-  uint64_t& latest = returned_ ? written_since_return_[connection_key(job)] : written_;
-  latest = std::max(latest, job.to.turn);
-}
-
-bool ForwardWindow::is_overtaken(const Job& job) const {
-  return is_read(job.request.op) && job.to.turn < written_ && is_ordered(job);
-}
-
-ForwardWindow::Answered ForwardWindow::note_answered(uint64_t token) {
+bool ForwardWindow::note_answered(uint64_t token) {
   const auto at = std::lower_bound(in_flight_.begin(), in_flight_.end(), token);
   ensure(at != in_flight_.end() && *at == token, "only a request in flight is answered");
   in_flight_.erase(at);
-  Answered out;
   if (returned_) {
     if (token > first_returned_) --to_come_back_;
-    if (to_come_back_ > 0) return out;
+    if (to_come_back_ > 0) return false;
     returned_ = false;
-    out.written = std::exchange(written_since_return_, {});
   } else if (!in_flight_.empty()) {
-    return out;
+    return false;
   }
-  out.may_go_on = awaited_since_.has_value();
-  awaited_since_.reset();
-  return out;
+  return std::exchange(awaited_since_, std::nullopt).has_value();
 }
 
 }  // namespace atolldb::region

@@ -6,7 +6,6 @@
 
 #include <algorithm>
 #include <deque>
-#include <map>
 #include <optional>
 #include <utility>
 
@@ -35,19 +34,8 @@ class ForwardWindow {
   // The highest token that was returned.
   uint64_t refused() const { return refused_; }
 
-  // A write of this node's clients was answered, and may have happened.
-  void note_written(const Job& job);
-  // Whether a returned read would show a write that its connection sent after it. Which writes were carried
-  // out before the return is not known any more: any later one counts.
-  bool is_overtaken(const Job& job) const;
-
-  struct Answered {
-    // The latest turn of each connection's writes that were carried out although earlier requests came back.
-    std::map<ConnectionKey, uint64_t> written;
-    bool may_go_on = false;  // requests that waited for the answers
-  };
-  // An answer has come, or is not waited for any more.
-  Answered note_answered(uint64_t token);
+  // An answer has come, or is not waited for any more. Returns whether waiting requests may go on.
+  bool note_answered(uint64_t token);
 
  private:
   NodeNumber to_{};
@@ -56,8 +44,6 @@ class ForwardWindow {
   uint64_t first_returned_ = 0;     // all that were sent after this one come back, too
   size_t to_come_back_ = 0;         // how many of these are unanswered
   uint64_t refused_ = 0;
-  uint64_t written_ = 0;  // the latest turn of a write that may have happened
-  std::map<ConnectionKey, uint64_t> written_since_return_;
   std::optional<Instant> awaited_since_;
 };
 

@@ -24,6 +24,12 @@ ConnectionKey connection_key(const Job& job) {
   return {is_ordered(job) ? name.substr(0, name.size() - kRequestBytes) : Bytes(), job.request.key};
 }
 
+uint64_t line_of(const Job& job) {
+  const BytesView connection = BytesView(job.to.client).substr(0, job.to.client.size() - kRequestBytes);
+  const uint64_t of_key = job.key_hash + 2 * uint64_t{job.request.key.database()};
+  return (std::hash<BytesView>()(connection) + of_key) | 1;
+}
+
 bool prefetch_rows(const NodeState& node, const Job& job) {
   if (job.key_hash == 0) return false;
   const auto head = crdt::key_head({job.partition, job.key_hash});

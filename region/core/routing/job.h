@@ -29,9 +29,10 @@ struct Job {
   NodeNumber sent_to{};
   Placed parked_for = Placed::nobody;    // of the first request of a lane (ParkedRequests)
   Instant refuse_at = Instant::never();  // unless large answers have left by then
-  // For increments: this node has made the request id; it has made a second one; an attempt may have been
-  // counted.
+  // For writes: this node has made the request id; it has made a second one; an attempt may have taken
+  // effect.
   bool named = false, renamed = false, unsure = false;
+  bool is_repeated = false;  // The request has come back, so later requests may have overtaken it.
   uint32_t tries = 0;
   uint32_t returns = 0;  // how often other nodes have sent it back
   Instant again;         // when the next attempt is due
@@ -40,6 +41,8 @@ struct Job {
 // The connection and the key of a request. Requests that have both in common are carried out in their order.
 using ConnectionKey = std::pair<Bytes, Key>;
 ConnectionKey connection_key(const Job& job);
+// Returns a hash of connection_key() that is not 0. Requires: is_ordered().
+uint64_t line_of(const Job& job);
 // Whether the connection expects an order. Requests of HTTP and of other nodes have none.
 bool is_ordered(const Job& job);
 

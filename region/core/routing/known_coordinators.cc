@@ -73,6 +73,16 @@ void KnownCoordinators::note_term(PartitionId partition, const Response& respons
   Known& known = known_[raw(partition)];
   known.epoch = response.epoch;
   known.stamp_ms = response.stamp_ms;
+  known.stamp_heard = node_.now.monotonic;
+}
+
+uint64_t KnownCoordinators::time_at_coordinator(PartitionId partition) const {
+  constexpr Duration kStampCountsFor = Duration::seconds(10);
+  const Known& told = known(partition);
+  if (const Duration age = node_.now.monotonic - told.stamp_heard; age < kStampCountsFor)
+    return told.stamp_ms + static_cast<uint64_t>(age.as_millis());
+  const Partition* mine = partition_(partition);
+  return std::max(node_.peers.clamped_wall(node_.now), mine != nullptr ? mine->present_ms() : 0);
 }
 
 RequestId KnownCoordinators::make_id(PartitionId partition, bool told_only) {

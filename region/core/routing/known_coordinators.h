@@ -40,6 +40,8 @@ class KnownCoordinators {
   // A fresh id for an increment, under the epoch that most likely stands. If another one does, the first
   // attempt is rejected, and the answer names it. `told_only`: that has happened.
   RequestId make_id(PartitionId partition, bool told_only);
+  // Estimates the coordinator's time, for the id of a guarded write (rule 46).
+  uint64_t time_at_coordinator(PartitionId partition) const;
 
  private:
   struct Known {
@@ -48,6 +50,7 @@ class KnownCoordinators {
     size_t in_vain = 0;  // nodes asked in turn that could not serve and named nobody
     Epoch epoch;
     uint64_t stamp_ms = 0;
+    Instant stamp_heard{INT64_MIN / 2};
   };
   const Known& known(PartitionId partition) const { return known_[raw(partition)]; }
   std::optional<NodeNumber> choose(PartitionId partition, size_t passed) const;

@@ -75,22 +75,6 @@ bool ParkedRequests::retry_first(const Lane& lane, const Place& place) {
   return false;
 }
 
-std::vector<Job> ParkedRequests::take_if(PartitionId partition,
-                                         const std::function<bool(const Job&)>& which) {
-  std::vector<Job> out;
-  const auto of = lanes_.find({partition, Source{}});
-  if (of == lanes_.end()) return out;
-  std::erase_if(of->second, [&](auto& parked) {
-    if (!which(parked.second)) return false;
-    forget_waiting(work_, parked.second);
-    --size_;
-    out.push_back(std::move(parked.second));
-    return true;
-  });
-  if (of->second.empty()) lanes_.erase(of);
-  return out;
-}
-
 void ParkedRequests::reject_late(const Job& job, Placed why) const {
   if (why == Placed::no_room)
     return reject(node_, work_, job.to, Errc::busy,

@@ -29,8 +29,6 @@ class ParkedRequests {
   void retry(const Place& place);
   // Tries the requests of this node's own clients for one partition.
   void retry(PartitionId partition, bool weak, const Place& place);
-  // Takes out some of the requests of this node's own clients for a partition.
-  std::vector<Job> take_if(PartitionId partition, const std::function<bool(const Job&)>& which);
   // Rejects those whose deadline has passed.
   void expire();
 

@@ -17,6 +17,11 @@
 namespace atolldb::region {
 
 namespace {
+constexpr const char* kReadAgain =
+    "the coordinator changed, and a write that was sent after this read may have happened: read again";
+constexpr const char* kWriteOvertaken =
+    "nothing was done: the coordinator changed, and a write that was sent after this one may have happened";
+
 // A retry gets these errors only after the coordinator has found that no earlier attempt was counted.
 bool tells_that_it_never_ran(Errc code) { return code == Errc::wrong_type || code == Errc::overflow; }
 
@@ -32,6 +37,8 @@ const char* awaits_agreement(const NodeState& node, const Request& request) {
   if (info.feature != nullptr && node.compatibility.agreed < info.form &&
       (info.form != format_of(Feature::transactions) || !node.takes_transactions()))
     return info.feature;
+  if (has_receipt_id(request) && !request.forwarded && !node.compatibility.has_agreed_on(Feature::receipts))
+    return "writes can have receipts";
   if (node.compatibility.has_agreed()) return nullptr;
   if (request.key.database() != 0) return "databases other than 0 can be used";
   if (request.op == Op::script) return "scripts may set TTLs, and can write";
@@ -124,6 +131,11 @@ void Router::accept(const ReplyTo& to, Request&& request, const KeyPlace& place)
           .partition = place.partition,
           .key_hash = place.hash};
   job.to.turn = ++turns_;
+  if (is_ordered(job) && !node_.peers.all().empty()) {
+    job.to.line = line_of(job);
+    job.to.writes = !is_read(job.request.op);
+    work_.out.note_begun(job.to);
+  }
   // A Redis client names no timeout, so the coordinator may extend the timeout (patience.h).
   if (job.request.by_user && is_ordered(job)) mark_as_patient(job.request);
   // Only the coordinator can tell whether this region has everything that the session has seen.
@@ -166,16 +178,27 @@ void Router::place_or_park(Job&& job) {
   parked_.add(std::move(job), placed);
 }
 
-// A request never overtakes an increment of the same connection and key that may still be counted.
+// A request never overtakes a write of the same connection and key whose outcome is open.
 void Router::park_or_hold(Job&& job) {
   if (std::exchange(job.named, false)) job.request.id.reset();  // Nothing has run under that request id.
+  job.is_repeated = true;
   if (unsure_.holds_back(job)) return unsure_.hold(std::move(job));
   parked_.add(std::move(job));
 }
 
 void Router::take_returned() {
-  if (!work_.effects.any_returned()) return;
+  if (!work_.effects.any_returned() && !work_.out.any_for_router()) return;
+  for (auto& [job, response] : work_.out.take_for_router()) {
+    ++taken_back_;
+    heard(std::move(*job), std::move(response));
+  }
   for (Effects::Returned& one : work_.effects.take_returned()) {
+    if (Job* kept = one.to.job.get()) {
+      ++taken_back_;
+      kept->deadline = one.deadline;
+      kept->unsure ? unsure_.wait(std::move(*kept)) : park_or_hold(std::move(*kept));
+      continue;
+    }
     Job job;
     job.partition = locate_request(node_.topology.placement, one.request).partition;
     job.to = std::move(one.to);
@@ -200,7 +223,15 @@ Placed Router::place(Job& job) {
     return Placed::yes;
   }
   if (!job.request.forwarded && awaits_protection(node_)) return Placed::nobody;
+  if (job.is_repeated && !job.unsure && (is_read(job.request.op) || guarding_for(job) != Guarding::nothing) &&
+      work_.out.is_overtaken(job.to)) {
+    reject(node_, work_, job.to, Errc::timeout, is_read(job.request.op) ? kReadAgain : kWriteOvertaken);
+    return Placed::yes;
+  }
+  const uint64_t taken_back = taken_back_;
   if (Coordinator* coordinator = coordinators_.wake(job.partition)) return place_here(job, *coordinator);
+  if (taken_back != taken_back_)
+    return Placed::nobody;          // A deposed coordinator has just returned older jobs.
   partitions_.wake(job.partition);  // The next tick decides whether this node starts an election.
   if (job.to.weak && (!job.request.forwarded || job.to.nobody_else))
     if (Coordinator* candidate = coordinators_.stand_alone(job.partition)) return place_here(job, *candidate);
@@ -231,21 +262,26 @@ Placed Router::place_here(Job& job, Coordinator& coordinator) {
     reads_wait_ = true;
     return Placed::answers;
   }
-  if (job.unsure && !can_tell(coordinator.term(), *job.request.id))
+  const bool retries_increment = job.unsure && !is_inquiry(job.request);
+  if (retries_increment && !can_tell(coordinator.term(), *job.request.id))
     return unsure_.give_up_if_hopeless(job) ? Placed::yes : Placed::nobody;
   if (const auto& window = windows_[index_of(channel_of(job))];
       !job.request.forwarded && window && !window->try_turn(node_.now.monotonic))
     return Placed::nobody;
   // With N = 1, programs may rely on the order of writes across keys, so writes do not wait for a prefetch.
   if ((reads || node_.home().n > 1) && prefetch_rows(node_, job)) return Placed::on_disk;
-  if (job.unsure) unsure_.note_decided(job);  // take_returned() undoes this if the job comes back.
-  job.to.unsure = job.unsure;
-  coordinator.execute(job.request, job.to, job.deadline);
+  if (!retries_increment && (job.unsure || guarding_for(job) != Guarding::nothing)) {
+    execute_and_keep(std::move(job), coordinator);
+  } else {
+    if (job.unsure) unsure_.note_decided(job);  // take_returned() undoes this if the job comes back.
+    job.to.unsure = job.unsure;
+    coordinator.execute(job.request, job.to, job.deadline);
+  }
   take_returned();
   return Placed::yes;
 }
 
-// Retries a queued request, which may by now have to wait behind an increment with an unknown outcome.
+// Retries a queued request, which may by now have to wait behind a write with an unknown outcome.
 Placed Router::place_again(Job& job) {
   if (items_retried_ >= kItemsOfTurnMax) return Placed::next_turn;
   if (unsure_.holds_back(job)) {
@@ -262,6 +298,8 @@ Placed Router::forward(Job& job, NodeNumber to) {
   ensure(to != node_.self && !job.request.forwarded, "a request is forwarded once, to another node");
   ForwardWindow& window = window_of(channel_of(job));
   if (!window.try_send(to, node_.now.monotonic)) return Placed::nobody;
+  if (!job.request.id && should_guard(job.request, guarding_for(job)))
+    guard(job, known_.time_at_coordinator(job.partition));
   if (takes_request_id(job.request.op) && !job.request.id) {
     job.request.id = known_.make_id(job.partition, job.renamed);
     job.request.attempt = 1;
@@ -271,7 +309,8 @@ Placed Router::forward(Job& job, NodeNumber to) {
   job.request.deadline_ms =
       static_cast<uint32_t>(std::max<int64_t>(1, (job.deadline - node_.now.monotonic).as_millis()));
   const Request* const one[] = {&job.request};
-  const Bytes bytes = encode_requests(one);
+  const Bytes bytes = job.unsure && is_inquiry(job.request) ? encode_requests({inquiry_about(job.request)})
+                                                            : encode_requests(one);
   job.request.forwarded = false;
   const uint64_t token = ++next_token_;
   window.note_sent(to, token);
@@ -370,10 +409,10 @@ void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
     const bool first = window.note_returned(reply.token);
     known_.note_named(partition, response.coordinator, first);
     partitions_.wake(partition);
-    if (window.is_overtaken(job)) response = read_again();
   } else {
     if (!job.to.weak && known_.note_served(partition, from)) partitions_.wake(partition);
-    if (response.outcome != Outcome::rejected) window.note_written(job);
+    // The inquiry waits for the other replies, which tell whether a later write has overtaken this one.
+    if (response.outcome == Outcome::unknown && job.named && is_guarded(job.request)) window.give_up();
   }
   heard(std::move(job), std::move(response));
   note_answered(channel, reply.token);
@@ -381,6 +420,7 @@ void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
 }
 
 void Router::heard(Job&& job, Response&& response) {
+  if (job.unsure && is_inquiry(job.request)) return heard_inquiry(std::move(job), std::move(response));
   if (job.named && node_.now.monotonic < job.deadline && ask_again(job, response)) return;
   if (response.outcome == Outcome::rejected && response.code == Errc::unavailable &&
       node_.now.monotonic < job.deadline) {
@@ -424,9 +464,7 @@ bool Router::ask_again(Job& job, const Response& response) {
 
 void Router::note_answered(const Channel& channel, uint64_t token) {
   const PartitionId partition = channel.first;
-  const ForwardWindow::Answered answered = window_of(channel).note_answered(token);
-  reject_overtaken(partition, answered.written);
-  if (!answered.may_go_on) return;
+  if (!window_of(channel).note_answered(token)) return;
   take_returned();
   unsure_.retry(partition, [this](Job& job) { return place(job); });
   release_held();
@@ -436,27 +474,6 @@ void Router::note_answered(const Channel& channel, uint64_t token) {
 void Router::release_held() {
   take_returned();
   if (unsure_.any_decided()) unsure_.release([this](Job&& job) { place_or_park(std::move(job)); });
-}
-
-Response Router::read_again() const {
-  Response response = rejected(
-      Errc::timeout,
-      "the coordinator changed, and a write that was sent after this read may have happened: read again");
-  response.node = node_.self;
-  return response;
-}
-
-// Rejects the reads that were sent back unanswered and would now see a later write of their own connection.
-void Router::reject_overtaken(PartitionId partition, const std::map<ConnectionKey, uint64_t>& written) {
-  if (written.empty()) return;
-  const auto is_overtaken = [&](const Job& job) {
-    if (!is_read(job.request.op)) return false;
-    const auto by = written.find(connection_key(job));
-    return by != written.end() && job.to.turn < by->second;
-  };
-  for (const Job& job : parked_.take_if(partition, is_overtaken)) work_.out.reply(job.to, read_again());
-  for (const auto& [where, turn] : written)
-    for (const Job& job : unsure_.take_if(where, is_overtaken)) work_.out.reply(job.to, read_again());
 }
 
 void Router::on_peer_down(NodeNumber node) {
@@ -482,11 +499,7 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
     window_of(channel_of(job)).give_up();  // This must happen before any job is sent again.
   for (auto& [token, job] : jobs) {
     const Channel channel = channel_of(job);
-    ForwardWindow& window = window_of(channel);
-    window.note_written(job);
-    if (window.is_overtaken(job)) {
-      work_.out.reply(job.to, read_again());
-    } else if (is_read(job.request.op)) {
+    if (is_read(job.request.op)) {
       park_or_hold(std::move(job));
     } else if (job.named) {
       unsure_.wait(std::move(job));
@@ -540,7 +553,6 @@ void Router::expire_forwarded() {
     }
     const Job& job = at->second;
     const char* why = "the coordinator did not reply before the timeout";
-    window_of(channel_of(job)).note_written(job);
     respond(node_, work_, job.to,
             is_read(job.request.op) ? rejected(Errc::timeout, why) : uncertain(Errc::timeout, why));
     if (job.unsure) unsure_.note_decided(job);

@@ -1,8 +1,8 @@
 #pragma once
 // Routes client requests to their partition's coordinator, on this node or one hop away (never two). A
 // request that certainly had no effect may be retried until its timeout. A request that may have had an
-// effect gets the outcome *unknown*. An increment gets a request id before it is forwarded (rule 14), so it
-// can be retried. Requests that ask for less than a quorum are routed differently (ways.h).
+// effect gets the outcome *unknown*, unless it has a request id by which this node can ask about it (rules 14
+// and 46). Requests that ask for less than a quorum are routed differently (ways.h).
 
 #include <functional>
 #include <map>
@@ -17,7 +17,7 @@
 #include "region/core/routing/parked_requests.h"
 #include "region/core/routing/replica_reads.h"
 #include "region/core/routing/seen_tokens.h"
-#include "region/core/routing/unsure_increments.h"
+#include "region/core/routing/unsure_writes.h"
 #include "region/core/state/node_state.h"
 
 namespace atolldb::region {
@@ -61,7 +61,7 @@ class Router {
   // Returns whether queued requests can be retried now, because they waited only for the next iteration of
   // the event loop, or for large replies that have since been sent.
   bool may_go_on() const {
-    return items_retried_ >= kItemsOfTurnMax || key_order_.may_release() ||
+    return items_retried_ >= kItemsOfTurnMax || key_order_.may_release() || work_.out.any_for_router() ||
            ((reads_wait_ || replica_reads_.waits_for_replies()) &&
             !work_.answers.are_many(node_.now.monotonic, work_.out.bytes()));
   }
@@ -82,6 +82,9 @@ class Router {
   void park_or_hold(Job&& job);
   Placed place(Job& job);
   Placed place_here(Job& job, Coordinator& coordinator);
+  void execute_and_keep(Job&& job, Coordinator& coordinator);
+  Guarding guarding_for(const Job& job) const;
+  void guard(Job& job, uint64_t made_ms);
   Placed place_again(Job& job);
   Placed forward(Job& job, NodeNumber to);
   bool has_nobody_else(const Job& job, NodeNumber to) const;
@@ -96,10 +99,9 @@ class Router {
   }
   ForwardWindow& window_of(const Channel& channel);
   void heard(Job&& job, Response&& response);
+  void heard_inquiry(Job&& job, Response&& response);
   bool ask_again(Job& job, const Response& response);
   void note_answered(const Channel& channel, uint64_t token);
-  void reject_overtaken(PartitionId partition, const std::map<ConnectionKey, uint64_t>& written);
-  Response read_again() const;
   // Stops waiting for replies to the forwarded requests that match the predicate `which`.
   void give_up(const std::function<bool(const Job&)>& which, const std::string& why);
   void expire_forwarded();
@@ -110,14 +112,15 @@ class Router {
   Coordinators& coordinators_;
   KnownCoordinators known_;
   ParkedRequests parked_;
-  UnsureIncrements unsure_;
+  UnsureWrites unsure_;
   std::vector<std::unique_ptr<ForwardWindow>> windows_;  // by channel; nullptr until the first forward
   std::map<uint64_t, Job> forwarded_;                    // by token
   std::map<NodeNumber, SeenTokens> seen_;                // by forwarding node
   bool reads_wait_ = false;                              // Reads wait until large replies have been sent.
   size_t items_retried_ = 0;                             // arguments retried since retry_parked() began
   uint64_t turns_ = 0;
-  uint64_t next_token_;  // Starts at random, so that replies to an earlier process match no request.
+  uint64_t taken_back_ = 0;  // Counts the kept jobs that local coordinators have returned.
+  uint64_t next_token_;      // Starts at random, so that replies to an earlier process match no request.
   ReplicaReads replica_reads_;
   KeyOrder key_order_;
 };

@@ -7,6 +7,7 @@
 
 #include "region/core/state/node_state.h"
 #include "region/request/request.h"
+#include "region/request/request_receipt.h"
 
 namespace atolldb::region {
 
@@ -22,6 +23,12 @@ inline bool has_loose_quorums(const topology::Region& region) { return region.r 
 // Returns whether the request's or the region's quorums may allow another route than Way::quorum.
 inline bool has_weak_quorums(const NodeState& node, const Request& request) {
   return request.r == 1 || request.w == 1 || is_sloppy(request) || has_loose_quorums(node.home());
+}
+
+// Returns which writes get receipts (rule 46). With one replica, no other coordinator could read them.
+inline Guarding guarding_of(const NodeState& node) {
+  if (!node.compatibility.allows(Feature::receipts) || node.home().n == 1) return Guarding::nothing;
+  return node.host.guards_plain_sets ? Guarding::all : Guarding::all_but_plain_sets;
 }
 
 // Returns whether the write is of a kind that does not need a quorum.

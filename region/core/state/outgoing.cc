@@ -82,10 +82,30 @@ void Outgoing::open_gates(storage::LogPosition durable) {
   if (!ripe.empty()) send_acks(ripe);
 }
 
+void Outgoing::note_written(const ReplyTo& to) {
+  if (const auto at = lines_.find(to.line); at != lines_.end())
+    at->second.written = std::max(at->second.written, to.turn);
+}
+
+bool Outgoing::is_overtaken(const ReplyTo& to) const {
+  const auto at = lines_.find(to.line);
+  return at != lines_.end() && at->second.written > to.turn && !canary(Canary::overtaken_request_runs);
+}
+
 void Outgoing::reply(const ReplyTo& to, Response&& response) {
+  if (to.job && (to.inquires || (response.outcome != Outcome::done && response.code == Errc::unavailable))) {
+    for_router_.emplace_back(to.job, std::move(response));
+    return;
+  }
   response.correlation = to.correlation;
   if (to.unsure && response.outcome == Outcome::rejected) response.outcome = Outcome::unknown;
   if (to.token == 0) {
+    if (const auto at = to.line != 0 ? lines_.find(to.line) : lines_.end(); at != lines_.end()) {
+      if (--at->second.unanswered == 0)
+        lines_.erase(at);
+      else if (to.writes && response.outcome != Outcome::rejected)
+        at->second.written = std::max(at->second.written, to.turn);
+    }
     if (to.reports_answer) answered_.emplace_back(to.turn, response.node);
     reply_bytes_ += bytes_of_values(response);
     replies_.emplace_back(to.client, std::move(response));

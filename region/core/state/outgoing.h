@@ -5,6 +5,7 @@
 
 #include <deque>
 #include <functional>
+#include <unordered_map>
 #include <utility>
 #include <vector>
 
@@ -58,6 +59,18 @@ class Outgoing {
   bool any_answered() const { return !answered_.empty(); }
   Answered take_answered() { return std::exchange(answered_, {}); }
 
+  // The responses of local coordinators that go to the router instead of the client (ReplyTo::job).
+  using ForRouter = std::vector<std::pair<std::shared_ptr<Job>, Response>>;
+  bool any_for_router() const { return !for_router_.empty(); }
+  ForRouter take_for_router() { return std::exchange(for_router_, {}); }
+
+  // Tracks a request with a ReplyTo::line until its reply.
+  void note_begun(const ReplyTo& to) { ++lines_[to.line].unanswered; }
+  // Records that the write may have taken effect. reply() does so, too.
+  void note_written(const ReplyTo& to);
+  // Returns whether a later write of the same connection and key may have taken effect.
+  bool is_overtaken(const ReplyTo& to) const;
+
   // This node's votes do not count any more: what was about to be said is not.
   void drop_votes() {
     acks_.clear();
@@ -87,6 +100,10 @@ class Outgoing {
     Epoch epoch;
     crdt::DotSet dots, judged;
   };
+  struct Line {
+    size_t unanswered = 0;
+    uint64_t written = 0;  // the latest turn of a write that may have taken effect
+  };
   static constexpr size_t kKeptMax = 64u << 10;  // of what a frame's messages took, for the next ones
   // Each frame begins with head_bytes_ of room for its header, so that its messages need not be moved.
   struct Frames {
@@ -108,6 +125,8 @@ class Outgoing {
   size_t head_bytes_ = 0;  // The size of the last header, which the next one usually has, too.
   RefusedForwards refused_forwards_;
   Answered answered_;
+  ForRouter for_router_;
+  std::unordered_map<uint64_t, Line> lines_;
 };
 
 }  // namespace atolldb::region

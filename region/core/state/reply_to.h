@@ -2,6 +2,7 @@
 // Where a response goes.
 
 #include <cstdint>
+#include <memory>
 #include <utility>
 
 #include "crdt/base/bytes.h"
@@ -20,6 +21,8 @@ struct ClientReply {
   ClientId to;
   Response response;
 };
+
+struct Job;
 
 // A client of this node, or through the node that forwarded the request.
 struct ReplyTo {
@@ -42,6 +45,12 @@ struct ReplyTo {
   // For a read: via had promised this process's epoch of that number when it forwarded the read (rule 37).
   uint32_t promised_in_start = 0;  // of via
   uint64_t promised_epoch = 0;     // 0: it has sent no promise
+  // For a request of a pipeline, this is a hash of its connection and key (Outgoing::note_begun()).
+  uint64_t line = 0;
+  bool writes = false;
+  // The router gets this job back with the response if its local coordinator resigns, or if it `inquires`.
+  bool inquires = false;
+  std::shared_ptr<Job> job = {};
 };
 
 }  // namespace atolldb::region

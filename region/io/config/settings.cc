@@ -97,9 +97,10 @@ uint64_t read_healing(const Section& section) {
   return section.number("out_after_s", {0, uint64_t{30} * 86'400}).value_or(0);
 }
 
-bool read_replication(const Section& section) {
-  section.allow({"compression"});
-  return section.flag("compression").value_or(true);
+void read_replication(const Section& section, Settings& settings) {
+  section.allow({"compression", "guard_plain_sets"});
+  settings.compresses = section.flag("compression").value_or(true);
+  settings.guard_plain_sets = section.flag("guard_plain_sets").value_or(false);
 }
 
 Settings read_document(const Section& document) {
@@ -111,7 +112,7 @@ Settings read_document(const Section& document) {
   if (const auto section = document.section("tls")) settings.tls = read_tls(*section);
   if (const auto section = document.section("scripts")) settings.script_steps_max = read_scripts(*section);
   if (const auto section = document.section("healing")) settings.out_after_s = read_healing(*section);
-  if (const auto section = document.section("replication")) settings.compresses = read_replication(*section);
+  if (const auto section = document.section("replication")) read_replication(*section, settings);
   return settings;
 }
 

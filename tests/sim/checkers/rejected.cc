@@ -16,6 +16,7 @@ Verdict check_rejected(const Evidence& e) {
   for (const Operation& o : e.history)
     if (o.op == region::Op::restore) restored.emplace(o.key, o.value);
   for (const Update& update : e.facts.updates()) {
+    if (update.guarded && !update.holds()) continue;
     const std::pair value(update.key, update.value);
     if (update.kind == UpdateKind::set && !sets.emplace(value, &update).second && !restored.contains(value) &&
         update.value != "0")

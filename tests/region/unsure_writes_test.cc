@@ -1,4 +1,4 @@
-#include "region/core/routing/unsure_increments.h"
+#include "region/core/routing/unsure_writes.h"
 
 #include <catch2/catch.hpp>
 
@@ -37,7 +37,7 @@ struct Unsure : CoordinatorRig {
     return turns;
   }
 
-  region::UnsureIncrements increments{node, node.work};
+  region::UnsureWrites increments{node, node.work};
 };
 }  // namespace
 
@@ -157,18 +157,4 @@ TEST_CASE("unsure increments: its deadline passes, it is unknown and the others 
   CHECK(answers[1].outcome == region::Outcome::rejected);
   CHECK(at.increments.size() == 0);
   CHECK(at.node.work.load.parked_bytes == 0);
-}
-
-TEST_CASE("unsure increments: a request that waits behind one is taken out, the rest goes on", "[region]") {
-  Unsure at;
-  Job increment = at.job(Op::add, 1);
-  at.increments.wait(Job(increment));
-  increment.unsure = true;
-  at.increments.hold(at.job(Op::get, 2));
-  at.increments.hold(at.job(Op::set, 3));
-  const auto reads = [](const Job& job) { return region::is_read(job.request.op); };
-  CHECK(at.increments.take_if(connection_key(at.job(Op::get, 1, "other key")), reads).empty());
-  CHECK(at.increments.take_if(connection_key(increment), reads).size() == 1);
-  at.increments.note_decided(increment);
-  CHECK(at.released() == std::vector<uint64_t>{3});
 }

@@ -1,4 +1,4 @@
-#include "region/core/routing/unsure_increments.h"
+#include "region/core/routing/unsure_writes.h"
 
 #include <algorithm>
 #include <set>
@@ -7,6 +7,7 @@
 #include "crdt/base/ensure.h"
 #include "region/core/state/cut_off.h"
 #include "region/request/refusals.h"
+#include "region/request/request_receipt.h"
 
 namespace atolldb::region {
 
@@ -16,21 +17,23 @@ constexpr int64_t kAgainInFailoverMs = 40;
 constexpr Duration kReplicasReportWithin = Duration::seconds(1);  // to a new coordinator, if all are up
 }  // namespace
 
-bool UnsureIncrements::holds_back(const Job& job) const {
+bool UnsureWrites::holds_back(const Job& job) const {
   return !undecided_.empty() && !job.unsure && is_ordered(job) && undecided_.contains(connection_key(job));
 }
 
-void UnsureIncrements::hold(Job&& job) {
-  ensure(holds_back(job), "a request waits behind an undecided increment");
+void UnsureWrites::hold(Job&& job) {
+  ensure(holds_back(job), "a request waits behind an undecided write");
   if (!admit_waiting(node_, work_, job)) return;
   ++behind_count_;
   const uint64_t turn = job.to.turn;
   undecided_.at(connection_key(job)).behind.emplace(turn, std::move(job));
 }
 
-void UnsureIncrements::wait(Job&& job) {
+void UnsureWrites::wait(Job&& job) {
   if (!std::exchange(job.unsure, true)) ++undecided_[connection_key(job)].count;
   ++job.request.attempt;
+  // The retry of an increment may be answered only after the requests that wait for it have gone on.
+  if (!has_receipt_id(job.request)) work_.out.note_written(job.to);
   const int64_t most_ms = misses_a_replica(node_, job.partition) ? kAgainInFailoverMs : kAgainMostMs;
   const int64_t pause_ms = std::min(kAgainFirstMs << std::min<uint32_t>(job.tries++, 10), most_ms);
   job.again = node_.now.monotonic + Duration::millis(pause_ms);
@@ -40,21 +43,25 @@ void UnsureIncrements::wait(Job&& job) {
   jobs.emplace(turn, std::move(job));
 }
 
-void UnsureIncrements::note_decided(const Job& job) {
-  ensure(job.unsure, "only an undecided increment can be decided");
+void UnsureWrites::note_decided(const Job& job) {
+  ensure(job.unsure, "only an undecided write can be decided");
   ConnectionKey where = connection_key(job);
   if (--undecided_.at(where).count == 0) decided_.push_back(std::move(where));
 }
 
-void UnsureIncrements::answer_unknown(const Job& job) {
-  respond(node_, work_, job.to,
-          uncertain(Errc::unavailable,
-                    "the node that was processing the increment went down, and until all replicas are back "
-                    "nobody can tell whether it was counted"));
+void UnsureWrites::answer_unknown(const Job& job) {
+  respond(
+      node_, work_, job.to,
+      uncertain(Errc::unavailable,
+                has_receipt_id(job.request)
+                    ? "the key's coordinator has failed, and no other coordinator has answered in time; the "
+                      "write may have happened"
+                    : "the node that was processing the increment went down, and until all replicas are back "
+                      "nobody can tell whether it was counted"));
   note_decided(job);
 }
 
-bool UnsureIncrements::give_up_if_hopeless(Job& job) {
+bool UnsureWrites::give_up_if_hopeless(Job& job) {
   if (misses_a_replica(node_, job.partition)) {
     answer_unknown(job);
     return true;
@@ -63,13 +70,13 @@ bool UnsureIncrements::give_up_if_hopeless(Job& job) {
   return false;
 }
 
-void UnsureIncrements::retry(const Place& place) {
+void UnsureWrites::retry(const Place& place) {
   std::vector<PartitionId> partitions;
   for (const auto& [partition, jobs] : waiting_) partitions.push_back(partition);
   for (const PartitionId partition : partitions) retry(partition, place);
 }
 
-void UnsureIncrements::retry(PartitionId partition, const Place& place) {
+void UnsureWrites::retry(PartitionId partition, const Place& place) {
   const auto of = waiting_.find(partition);
   if (of == waiting_.end()) return;
   const Instant now = node_.now.monotonic;
@@ -92,7 +99,7 @@ void UnsureIncrements::retry(PartitionId partition, const Place& place) {
   }
 }
 
-void UnsureIncrements::release(const std::function<void(Job&&)>& go_on) {
+void UnsureWrites::release(const std::function<void(Job&&)>& go_on) {
   for (const ConnectionKey& where : std::exchange(decided_, {})) {
     const auto of = undecided_.find(where);
     if (of == undecided_.end() || of->second.count != 0) continue;
@@ -106,22 +113,8 @@ void UnsureIncrements::release(const std::function<void(Job&&)>& go_on) {
   }
 }
 
-std::vector<Job> UnsureIncrements::take_if(const ConnectionKey& where,
-                                           const std::function<bool(const Job&)>& which) {
-  std::vector<Job> out;
-  const auto of = undecided_.find(where);
-  if (of == undecided_.end()) return out;
-  behind_count_ -= std::erase_if(of->second.behind, [&](auto& behind) {
-    if (!which(behind.second)) return false;
-    forget_waiting(work_, behind.second);
-    out.push_back(std::move(behind.second));
-    return true;
-  });
-  return out;
-}
-
 // Drops the lists of partitions that have none left, too.
-void UnsureIncrements::expire() {
+void UnsureWrites::expire() {
   const Instant now = node_.now.monotonic;
   for (auto of = waiting_.begin(); of != waiting_.end();) {
     if (is_cut_off(node_, of->first))
@@ -138,7 +131,7 @@ void UnsureIncrements::expire() {
       const Job& job = behind.second;
       if (now < job.deadline) return false;
       reject(node_, work_, job.to, Errc::unavailable,
-             "an earlier increment of this key is undecided, because its coordinator went down: too few of "
+             "an earlier write of this key is undecided, because its coordinator went down: too few of "
              "the key's replicas are up");
       forget_waiting(work_, job);
       return true;

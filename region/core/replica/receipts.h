@@ -1,0 +1,87 @@
+#pragma once
+// The replies of a partition's latest guarded writes, and the ids that inquiries have cancelled (rule 46 of
+// docs/internals/replication.md). Both travel in the `request_id` of an update, and are kept in memory. The
+// idea is that of completion records in RIFL (Lee, Park, Kejriwal, Matsushita and Ousterhout, 2015). Owned by
+// RequestIds.
+//
+// Invariant: each receipt or cancellation of an update in the version vector is kept, or its id was made at
+// or before the time in forgotten() or RequestIds::forgotten_ms().
+
+#include <deque>
+#include <optional>
+#include <set>
+
+#include "crdt/deltas/delta.h"
+#include "region/core/formats/verdict.h"
+#include "region/request/request_receipt.h"
+
+namespace atolldb::region {
+
+class Receipts {
+ public:
+  static constexpr uint64_t kKeptSeconds = 60;
+  static constexpr size_t kNodeBytesMax = 64U << 20;
+  static constexpr size_t kReplyBytesMax = 2U << 20;  // The receipt of a larger reply has only its id.
+
+  // The ids that were made up to these times may be missing.
+  struct Forgotten {
+    uint64_t any_ms = 0, cancelled_ms = 0;
+  };
+  struct Found {
+    Dot dot;
+    BytesView reply;  // This is empty if the reply was too large.
+  };
+
+  // -- The `request_id` of an update
+
+  static bool are_in(BytesView request_id);
+  // Adds the write's receipt. The update's delta has `delta_bytes`, and the two must fit into one message.
+  static void append(Bytes& request_id, const Request& write, const Response& reply, size_t delta_bytes);
+  static Bytes cancellation_of(const Request& inquiry);
+  // Returns what a replica keeps when it merges the update. The receipts of a superseded write are void.
+  static BytesView kept_of(BytesView request_id, Verdict verdict);
+  // Returns the outcome of a superseded write. A guarded write leaves no conflict record, as it is repeated.
+  static crdt::Delta superseded(const crdt::Delta& delta, BytesView request_id);
+
+  // -- What this replica keeps
+
+  // Requires: are_in().
+  void add(BytesView request_id, const Dot& dot);
+  // These two require has_receipt_id().
+  std::optional<Found> find(const Request& request) const;
+  bool is_cancelled(const Request& request) const;
+  const Forgotten& forgotten() const { return forgotten_; }
+  size_t bytes() const { return bytes_; }
+  // Ages the receipts by a second. A process that is paused therefore forgets nothing.
+  void pass_second();
+  void forget_oldest(size_t bytes);
+
+  // -- Pages, which checkpoints and syncs hold. An empty page has nothing to say.
+
+  // Returns a page with the newest receipts, which declares all others forgotten.
+  Bytes page_for_checkpoint() const;
+  // Returns the page that begins at `cursor`, which is 0 at first. Sets the cursor to 0 after the last page.
+  Bytes page_for_sync(uint64_t& cursor) const;
+  // Adds the page's receipts, except those of the updates in `known`.
+  void adopt(BytesView page, const crdt::DotSet& known);
+
+ private:
+  struct OfUpdate {
+    Dot dot;
+    Bytes request_id;
+    uint64_t second = 0;
+    Forgotten up_to_here;  // what forgetting this update and all earlier ones would amount to
+  };
+
+  Bytes page(size_t begin, size_t end, const Forgotten& forgotten) const;
+  void forget_first();
+
+  std::deque<OfUpdate> updates_;
+  std::multiset<Bytes, std::less<>> cancelled_;
+  Forgotten forgotten_;
+  uint64_t dropped_ = 0;  // the number of updates before the first of `updates_`
+  uint64_t second_ = 0;
+  size_t bytes_ = 0;
+};
+
+}  // namespace atolldb::region

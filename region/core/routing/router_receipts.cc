@@ -1,0 +1,50 @@
+// Implements the router's part of rule 46: it guards the writes of the Redis and HTTP ports, and inquires
+// about those whose replies are lost. The C++ library does both for its own writes.
+
+#include <memory>
+#include <utility>
+
+#include "region/core/coordinator/retries.h"
+#include "region/core/routing/router.h"
+
+namespace atolldb::region {
+
+Guarding Router::guarding_for(const Job& job) const {
+  return job.request.by_user && !job.to.weak ? guarding_of(node_) : Guarding::nothing;
+}
+
+void Router::guard(Job& job, uint64_t made_ms) {
+  job.request.id = make_receipt_id(node_.region, node_.self, made_ms, work_.prng.next());
+  job.request.attempt = 1;
+  job.named = true;
+}
+
+// The job lives until its reply, so that it can follow the partition if the local coordinator is deposed.
+void Router::execute_and_keep(Job&& job, Coordinator& coordinator) {
+  if (!job.request.id && should_guard(job.request, guarding_for(job)))
+    guard(job, time_for_receipts(coordinator.term()));
+  ReplyTo to = job.to;
+  to.inquires = job.unsure;
+  to.job = std::make_shared<Job>(std::move(job));
+  if (to.inquires) return coordinator.execute(inquiry_about(to.job->request), to, to.job->deadline);
+  coordinator.execute(to.job->request, to, to.job->deadline);
+}
+
+// A cancelled write waits until all open writes of its connection and key are decided, and then goes on with
+// the other waiting requests, in their original order.
+void Router::heard_inquiry(Job&& job, Response&& response) {
+  known_.note_term(job.partition, response);
+  if (!ends_inquiry(response)) {
+    known_.note_named(job.partition, response.coordinator, false);
+    partitions_.wake(job.partition);
+    return unsure_.wait(std::move(job));
+  }
+  unsure_.note_decided(job);
+  if (auto reply = reply_from_inquiry(std::move(response))) return work_.out.reply(job.to, std::move(*reply));
+  job.unsure = false;
+  job.tries = 0;
+  job.request.attempt = 1;
+  park_or_hold(std::move(job));
+}
+
+}  // namespace atolldb::region
