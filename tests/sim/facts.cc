@@ -343,7 +343,9 @@ void Facts::decide(uint32_t index, bool superseded) {
              ", a conditional write to " + update.key + ", was carried out both as holding and as superseded";
   if (!update.decided) update.decided_at = last_commit_;
   update.decided = true;
-  if (superseded) update.kind = UpdateKind::superseded;
+  if (!superseded) return;
+  update.kind = UpdateKind::superseded;
+  update.rows.clear();
 }
 
 void Facts::apply(Instant now, uint32_t machine, storage::LogPosition at, BytesView bytes, bool fresh) {

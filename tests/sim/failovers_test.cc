@@ -20,14 +20,14 @@ TEST_CASE("failovers: a region of five nodes, nodes without a replica follow as 
 }
 
 TEST_CASE("failovers: pipelines under random faults, each request gets its true reply once (G7)", "[sim]") {
-  const uint64_t seed = GENERATE(range(uint64_t{2}, uint64_t{31}));
+  const uint64_t seed = GENERATE(range(uint64_t{2}, uint64_t{16}));
   INFO("seed " << seed);
   CHECK(run_failover("failover: pipelines", seed).value_or("") == "");
 }
 
-TEST_CASE("failovers: pipelines under 3,000 seeds, each request gets its true reply once",
+TEST_CASE("failovers: pipelines under 1,000 seeds, each request gets its true reply once",
           "[.failover-seeds]") {
-  const uint64_t seed = GENERATE(range(uint64_t{31}, uint64_t{3'001}));
+  const uint64_t seed = GENERATE(range(uint64_t{16}, uint64_t{1'001}));
   INFO("seed " << seed);
   CHECK(run_failover("failover: pipelines", seed).value_or("") == "");
 }

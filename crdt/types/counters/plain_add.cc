@@ -1,6 +1,7 @@
 #include "crdt/types/counters/plain_add.h"
 
 #include "crdt/encoding/codec.h"
+#include "crdt/encoding/packed_dots.h"
 #include "crdt/types/counters/counters.h"
 #include "crdt/types/registers/folded_totals.h"
 
@@ -8,8 +9,9 @@ namespace atolldb::crdt::counters {
 
 namespace {
 
-// The encoded update has no contexts and a single part, for a total. The part's actor follows these bytes.
-constexpr BytesView kBeforeActor("\x90\x91\x97\x03", 4);
+// The encoded update has its contexts and then a single part, for a total. The part's actor follows these
+// bytes.
+constexpr BytesView kBeforeActor("\x91\x97\x03", 3);
 static_assert(static_cast<char>(RowTag::total) == kBeforeActor.back());
 // These bytes follow the actor. They say that the part has no context and no extra dots.
 constexpr BytesView kBehindActor("\x00\x90", 2);
@@ -66,6 +68,9 @@ std::optional<PlainAdd> prepare_plain(const Replica& replica, BytesView delta) {
   if (!may_take_short_path(replica)) return std::nullopt;
   Reader reader(delta);
   const std::optional<PlainHead> head = read_plain_head(reader);
+  // A guarded increment has a context, which only elections use.
+  for (size_t contexts = head ? reader.array() : 0; contexts > 0 && reader.ok(); --contexts)
+    read_any_form(reader);
   if (!head || !reader.try_raw(kBeforeActor) || read_actor(reader) != head->dot.actor ||
       !reader.try_raw(kBehindActor))
     return std::nullopt;
@@ -92,6 +97,7 @@ Bytes encode(const PlainAdd& add) {
   delta.reserve(kFixedBytesMax + add.head.key.size());
   Writer writer(delta);
   write(writer, add.head);
+  writer.array(0);
   writer.raw(kBeforeActor);
   write(writer, add.head.dot.actor);
   writer.raw(kBehindActor);

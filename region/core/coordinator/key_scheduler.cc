@@ -363,7 +363,8 @@ void KeyScheduler::finish(std::span<Finished> all, std::optional<crdt::Delta>&& 
     }
     PendingAnswer& answer =
         answers.emplace_back(writes_.answer_to(request, waiter.to, waiter.deadline, std::move(response)));
-    if (answer.write = wrote; !wrote) answer.copies = 0;
+    // A request that has a receipt must not be rejected, or a node might send it again under the same id.
+    if (answer.write = wrote || is_guarded(request); !wrote) answer.copies = 0;
   }
   if (!update) return;
   if (const Status committed = writes_.commit_draft(*update, *encoded, receipts, answers); !committed)

@@ -190,6 +190,7 @@ bool Partition::carry_out(const Dot& dot_in) {
   const auto at = conditional.find(dot);
   if (at == conditional.end()) return true;
   if (data_.is_half_merged(at->second.key)) return false;
+  if (carry_out_plain(at)) return true;
   const BytesView encoded = at->second.delta;
   const auto delta =
       at->second.verdict == Verdict::superseded ? crdt::decode_update(encoded) : decode(encoded);

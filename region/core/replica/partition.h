@@ -305,6 +305,7 @@ class Partition {
   bool needs_half_merged(const Request& request) const;
   bool takes_plain(const Epoch& epoch, KeyView key) const;
   void log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry, crdt::PlainRow&& row);
+  bool carry_out_plain(ConditionalWrites::Place at);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp);
   void erase_all(storage::Batch& batch);
   bool store_rows();

@@ -8,7 +8,7 @@ namespace atolldb::region {
 // Returns whether the fast path is open: the epoch is already promised and serving, and the key has no
 // conflict that an update could end. An update that passes is_fresh() cannot cause a conflict either.
 bool Partition::takes_plain(const Epoch& epoch, KeyView key) const {
-  return promised() == epoch && epochs.entered() == epoch && conditional.pending().empty() &&
+  return promised() == epoch && epochs.entered() == epoch && !conditional.waits_for(key) &&
          !conflicts.is_watched(key) && node_.store.has_room() && !held_.damaged.contains(id);
 }
 
@@ -76,6 +76,29 @@ std::optional<crdt::counters::PlainAdd> Partition::prepare_add(const Epoch& epoc
               (add->after_add == 0 && !is_fresh(add->head.dot, epoch, entry.stamp))))
     add.reset();
   return add;
+}
+
+// Applies a committed conditional write that only adds to an existing running total. Returns false, and
+// changes nothing, if the write has to take the general path.
+bool Partition::carry_out_plain(ConditionalWrites::Place at) {
+  const Dot dot = at->first;
+  const ConditionalWrites::Pending& write = at->second;
+  if (write.verdict == Verdict::superseded || write.judged != epochs.entered() || write.logged_early)
+    return false;
+  auto add = crdt::counters::prepare_plain(data_, write.delta);
+  if (!add || add->after_add == 0 || conflicts.is_watched(write.key) || !node_.store.has_room() ||
+      held_.damaged.contains(id) || !backlog.dots().contains(dot) ||
+      backlog.newest({dot.actor, add->after_add}, write.at) > write.at)
+    return false;
+  storage::Batch batch;
+  batch.records.push_back(to_bytes(VerdictRecord{id, dot}));
+  held_.rows.write(crdt::counters::enter_plain(data_, std::move(*add)), batch);
+  request_ids.remember(write.receipts, dot, batch);
+  entered_deltas.note(write.at);
+  conditional.remove(at);
+  conditional.note_carried_out(dot, journal_.commit(std::move(batch)));
+  dirty_ = true;
+  return true;
 }
 
 Merged Partition::merge(const Epoch& epoch, const Entry& entry, PlainSet& set) {
