@@ -34,6 +34,7 @@ enum class Feature : uint8_t {
   open_drafts = 8,  // A coordinator keeps a transaction's draft between its requests (rule 24).
   long_names = 9,   // Keys may exceed 480 bytes, and members and field names 64 KiB.
   woken_pops = 9,   // A blocked client marks the pop that follows its wake-up (rule 43).
+  receipts = 9,     // Updates carry the replies to their requests (rule 46).
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }

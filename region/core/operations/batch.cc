@@ -48,7 +48,13 @@ Result<Batch::Ran> Batch::run(const Request& request, uint64_t seed, uint64_t& s
   if (is_transaction(request.op)) return run_transaction(request, seed, steps_left);
   if (runs_script(request.op)) return run_script(request, seed, steps_left);
   ++ended_;
-  return run_write(request);
+  return reads_key(request.op) ? run_read(request) : run_write(request);
+}
+
+Batch::Ran Batch::run_read(const Request& read) {
+  Response response = draft_.perform(read);
+  weight_ += response.values.size() + bytes_of_values(response) / kBytesOfBatchedRow;
+  return {Progress::ended, std::move(response)};
 }
 
 Batch::Ran Batch::run_write(const Request& write) {

@@ -50,6 +50,7 @@ class Batch final : KeyDraft::Meter {
   void cancel_script();
 
  private:
+  Ran run_read(const Request& read);
   Ran run_write(const Request& write);
   Ran run_script(const Request& script, uint64_t seed, uint64_t& steps_left);
   std::optional<Response> resume_script(const Request& script, uint64_t seed, uint64_t& steps_left);

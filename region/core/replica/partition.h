@@ -215,7 +215,10 @@ class Partition {
   void tell_time() { data_.set_time(std::max(stamp_.wall_ms(), node_.peers.clamped_wall(node_.now))); }
   // Returns the time for new request ids, which is later than all forgotten ids. After a loss of disks, that
   // time is a minute ahead of the wall clock, so it must not be used to expire keys.
-  uint64_t present_ms() const { return std::max(stamp_.wall_ms(), request_ids.forgotten_ms() + 1); }
+  uint64_t present_ms() const {
+    return std::max(
+        {stamp_.wall_ms(), request_ids.forgotten_ms() + 1, request_ids.receipts.forgotten().any_ms + 1});
+  }
 
   // -- Weak writes (partition_weak.cc)
 
@@ -302,6 +305,7 @@ class Partition {
   bool needs_half_merged(const Request& request) const;
   bool takes_plain(const Epoch& epoch, KeyView key) const;
   void log_plain(const Epoch& epoch, const crdt::PlainHead& head, const Entry& entry, crdt::PlainRow&& row);
+  bool carry_out_plain(ConditionalWrites::Place at);
   void enter_again(const Dot& dot, KeyView key, crdt::Hlc stamp);
   void erase_all(storage::Batch& batch);
   bool store_rows();
