@@ -160,15 +160,17 @@ class PipelineRun : public Stage {
     }
   }
 
-  // A request may be rejected only if it has had no effect, and a later write of its pipeline was answered.
+  // A request may be rejected only if it has had no effect, and a later request of its pipeline was answered.
+  // One of the two must be a write.
   void check_burst(Pipeline& pipeline) {
-    const auto has_written = [](const auto& one) {
-      return !region::is_read(one.first.op) && one.second.outcome == Outcome::done;
-    };
     for (auto at = pipeline.burst.begin(); at != pipeline.burst.end() && wrong_.empty(); ++at) {
       const auto& [request, reply] = *at;
+      const auto overtakes = [&at](const auto& later) {
+        return later.second.outcome == Outcome::done &&
+               !(region::is_read(at->first.op) && region::is_read(later.first.op));
+      };
       const bool is_overtaken = reply.outcome == Outcome::rejected && reply.code == Errc::timeout &&
-                                std::any_of(at, pipeline.burst.end(), has_written);
+                                std::any_of(at, pipeline.burst.end(), overtakes);
       if (is_overtaken || (reply.outcome == Outcome::done && pipeline.apply(request, reply))) continue;
       wrong_ = std::string(region::info_of(request.op).name) + " of " + pipeline.name +
                " has a wrong reply at " + std::to_string(world.now().ns / 1'000'000) + " ms: " + reply.value +
@@ -296,12 +298,15 @@ void lost_write_is_overtaken(uint64_t seed) {
   const auto first = at.begin(at.other, {.op = Op::del, .key = "key", .by_user = true}, "Rpipeln");
   const auto apart =
       at.begin(at.other, {.op = Op::add, .key = "key", .amount = 10, .by_user = true}, "Rothers");
+  const auto unread = at.begin(at.other, {.op = Op::del, .key = "key", .by_user = true}, "Rreader");
   at.world.run_for(Duration::millis(10));
   at.world.network().loses = nullptr;
   at.begin(at.other, {.op = Op::add, .key = "key", .amount = 1, .by_user = true}, "Rpipeln");
-  at.world.run_for(Duration::millis(10));
+  const auto read = at.begin(at.other, {.op = Op::get, .key = "key", .by_user = true}, "Rreader");
+  at.world.run_for(Duration::millis(50));
   at.world.kill(at.leader, false);
   at.world.run_for(Duration::seconds(3));
+  expect(!read->found || unread->outcome == Outcome::rejected, "a read has missed an earlier write");
   expect(first->outcome == Outcome::rejected && apart->value == "16" && at.value() == "16",
          "a pipeline has lost its order");
 }

@@ -21,7 +21,7 @@ namespace {
 constexpr const char* kReadAgain =
     "the coordinator changed, and a write that was sent after this read may have happened: read again";
 constexpr const char* kWriteOvertaken =
-    "nothing was done: the coordinator changed, and a write that was sent after this one may have happened";
+    "nothing was done: the coordinator changed, and a command that was sent after this one may have run";
 
 // A retry gets these errors only after the coordinator has found that no earlier attempt was counted.
 bool tells_that_it_never_ran(Errc code) { return code == Errc::wrong_type || code == Errc::overflow; }

@@ -89,7 +89,8 @@ void Outgoing::note_written(const ReplyTo& to) {
 
 bool Outgoing::is_overtaken(const ReplyTo& to) const {
   const auto at = lines_.find(to.line);
-  return at != lines_.end() && at->second.written > to.turn && !canary(Canary::overtaken_request_runs);
+  if (at == lines_.end() || canary(Canary::overtaken_request_runs)) return false;
+  return at->second.written > to.turn || (to.writes && at->second.read > to.turn);
 }
 
 void Outgoing::reply(const ReplyTo& to, Response&& response) {
@@ -105,6 +106,8 @@ void Outgoing::reply(const ReplyTo& to, Response&& response) {
         lines_.erase(at);
       else if (to.writes && response.outcome != Outcome::rejected)
         at->second.written = std::max(at->second.written, to.turn);
+      else if (response.outcome == Outcome::done || response.code == Errc::wrong_type)
+        at->second.read = std::max(at->second.read, to.turn);
     }
     if (to.reports_answer) answered_.emplace_back(to.turn, response.node);
     reply_bytes_ += bytes_of_values(response);

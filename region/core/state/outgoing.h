@@ -68,7 +68,8 @@ class Outgoing {
   void note_begun(const ReplyTo& to) { ++lines_[to.line].unanswered; }
   // Records that the write may have taken effect. reply() does so, too.
   void note_written(const ReplyTo& to);
-  // Returns whether a later write of the same connection and key may have taken effect.
+  // Returns whether a later write of the same connection and key may have taken effect. A write is also
+  // overtaken by a later read that has been answered.
   bool is_overtaken(const ReplyTo& to) const;
 
   // This node's votes do not count any more: what was about to be said is not.
@@ -103,6 +104,7 @@ class Outgoing {
   struct Line {
     size_t unanswered = 0;
     uint64_t written = 0;  // the latest turn of a write that may have taken effect
+    uint64_t read = 0;     // the latest turn of any other request whose reply has shown the key
   };
   static constexpr size_t kKeptMax = 64u << 10;  // of what a frame's messages took, for the next ones
   // Each frame begins with head_bytes_ of room for its header, so that its messages need not be moved.
