@@ -333,7 +333,10 @@ Placed Router::forward(Job& job, NodeNumber to) {
   const uint64_t token = ++next_token_;
   window.note_sent(to, token);
   Forward message{token, bytes, window.refused(), has_nobody_else(job, to), job.to.weak};
-  if (is_read(job.request.op) && !node_.own.joining && partitions_.peek(job.partition) != nullptr)
+  // A write that changes nothing is confirmed like a read, or later reads would be answered before it.
+  const bool may_only_read =
+      is_read(job.request.op) || (is_guarded(job.request) && !job.request.passes_holds);
+  if (may_only_read && !node_.own.joining && partitions_.peek(job.partition) != nullptr)
     message.promised = partitions_.acceptor(job.partition).promise_for(to, node_.journal.durable);
   work_.out.send(to, message, kForwardFixedBytes + bytes.size());
   job.sent_to = to;
