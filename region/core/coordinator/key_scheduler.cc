@@ -311,6 +311,8 @@ bool KeyScheduler::may_follow(const Request& last, const KeyWaits::Waiter& next,
   if (batch.is_full() || !term_.node.store.has_room() || std::ranges::any_of(request.seen, is_later) ||
       term_.work.out.refused_forwards().overtakes(next.to))
     return false;
+  // finish() refuses the whole batch of a cancelled write, so such a write runs alone.
+  if (may_be_cancelled(term_, last) || may_be_cancelled(term_, request)) return false;
   if (batch.draft().has_writes() && waits_.must_wake_between(last, request)) return false;
   if (is_batched(last.op)) return is_batched(request.op);
   if (!runs_on_draft(last.op)) return may_join_guarded(next);
