@@ -14,6 +14,7 @@
 #include "region/request/refusals.h"
 #include "region/request/request_codec.h"
 #include "region/request/request_own_keys.h"
+#include "region/request/request_transaction.h"
 
 namespace atolldb::region {
 
@@ -243,7 +244,9 @@ Placed Router::place(Job& job) {
   }
   if (job.is_repeated && !job.unsure && (is_read(job.request.op) || guarding_for(job) != Guarding::nothing) &&
       work_.out.is_overtaken(job.to)) {
-    reject(node_, work_, job.to, Errc::timeout, is_read(job.request.op) ? kReadAgain : kWriteOvertaken);
+    // Errc::busy makes a transaction start again if it has committed nothing yet.
+    const Errc code = is_uncommitted(job.request) ? Errc::busy : Errc::timeout;
+    reject(node_, work_, job.to, code, is_read(job.request.op) ? kReadAgain : kWriteOvertaken);
     return Placed::yes;
   }
   const uint64_t taken_back = taken_back_;
