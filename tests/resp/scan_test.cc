@@ -40,6 +40,22 @@ TEST_CASE("RESP patterns: many stars against a long text, no explosion", "[resp]
   CHECK_FALSE(matches(pattern + "b", Bytes(20'000, 'a')));
 }
 
+TEST_CASE("RESP patterns: a segment's plain bytes also occur where it does not match", "[resp]") {
+  CHECK(matches("*[xy]ab?c*d", "abzab.cyab.cdd"));
+  CHECK_FALSE(matches("*?ab*", "abb"));
+  CHECK_FALSE(matches("ab*ba", "aba"));
+  CHECK(matches("*[*]a\\*", "*a**a*"));
+}
+
+// A matcher that tries each position in turn would need hours.
+TEST_CASE("RESP patterns: a long segment almost matches everywhere in a long member", "[resp]") {
+  const Bytes text = Bytes(8U << 20, 'a') + "bc", plain(1U << 20, 'a'), any(1U << 20, '?');
+  for (const Bytes& pattern : {"*" + plain + "bc", "*" + plain + "b*", "*" + any + "b*", "*" + any + "[c]"}) {
+    CHECK(matches(pattern, text));
+    CHECK_FALSE(matches(pattern, BytesView(text).substr(0, text.size() - 2)));
+  }
+}
+
 TEST_CASE("RESP cursors: places and back, in order", "[resp]") {
   CHECK(key_cursor(key_place(77)) == 77);
   CHECK(key_cursor({}) == 0);
