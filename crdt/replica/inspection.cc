@@ -8,6 +8,9 @@ namespace atolldb::crdt {
 
 namespace {
 
+// Once the listed items have this many bytes in long names, further items are only counted.
+constexpr size_t kListedNameBytes = 16U << 20;
+
 void inspect_record(const Row& row, Inspection& out) {
   JournalRecord record = stored_record(row);
   if (!is_loss(record, row.live)) return;
@@ -21,7 +24,7 @@ Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const 
   Inspection out;
   if (!check_key(key)) return out;
   const Bytes prefix = key_prefix(replica.place_of(key), key);
-  size_t item_rows = 0, item_bytes = 0;
+  size_t item_rows = 0, item_bytes = 0, name_bytes = 0;
   bool stopped_in_set = false;
   const auto visit = [&](BytesView row_key, BytesView bytes) {
     const RowName name = name_in(row_key);
@@ -40,6 +43,8 @@ Inspection inspect(const Replica& replica, KeyView key, size_t items_max, const 
     for (const Timer& timer : row.timers) out.timers.emplace_back(timer.dot, timer.until_ms);
     if (row.live.empty()) return true;
     if (out.type == Type::none) out.type = type_of(name.tag);
+    if (name_bytes >= kListedNameBytes) items_max = 0;
+    if (is_item(name.tag) && row.subject.size() > kShortElementBytesMax) name_bytes += row.subject.size();
     if (name.tag == RowTag::journal)
       inspect_record(row, out);
     else

@@ -48,6 +48,11 @@ void put_bytes(json& object, const std::string& name, BytesView bytes, size_t by
     object[name + "_base64"] = base64(bytes);
 }
 
+// A long member or field name is always cut short, because writing it as JSON would stall the node.
+size_t shown_of_name(BytesView name, size_t bytes_max) {
+  return name.size() > kShortElementBytesMax ? kShortValues.item_bytes : bytes_max;
+}
+
 json sibling_json(const crdt::Sibling& sibling, size_t bytes_max) {
   json out{{"dot", to_string(sibling.dot)}, {"hlc", sibling.hlc.value}, {"wall_ms", sibling.hlc.wall_ms()}};
   put_bytes(out, "value", sibling.value, bytes_max);
@@ -65,7 +70,7 @@ json total_json(const crdt::RunningTotal& total) {
 
 json field_json(const crdt::InspectedField& field, size_t bytes_max) {
   json out{{"siblings", json::array()}, {"totals", json::array()}};
-  put_bytes(out, "field", field.name, bytes_max);
+  put_bytes(out, "field", field.name, shown_of_name(field.name, bytes_max));
   for (const auto& sibling : field.siblings) out["siblings"].push_back(sibling_json(sibling, bytes_max));
   for (const auto& total : field.totals) out["totals"].push_back(total_json(total));
   return out;
@@ -408,7 +413,8 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   out["elements"] = json::array();
   for (const auto& [element, dots] : found.elements) {
     json item;
-    put_bytes(item, "element", element, limits.item_bytes);
+    put_bytes(item, "element", element,
+              found.type == crdt::Type::list ? limits.item_bytes : shown_of_name(element, limits.item_bytes));
     for (const Dot& dot : dots) item["dots"].push_back(to_string(dot));
     out["elements"].push_back(item);
   }
@@ -427,7 +433,7 @@ std::string inspection_json(region::Node& node, KeyView key, const InspectLimits
   out["journal"] = json::array();
   for (const auto& lost : found.journal) {
     json item = sibling_json(lost, limits.value_bytes);
-    if (lost.field) put_bytes(item, "field", *lost.field, limits.item_bytes);
+    if (lost.field) put_bytes(item, "field", *lost.field, shown_of_name(*lost.field, limits.item_bytes));
     out["journal"].push_back(item);
   }
   out["timers"] = json::array();

@@ -76,7 +76,12 @@ TEST_CASE("long keys: the disk loses a name, scrub and sync notice it", "[crdt]"
   const std::vector<uint32_t> leaves = scrubbed(b);
   REQUIRE(leaves.size() == 1);
   const Replica::Scan scan = b.replica.begin_scan();
-  CHECK(b.replica.scan(scan.number, {}, 1 << 20).differing == leaves);
+  const Replica::Chunk chunk = b.replica.scan(scan.number, {}, 1 << 20);
+  CHECK(chunk.differing == leaves);
+  Site receiver(3);
+  receiver.replica.begin_pull(scan.clock);
+  REQUIRE(receiver.replica.receive({}, chunk));
+  CHECK(receiver.rows.rows.empty());  // The rows must not arrive under another key.
   b.replica.end_scan(scan.number);
   SECTION("another replica supplies the name, and any rows that are lost, too") {
     if (GENERATE(false, true)) b.rows.rows.clear();
@@ -90,6 +95,14 @@ TEST_CASE("long keys: the disk loses a name, scrub and sync notice it", "[crdt]"
     CHECK(b.rows.rows.empty());
   }
   CHECK(scrubbed(b).empty());
+}
+
+TEST_CASE("inspection: members are large, all are counted but only the first are listed", "[crdt]") {
+  Site site(1);
+  for (const char letter : BytesView("abc")) site.sadd("s", {Bytes(kElementBytesMax / 2, letter)});
+  const Inspection found = crdt::inspect(site.replica, "s", 1000);
+  CHECK(found.element_count == 3);
+  CHECK(found.elements.size() == 2);
 }
 
 TEST_CASE("sort tree: long strings with common beginnings, ordered as in a std::set", "[crdt]") {

@@ -91,17 +91,14 @@ bool all_agree(const std::vector<Replica>& replicas, const std::vector<Group>& g
          std::all_of(replicas.begin(), replicas.end(), [](const Replica& r) { return r.reachable(); });
 }
 
-std::string shortened(std::string text) {
-  if (text.size() <= kShownBytesMax) return text;
-  return std::string(utf8_beginning(text, kShownBytesMax)) + "... (" + std::to_string(text.size()) +
-         " bytes)";
-}
-
 // Returns the field's text. A binary field is stored under the name "<field>_base64".
 std::string bytes_text(const Json& object, const std::string& field) {
   const std::string encoded = field + "_base64";
-  if (object.contains(encoded)) return shortened("base64:" + text_of(object, encoded));
-  return shortened(printable(text_of(object, field)));
+  std::string text =
+      object.contains(encoded) ? "base64:" + text_of(object, encoded) : printable(text_of(object, field));
+  if (text.size() <= kShownBytesMax) return text;
+  const size_t bytes = object.value(field + "_bytes", text.size());  // The node cuts long names short.
+  return std::string(utf8_beginning(text, kShownBytesMax)) + "... (" + std::to_string(bytes) + " bytes)";
 }
 
 // Returns a time such as "2026-11-21T10:50:23.417Z", or "-" if the field is missing.
@@ -254,7 +251,7 @@ int run_inspect(const Globals& globals, KeyView key) {
   if (globals.json) {
     std::cout << json_of(*topology, key, replicas, groups).dump() << "\n";
   } else {
-    std::cout << "key " << printable(key.bytes())
+    std::cout << "key " << printable_name(key.bytes())
               << (key.database() > 0 ? ", database " + std::to_string(key.database()) : "") << ", partition "
               << raw(topology->placement.place(key).partition) << "\n";
     print_replicas(replicas, groups, *topology);
