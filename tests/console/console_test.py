@@ -155,6 +155,28 @@ class Short(BrowserTest):
 
 
 class Acceptance(BrowserTest):
+    def test_a_long_hot_key_is_found_and_shown_by_its_ends(self):
+        def is_hot():
+            for _ in range(50):
+                self.redis("eu-1", "GET", key)
+            return self.http().get("/v1/hot").json()["keys"] and self.browser.texts(".hot a")
+
+        key = "long:" + "k" * 65_000 + ":end"
+        with Cluster(regions="eu,us", nodes=1, partitions=4) as self.cluster:
+            wait_until("long keys work", lambda: all(self.redis(n, "GET", key) is None for n in ("eu-1", "us-1")))
+            self.make_conflict(key, "ours", "theirs")
+            self.open("#/keys")
+            wait_until("the key is hot", is_hot)
+            self.browser.run("document.querySelector('.hot a').click()")
+            self.assertIn("prefix=long", self.browser.run("return location.hash"))
+            self.browser.wait_for("k:end", ".keys")
+            self.browser.run("document.querySelector('.keys a').click()")
+            self.browser.wait_for("theirs", ".key")
+            self.assertLess(len(self.browser.texts("main")[0]), 5000)
+            self.browser.go("#/conflicts")
+            self.browser.wait_for("Losing value")
+            self.assertLess(len(self.browser.texts("main")[0]), 5000)
+
     def test_1_and_2_faults_show_in_the_words_of_atoll_status_also_without_a_quorum(self):
         with Cluster() as self.cluster:
             self.open(node="ap-1")

@@ -1,6 +1,7 @@
 // Searches keys by their prefix, lists the hot keys, and shows one key on every replica.
 
 const HOT_POLL_MS = 5000;
+const HOT_KEY_BYTES_MAX = 1024;
 
 const keyForm = { prefix: "", database: "0" };
 // What the address names. Keys are written as escaped() writes them.
@@ -144,6 +145,16 @@ function keyListView() {
   );
 }
 
+/**
+ * A node reports only the beginning and the hash of a very long key, so its link searches for that beginning.
+ * @param {Bytes} key @param {string} database
+ */
+function hotKeyAddress(key, database) {
+  const text = escaped(key, true);
+  if (bytesOf(key).length <= HOT_KEY_BYTES_MAX) return keyAddress(text, database);
+  return address("keys", { prefix: text.slice(0, text.lastIndexOf("...")), database });
+}
+
 function hotKeysView() {
   const { data, error } = hotKeys;
   if (error) return card("Hot keys", null, errorView("The hot keys could not be read", error, pollHotKeys));
@@ -159,7 +170,7 @@ function hotKeysView() {
             ["Key", "#Reads/s", "#Writes/s", "Coordinator"],
             data.keys.map((hot) => [
               [
-                h("a", { href: keyAddress(escaped(hot.key, true), String(hot.database)) }, nameView(hot.key, "key")),
+                h("a", { href: hotKeyAddress(hot.key, String(hot.database)) }, nameView(hot.key, "key")),
                 hot.database > 0 && badge(`database ${hot.database}`),
               ],
               roundText(hot.reads_per_second),
@@ -187,7 +198,7 @@ function keyView(key) {
       h(
         "div",
         null,
-        h("h2", { tabindex: -1 }, h("bdi.bytes", null, escapedView(key, "key"))),
+        h("h2", { tabindex: -1 }, escapedNameView(key, "key")),
         h("p.small.muted", null, `Database ${database}`, data && `, partition ${data.partition}`),
       ),
       h(

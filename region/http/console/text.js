@@ -90,10 +90,27 @@ function escapedView(text, what) {
 }
 
 /**
+ * Shows a name that escaped() has made. A name that would fill the screen appears with only its two ends.
+ * @param {string} text @param {string} what
+ */
+function escapedNameView(text, what) {
+  if (text.length <= 2048) return h("bdi.bytes", null, escapedView(text, what));
+  /** @param {string} part */
+  const letters = (part) => part.match(/\\x[\da-fA-F]{2}|./gu) || [];
+  return h(
+    "bdi.bytes",
+    null,
+    escapedView(letters(text.slice(0, 256)).slice(0, 60).join(""), what),
+    h("span.muted", null, " \u2026 "),
+    escapedView(letters(text.slice(-256)).slice(-60).join(""), what),
+  );
+}
+
+/**
  * Shows a key, a field or a member.
  * @param {Bytes} bytes @param {string} what
  */
-const nameView = (bytes, what) => h("bdi.bytes", null, escapedView(escaped(bytes, true), what));
+const nameView = (bytes, what) => escapedNameView(escaped(bytes, true), what);
 
 /**
  * `size` is that of the whole value, of which the node may have sent only the start.
