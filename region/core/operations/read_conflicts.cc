@@ -1,6 +1,7 @@
 // The handler of `conflicts`, which reads a page of a partition's conflicts from its index.
 
 #include <algorithm>
+#include <map>
 #include <utility>
 
 #include "crdt/base/big_endian.h"
@@ -22,7 +23,7 @@ constexpr size_t kPagePlaces = 256;
 // A page examines at most this many index entries, so it may be short or empty if most conflicts expired.
 constexpr size_t kPlacesLookedAt = 1024;
 constexpr size_t kKeyBytes = 32u << 20;
-// A page may exceed this size, because the conflict journal of a short key is never split between pages.
+// A page may exceed this size, because only the names in a key's journal decide where the journal is split.
 constexpr size_t kPageEntryBytes = 4u << 20;
 
 Bytes shortened(Bytes&& value, size_t bytes_max) {
@@ -99,7 +100,7 @@ class WholeValues {
   size_t left_ = kKeyBytes;
 };
 
-// Each listed conflict repeats its key, so the journal of a long key may need several pages. The cursor into
+// Each listed conflict repeats its key and field name, so a journal may need several pages. The cursor into
 // a journal has the row id of the next record, where the index has zeros.
 constexpr size_t kCursorIdAt = sizeof(uint64_t) + 1, kCursorKeyAt = kCursorIdAt + sizeof(crdt::RowId);
 
@@ -112,26 +113,36 @@ Bytes cursor_in_journal(uint64_t hash, const Key& key, const crdt::RowId& id) {
 
 // Returns the cursor of the index entry in which `cursor` lies.
 Bytes cursor_of_entry(Bytes cursor) {
-  if (cursor.size() > kCursorKeyAt &&
+  if (cursor.size() >= kCursorKeyAt &&
       (cursor[kCursorIdAt - 1] & 0xf) == static_cast<char>(crdt::RowTag::journal))
     cursor.replace(kCursorIdAt, sizeof(crdt::RowId), sizeof(crdt::RowId), '\0');
   return cursor;
 }
 
-// Keeps the records from the cursor `from` on that fit a page. Returns the cursor of the rest, if there is
-// any.
-Bytes cut_journal(uint64_t hash, const Key& key, const Bytes& from, std::vector<crdt::Conflict>& records) {
-  if (cursor_of_entry(from) == cursor_in_journal(hash, key, {})) {
-    crdt::RowName first = crdt::journal_place();
+size_t name_bytes_of(const Key& key, const crdt::Conflict& conflict) {
+  return key.size() + (conflict.field ? conflict.field->size() : 0);
+}
+
+// Keeps the records from the cursor `from` on, until their names have `bytes_max` bytes. Returns the cursor
+// of the rest, if there is any.
+Bytes cut_journal(uint64_t hash, const Key& key, const Bytes& from, size_t bytes_max,
+                  std::vector<crdt::Conflict>& records) {
+  crdt::RowName first = crdt::journal_place();
+  if (cursor_of_entry(from) == cursor_in_journal(hash, key, {}))
     from.copy(first.id.data(), first.id.size(), kCursorIdAt);
-    std::erase_if(records, [&first](const crdt::Conflict& one) { return crdt::record_row(one) < first; });
+  size_t bytes = 0;
+  for (const crdt::Conflict& record : records) bytes += name_bytes_of(key, record);
+  if (bytes <= bytes_max && first == crdt::journal_place()) return {};
+
+  std::multimap<crdt::RowName, crdt::Conflict> by_row;
+  for (crdt::Conflict& record : std::exchange(records, {})) {
+    const crdt::RowName row = crdt::record_row(record);
+    by_row.emplace(row, std::move(record));
   }
-  const size_t kept = kPageEntryBytes / key.size();
-  if (records.size() <= kept) return {};
-  std::ranges::sort(records, {}, crdt::record_row);
-  Bytes rest = cursor_in_journal(hash, key, crdt::record_row(records[kept]).id);
-  records.resize(kept);
-  return rest;
+  auto next = by_row.lower_bound(first);
+  for (bytes = 0; next != by_row.end() && bytes < bytes_max; ++next)
+    bytes += name_bytes_of(key, records.emplace_back(std::move(next->second)));
+  return next == by_row.end() ? Bytes() : cursor_in_journal(hash, key, next->first.id);
 }
 
 Response conflicts_of_key(const Placement& placement, Partition& partition, const Key& key) {
@@ -143,7 +154,7 @@ Response conflicts_of_key(const Placement& placement, Partition& partition, cons
   for (const crdt::RowName& place : partition.conflicts.places_of(key)) {
     AtPlace found = conflicts_at(partition.data(), key, place);
     for (crdt::Conflict& conflict : found.conflicts) {
-      name_bytes += key.size() + (conflict.field ? conflict.field->size() : 0);
+      name_bytes += name_bytes_of(key, conflict);
       if (name_bytes > kKeyBytes)
         return rejected(Errc::too_large,
                         "the key's conflicts are too large for one reply: list the conflicts of all keys, "
@@ -196,13 +207,16 @@ Result<Response> read_conflicts(const NodeState& node, Partition& partition, con
   size_t bytes = 0;
   const Bytes cursor = first ? Bytes() : request.args[0];
   Bytes from = cursor_of_entry(cursor);
+  // An older node that got a cursor into a journal would skip the rest of that journal.
+  const size_t name_bytes_max =
+      node.compatibility.has_agreed_on(Feature::long_names) ? kPageEntryBytes : SIZE_MAX;
   for (size_t looked_at = 0; bytes < kPageEntryBytes && looked_at < kPlacesLookedAt; ++looked_at) {
     ConflictIndex::Page page = index.page(from, 1);
     for (const ConflictIndex::Entry& entry : page.entries) {
       const uint64_t hash = placement.place(entry.key).hash;
       AtPlace found = conflicts_at(partition.data(), entry.key, entry.place);
-      if (is_long(entry.key) && entry.place.tag == crdt::RowTag::journal)
-        response.value = cut_journal(hash, entry.key, cursor, found.conflicts);
+      if (entry.place.tag == crdt::RowTag::journal)
+        response.value = cut_journal(hash, entry.key, cursor, name_bytes_max, found.conflicts);
       looked_at += key_weight(entry.key) - 1;
       for (crdt::Conflict& conflict : found.conflicts) {
         response.values.push_back(encode(entry_of(hash, entry.key, std::move(conflict), found)));
