@@ -72,10 +72,11 @@ uint64_t latest_expiry_of(const crdt::Piece& piece) {
 
 }  // namespace
 
+// The 9 tells nodes that this program reads the long keys of format 9.
 std::vector<Key> routing_keys(const Placement& placement, uint64_t reader) {
   std::vector<Key> keys(placement.partitions);
   for (uint64_t number = reader, missing = placement.partitions; missing > 0; ++number) {
-    Key key = "atoll:dump:" + std::to_string(number);
+    Key key = "atoll:dump9:" + std::to_string(number);
     Key& of_partition = keys[raw(placement.place(key).partition)];
     if (!of_partition.empty()) continue;
     of_partition = std::move(key);

@@ -102,6 +102,13 @@ class Commands(LongNamesTest):
         self.same(self.atoll(self.cluster, "smembers", name, "--region", "eu")[0], member(1) + b"\n")
         self.assertLess(len(self.refusal(self.cluster, "incr", name, "--region", "eu")), 400)
 
+    def test_inspect_cuts_long_names_short(self):
+        self.eu(("SADD", "s", member(1)), ("ZADD", "z", 1, member(1)))
+        self.settle()
+        for name in "sz":
+            self.assertLess(len(self.cluster.atoll("inspect", name, "--json")), 10_000)
+            self.assertIn("m... (100000 bytes)", self.cluster.atoll("inspect", name))
+
     def test_conflicts_are_listed_in_pages_and_restored(self):
         self.concurrently(*([("HSET", key("open"), member(1), region),
                              ("HSET", key("lost"), *(word for n in range(70) for word in (n, region)))]
@@ -145,6 +152,15 @@ class Crossed(LongNamesTest):
         self.same(self.us(("HGETALL", "h"), ("ZRANGE", key("z"), 0, -1)), [[large[0], b"v"], large])
         self.same(self.eu(("ZRANGE", key("z"), 0, 2), ("ZPOPMAX", key("z")), ("ZREMRANGEBYSCORE", key("z"), 1, 1)),
                   [large, [large[2], b"1"], 2])
+
+    def test_more_lost_fields_than_fit_one_reply(self):
+        names = [member(n, 1 << 20) for n in range(34)]
+        self.concurrently(*([("HSET", "h", name, region) for name in names] for region in ("eu", "us")))
+        self.eu(("DEL", "h"))
+        listed = [json.loads(line) for line in self.cluster.atoll("conflicts", "--json", "--region", "eu").splitlines()]
+        self.same(sorted(one["field"].encode() for one in listed), sorted(names))
+        for one in listed:
+            self.eu(("ATOLL.CONFLICTS", "DROP", one["id"]))
 
     def test_more_keys_than_fit_one_reply(self):
         self.eu(*(("SET", key(n), n) for n in range(1200)))
@@ -231,9 +247,11 @@ class Upgrade(BackupTest):
                 client.call("ZADD", key("z", 480), 0, member(1))
                 self.assertTrue(client.call("ZRANGE", key("z", 480), 0, -1) == [*stored, member(1)])
             cluster.atoll("digest", "--wait", "100")
-            for command in ("keys", "export"):
-                self.assertTrue(key(1) in old(command).stdout, command)
+            self.assertTrue(key(1) in old("keys").stdout)
             folder = os.path.join(cluster.root, "backups")
+            for refused in (old("export"), old("backup", "--to", folder)):
+                self.assertEqual(refused.returncode, 1)
+                self.assertIn(b"upgrade the command", refused.stderr)
             self.atoll(cluster, "backup", "--to", folder)
             self.assertEqual(old("restore", folder, "--yes").returncode, 1)
 

@@ -24,6 +24,10 @@ constexpr size_t kWorkOfItem = 2, kWorkOfLookUp = 8, kWorkOfString = 1 + kWorkOf
 // After this many rows of one key, the walk jumps to the next key.
 constexpr size_t kRowsBeforeJump = 4;
 
+// The routing_keys() of programs before format 9 begin with this text. Such programs would write a long key
+// into a backup, and then report that backup as damaged.
+constexpr BytesView kOlderReader = "atoll:dump:";
+
 constexpr size_t kRowKeyPartitionBytes = sizeof(uint16_t), kCursorHashBytes = sizeof(uint64_t);
 
 // A cursor is the dump_cursor_at() of a key, followed by a position within that key. If
@@ -84,6 +88,10 @@ class DumpWalk {
     if (lacks_name_)
       return {Errc::unavailable,
               "the name of a long key is missing, and no other replica has supplied it yet"};
+    if (has_long_key_ && reader_.starts_with(kOlderReader))
+      return {Errc::version,
+              "the cluster has keys of more than 480 bytes, which this version of `atoll` cannot read: "
+              "upgrade the command"};
     if (!page_.found) page_.number = static_cast<int64_t>(count_updates(partition_.data().clock()));
     return std::move(page_);
   }
@@ -207,6 +215,7 @@ class DumpWalk {
 
   void add(crdt::Piece&& piece) {
     piece.hash = hash_;
+    has_long_key_ = has_long_key_ || is_long(piece.key);
     if (query_.shows_counters) show_counters(piece);
     work_ += kWorkOfItem * piece.items.size();
     bytes_ += page_.values.emplace_back(encode(piece)).size();
@@ -230,7 +239,7 @@ class DumpWalk {
   Response page_;  // Its `value` is the next cursor, which is set when the page ends.
   size_t work_ = 0, bytes_ = 0;
   Bytes jump_to_;
-  bool lacks_name_ = false;
+  bool lacks_name_ = false, has_long_key_ = false;
   // These fields describe the key that the walk is visiting.
   Bytes prefix_;
   uint64_t hash_ = 0;
