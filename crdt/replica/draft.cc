@@ -153,6 +153,8 @@ void Draft::replace(const Delta& delta) {
     if (part.name.tag == RowTag::string) value = find(part.live, delta.dot());
   passed_ = passed();
   begin();
+  // With these lists, neither this clear nor the next one reads all fields of a large map.
+  data_->named_ = replica_.named_.of_key(stored_.prefix());
   KeyState key(*data_, key_, KeyState::to_write);
   if (value == nullptr && key.type() == Type::none) return;
   Delta again = key.remove_all(dot_);

@@ -31,6 +31,16 @@ const std::set<RowId>* NamedItems::find(BytesView collection) const {
   return at != lists_.end() && at->second.whole && !at->second.overflowed ? &at->second.ids : nullptr;
 }
 
+NamedItems NamedItems::of_key(BytesView prefix) const {
+  NamedItems out;
+  for (auto at = lists_.lower_bound(prefix); at != lists_.end() && at->first.starts_with(prefix); ++at) {
+    if (!at->second.whole) continue;
+    out.lists_.insert(*at);
+    out.ids_ += at->second.ids.size();
+  }
+  return out;
+}
+
 void NamedItems::note(List& list, BytesView row_key, bool is_named) {
   if (list.overflowed) return;
   RowId id;

@@ -23,6 +23,8 @@ class NamedItems {
 
   // A collection is named by what the keys of its rows begin with. Returns nullptr if it has no whole list.
   const std::set<RowId>* find(BytesView collection) const;
+  // Returns a copy of the key's whole lists, for a draft.
+  NamedItems of_key(BytesView prefix) const;
 
   // A row of a collection with values is about to be stored, or erased if it is empty.
   void note_change(BytesView row_key, const Row& row, bool was_stored);

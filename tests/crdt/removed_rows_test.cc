@@ -101,6 +101,22 @@ TEST_CASE("draft: a collection is emptied and used as a queue, the work is linea
   CHECK(site.replica.type("k") == Type::none);
 }
 
+TEST_CASE("draft: a large hash is deleted many times, its fields are not read each time", "[crdt]") {
+  CountingSite site;
+  for (uint64_t i = 0; i < 5; ++i) site.fill(Kind::hash, i * kItems);
+  site.run(add_item(Kind::counters, site.replica, 5 * kItems, site.dot()));
+  while (site.replica.counting()) site.replica.count_on(kItems, [] { return false; });
+  Draft draft = site.draft();
+  for (uint64_t i = 0; i < 5; ++i) {
+    site.metered = 0;
+    draft.replace(draft.data().del("k", draft.next_dot(), {1})->update());
+    draft.apply(add_item(Kind::counters, draft.data(), i, draft.next_dot())->update());
+  }
+  CHECK(site.metered < 2 * kItems);
+  site.run(Mutation{draft.update()});
+  CHECK(maps::fields(site.replica, "k", {}, 10, 100)->fields.size() == 1);
+}
+
 TEST_CASE("sorted set: it is refilled before its old rows are erased, ranks read few rows", "[crdt]") {
   CountingSite site;
   site.fill(Kind::sorted_set, 0);
