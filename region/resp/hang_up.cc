@@ -34,6 +34,7 @@ bool is_celery_bookkeeping(const Command& command, const std::vector<BytesView>&
   if (key_at >= words.size()) return false;
   const BytesView key = words[key_at];
   if (key.ends_with("unacked_mutex")) return is_named(command, {"set", "evalsha"});
+  if (words[0].size() == 3) return false;  // This spares GET and SET the search in their keys.
   if (key.ends_with("unacked_index")) return is_named(command, {"zrevrangebyscore"});
   return key.find("_kombu.binding.") != BytesView::npos && is_named(command, {"sadd", "srem", "smembers"});
 }
