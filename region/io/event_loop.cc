@@ -424,7 +424,7 @@ void EventLoop::handle_signals(Now now) {
 void EventLoop::begin_drain() {
   serves_until_.reset();
   finishing_ = true;
-  parts_.resp.begin_drain();
+  parts_.resp.drain_after_pipelines(system_now().monotonic);
   parts_.http.begin_drain();
 }
 
@@ -433,6 +433,7 @@ void EventLoop::begin_drain() {
 void EventLoop::drain_engine(Now now) {
   if (parts_.resp.is_finishing() && !drain_until_) return parts_.service.tell_finishing(now.monotonic);
   finishing_ = false;
+  parts_.resp.begin_drain();
   drain_until_ = std::min(drain_until_.value_or(Instant::never()), now.monotonic + kDrain);
   parts_.engine.begin_drain(now);
 }
@@ -486,13 +487,14 @@ void EventLoop::take_farewell_step(Now now) {
 
 // The HTTP port stays open for /readyz and /metrics. C++ clients turn to other nodes by themselves.
 void EventLoop::close_connections() {
-  parts_.resp.begin_drain();
+  parts_.resp.drain_after_pipelines(system_now().monotonic);
   parts_.http.set_parting(true);
 }
 
 void EventLoop::leave(Now now) {
   if (worked_) return;
   close_connections();  // a node that was cut off has had no time to give notice
+  parts_.resp.begin_drain();
   worked_ = now.monotonic;
   drain_until_ = std::min(drain_until_.value_or(Instant::never()), now.monotonic + kLeave);
 }

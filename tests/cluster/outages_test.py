@@ -142,6 +142,15 @@ class LostQuorum(Outage):
         self.call("LPUSH", "jobs", "job")
         self.assertEqual((worker.brpop("jobs"), client.incr("count")), ((b"jobs", b"job"), 1))
 
+    def test_stopping_node_cuts_no_pipeline(self):
+        pid = self.cluster.processes()["eu-1"]["pid"]
+        with Client(self.port) as client:
+            client.raw(b"INCR count\r\n" * 5000)
+            self.assertEqual(client.read(), 1)
+            os.kill(pid, signal.SIGTERM)
+            self.assertEqual([client.read() for _ in range(4999)][-1], 5000)
+            self.assertTrue(client.at_end())
+
     def test_ioredis_repeats_its_pop_and_no_increment(self):
         try:
             folder = self.enterContext(npm.installed("outages_node.mjs"))

@@ -58,8 +58,9 @@ struct Rig {
     return user.allowance;
   }
 
-  Instant now() const { return system_now().monotonic + later; }
+  Instant now() const { return frozen.value_or(system_now().monotonic) + later; }
 
+  std::optional<Instant> frozen;
   Duration later{};  // as the server sees it
   const uint16_t port = wan::free_port();
   wan::CapturingLog log;
@@ -303,6 +304,26 @@ TEST_CASE("RESP port: the node stops during a transaction, it is finished and no
   CHECK(rig.eventually([&] { return client.got().ends_with("+QUEUED\r\n*2\r\n:0\r\n:0\r\n(end)"); }));
   CHECK_FALSE(rig.server->is_finishing());
   CHECK(rig.requests.size() == 2);
+}
+
+TEST_CASE("RESP port: the node stops during a pipeline, the rest of the pipeline runs", "[region]") {
+  Rig rig;
+  Client client(rig);
+  rig.frozen = rig.now();
+  client.send("DEL a\r\n");
+  REQUIRE(rig.eventually([&] { return rig.requests.size() == 1; }));
+  rig.server->drain_after_pipelines(rig.now());
+  rig.server->reply(rig.requests[0].client, {});
+  rig.server->flush(rig.now());
+  REQUIRE(client.got().empty());
+  const bool never_ends = GENERATE(false, true);
+  client.send(never_ends ? "DEL b\r\nDEL" : "DEL b\r\n");
+  REQUIRE(rig.eventually([&] { return rig.requests.size() == 2; }));
+  rig.server->reply(rig.requests[1].client, {});
+  CHECK(rig.server->is_finishing());
+  rig.later = Duration::millis(never_ends ? 5'000 : 50);
+  CHECK(rig.eventually([&] { return client.got() == ":0\r\n:0\r\n(end)"; }));
+  CHECK_FALSE(rig.server->is_finishing());
 }
 
 TEST_CASE("RESP port: whoever sends no more, is answered while there are places", "[region]") {

@@ -3,7 +3,7 @@
 // of a connected client is carried out or its connection is closed:
 //
 //   1. The node reports that it is not ready, and serves on for the notice period.
-//   2. It reads no further commands, finishes those that it has read, and closes the connections.
+//   2. It finishes the pipelines that have begun, and closes the connections.
 //   3. The engine drains, which tells the other nodes that they may forget this one.
 //
 // Undoing the removal ends this at any step. The event loop owns it and carries the steps out.

@@ -17,6 +17,8 @@ namespace {
 constexpr Duration kTlsRestsAfter = Duration::seconds(1);
 // A stopping node finishes its transactions, but waits only this long for a client that does not read.
 constexpr Duration kUnreadWhileStopping = Duration::seconds(2);
+// A stopping node waits this long for the ends of pipelines. A shared connection may never fall silent.
+constexpr Duration kPipelinesWhileStopping = Duration::seconds(5);
 // A rate-limited client that has closed its sending side may still wait for replies, or may have timed out
 // and gone. Its connection is ended if its next command would have to wait longer than this.
 constexpr Duration kSlowedAfterEndMax = Duration::seconds(2);
@@ -129,6 +131,7 @@ void RespServer::look_after(Peer& peer) {
 
 void RespServer::begin_drain() {
   draining_ = true;
+  pipelines_until_.reset();
   for (const auto& peer : peers_) {
     if (!peer || peer->connection.closing()) continue;
     peer->connection.stop();
@@ -136,9 +139,41 @@ void RespServer::begin_drain() {
   }
 }
 
+void RespServer::drain_after_pipelines(Instant now) {
+  if (std::exchange(draining_, true)) return;
+  now_ = now;
+  pipelines_until_ = now + kPipelinesWhileStopping;
+  stop_finished_pipelines();
+}
+
+void RespServer::stop_finished_pipelines() {
+  if (pipelines_until_ <= now_) return begin_drain();
+  bool are_all_stopped = true;
+  for (const auto& peer : peers_) {
+    if (!peer || peer->connection.closing()) continue;
+    resp::Connection& connection = peer->connection;
+    const bool is_finished = connection.idle() && now_ - peer->heard >= kPipelineGapMax &&
+                             (!peer->is_open() || peer->readable_bytes() == 0);
+    if (is_finished || connection.is_waiting() || connection.session().subscriber) {
+      connection.stop();
+      took(*peer);
+    } else {
+      are_all_stopped = false;
+    }
+  }
+  if (are_all_stopped) pipelines_until_.reset();
+}
+
+void RespServer::end_drain() {
+  draining_ = false;
+  pipelines_until_.reset();
+  for (const auto& peer : peers_)
+    if (peer) took(*peer);
+}
+
 bool RespServer::is_finishing() const {
   const auto is_half_done = [](const auto& peer) { return peer && peer->connection.is_half_done(); };
-  return has_requests() || std::ranges::any_of(peers_, is_half_done);
+  return pipelines_until_ || has_requests() || std::ranges::any_of(peers_, is_half_done);
 }
 
 }  // namespace atolldb::region

@@ -215,7 +215,7 @@ void RespServer::took(Peer& peer) {
   output_bytes_ += output_bytes - std::exchange(peer.output_bytes, output_bytes);
   node_.room->set_unread(output_bytes_);
   const bool to_write = peer.connection.has_output() || peer.connection.finished();
-  if (to_write && !peer.waiting_to_write && !peer.left) queue(peer);
+  if (to_write && !peer.waiting_to_write && !peer.left && !withholds_replies(peer)) queue(peer);
 }
 
 void RespServer::reply(const node::ClientId& to, Response&& response) {
@@ -249,7 +249,7 @@ void RespServer::write() {
       drop_output(*peer);
       continue;
     }
-    for (Bytes& buffer : peer->connection.take_output()) {
+    for (Bytes& buffer : withholds_replies(*peer) ? std::vector<Bytes>() : peer->connection.take_output()) {
       if (peer->tls) {
         peer->tls->write(buffer);
         buffer = std::exchange(peer->tls->output(), {});
@@ -319,6 +319,7 @@ void RespServer::go_on(Peer& peer, ssize_t result) {
 void RespServer::tick(Instant now) {
   now_ = now;
   if (!slowed_.empty()) resume_slowed(now);
+  if (pipelines_until_) stop_finished_pipelines();
   if (now < next_tick_) return;
   next_tick_ = now + kTick;
   counted_.commands_a_second = counted_.commands - std::exchange(commands_before_, counted_.commands);

@@ -77,7 +77,8 @@ class RespServer {
   // Resumes connections whose wait for a rate limit is over. Once a second, it also ends stalled connections.
   void tick(Instant now);
   Instant next_deadline() const {
-    return slowed_.empty() ? next_tick_ : std::min(next_tick_, slowed_.begin()->first);
+    const Instant next = pipelines_until_ ? std::min(next_tick_, now_ + kPipelineGapMax) : next_tick_;
+    return slowed_.empty() ? next : std::min(next, slowed_.begin()->first);
   }
   resp::NodeFigures figures() const;
   // Adopts the N, R and W of the node's region.
@@ -90,7 +91,10 @@ class RespServer {
   void dismiss_subscribers(const char* why);
   // Takes no more connections, and begins no more commands.
   void begin_drain();
-  void end_drain() { draining_ = false; }
+  // Works like begin_drain(), but first lets each client finish its pipeline, for a limited time. redis-py
+  // repeats a whole pipeline if the connection closes in the middle, including the answered commands.
+  void drain_after_pipelines(Instant now);
+  void end_drain();
   // Returns whether commands that have begun, such as transactions, still need the engine.
   bool is_finishing() const;
   // Lets clients read their last replies for up to this long, before the process exits.
@@ -101,6 +105,8 @@ class RespServer {
   using Name = RespPeer::Name;
   // These epoll tags stand for the listener and the handshake thread, and match no connection's Name.
   static constexpr uint64_t kListener = UINT64_MAX, kHandshakes = UINT64_MAX - 1;
+  // A pipeline is taken to be complete when its client has sent nothing for this long.
+  static constexpr Duration kPipelineGapMax = Duration::millis(50);
 
   RespServer(Listener&& listener, resp::Node&& node, uint64_t seed, const RespLimits& limits, EventLog& log);
 
@@ -126,6 +132,11 @@ class RespServer {
   void end(Peer& peer, const std::string& why);
   void close(Peer& peer);
   void look_after(Peer& peer);
+  void stop_finished_pipelines();
+  // The last replies leave only when the connection closes, so that the client begins no further pipeline.
+  bool withholds_replies(const Peer& peer) const {
+    return pipelines_until_ && peer.connection.idle() && !peer.connection.closing() && !peer.has_ended;
+  }
 
   // -- resp_subscribers.cc
   void push(Peer& peer, BytesView message);
@@ -165,6 +176,7 @@ class RespServer {
   size_t output_bytes_ = 0;                   // the sum of `output_bytes` over all connections
   size_t pushed_bytes_ = 0;                   // bytes published since the last bound_unread_messages()
   Instant now_, next_tick_, started_;
+  std::optional<Instant> pipelines_until_;  // This is set while a drain waits for pipelines.
   bool draining_ = false, accepting_ = false;
   resp::NodeFigures counted_;     // Only its counters are kept up to date.
   uint64_t commands_before_ = 0;  // the number of commands at the last tick
