@@ -18,7 +18,7 @@ class Backlog {
  public:
   using Stream = std::pair<PartitionId, RegionId>;
   static constexpr size_t kBytesMax = 8u << 20;  // of a node; a last delta may go beyond it
-  static constexpr size_t kRefusedMax = 100;
+  static constexpr size_t kRefusedMax = 100, kSmallBytesMax = 16U << 10;
 
   bool empty() const { return streams_.empty(); }
   // What was dropped may be asked for again: half of it is left for what is under way already.
@@ -71,11 +71,29 @@ class Backlog {
   // what they wait behind. Those that may not enter either are gone through a few at a time.
   template <typename Enters>  // bool(Stream, BytesView)
   void drain_removes(size_t count, const Enters& enters) {
+    if (removes_ > 0)
+      drain_out_of_turn(
+          count, [](const Delta& delta) { return delta.removes; }, enters);
+  }
+  // Does the same for small deltas, so that a key that is busy for long does not delay the other keys. Large
+  // deltas would cost too much to offer again and again.
+  template <typename Enters>
+  void drain_small(size_t count, const Enters& enters) {
+    drain_out_of_turn(
+        count, [](const Delta& delta) { return delta.bytes.size() <= kSmallBytesMax; }, enters);
+  }
+
+ private:
+  struct Delta {
+    Bytes bytes;
+    bool removes = false;
+  };
+  template <typename MayPass, typename Enters>
+  void drain_out_of_turn(size_t count, const MayPass& may_pass, const Enters& enters) {
     size_t seen = 0, refused = 0;
     for (auto& [stream, waiting] : streams_) {
-      if (removes_ == 0) return;
       std::erase_if(waiting.deltas, [&, &of = stream](const Delta& delta) {
-        if (!delta.removes || seen++ < refused_ || count == 0 || refused == kRefusedMax) return false;
+        if (!may_pass(delta) || seen++ < refused_ || count == 0 || refused == kRefusedMax) return false;
         if (!enters(of, delta.bytes)) return ++refused, false;
         --count;
         forget(delta);
@@ -84,12 +102,6 @@ class Backlog {
     }
     refused_ = refused == kRefusedMax ? refused_ + refused : 0;
   }
-
- private:
-  struct Delta {
-    Bytes bytes;
-    bool removes = false;
-  };
   void forget(const Delta& delta) {
     bytes_ -= delta.bytes.size();
     removes_ -= delta.removes ? 1 : 0;
@@ -101,7 +113,7 @@ class Backlog {
   std::map<Stream, Waiting> streams_;
   std::deque<Stream> turns_;  // each of them once
   size_t bytes_ = 0, removes_ = 0;
-  size_t refused_ = 0;  // of the removes, so many were gone through
+  size_t refused_ = 0;  // The next drain out of turn skips this many deltas, which have been refused.
 };
 
 }  // namespace atolldb::wan

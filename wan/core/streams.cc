@@ -314,10 +314,12 @@ void Streams::handle_tick(Now now) {
   if (now.monotonic >= next_look_) look();
   std::erase_if(marking_, [this](PartitionId partition) { return mark(partition); });
   enter_backlog(SIZE_MAX);
+  const auto enter = [this](const Key& key, BytesView delta) { return port_.enter(key.first, delta); };
   // While the store is full, deletions skip the queue. Only a few do per tick, as they wait for a checkpoint.
   if (!port_.has_room())
-    backlog_.drain_removes(kRemovesATick,
-                           [this](const Key& key, BytesView delta) { return port_.enter(key.first, delta); });
+    backlog_.drain_removes(kRemovesATick, enter);
+  else
+    backlog_.drain_small(SIZE_MAX, enter);
   invited_ = 0;
   invite_again();
   invite(dropped_.size());
