@@ -1,5 +1,6 @@
 #include "region/script/heap.h"
 
+#include <algorithm>
 #include <cstring>
 #include <utility>
 
@@ -12,6 +13,18 @@ namespace {
 constexpr size_t kImageBytesMax = 4u << 20, kFirstBytes = 1u << 20;
 constexpr size_t kAlignment = alignof(double);
 constexpr uint64_t kBlockSteps = 8;
+constexpr size_t kPieceBytes = 256U << 10;
+
+// Pays for a block beyond its first piece. Each piece is touched when it is paid for, so that the script can
+// pause between the page faults of a large block. Returns nullptr if the budget is spent.
+void* touch_in_pieces(void* block, size_t size) {
+  for (size_t at = kPieceBytes; at < size; at += kPieceBytes) {
+    const size_t bytes = std::min(kPieceBytes, size - at);
+    if (!charge_bytes(bytes)) return nullptr;
+    std::memset(static_cast<char*>(block) + at, 0, bytes);
+  }
+  return block;
+}
 }  // namespace
 
 Heap::Heap()
@@ -30,15 +43,18 @@ void* Heap::allocate(void* block, size_t old_size, size_t size) {
 void* Heap::take(size_t size) {
   if (Meter* meter = current_meter) {
     if (size > bytes_left_) meter->budget.spend_all();
-    if (!charge(kBlockSteps) || !charge_bytes(size) || !meter->budget.take_memory(size)) return nullptr;
+    if (!charge(kBlockSteps) || !charge_bytes(std::min(size, kPieceBytes)) ||
+        !meter->budget.take_memory(size))
+      return nullptr;
     charge_rehash(*meter, size);
     if (meter->budget.is_spent()) return nullptr;
   }
   ensure(size <= bytes_left_, "the libraries fit an image");
   const size_t aligned = (size + kAlignment - 1) / kAlignment * kAlignment;
   bytes_left_ -= aligned;
-  if (in_run_) return of_run_.allocate(size, kAlignment);
-  return &state_[std::exchange(state_used_, state_used_ + aligned)];
+  void* block = in_run_ ? of_run_.allocate(size, kAlignment)
+                        : &state_[std::exchange(state_used_, state_used_ + aligned)];
+  return touch_in_pieces(block, size);
 }
 
 void Heap::restore(BytesView image) {

@@ -1,7 +1,7 @@
 #pragma once
 // How Lua 5.1.5 lays out the objects whose size decides what an operation costs. Lua's public headers hide
 // them, and 5.1.5 is the final release of its series. Structures that end with "and more" are declared only
-// as far as the meter reads them. Only Table::marks and the place of a new string are written through them.
+// as far as the meter reads them. Only Table::marks and the table of all strings are written through them.
 
 #include <cstdint>
 
@@ -63,7 +63,7 @@ struct State {
   const void* next;
   uint8_t type, marks, status;
   const Value *top, *base;
-  const Strings* strings;  // and more
+  Strings* strings;  // and more
 };
 
 // The code of a function.

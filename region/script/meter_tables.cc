@@ -33,6 +33,8 @@ constexpr uint8_t kReadOnlyMark = 0x80;  // Lua's collector uses the other seven
 constexpr uint64_t kFreeKeys = 4;        // of a chain; each further key costs a step
 constexpr uint32_t kUnmeteredNodes = 8, kUnmeteredSlots = 32;
 constexpr uint64_t kSlotsInStep = 4, kHashSteps = 1, kMetatableSteps = 2;
+// Rehashing a larger table misses the processor's cache at every node.
+constexpr uint64_t kCachedNodes = 16'384, kUncachedNodeSteps = 12;
 
 Value number_key(int key) { return {{.number = static_cast<double>(key)}, LUA_TNUMBER}; }
 Value string_key(const layout::String* key) { return {{.string = key}, LUA_TSTRING}; }
@@ -141,8 +143,10 @@ void charge_rehash(Meter& meter, size_t block_bytes) {
   if (nodes <= kUnmeteredNodes) return;
   std::vector<uint32_t> chains(nodes);
   uint64_t steps = 0;
-  for (const Node& node : std::span(table.nodes, table.node_count()))
+  for (const Node& node : std::span(table.nodes, table.node_count())) {
+    if (nodes > kCachedNodes && !charge(kUncachedNodeSteps)) return;
     if (node.value.type != LUA_TNIL) steps += note_chain(meter, ++chains[first_node(node.key, nodes)]);
+  }
   meter.budget.spend_uninterrupted(steps);
 }
 

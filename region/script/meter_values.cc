@@ -26,6 +26,8 @@ constexpr uint64_t kComparisonSteps = 3;
 constexpr size_t kHashedByLuaMax = 31;
 // A script can choose any number of strings that share a bucket.
 constexpr size_t kFreeStrings = 4, kPassedStringBytes = 32;
+constexpr int kBucketsMovedAtOnce = 16'384;
+constexpr uint64_t kMovedBucketSteps = 12;
 constexpr uint64_t kIntegerSteps = 4, kFractionSteps = 25, kPowerSteps = 6;
 constexpr size_t kDigitsInStep = 2;
 constexpr int kShownDigits = 14;  // as in LUA_NUMBER_FMT
@@ -46,6 +48,24 @@ const layout::String* intern_long(lua_State* lua, BytesView text) {
   made->hash = hash;
   made->next = std::exchange(all.bucket(hash), made);
   return made;
+}
+
+// Doubles the table of all strings just before Lua would, because Lua cannot pause while it moves them. If
+// the budget runs out, the table loses strings, which does no harm to a script that has failed.
+void enlarge_strings(lua_State* lua, layout::Strings& all) {
+  const auto count = static_cast<size_t>(all.bucket_count);
+  void* heap = nullptr;
+  const lua_Alloc allocate = lua_getallocf(lua, &heap);
+  auto* buckets = static_cast<layout::String**>(allocate(heap, nullptr, 0, 2 * count * sizeof(void*)));
+  if (buckets == nullptr) return;
+  const layout::Strings larger{buckets, all.count, 2 * all.bucket_count};
+  for (size_t i = 0; i < count; ++i) {
+    if (!charge(kMovedBucketSteps)) return;
+    buckets[i] = buckets[i + count] = nullptr;
+    while (layout::String* string = all.buckets[i])
+      all.buckets[i] = std::exchange(string->next, std::exchange(larger.bucket(string->hash), string));
+  }
+  all = larger;
 }
 
 }  // namespace
@@ -75,9 +95,11 @@ int metered_memcmp(const char* left, const char* right, size_t size) {
 }
 
 const layout::String* metered_luaS_newlstr(lua_State* lua, const char* text, size_t size) {
+  layout::Strings& all = *layout::state_of(lua).strings;
+  if (all.bucket_count > kBucketsMovedAtOnce && std::cmp_equal(all.count, all.bucket_count))
+    enlarge_strings(lua, all);
   const layout::String* string =
       size > kHashedByLuaMax ? intern_long(lua, {text, size}) : plain_luaS_newlstr(lua, text, size);
-  const layout::Strings& all = *layout::state_of(lua).strings;
   size_t in_bucket = 0;
   for (const layout::String* other = all.bucket(string->hash); other != nullptr; other = other->next)
     ++in_bucket;

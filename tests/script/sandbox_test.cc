@@ -62,6 +62,33 @@ TEST_CASE("sandbox: a script wants gigabytes or a long loop that cannot pause, i
       StartsWith("-TOOLARGE the script has used up its"));
 }
 
+TEST_CASE("sandbox: a script overwrites its own fields, only growth counts as memory", "[script]") {
+  ScriptRig rig(region::kScriptStepsDefault);
+  const auto memory_of = [&](const Bytes& field) {
+    region::KeyDraft draft(rig.site.replica, "k", {{rig.site.actor, 1}, {}});
+    const Bytes hset = "redis.call('hset', KEYS[1], " + field;
+    region::ScriptRun run(
+        draft, rig.interpreter,
+        {.op = region::Op::script,
+         .key = Key("k"),
+         .value = "for i = 1, 100 do " + hset + ", 1) " + hset + ", ARGV[1]) end while true do end",
+         .args = {Bytes(10'000, 'x')}},
+        0);
+    uint64_t steps = 3'000'000;
+    REQUIRE_FALSE(run.resume(steps));
+    return run.memory_bytes();
+  };
+  CHECK(memory_of("i") > 1'000'000);
+  CHECK(memory_of("'same'") < 100'000);
+}
+
+TEST_CASE("sandbox: the table of all strings grows in slices, equal strings stay the same key", "[script]") {
+  ScriptRig rig(region::kScriptStepsDefault);
+  rig.slice = 100'000;
+  CHECK(rig.run("local t, n = {}, 0 for i = 1, 4e4 do t['k' .. i] = i end "
+                "for i = 1, 4e4 do if t['k' .. i] == i then n = n + 1 end end return n") == ":40000\r\n");
+}
+
 TEST_CASE("sandbox: more steps are set, a longer script ends well", "[script]") {
   const char* script = "local t = {} for i = 1, 1e5 do t[i] = tostring(i) end return #t";
   CHECK_THAT(ScriptRig().run(script), StartsWith("-TOOLARGE"));

@@ -53,9 +53,20 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
     if (!mutation) return rejected(mutation.error());
     const size_t rows_before = draft_.rows_changed();
     if (!budget.is_spent()) draft_.apply(request, *mutation);
-    if (draft_.rows_changed() > rows_before || draft_.records_writes()) budget.take_memory(bytes_of(request));
+    if (draft_.rows_changed() > rows_before || draft_.records_writes())
+      budget.take_memory(bytes_of(request));
+    else
+      count_overwrite(bytes_of(request), budget);
     if (draft_.rows_changed() > LargeUpdates::kRowsMax) budget.spend_all();
     return response_of(request, *mutation);
+  }
+
+  // Overwriting a buffered row may enlarge it. Such writes count as memory until every row could be as large
+  // as this write, so a script that overwrites a few rows again and again needs little memory.
+  void count_overwrite(size_t bytes, ScriptBudget& budget) {
+    if (overwritten_bytes_ >= bytes * draft_.rows_changed()) return;
+    overwritten_bytes_ += bytes;
+    budget.take_memory(bytes);
   }
 
   // Charges the script for a row. Its first requests get discounts, so they can do what plain commands can:
@@ -78,7 +89,7 @@ class MeteredKey final : public ScriptKey, KeyDraft::Meter {
   KeyDraft& draft_;
   KeyDraft::Meter* const previous_;
   ScriptBudget* budget_ = nullptr;  // nullptr between requests
-  size_t requests_ = 0;
+  size_t requests_ = 0, overwritten_bytes_ = 0;
   bool changes_ttl_ = false;  // whether the current request changes the key's TTL
   bool was_absent_ = false;   // whether the key was absent at the start; false in a partition without TTLs
 };
