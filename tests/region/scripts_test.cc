@@ -21,12 +21,22 @@ constexpr const char* kSlowTicket =
     "local n = (redis.call('get', KEYS[1]) or 0) + 1 for i = 1, 6e5 do end redis.call('set', KEYS[1], n) "
     "return n";
 constexpr region::ClearSteps kShortTurns{.at_once_max = 10};
+// With kShortestTurns, this script runs for longer than a handover or a stopping node waits.
+constexpr const char* kVerySlowTicket =
+    "local n = redis.pcall('incr', KEYS[1]) for i = 1, 4e6 do end return n";
+constexpr region::ClearSteps kShortestTurns{.at_once_max = 1};
 
 Request script_on(Bytes key, Bytes text, Op op = Op::script) {
   Request request;
   request.op = op;
   request.key = std::move(key);
   request.value = std::move(text);
+  return request;
+}
+
+Request very_slow_on(Bytes key, Op op = Op::script) {
+  Request request = script_on(std::move(key), kVerySlowTicket, op);
+  request.deadline_ms = 30'000;
   return request;
 }
 
@@ -153,6 +163,52 @@ TEST_CASE("scripts: something happens during a pause, the script stays atomic", 
     world.run_for(Duration::seconds(4));
     CHECK(world.call(world.other, script_on("k", kSlowTicket)).value == (is_done ? ":12\r\n" : ":11\r\n"));
   }
+}
+
+TEST_CASE("scripts: their node stops during a pause, they are refused or run at the next one", "[region]") {
+  ScriptWorld world(1, kShortestTurns);
+  const uint64_t forwarded = world.send(world.other, very_slow_on("k")),
+                 own = world.send(world.coordinator, very_slow_on("own")),
+                 alone = world.send(world.coordinator, very_slow_on("", Op::script_alone));
+  world.run_for(Duration::millis(50));
+  world.drain(world.coordinator);
+  CHECK(world.run_until([&] { return !world.running(world.coordinator); }, Duration::seconds(2)));
+  for (const Response& answer : world.answers({own, alone}))
+    CHECK(answer.message == region::kScriptWasStopped);
+  CHECK(world.answers({forwarded})[0].value == ":1\r\n");
+  CHECK_FALSE(world.get(world.other, "own").found);
+}
+
+TEST_CASE("scripts: a handover is due during a pause, the key's requests move along in order", "[region]") {
+  ScriptWorld world(1, kShortestTurns);
+  world.kill(world.coordinator);
+  world.run_for(Duration::seconds(4));
+  const NodeNumber deputy = world.get(world.other, "first").coordinator;
+  const bool is_forwarded = GENERATE(false, true);
+  NodeNumber via = deputy;
+  for (const NodeNumber node : world.all())
+    if (is_forwarded && node != deputy && node != world.coordinator) via = node;
+  world.start(world.coordinator);
+  Request next = very_slow_on("k");
+  next.value = kNextTicket;
+  const auto answers =
+      world.answers({world.send(via, very_slow_on("k"), "client1"), world.send(via, next, "client1")});
+  CHECK(answers[0].coordinator == world.coordinator);
+  CHECK(answers[0].value == ":1\r\n");
+  CHECK(answers[1].value == ":2\r\n");
+}
+
+TEST_CASE("scripts: another region's updates wait for one, those of other keys pass", "[region]") {
+  ScriptWorld world(2, kShortestTurns);
+  const uint64_t slow = world.send(world.other, very_slow_on("k"));
+  for (int i = 0; i < 150; ++i) world.add(world.node(1, 0), "k", 1);
+  world.set(world.node(1, 0), "first", "w");
+  world.run_for(Duration::millis(200));
+  CHECK(world.get(world.other, "first").value == "w");
+  REQUIRE_FALSE(world.response(slow));
+  CHECK(world.answers({slow})[0].value == ":1\r\n");
+  world.run_for(Duration::millis(200));
+  CHECK(world.get(world.other, "k").value == "151");
 }
 
 TEST_CASE("scripts: more come than can wait, the rest is told so and plain requests are served", "[region]") {

@@ -51,6 +51,7 @@ class World {
   }
   // Its peers see their connections reset. `lose_unsynced`: its machine lost power.
   void kill(NodeNumber node, bool lose_unsynced = true);
+  void drain(NodeNumber node) { sim_.drain(sim_.machine(node)); }
   void pause(NodeNumber node) { sim_.pause(sim_.machine(node)); }
   void resume(NodeNumber node) { sim_.resume(sim_.machine(node)); }
   bool running(NodeNumber node) const { return sim_.running(sim_.machine(node)); }

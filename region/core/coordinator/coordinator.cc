@@ -402,6 +402,7 @@ bool Coordinator::tick() {
                         ? "the request timed out before earlier writes were committed"
                         : "nothing was done: too few replicas of the key are up for a write",
                     term_.now());
+  if (handing_over() || term_.node.leaving) scheduler_.waits().interrupt_long_scripts();
   scheduler_.run_released();
   answers_.expire();
   return !idle();

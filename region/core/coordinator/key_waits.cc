@@ -373,6 +373,27 @@ void KeyWaits::shorten_deadlines() {
         waiter.deadline = shortened(waiter.deadline, node_.now.monotonic);
 }
 
+// A transaction that has locked keys stays, because another coordinator could not continue it.
+void KeyWaits::interrupt_long_scripts() {
+  const auto has_locks = [this](const Waiter& waiter) {
+    return waiter.request.passes_holds || holds_any_for(waiter.request);
+  };
+  for (auto at = waiting_.begin(); at != waiting_.end();) {
+    if (!at->second.front().has_long_script || std::ranges::any_of(at->second, has_locks)) {
+      ++at;
+      continue;
+    }
+    for (Waiter& waiter : at->second) {
+      forget(waiter);
+      if (node_.leaving && !waiter.to.unsure)
+        refuse(waiter, {Errc::unavailable, kScriptWasStopped});
+      else
+        return_to_router(waiter);
+    }
+    at = waiting_.erase(at);
+  }
+}
+
 void KeyWaits::expire(Errc code, const char* why, Instant due) {
   std::erase_if(holds_, [&](const auto& hold) {
     if (due < hold.second.until) return false;

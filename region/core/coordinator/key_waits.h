@@ -78,6 +78,9 @@ class KeyWaits {
   void release_held_back() { released_.insert(released_.end(), held_back_.begin(), held_back_.end()); }
   // Shortens the timeouts of requests that wait for replicas, because the quorum is unreachable (cut_off.h).
   void shorten_deadlines();
+  // Drops the paused scripts, which have had no effect, so that they do not delay a handover. They and the
+  // requests behind them return to the router, or are refused if the node is stopping.
+  void interrupt_long_scripts();
   // Rejects the requests that time out by `due`; none has had an effect. Also ends the locks that expire.
   void expire(Errc code, const char* why, Instant due);
 

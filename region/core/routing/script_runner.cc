@@ -53,6 +53,8 @@ void ScriptRunner::resume_alone(uint64_t number) {
 bool ScriptRunner::advance(const Job& job, std::unique_ptr<Interpreter::Running>& running) {
   if (job.deadline <= node_.now.monotonic) {
     reject(node_, work_, job.to, Errc::timeout, kNoTurn);
+  } else if (node_.leaving && running) {
+    reject(node_, work_, job.to, Errc::unavailable, kScriptWasStopped);
   } else {
     const uint64_t steps = ScriptTurns::steps_of_turn(node_.clears.at_once_max, running == nullptr);
     if (!running)

@@ -24,6 +24,7 @@ inline constexpr const char* kTooManyScripts =
     "too many scripts wait for their turn at this node; try again soon";
 inline constexpr const char* kNoTurn =
     "nothing was done: the request timed out while scripts were running; send fewer or shorter scripts";
+inline constexpr const char* kScriptWasStopped = "this node is stopping; use another one";
 
 class ScriptTurns {
  public:
