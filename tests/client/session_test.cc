@@ -46,7 +46,7 @@ class Regions {
     }
   }
   std::unique_ptr<Client> client(Options options = {.region = "eu"}) {
-    options.silent_node_ms = 60'000;  // On a busy machine, the client's probes would count as requests.
+    options.silent_node_ms = 60'000;  // On a busy machine, the client would otherwise repeat requests.
     auto opened = Client::open(topology_, options);
     REQUIRE(opened);
     return std::move(*opened);
@@ -59,6 +59,7 @@ class Regions {
 
  private:
   std::optional<Response> answer(const topology::Node& node, const Request& request) {
+    if (request.op == region::Op::ping) return Response();
     const std::lock_guard lock(mutex_);
     asked_.push_back(request);
     Response out;

@@ -438,7 +438,8 @@ void Coordinator::tick_followers() {
 
 void Coordinator::hand_over(NodeNumber to) {
   if (!term_.active || !handover_.stand(term_.now())) return;
-  if (is_drained()) give_up(to);
+  // A full node may be unable to apply its pending writes, and the requests behind them would never drain.
+  if (is_drained() || (term_.node.full && !term_.partition.conditional.pending().empty())) give_up(to);
 }
 
 void Coordinator::give_up(NodeNumber to) {

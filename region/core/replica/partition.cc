@@ -201,7 +201,10 @@ bool Partition::carry_out(const Dot& dot_in) {
   if (!backlog.dots().contains(dot) || any_predecessor(*delta, is_logged_later))
     return log_outcome(ConditionalWrites::Pending(at->second), *delta);
   storage::Batch batch;
-  batch.from_reserve = crdt::only_removes(*delta);
+  // A small guarded write may use the reserve, because its key can be neither read nor deleted until then.
+  constexpr size_t kFromReserveBytesMax = 4U << 10;
+  batch.from_reserve =
+      crdt::only_removes(*delta) || (!at->second.receipts.empty() && encoded.size() <= kFromReserveBytesMax);
   if (!(batch.from_reserve ? node_.store.has_reserve() : node_.store.has_room())) return false;
   batch.records.push_back(to_bytes(VerdictRecord{id, at->first}));
   const storage::LogPosition logged = at->second.at;
