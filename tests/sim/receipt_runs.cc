@@ -292,6 +292,20 @@ void receipts_move_and_expire(uint64_t seed) {
   expect(at.inquire(at.other, writes[2]) == "unknown", "an old receipt is kept, or is denied");
 }
 
+// The loss is too short for any node to be suspected, so only the timeout reveals it.
+void reply_is_lost_silently(uint64_t seed) {
+  InquiringClient at(seed);
+  at.world.network().loses = [&](uint32_t from, uint32_t to, BytesView) {
+    return from == at.leader && to == at.other;
+  };
+  const auto reply =
+      at.begin(at.other, {.op = Op::add, .key = "key", .amount = 1, .by_user = true}, "Rpipeln");
+  at.world.run_for(Duration::millis(100));
+  at.world.network().loses = nullptr;
+  at.world.run_for(Duration::seconds(7));
+  expect(reply->value == "6" && at.value() == "6", "a lost reply is not fetched: " + reply->message);
+}
+
 void lost_write_is_overtaken(uint64_t seed) {
   InquiringClient at(seed);
   at.world.network().loses = [&](uint32_t from, uint32_t, BytesView) { return from == at.other; };

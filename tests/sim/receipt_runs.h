@@ -12,6 +12,7 @@ void pipelines_survive_failovers(uint64_t seed);
 void missed_write_returns(uint64_t seed);
 void write_arrives_after_inquiry(uint64_t seed);
 void receipts_move_and_expire(uint64_t seed);
+void reply_is_lost_silently(uint64_t seed);
 void lost_write_is_overtaken(uint64_t seed);
 
 }  // namespace atolldb::sim

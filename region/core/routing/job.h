@@ -32,7 +32,8 @@ struct Job {
   // For writes: this node has made the request id; it has made a second one; an attempt may have taken
   // effect.
   bool named = false, renamed = false, unsure = false;
-  bool is_repeated = false;  // The request has come back, so later requests may have overtaken it.
+  bool is_repeated = false;   // The request has come back, so later requests may have overtaken it.
+  bool has_overtime = false;  // The timeout has been renewed for an inquiry.
   uint32_t tries = 0;
   uint32_t returns = 0;  // how often other nodes have sent it back
   Instant again;         // when the next attempt is due

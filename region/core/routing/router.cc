@@ -251,8 +251,8 @@ Placed Router::place(Job& job) {
   }
   const uint64_t taken_back = taken_back_;
   if (Coordinator* coordinator = coordinators_.wake(job.partition)) return place_here(job, *coordinator);
-  if (taken_back != taken_back_)
-    return Placed::nobody;          // A deposed coordinator has just returned older jobs.
+  // A deposed coordinator may just have returned older jobs.
+  if (taken_back != taken_back_) return Placed::nobody;
   partitions_.wake(job.partition);  // The next tick decides whether this node starts an election.
   if (job.to.weak && (!job.request.forwarded || job.to.nobody_else))
     if (Coordinator* candidate = coordinators_.stand_alone(job.partition)) return place_here(job, *candidate);
@@ -445,7 +445,9 @@ void Router::on_forward_reply(NodeNumber from, const ForwardReply& reply) {
 
 void Router::heard(Job&& job, Response&& response) {
   if (job.unsure && is_inquiry(job.request)) return heard_inquiry(std::move(job), std::move(response));
-  if (job.named && node_.now.monotonic < job.deadline && ask_again(job, response)) return;
+  const bool has_time = node_.now.monotonic < job.deadline ||
+                        (response.code == Errc::unavailable && unsure_.may_get_overtime(job));
+  if (job.named && has_time && ask_again(job, response)) return;
   if (response.outcome == Outcome::rejected && response.code == Errc::unavailable &&
       node_.now.monotonic < job.deadline) {
     if (!job.to.weak && is_cut_off(node_, job.partition))
@@ -511,7 +513,7 @@ void Router::on_connection_lost(NodeNumber node) {
               " was lost while the write was in flight; it may have happened");
 }
 
-void Router::give_up(const std::function<bool(const Job&)>& which, const std::string& why) {
+void Router::give_up(const std::function<bool(const Job&)>& which, std::string_view why) {
   std::vector<std::pair<uint64_t, Job>> jobs;  // with their tokens
   for (auto at = forwarded_.begin(); at != forwarded_.end();) {
     const auto one = at++;
@@ -528,7 +530,7 @@ void Router::give_up(const std::function<bool(const Job&)>& which, const std::st
     } else if (job.named) {
       unsure_.wait(std::move(job));
     } else {
-      respond(node_, work_, job.to, uncertain(Errc::unavailable, why));
+      respond(node_, work_, job.to, uncertain(Errc::unavailable, std::string(why)));
     }
     note_answered(channel, token);
   }
@@ -565,15 +567,17 @@ void Router::expire_forwarded() {
   std::set<Channel> stuck;
   for (const auto& [token, job] : forwarded_)
     if (window_of(channel_of(job)).is_stuck(now)) stuck.insert(channel_of(job));
-  if (!stuck.empty())
-    give_up(
-        [&stuck](const Job& job) { return stuck.contains(channel_of(job)); },
-        "the node that was to coordinate the key does not answer, and another one takes over; the write may "
-        "have happened");
+  // The coordinator replies by itself when the request times out. This later timeout covers lost replies.
+  const auto is_overdue = [now](const Job& job) { return now >= job.deadline + Duration::millis(200); };
+  give_up(
+      [&](const Job& job) {
+        return stuck.contains(channel_of(job)) || (is_overdue(job) && unsure_.may_get_overtime(job));
+      },
+      "the node that was to coordinate the key does not answer, and another one takes over; the write may "
+      "have happened");
   std::vector<std::pair<Channel, uint64_t>> answered;
   for (auto at = forwarded_.begin(); at != forwarded_.end();) {
-    // The coordinator replies by itself when the request times out. This later timeout covers lost replies.
-    if (now < at->second.deadline + Duration::millis(200)) {
+    if (!is_overdue(at->second)) {
       ++at;
       continue;
     }

@@ -103,7 +103,7 @@ class Router {
   bool ask_again(Job& job, const Response& response);
   void note_answered(const Channel& channel, uint64_t token);
   // Stops waiting for replies to the forwarded requests that match the predicate `which`.
-  void give_up(const std::function<bool(const Job&)>& which, const std::string& why);
+  void give_up(const std::function<bool(const Job&)>& which, std::string_view why);
   void expire_forwarded();
 
   const NodeState& node_;

@@ -6,6 +6,7 @@
 
 #include "crdt/base/ensure.h"
 #include "region/core/state/cut_off.h"
+#include "region/core/state/patience.h"
 #include "region/request/refusals.h"
 #include "region/request/request_receipt.h"
 
@@ -29,7 +30,16 @@ void UnsureWrites::hold(Job&& job) {
   undecided_.at(connection_key(job)).behind.emplace(turn, std::move(job));
 }
 
+bool UnsureWrites::may_get_overtime(const Job& job) const {
+  return !job.has_overtime && job.named && has_receipt_id(job.request) && is_patient(job.request) &&
+         !is_cut_off(node_, job.partition);
+}
+
 void UnsureWrites::wait(Job&& job) {
+  if (may_get_overtime(job)) {
+    job.has_overtime = true;
+    job.deadline = std::max(job.deadline, node_.now.monotonic + Duration::millis(kDeadlineDefaultMs));
+  }
   if (!std::exchange(job.unsure, true)) ++undecided_[connection_key(job)].count;
   ++job.request.attempt;
   // The retry of an increment may be answered only after the requests that wait for it have gone on.

@@ -23,6 +23,9 @@ class UnsureWrites {
   bool holds_back(const Job& job) const;
   // Lets it wait there. Requires: holds_back(). Rejects it if too many bytes wait.
   void hold(Job&& job);
+  // Returns whether wait() would renew the write's timeout. A Redis client names no timeout, so its write
+  // gets time for an inquiry, however long it has waited for its key or for a lost reply.
+  bool may_get_overtime(const Job& job) const;
   // The write is asked about again after a pause.
   void wait(Job&& job);
   // It is known what became of the write, or nobody will ask any more.
