@@ -6,10 +6,13 @@
 
 #include "region/core/coordinator/retries.h"
 #include "region/core/routing/router.h"
+#include "region/request/request_move.h"
 
 namespace atolldb::region {
 
+// The writes of an SMOVE cannot share an update, so guarding them would allow a set one move per round trip.
 Guarding Router::guarding_for(const Job& job) const {
+  if (move_step_of(job.request) == MoveStep::finish) return Guarding::nothing;
   return job.request.by_user && !job.to.weak ? guarding_of(node_) : Guarding::nothing;
 }
 

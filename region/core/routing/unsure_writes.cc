@@ -30,6 +30,11 @@ void UnsureWrites::hold(Job&& job) {
 }
 
 void UnsureWrites::wait(Job&& job) {
+  // A long timeout is meant for a busy key, and not for a coordinator that this node cannot reach.
+  if (!job.unsure && has_receipt_id(job.request))
+    job.deadline =
+        std::min(job.deadline, node_.now.monotonic + Duration::millis(default_deadline_ms(job.request)) +
+                                   node_.peers.merge_pause(node_.now));
   if (!std::exchange(job.unsure, true)) ++undecided_[connection_key(job)].count;
   ++job.request.attempt;
   // The retry of an increment may be answered only after the requests that wait for it have gone on.
