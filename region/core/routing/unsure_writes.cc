@@ -36,6 +36,11 @@ bool UnsureWrites::may_get_overtime(const Job& job) const {
 }
 
 void UnsureWrites::wait(Job&& job) {
+  // A long timeout is meant for a busy key, and not for a coordinator that this node cannot reach.
+  if (!job.unsure && has_receipt_id(job.request))
+    job.deadline =
+        std::min(job.deadline, node_.now.monotonic + Duration::millis(default_deadline_ms(job.request)) +
+                                   node_.peers.merge_pause(node_.now));
   if (may_get_overtime(job)) {
     job.has_overtime = true;
     job.deadline = std::max(job.deadline, node_.now.monotonic + Duration::millis(kDeadlineDefaultMs));
