@@ -159,5 +159,6 @@ Output Engine::take_output() {
 }
 
 const std::vector<RegionId>& Engine::cut_regions() const { return impl_->cut; }
+std::optional<Error> Engine::refusal_of_long_key(size_t) const { return std::nullopt; }
 
 }  // namespace atolldb::node
