@@ -48,9 +48,10 @@ void put_bytes(json& object, const std::string& name, BytesView bytes, size_t by
     object[name + "_base64"] = base64(bytes);
 }
 
-// A long member or field name is always cut short, because writing it as JSON would stall the node.
+// A very long member or field name is always cut short, because writing it as JSON would stall the node.
 size_t shown_of_name(BytesView name, size_t bytes_max) {
-  return name.size() > kShortElementBytesMax ? kShortValues.item_bytes : bytes_max;
+  constexpr size_t kWholeBytesMax = 80U << 10;
+  return name.size() > kWholeBytesMax ? kShortValues.item_bytes : bytes_max;
 }
 
 json sibling_json(const crdt::Sibling& sibling, size_t bytes_max) {

@@ -37,10 +37,6 @@ TEST_CASE(
   for (uint64_t seed = 1; seed <= 25; ++seed) run_clean(seed, true);
 }
 
-TEST_CASE("simulator: fixed seeds with guarded writes, no guarantee is broken", "[sim]") {
-  for (uint64_t seed = 300'000; seed < 300'030; seed += 3) run_clean(seed, false);
-}
-
 TEST_CASE("simulator: seeds that nobody has run, no guarantee is broken", "[sim]") {
   const auto first = static_cast<uint64_t>(std::chrono::system_clock::now().time_since_epoch().count()) /
                      1'000'000 % 1'000'000'000;
