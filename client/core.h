@@ -174,7 +174,7 @@ class Core {
     Duration patience;            // silence that is no news: by the round trips that were seen
     std::vector<uint32_t> queue;  // slots in order
   };
-  // What the nodes of a region have said about guarded writes.
+  // Records what the nodes of a region have reported about guarded writes.
   struct Guards {
     std::optional<region::Guarding> guarding;
     uint64_t stamp_ms = 0;  // the region's time at `heard_at`

@@ -30,7 +30,7 @@ class HotKeys {
   static constexpr uint32_t kSampledOneIn = 16;
   static constexpr uint32_t kSamplesMin = 4;  // A key with fewer samples cannot be told from chance.
   static constexpr size_t kReportedMax = 256;
-  // Of a longer key, reports have this many bytes, three dots, and the key's hash in hexadecimal.
+  // Reports shorten a longer key to this many bytes, three dots, and the key's hash in hexadecimal.
   static constexpr size_t kShownBytesMax = 1024;
 
   HotKeys(const Placement& placement, uint64_t seed) : placement_(placement), random_(seed) {}
