@@ -1,6 +1,7 @@
 #pragma once
-// Where a key lives: its partition, and its place in the order of that partition's rows. The same in every
-// region and fixed for the cluster's life.
+// Gives each key its partition, its place in the order of that partition's rows, and its group. A group is a
+// set of keys that can change in one update, and always lies in one partition. The placement is the same in
+// every region, and is fixed for the cluster's life.
 
 #include <cstdint>
 
@@ -8,6 +9,7 @@
 #include "crdt/base/int128.h"
 #include "crdt/base/key.h"
 #include "crdt/base/siphash.h"
+#include "crdt/base/slots.h"
 
 namespace atolldb {
 
@@ -21,12 +23,28 @@ struct KeyPlace {
 
 struct Placement {
   SipKey seed;
-  uint32_t partitions = 256;  // 1 .. 65536
+  uint32_t partitions = 256;  // 1 .. 65536, and at most kSlots with `by_slots`
+  // If this is false, as in clusters of version 0.4, keys are placed by their hash, and each key is a group.
+  bool by_slots = false;
+  uint16_t whole_databases = 0;  // Bit d says that database d is one group. Any bit requires `by_slots`.
 
-  // The database has no say: a client finds a key's nodes without it.
+  bool is_whole(uint8_t database) const { return ((whole_databases >> database) & 1) != 0; }
+  // Returns a name that two keys share exactly if they are in one group. The name borrows from `key`.
+  KeyView group_of(KeyView key) const {
+    if (!by_slots) return key;
+    return {is_whole(key.database()) ? BytesView() : tag_of(key.bytes()), key.database()};
+  }
+  bool are_in_one_group(KeyView a, KeyView b) const { return group_of(a) == group_of(b); }
+
   KeyPlace place(KeyView key) const {
     const uint64_t hash = siphash24(seed, key.bytes());
-    return {partition_of(hash), hash};
+    if (!by_slots) return {partition_of(hash), hash};
+    const uint32_t partition =
+        is_whole(key.database()) ? key.database() % partitions : slot_of(key.bytes()) * partitions / kSlots;
+    // The hash is scaled into the partition's range, so that a large group spreads over all leaves.
+    const uint64_t width = UINT64_MAX / partitions;
+    return {PartitionId{static_cast<uint16_t>(partition)},
+            first_hash(partition) + static_cast<uint64_t>((static_cast<Uint128>(hash) * width) >> 64)};
   }
   // Partitions and tree leaves are ranges of the hash, so that row order is tree order.
   PartitionId partition_of(uint64_t hash) const {

@@ -35,11 +35,12 @@ enum class Feature : uint8_t {
   long_names = 9,   // Keys may exceed 480 bytes, and members and field names 64 KiB.
   woken_pops = 9,   // A blocked client marks the pop that follows its wake-up (rule 43).
   receipts = 9,     // Updates carry the replies to their requests (rule 46).
+  groups = 10,      // Keys may be placed by slots, and an update may then change several keys of a group.
 };
 
 constexpr uint32_t format_of(Feature feature) { return static_cast<uint32_t>(feature); }
 
-inline constexpr uint32_t kForms = 9;  // This is the newest format that this program reads.
+inline constexpr uint32_t kForms = 10;  // This is the newest format that this program reads.
 // Nodes ignore peers that read only older formats. Such peers know neither TTLs nor databases.
 inline constexpr uint32_t kFormsOfOldestPeer = 2;
 // An agreement on this format or a later one is final. The data directory gets the format's number, so that
