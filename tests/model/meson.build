@@ -30,6 +30,12 @@ test('model lists', python, args: [files('list_model.py')], suite: specification
 test('model forms', python, args: [files('forms_model.py')], suite: specifications, timeout: 120)
 test('model transactions', python, args: [files('transaction_model.py')], suite: specifications, timeout: 120)
 test('model receipts', python, args: [files('receipt_model.py')], suite: specifications, timeout: 120)
+foreach name : ['group', 'order', 'scheduler']
+  test('model ' + name, python, args: [files(name + '_model.py')], suite: specifications, timeout: 120)
+endforeach
+foreach name : ['group', 'order']
+  test('model ' + name + ', larger', python, args: [files(name + '_model.py'), '--long'], suite: ['long'], timeout: 900)
+endforeach
 test('model moves', python, args: [files('move_model.py')], suite: specifications, timeout: 120)
 test('model pub/sub', python, args: [files('pubsub_model.py')], suite: specifications, timeout: 120)
 test('model protection', python, args: [files('protection_model.py')], suite: specifications, timeout: 120)
